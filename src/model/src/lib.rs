@@ -13,60 +13,44 @@
 //!      └──────── State::apply ◄──── Command (Raft)
 //! ```
 //!
+//! `tier/` has what all engines share, `mariadb/`, `redis/` and `seaweedfs/` each engine's own types. `command.rs` is the format of the log, and
+//! `clusters.rs` hands each command to its cluster.
+//!
 //! Start with [`State`], then [`Order`] and [`AgentReport`].
 
-mod admission;
-mod ailment;
-mod alike;
-mod apply;
+mod clusters;
 mod command;
-mod disk;
-mod epoch;
-mod finding;
-mod format;
-mod gtid;
-mod id;
-mod moment;
-mod observations;
-mod order;
-mod plan;
-mod rebuild;
+mod mariadb;
 pub mod redis;
-mod report;
-mod route;
 pub mod seaweedfs;
-mod spec;
-mod state;
 #[cfg(feature = "next")]
 pub mod tally;
 mod tier;
-mod timeline;
-mod version;
 
-pub use admission::Admission;
-pub use ailment::{Ailing, Ailment};
-pub use alike::{ALIKE, Alike, differing};
+pub use clusters::{ClusterState, Removed, Tier};
 pub use command::{Cause, Change, Command, Evidence, Refusal, Reply};
-pub use disk::DiskSpace;
-pub use epoch::Epoch;
-pub use finding::{Finding, Severity};
-pub use format::FORMAT;
-pub use gtid::{Gtid, GtidSet, HISTORY_DOMAIN, LOCAL_DOMAIN, ParseGtidError};
-pub use id::{ClusterId, Incarnation, NodeId, OperationId, RouterId, SupervisorId};
-pub use moment::{Moment, UnixMillis};
-pub use observations::{Failure, Link, Observations, Seen, VoterView};
-pub use order::{LeaseGrant, Order, Task};
-pub use plan::{Blocked, Forecast, HeldBack, NodeRole, NodeState, NodeVerdict, Plan, Reason};
-pub use rebuild::{Bytes, Rebuild, RebuildProgress, RebuildStep, made_by, room_for_copy};
-pub use report::{
+pub use mariadb::admission::Admission;
+pub use mariadb::ailment::{Ailing, Ailment};
+pub use mariadb::alike::{ALIKE, Alike, differing};
+pub use mariadb::gtid::{Gtid, GtidSet, HISTORY_DOMAIN, LOCAL_DOMAIN, ParseGtidError};
+pub use mariadb::observations::{Failure, Link, Observations, Seen, VoterView};
+pub use mariadb::order::{LeaseGrant, Order, Task};
+pub use mariadb::plan::{Blocked, Forecast, HeldBack, NodeRole, NodeState, NodeVerdict, Plan, Reason};
+pub use mariadb::rebuild::{Bytes, Rebuild, RebuildProgress, RebuildStep, made_by, room_for_copy};
+pub use mariadb::report::{
     AgentReport, DATA_GONE, DoorState, HALTED, IoThread, LeaseKind, ProbeFacts, Progress, SHUT_DOWN, ServerFacts,
     ServerState,
 };
-pub use route::{Endpoint, RouteTable, RouterReport};
-pub use spec::{ClusterSpec, EmptyAckSet, NodeSpec, Policy, ReadFence, RebuildPolicy};
-pub use state::{
+pub use mariadb::route::{Endpoint, RouteTable, RouterReport};
+pub use mariadb::spec::{ClusterSpec, EmptyAckSet, NodeSpec, Policy, ReadFence, RebuildPolicy};
+pub use mariadb::state::{
     EpochRecord, HISTORY_MAX, JOURNAL_MAX, JournalEntry, NodeRecord, Operation, PLANNER, Pause, Phase, State,
 };
-pub use tier::{ClusterState, Removed, Tier};
-pub use timeline::{Term, Timeline};
-pub use version::{Series, ServerVersion};
+pub use mariadb::timeline::{Term, Timeline};
+pub use mariadb::version::{Series, ServerVersion};
+pub use tier::disk::DiskSpace;
+pub use tier::epoch::Epoch;
+pub use tier::finding::{Finding, Severity};
+pub use tier::format::FORMAT;
+pub use tier::id::{ClusterId, Incarnation, NodeId, OperationId, RouterId, SupervisorId};
+pub use tier::moment::{Moment, UnixMillis};

@@ -4,7 +4,7 @@ mod nodes;
 
 use std::collections::BTreeMap;
 
-use crate::state::{EpochRecord, JournalEntry, Operation, Pause};
+use crate::mariadb::state::{EpochRecord, JournalEntry, Operation, Pause};
 use crate::{
     Admission, Cause, Change, Command, Epoch, Evidence, Gtid, GtidSet, HISTORY_MAX, Incarnation, JOURNAL_MAX, NodeId,
     Phase, Refusal, Reply, State, Term,

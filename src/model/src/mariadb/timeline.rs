@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::epoch::next_block;
+use crate::tier::epoch::next_block;
 use crate::{Epoch, Gtid, GtidSet, HISTORY_DOMAIN, NodeId};
 
 /// One primary's right to write: sequence numbers `first..=last` of `domain` under `server_id`.

@@ -1,6 +1,6 @@
 //! Nodes: their data directories, and how those are made anew.
 
-use crate::state::NodeRecord;
+use crate::mariadb::state::NodeRecord;
 use crate::{Change, Command, Incarnation, NodeId, PLANNER, Rebuild, Refusal, State};
 
 impl State {

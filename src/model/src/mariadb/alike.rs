@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::finding::{Finding, Severity};
-use crate::id::NodeId;
+use crate::tier::finding::{Finding, Severity};
+use crate::tier::id::NodeId;
 
 /// One such setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
-use crate::epoch::SEQ_STRIDE;
+use crate::tier::epoch::SEQ_STRIDE;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// The domain of the history that all nodes share: whatever a primary writes.
