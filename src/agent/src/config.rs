@@ -9,7 +9,7 @@ use quorate_api::tls::TlsFiles;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::machine::Settings;
+use crate::mariadb::machine::Settings;
 
 /// Configuration of `quorate agent`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

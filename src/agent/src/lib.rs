@@ -13,21 +13,14 @@
 //! Start with [`machine::Machine`], then `shell.rs`, which carries out its effects, and `run.rs`, which puts an agent together.
 
 mod config;
-mod door;
 mod error;
-mod feed;
-mod health;
-mod links;
-pub mod machine;
-mod memory;
-mod memory_tables;
+mod host;
+mod mariadb;
 mod prepare;
-mod rebuild;
 mod run;
-mod server;
 mod shell;
-mod signals;
 
 pub use config::{Config, Door, Metrics, Rebuild, Relay, Server, Sizes, Supervisor, Timing};
 pub use error::{Error, MemoryError};
+pub use mariadb::machine;
 pub use run::run;

@@ -16,8 +16,8 @@ use rand::{Rng as _, SeedableRng as _};
 
 use crate::config::Config;
 use crate::error::Error;
-use crate::machine::Durable;
-use crate::memory::Memory;
+use crate::host::memory::Memory;
+use crate::mariadb::machine::Durable;
 
 /// `mariadbd --version`.
 const VERSION_MAX: Duration = Duration::from_secs(20);
@@ -47,7 +47,7 @@ pub(crate) async fn prepare_server(config: &Config, secrets: &Secrets) -> Result
         path: server.home.clone(),
         source,
     })?;
-    crate::rebuild::recover(&server.home).map_err(|source| Error::Rebuild {
+    crate::mariadb::rebuild::recover(&server.home).map_err(|source| Error::Rebuild {
         path: server.home.clone(),
         source,
     })?;

@@ -18,18 +18,19 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::config::Config;
-use crate::door::{Gate, Listener, Searches, room_to_wait};
 use crate::error::Error;
-use crate::feed::{Answers, Caller, OwnServer, Relay, Stream};
-use crate::links::{Frame, Link};
-use crate::machine::{Event, Job, Machine, Target};
-use crate::memory;
+use crate::host::health;
+use crate::host::links::{Frame, Link};
+use crate::host::memory;
+use crate::host::signals::Signals;
+use crate::mariadb::door::{Gate, Listener, Searches, room_to_wait};
+use crate::mariadb::feed::{Answers, Caller, OwnServer, Relay, Stream};
+use crate::mariadb::machine;
+use crate::mariadb::machine::{Event, Job, Machine, Target};
+use crate::mariadb::rebuild::{Donor, Worker};
+use crate::mariadb::server::{BinlogWatch, Mood, Site, watch_disk};
 use crate::prepare::{Prepared, prepare_server};
-use crate::rebuild::{Donor, Worker};
-use crate::server::{BinlogWatch, Mood, Site, watch_disk};
 use crate::shell::Shell;
-use crate::signals::Signals;
-use crate::{health, machine};
 
 /// Events that wait for the owner task.
 const EVENTS_MAX: usize = 256;

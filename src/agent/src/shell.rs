@@ -10,12 +10,12 @@ use quorate_model::{AgentReport, DoorState, Progress, ServerState};
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
-use crate::door::Gate;
-use crate::feed::Stream;
-use crate::links::Frame;
-use crate::machine::{Durable, Effect, Event, Job, Machine, Probe, Step, StepResult, Target};
-use crate::rebuild::Donor;
-use crate::server::{Boot, Site};
+use crate::host::links::Frame;
+use crate::mariadb::door::Gate;
+use crate::mariadb::feed::Stream;
+use crate::mariadb::machine::{Durable, Effect, Event, Job, Machine, Probe, Step, StepResult, Target};
+use crate::mariadb::rebuild::Donor;
+use crate::mariadb::server::{Boot, Site};
 
 /// A stop gives the links this long to carry the last report.
 const FAREWELL: Duration = Duration::from_millis(100);

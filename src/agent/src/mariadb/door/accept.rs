@@ -1,0 +1,330 @@
+//! Takes connections in: who are you, what for, under which epoch?
+
+use std::collections::BTreeSet;
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_api::link::{DoorHello, DoorWelcome, LinkError, PROTOCOL, Purpose, RefusalCode, receive, send};
+use quorate_api::strangers::{Places, Stranger, Strangers};
+use quorate_api::tls::{PeerName, Role, Tls, peer_name};
+use quorate_model::{ClusterId, Epoch, NodeId, RouterId};
+use tokio::net::{TcpListener, TcpStream, UnixStream};
+use tokio::sync::{Semaphore, mpsc};
+use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use super::gate::{Gate, Guest, Pass, Refusal};
+use super::searches::Searches;
+use super::terms::Terms;
+use super::{client, failsafe, replica};
+use crate::mariadb::feed::quicken;
+use crate::mariadb::machine::Event;
+use crate::mariadb::memory_tables::give;
+use crate::mariadb::rebuild::Donor;
+use crate::mariadb::server::Site;
+
+/// A greeting that takes longer is not from a peer.
+const GREETING_MAX: Duration = Duration::from_secs(3);
+/// A plain MySQL client says nothing until the server does; whoever is silent for this long is one.
+const PLAIN_AFTER: Duration = Duration::from_millis(250);
+/// How long a replica waits for a primary that still prepares. Shorter than it waits for our answer.
+const PATIENCE: Duration = Duration::from_millis(1000);
+/// How long a router's connection waits, if it wants to, for a door that opens. Routers come as soon as a primary is elected, so
+/// that their handshakes are done when it opens; without this each of them would greet in vain, pause, and greet again just
+/// when cores are wanted most. Longer than an election takes that goes well, and shorter than routers wait for an answer.
+const CLIENT_PATIENCE: Duration = Duration::from_millis(500);
+/// Routers' connections that wait at once; further ones are refused, and come again. What eight routers dial at once.
+const CLIENTS_WAITING_MAX: usize = 512;
+/// Connections that have not said who they are. As many as [`CLIENTS_WAITING_MAX`] from one address, since routers may share it
+/// and dial all at once after a failover; half-open ones end after [`GREETING_MAX`], or when others need their places.
+const STRANGERS: Places = Places {
+    total: 1024,
+    per_address: 512,
+};
+/// Questions to one agent that wait at once.
+const ASKS_MAX: usize = 4;
+/// After a failure to accept, for instance because of too many open files.
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// The listening side of the door.
+pub(crate) struct Listener {
+    pub(crate) gate: Arc<Gate>,
+    pub(crate) tls: Arc<Tls>,
+    pub(crate) cluster: ClusterId,
+    pub(crate) socket: PathBuf,
+    pub(crate) direct_clients: bool,
+    /// Those that may come in, if they are declared.
+    pub(crate) routers: Option<BTreeSet<String>>,
+    pub(crate) events: mpsc::Sender<Event>,
+    pub(crate) tasks: TaskTracker,
+    /// Gives copies of the server's data.
+    pub(crate) donor: Arc<Donor>,
+    /// [`room_to_wait`].
+    pub(crate) waiting: Semaphore,
+    /// Shows routers what became of their statements.
+    pub(crate) searches: Searches,
+    pub(crate) site: Arc<Site>,
+}
+
+/// Room for routers' connections that wait for one door.
+pub(crate) fn room_to_wait() -> Semaphore {
+    Semaphore::new(CLIENTS_WAITING_MAX)
+}
+
+impl Listener {
+    pub(crate) async fn run(self, listener: TcpListener, stop: CancellationToken) {
+        let acceptor = TlsAcceptor::from(self.tls.server_mutual());
+        let strangers = Strangers::new(STRANGERS);
+        let shared = Arc::new(self);
+        loop {
+            let accepted = tokio::select! {
+                () = stop.cancelled() => return,
+                accepted = listener.accept() => accepted,
+            };
+            let Ok((stream, from)) = accepted else {
+                tokio::time::sleep(PAUSE).await;
+                continue;
+            };
+            let Some(stranger) = strangers.admit(from.ip()) else {
+                tracing::debug!(%from, "too many connections have not said who they are");
+                continue;
+            };
+            quicken(&stream);
+            let (door, acceptor, stop) = (shared.clone(), acceptor.clone(), stop.clone());
+            shared.tasks.spawn(async move {
+                let visit = async {
+                    if let Err(error) = door.receive(stream, &acceptor, stranger).await {
+                        tracing::debug!(%from, %error, "a connection to the door ended");
+                    }
+                };
+                tokio::select! {
+                    () = stop.cancelled() => {}
+                    () = visit => {}
+                }
+            });
+        }
+    }
+
+    async fn receive(&self, stream: TcpStream, acceptor: &TlsAcceptor, stranger: Stranger) -> io::Result<()> {
+        if self.direct_clients {
+            let mut first = [0];
+            if timeout(PLAIN_AFTER, stream.peek(&mut first)).await.is_err() {
+                drop(stranger);
+                return self.plain_client(stream).await;
+            }
+        }
+        let greeted = tokio::select! {
+            greeted = timeout(GREETING_MAX, greet(stream, acceptor)) => greeted,
+            () = stranger.evicted() => return Err(io::Error::other("silent while others wait")),
+        };
+        let (tls, peer, hello) = greeted.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
+        stranger.proven();
+        let shown = tls.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
+        tokio::select! {
+            served = self.serve(tls, &peer, hello) => served,
+            () = self.tls.revoked(&shown) => {
+                tracing::warn!(%peer, "a connection ended: its certificate was revoked");
+                Ok(())
+            }
+        }
+    }
+
+    async fn plain_client(&self, stream: TcpStream) -> io::Result<()> {
+        let guest = Guest::Client {
+            router: None,
+            write: true,
+            epoch: self.gate.epoch(),
+        };
+        // A plain client has no frame in which a refusal could be said: it is just closed.
+        let Ok(pass) = self.gate.admit(guest, None) else {
+            return Ok(());
+        };
+        let server = UnixStream::connect(&self.socket).await?;
+        client::relay(stream, server, &pass, Terms::DIRECT).await
+    }
+
+    async fn serve(&self, mut tls: TlsStream<TcpStream>, peer: &PeerName, hello: DoorHello) -> io::Result<()> {
+        if let Err((code, why)) = self.identify(peer, &hello) {
+            return refuse(&mut tls, code, self.gate.epoch(), why).await;
+        }
+        let epoch = hello.epoch;
+        match hello.purpose {
+            Purpose::Client {
+                router,
+                write,
+                waits,
+                login,
+                searches,
+            } => {
+                if searches {
+                    return self.search(tls, router, epoch).await;
+                }
+                let router = Some(router);
+                let guest = Guest::Client { router, write, epoch };
+                let room = self.waiting.try_acquire().ok().filter(|_| waits);
+                let patience = room.as_ref().map_or(Duration::ZERO, |_| CLIENT_PATIENCE);
+                let entered = self.enter(&mut tls, guest, patience).await?;
+                drop(room);
+                let Some((pass, server)) = entered else {
+                    return Ok(());
+                };
+                client::relay(tls, server, &pass, Terms::of(login.as_ref())).await
+            }
+            Purpose::Replicate { node } => {
+                let guest = Guest::Replica { node, epoch };
+                let Some((pass, server)) = self.enter(&mut tls, guest, PATIENCE).await? else {
+                    return Ok(());
+                };
+                replica::relay(tls, server, pass).await
+            }
+            Purpose::Failsafe { node } => self.failsafe(tls, node, epoch).await,
+            Purpose::Backup { node } => self.backup(tls, &node).await,
+            Purpose::MemoryTables { node } => self.memory_tables(tls, node, epoch).await,
+        }
+    }
+
+    /// Under the same conditions as a writing client: what it is shown is final only at the open primary.
+    async fn search(&self, mut tls: TlsStream<TcpStream>, router: RouterId, epoch: Epoch) -> io::Result<()> {
+        let guest = Guest::Client {
+            router: Some(router.clone()),
+            write: true,
+            epoch,
+        };
+        match self.gate.admit(guest, None) {
+            Ok(pass) => {
+                let welcome = DoorWelcome::Searches { epoch: pass.epoch };
+                send(&mut tls, &welcome).await.map_err(broken)?;
+                self.searches.serve(tls, &self.socket, &pass, router).await
+            }
+            Err(Refusal { code, epoch, why }) => refuse(&mut tls, code, epoch, why).await,
+        }
+    }
+
+    fn identify(&self, peer: &PeerName, hello: &DoorHello) -> Result<(), (RefusalCode, String)> {
+        if hello.protocol != PROTOCOL {
+            let why = format!("protocol {} is not {PROTOCOL}; upgrade the older side", hello.protocol);
+            return Err((RefusalCode::Protocol, why));
+        }
+        if hello.cluster != self.cluster {
+            let why = format!("cluster `{}` is not `{}`", hello.cluster, self.cluster);
+            return Err((RefusalCode::ForeignCluster, why));
+        }
+        let (role, name) = match &hello.purpose {
+            Purpose::Client { router, .. } => (Role::Router, router.as_str()),
+            Purpose::Replicate { node }
+            | Purpose::Failsafe { node }
+            | Purpose::Backup { node }
+            | Purpose::MemoryTables { node } => (Role::Agent, node.as_str()),
+        };
+        if peer.role != role || peer.name != name {
+            let why = format!(
+                "the certificate is `{peer}`, the greeting says `{}`",
+                role.dns_name(name)
+            );
+            return Err((RefusalCode::WrongName, why));
+        }
+        let declared = self.routers.as_ref().is_none_or(|them| them.contains(name));
+        if role == Role::Router && !declared {
+            let why = format!("{peer} is not declared; add it to `door.routers` of the agents");
+            return Err((RefusalCode::UnknownPeer, why));
+        }
+        Ok(())
+    }
+
+    /// Admits, perhaps after a while, and connects to the server, or refuses in words.
+    async fn enter(
+        &self,
+        tls: &mut TlsStream<TcpStream>,
+        guest: Guest,
+        patience: Duration,
+    ) -> io::Result<Option<(Pass, UnixStream)>> {
+        let admitted = self.gate.admit_patiently(guest, None, patience).await;
+        let pass = match admitted {
+            Ok(pass) => pass,
+            Err(Refusal { code, epoch, why }) => {
+                refuse(tls, code, epoch, why).await?;
+                return Ok(None);
+            }
+        };
+        match UnixStream::connect(&self.socket).await {
+            Ok(server) => {
+                welcome(tls, pass.epoch).await?;
+                Ok(Some((pass, server)))
+            }
+            Err(error) => {
+                let why = format!("the server's socket refuses ({error})");
+                refuse(tls, RefusalCode::NotOpen, pass.epoch, why).await?;
+                Ok(None)
+            }
+        }
+    }
+
+    /// Not a matter of epochs: whose copy is wanted, the supervisors have decided.
+    async fn backup(&self, mut tls: TlsStream<TcpStream>, node: &NodeId) -> io::Result<()> {
+        let epoch = self.gate.epoch();
+        let Some(turn) = self.donor.turn() else {
+            let why = "this node's data is being copied for somebody else".to_owned();
+            return refuse(&mut tls, RefusalCode::Busy, epoch, why).await;
+        };
+        welcome(&mut tls, epoch).await?;
+        self.donor.serve(tls, node, || self.gate.leads(), turn).await
+    }
+
+    async fn memory_tables(&self, mut tls: TlsStream<TcpStream>, node: NodeId, epoch: Epoch) -> io::Result<()> {
+        let pass = match self.gate.admit(Guest::Helper { node, epoch }, None) {
+            Ok(pass) => pass,
+            Err(Refusal { code, epoch, why }) => return refuse(&mut tls, code, epoch, why).await,
+        };
+        welcome(&mut tls, pass.epoch).await?;
+        tokio::select! {
+            given = give(&self.site.connector, &self.site.config.layout, tls) => given.map_err(broken),
+            () = pass.cut.cancelled() => Ok(()),
+        }
+    }
+
+    async fn failsafe(&self, mut tls: TlsStream<TcpStream>, node: NodeId, epoch: Epoch) -> io::Result<()> {
+        let (asks, asked) = mpsc::channel(ASKS_MAX);
+        let guest = Guest::Helper {
+            node: node.clone(),
+            epoch,
+        };
+        match self.gate.admit_patiently(guest, Some(asks), PATIENCE).await {
+            Ok(pass) => {
+                welcome(&mut tls, pass.epoch).await?;
+                failsafe::ask(tls, &pass, node, asked, &self.events).await
+            }
+            Err(Refusal { code, epoch, why }) => refuse(&mut tls, code, epoch, why).await,
+        }
+    }
+}
+
+/// Who is it, and what for?
+async fn greet(stream: TcpStream, acceptor: &TlsAcceptor) -> io::Result<(TlsStream<TcpStream>, PeerName, DoorHello)> {
+    let mut tls = acceptor.accept(stream).await?;
+    let peer = peer_name(tls.get_ref().1.peer_certificates().unwrap_or_default())?;
+    let hello = receive(&mut tls).await.map_err(broken)?;
+    Ok((tls, peer, hello))
+}
+
+async fn welcome(tls: &mut TlsStream<TcpStream>, epoch: Epoch) -> io::Result<()> {
+    send(tls, &DoorWelcome::Admitted { epoch }).await.map_err(broken)
+}
+
+async fn refuse(tls: &mut TlsStream<TcpStream>, code: RefusalCode, epoch: Epoch, why: String) -> io::Result<()> {
+    tracing::debug!(?code, why, "refused at the door");
+    let refusal = DoorWelcome::Refused { code, epoch, why };
+    send(tls, &refusal).await.map_err(broken)?;
+    tokio::io::AsyncWriteExt::shutdown(tls).await
+}
+
+fn broken(error: LinkError) -> io::Error {
+    match error {
+        LinkError::Io(error) => error,
+        other @ (LinkError::TooLong { .. } | LinkError::Malformed(_)) => io::Error::other(other),
+    }
+}

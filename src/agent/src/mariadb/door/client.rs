@@ -1,0 +1,229 @@
+//! A client's bytes: as they are, but for what would let it acknowledge commits.
+
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
+use tokio::net::UnixStream;
+
+use super::commands::{Commands, Rest};
+use super::gate::Pass;
+use super::login::{greet, payload_len};
+use super::pump::Buffer;
+use super::reader::{Answers, Request, serve};
+use super::terms::{Denied, Terms};
+
+/// Longest request for the binlog: a file's name and a few numbers.
+const REQUEST_MAX: usize = 4096;
+
+/// Relays until either side ends, the pass is cut, or the lease is over. Nothing is sent on after that, not even what was
+/// read before: an agent that was stopped meanwhile must not serve from the past.
+pub(super) async fn relay(
+    client: impl AsyncRead + AsyncWrite + Unpin,
+    server: UnixStream,
+    pass: &Pass,
+    terms: Terms,
+) -> io::Result<()> {
+    tokio::select! {
+        biased;
+        () = pass.cut.cancelled() => Ok(()),
+        ended = converse(client, server, pass, terms) => ended,
+    }
+}
+
+/// What ends the passing of commands.
+enum Asked {
+    Binlog(Request),
+    Forbidden(Denied),
+}
+
+async fn converse(
+    client: impl AsyncRead + AsyncWrite + Unpin,
+    server: UnixStream,
+    pass: &Pass,
+    terms: Terms,
+) -> io::Result<()> {
+    let (mut from_client, mut to_client) = tokio::io::split(client);
+    let (mut from_server, mut to_server) = server.into_split();
+    greet(&mut from_server, &mut to_client).await?;
+    let asking = AtomicBool::new(false);
+    let (asked, answers) = {
+        let mut up = std::pin::pin!(up(&mut from_client, &mut to_server, pass, (&asking, terms)));
+        let mut down = std::pin::pin!(down(&mut from_server, &mut to_client, pass, &asking));
+        tokio::select! {
+            biased;
+            asked = &mut up => match asked? {
+                Some(Asked::Binlog(request)) => (Some(Asked::Binlog(request)), down.await?),
+                other => (other, None),
+            },
+            answers = &mut down => match answers? {
+                Some(answers) => (up.await?, Some(answers)),
+                None => (None, None),
+            },
+        }
+    };
+    let (request, bytes) = match (asked, answers) {
+        (Some(Asked::Binlog(request)), Some(answers)) => (request, answers),
+        (Some(Asked::Forbidden(denied)), _) => {
+            pass.denied(&denied.why);
+            to_client.write_all(&denied.packet()).await?;
+            return to_client.shutdown().await;
+        }
+        // A farewell says that it was the server who ended it, and not the network. After the lease nothing is said.
+        (None, None) if pass.holds() => return to_client.shutdown().await,
+        (Some(Asked::Binlog(_)), None) | (None, _) => return Ok(()),
+    };
+    let client = (&mut from_client, &mut to_client);
+    let server = Answers {
+        from: &mut from_server,
+        bytes,
+        buffer: Buffer::new(),
+    };
+    serve(client, &request, server, &mut to_server, pass).await
+}
+
+/// Until the end, or until the client asks for the binlog; the door's questions go in the place of that.
+async fn up(
+    from: &mut (impl AsyncRead + Unpin),
+    to: &mut (impl AsyncWrite + Unpin),
+    pass: &Pass,
+    (asking, terms): (&AtomicBool, Terms),
+) -> io::Result<Option<Asked>> {
+    let mut commands = Commands::new(terms);
+    let mut buffer = Buffer::new();
+    loop {
+        let bytes = buffer.read_on(from).await?;
+        if bytes.is_empty() || !pass.holds() {
+            return Ok(None);
+        }
+        let seen = commands.look(bytes);
+        to.write_all(&bytes[..seen.pass]).await?;
+        match seen.rest {
+            Rest::Unclear => buffer.keep_from(seen.pass),
+            Rest::Denied(denied) => return Ok(Some(Asked::Forbidden(denied))),
+            Rest::Dump => {
+                let request = Request::new(whole(bytes[seen.pass..].to_vec(), from).await?);
+                // First: whoever sees an answer to them must know.
+                asking.store(true, Ordering::Release);
+                to.write_all(&request.questions()).await?;
+                return Ok(Some(Asked::Binlog(request)));
+            }
+        }
+    }
+}
+
+async fn whole(mut packet: Vec<u8>, from: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
+    let end = 4 + payload_len(&packet);
+    if end > REQUEST_MAX {
+        return Err(io::Error::other("a request for the binlog that is too long"));
+    }
+    let mut buffer = Buffer::new();
+    while packet.len() < end {
+        let piece = buffer.read(from).await?;
+        if piece.is_empty() {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        packet.extend_from_slice(piece);
+    }
+    packet.truncate(end);
+    Ok(packet)
+}
+
+/// Until the end, or until something comes that may answer the door's questions.
+async fn down(
+    from: &mut (impl AsyncRead + Unpin),
+    to: &mut (impl AsyncWrite + Unpin),
+    pass: &Pass,
+    asking: &AtomicBool,
+) -> io::Result<Option<Vec<u8>>> {
+    let mut buffer = Buffer::new();
+    loop {
+        let bytes = buffer.read(from).await?;
+        if bytes.is_empty() || !pass.holds() {
+            return Ok(None);
+        }
+        if asking.load(Ordering::Acquire) {
+            return Ok(Some(bytes.to_vec()));
+        }
+        to.write_all(bytes).await?;
+        to.flush().await?;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::alloc::System;
+    use std::sync::Arc;
+
+    use quorate_model::{DoorState, Epoch, Moment};
+    use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
+    use tokio::io::AsyncReadExt as _;
+
+    use super::super::gate::{Gate, Guest};
+    use super::*;
+    use crate::mariadb::machine::Door;
+
+    #[global_allocator]
+    static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
+
+    /// Counts until it is given up: other tests allocate meanwhile, so one without any is enough.
+    const COUNTS_MAX: u32 = 5_000;
+    /// Commands of one count.
+    const COMMANDS: u32 = 10;
+
+    /// Sends `bytes` in two pieces at one end, and reads them at the other into `read`.
+    async fn carry(from: &mut UnixStream, to: &mut UnixStream, bytes: &[u8], cut: usize, read: &mut [u8]) {
+        from.write_all(&bytes[..cut]).await.unwrap();
+        tokio::task::yield_now().await;
+        from.write_all(&bytes[cut..]).await.unwrap();
+        let read = &mut read[..bytes.len()];
+        to.read_exact(read).await.unwrap();
+        assert!(read == bytes);
+    }
+
+    async fn talk(mut client: UnixStream, mut server: UnixStream) {
+        let mut read = vec![0; 64 * 1024];
+        carry(&mut server, &mut client, b"\x01\0\0\0\x09", 5, &mut read).await;
+        carry(&mut client, &mut server, b"\x04\0\0\x01\0\0\0\0", 8, &mut read).await;
+        let short = b"\x09\0\0\0\x03SELECT 1";
+        let mut long = vec![b' '; 4 + 40_000];
+        long[..5].copy_from_slice(&[0x40, 0x9c, 0, 0, 3]);
+        for _ in 0..COUNTS_MAX {
+            let region = Region::new(ALLOCATOR);
+            for _ in 0..COMMANDS {
+                for (bytes, cut) in [(short.as_slice(), 2), (long.as_slice(), 4), (short.as_slice(), 13)] {
+                    carry(&mut client, &mut server, bytes, cut, &mut read).await;
+                    carry(&mut server, &mut client, bytes, cut, &mut read).await;
+                }
+            }
+            let change = region.change();
+            if change.allocations + change.reallocations == 0 {
+                return;
+            }
+        }
+        panic!("the door allocates for each command");
+    }
+
+    #[tokio::test]
+    async fn commands_and_replies_pass_without_an_allocation() {
+        let gate = Gate::new(1, Arc::default());
+        let epoch = Epoch(1);
+        gate.apply(Door {
+            state: DoorState::Open { epoch },
+            ..Door::closed()
+        });
+        gate.serve_until(Moment::from_micros(u64::MAX));
+        let guest = Guest::Client {
+            router: None,
+            write: true,
+            epoch,
+        };
+        let pass = gate.admit(guest, None).unwrap();
+        let (client, outside) = UnixStream::pair().unwrap();
+        let (inside, server) = UnixStream::pair().unwrap();
+        tokio::select! {
+            () = talk(client, server) => {}
+            ended = relay(outside, inside, &pass, Terms::DIRECT) => panic!("{ended:?}"),
+        }
+    }
+}

@@ -1,0 +1,270 @@
+use std::time::Duration;
+
+use quorate_model::{DoorState, Epoch, IoThread, Progress, ServerState, Task};
+
+use super::rig::{Rig, set};
+use crate::mariadb::machine::{Effect, Event, StepResult};
+
+#[test]
+fn a_replica_applies_what_it_received_before_it_attaches() {
+    let mut rig = Rig::booted();
+    rig.facts.received = set("0-2-9");
+    rig.facts.applied = set("0-2-5");
+    rig.event(Event::Facts {
+        boot: 1,
+        facts: rig.facts.clone(),
+    });
+    rig.log.clear();
+    rig.follow(3, "m2");
+    assert_eq!(rig.steps(), ["Salvage", "Attach"]);
+    assert_eq!(rig.door.state, DoorState::ReadOnly { epoch: Epoch(3) });
+    assert_eq!(rig.relay.as_ref().unwrap().door, "m2:1");
+}
+
+#[test]
+fn revoke_cuts_the_relay_first_then_stops_then_tells() {
+    let mut rig = Rig::booted();
+    rig.follow(1, "m2");
+    rig.log.clear();
+    rig.order(2, Task::Revoke);
+    let cut = rig
+        .log
+        .iter()
+        .position(|effect| *effect == Effect::Relay(None))
+        .unwrap();
+    let stop = rig
+        .log
+        .iter()
+        .position(|effect| matches!(effect, Effect::Step { .. }))
+        .unwrap();
+    assert!(cut < stop);
+    assert_eq!(rig.report.progress, Progress::Revoked { epoch: Epoch(2) });
+    assert_eq!(rig.report.fenced, Epoch(2));
+    assert_eq!(rig.door.state, DoorState::Closed);
+}
+
+#[test]
+fn a_receiving_thread_that_only_retries_is_not_stopped() {
+    let mut rig = Rig::booted();
+    rig.follow(1, "m2");
+    rig.hold_steps.push("StopReceiving");
+    rig.order(2, Task::Revoke);
+    let mut facts = rig.facts.clone();
+    facts.io = IoThread::Connecting;
+    let id = rig.log.iter().rev().find_map(|effect| match effect {
+        Effect::Step { id, .. } => Some(*id),
+        _ => None,
+    });
+    rig.event(Event::StepDone {
+        id: id.unwrap(),
+        result: StepResult::Done(facts),
+    });
+    assert!(matches!(rig.report.progress, Progress::Stuck { .. }));
+    rig.hold_steps.clear();
+    rig.tick(250);
+    assert_eq!(rig.report.progress, Progress::Revoked { epoch: Epoch(2) });
+}
+
+#[test]
+fn a_position_read_before_the_cut_does_not_lower_the_one_read_after() {
+    let mut rig = Rig::booted();
+    rig.follow(1, "m2");
+    rig.facts.received = set("0-2-50");
+    let early = {
+        let mut facts = rig.facts.clone();
+        facts.received = set("0-2-40");
+        facts
+    };
+    rig.order(2, Task::Revoke);
+    rig.event(Event::Facts { boot: 1, facts: early });
+    rig.tick(100);
+    let ServerState::Running { facts, .. } = &rig.report.server else {
+        panic!("not running")
+    };
+    assert_eq!(facts.received, set("0-2-50"));
+}
+
+#[test]
+fn a_server_that_does_not_stop_receiving_is_killed_and_salvaged() {
+    let mut rig = Rig::booted();
+    rig.follow(1, "m2");
+    rig.hold_steps.push("StopReceiving");
+    rig.order(2, Task::Revoke);
+    rig.log.clear();
+    rig.tick(1999);
+    assert!(rig.steps().is_empty());
+    rig.tick(1);
+    assert_eq!(rig.steps(), ["KILL", "START", "Salvage"]);
+    assert_eq!(rig.report.progress, Progress::Revoked { epoch: Epoch(2) });
+    assert!(rig.report.vouch);
+}
+
+#[test]
+fn a_replica_does_not_vouch_until_it_salvaged() {
+    let mut rig = Rig::booted();
+    rig.follow(1, "m2");
+    rig.hold_steps.push("Salvage");
+    rig.died(1, "killed by signal 11");
+    rig.order(2, Task::Revoke);
+    assert!(matches!(rig.report.server, ServerState::Running { .. }));
+    assert!(!rig.report.vouch && matches!(rig.report.progress, Progress::Busy { .. }));
+}
+
+#[test]
+fn a_new_epoch_of_the_same_primary_attaches_again() {
+    let mut rig = Rig::booted();
+    rig.follow(1, "m2");
+    rig.log.clear();
+    rig.follow(2, "m2");
+    assert_eq!(rig.steps(), ["StopReceiving", "Attach"]);
+    assert_eq!(rig.relay.as_ref().unwrap().epoch, Epoch(2));
+}
+
+#[test]
+fn stopped_replication_is_taken_up_again_but_never_over_a_backlog() {
+    let mut rig = Rig::booted();
+    rig.follow(1, "m2");
+    rig.log.clear();
+    rig.tick(1000);
+    rig.facts.io = IoThread::No;
+    rig.facts.replication_error = Some("lost".to_owned());
+    rig.facts.received = set("0-2-9");
+    rig.event(Event::Facts {
+        boot: 1,
+        facts: rig.facts.clone(),
+    });
+    assert!(matches!(&rig.report.progress, Progress::Stuck { why, .. } if why.contains("lost")));
+    rig.tick(5000);
+    assert!(rig.steps().is_empty(), "{:?}", rig.steps());
+    rig.facts.applied = set("0-2-9");
+    rig.event(Event::Facts {
+        boot: 1,
+        facts: rig.facts.clone(),
+    });
+    rig.tick(2500);
+    assert_eq!(rig.steps(), ["StopReceiving", "Attach"]);
+}
+
+/// A replica that was killed amid a definition was stuck for good: the definition was in its binlog and not in its position.
+#[test]
+fn a_replica_that_gets_a_transaction_twice_is_salvaged_once() {
+    let mut rig = Rig::booted();
+    rig.follow(1, "m2");
+    rig.log.clear();
+    for (boot, restarts) in [(1, true), (2, false)] {
+        rig.tick(1000);
+        rig.facts.applier = false;
+        rig.facts.replication_error = Some("An attempt was made to binlog GTID 0-2-4 (error 1950)".to_owned());
+        (rig.facts.applied, rig.facts.received) = (set("0-2-4"), set("0-2-9"));
+        let facts = rig.facts.clone();
+        rig.event(Event::Facts { boot, facts });
+        assert_eq!(rig.steps().contains(&"KILL".to_owned()), restarts, "{:?}", rig.steps());
+        rig.log.clear();
+    }
+}
+
+/// Both replicas had stopped for good when the primary died. It came back, and nobody could acknowledge its epoch row for ever.
+#[test]
+fn a_replica_that_can_never_apply_what_the_primary_holds_receives_it_again() {
+    let attached = |received: &str| {
+        let mut rig = Rig::booted();
+        rig.facts.received = set(received);
+        rig.facts.applied = set("0-1-40");
+        rig.facts.applier = false;
+        rig.facts.unappliable = Some("Table 'a.b' doesn't exist (error 1146)".to_owned());
+        rig.hold_steps = vec!["Salvage", "Drain"];
+        rig.event(Event::Facts {
+            boot: 1,
+            facts: rig.facts.clone(),
+        });
+        rig.log.clear();
+        rig.follow(2, "m2");
+        rig.steps()
+    };
+    assert_eq!(attached("0-1-50"), ["Attach"]);
+    assert!(
+        !attached("0-1-51").contains(&"Attach".to_owned()),
+        "nobody else may have it"
+    );
+}
+
+/// The supervisors announced to rebuild a node with which nothing was wrong.
+#[test]
+fn an_applier_that_somebody_forgot_goes_on_by_itself() {
+    let mut rig = Rig::booted();
+    rig.follow(1, "m2");
+    rig.log.clear();
+    let stopped = |rig: &mut Rig| {
+        rig.tick(1000);
+        rig.facts.applier = false;
+        (rig.facts.applied, rig.facts.received) = (set("0-2-4"), set("0-2-9"));
+        let facts = rig.facts.clone();
+        rig.event(Event::Facts { boot: 1, facts });
+    };
+    stopped(&mut rig);
+    assert!(matches!(&rig.report.progress, Progress::Stuck { why, .. } if why.contains("START SLAVE there")));
+    rig.tick(590_000);
+    assert!(rig.steps().is_empty(), "{:?}", rig.steps());
+    rig.tick(10_000);
+    stopped(&mut rig);
+    assert_eq!(rig.steps()[..2], ["StopReceiving", "Salvage"], "{:?}", rig.steps());
+}
+
+/// Somebody stopped the applier, then the primary died: this node may be the only one that has its last writes, and nobody led for ever.
+#[test]
+fn an_applier_that_somebody_stopped_goes_on_when_the_primary_is_gone() {
+    let stopped_at = |rig: &mut Rig, received: &str| {
+        rig.facts.applier = false;
+        (rig.facts.applied, rig.facts.received) = (set("0-2-4"), set(received));
+        let facts = rig.facts.clone();
+        rig.event(Event::Facts { boot: 1, facts });
+    };
+    for promoted in [false, true] {
+        let mut rig = Rig::booted();
+        rig.follow(1, "m2");
+        rig.log.clear();
+        stopped_at(&mut rig, "0-2-9");
+        assert!(rig.steps().is_empty(), "a person's stop holds while there is a primary");
+        if promoted {
+            rig.promote(2);
+        } else {
+            rig.order(2, Task::Revoke);
+        }
+        assert_eq!(rig.steps()[..2], ["StopReceiving", "Salvage"], "{:?}", rig.steps());
+    }
+    // Relay logs that cannot be replayed are not read all the time.
+    let mut rig = Rig::booted();
+    rig.order(2, Task::Revoke);
+    rig.log.clear();
+    for (after_ms, received, replays) in [(10, "0-2-9", 1), (10, "0-2-12", 1), (6000, "0-2-12", 2)] {
+        rig.tick(after_ms);
+        stopped_at(&mut rig, received);
+        assert_eq!(rig.steps(), vec!["Salvage"; replays]);
+    }
+}
+
+/// A busy replica left the ack set and joined it again twenty times a second: its positions moved, and so reports went out
+/// before anything had looked at the stream.
+#[test]
+fn a_stream_is_not_silent_while_the_received_position_moves() {
+    let mut rig = Rig::booted();
+    rig.follow(1, "m2");
+    rig.event(Event::Stream(Some(rig.now)));
+    for seq in 1..100 {
+        rig.now = rig.now.after(Duration::from_millis(25));
+        rig.facts.received = set(&format!("0-2-{seq}"));
+        rig.facts.applied = rig.facts.received.clone();
+        let facts = rig.facts.clone();
+        rig.event(Event::Facts { boot: 1, facts });
+        let silence = rig.report.source_silence.unwrap();
+        assert!(silence <= Duration::from_millis(100), "{silence:?}");
+    }
+    let still = rig.facts.clone();
+    for _ in 0..10 {
+        rig.now = rig.now.after(Duration::from_millis(100));
+        let facts = still.clone();
+        rig.event(Event::Facts { boot: 1, facts });
+    }
+    let silence = rig.report.source_silence.unwrap();
+    assert!(silence >= Duration::from_secs(1), "{silence:?}");
+}

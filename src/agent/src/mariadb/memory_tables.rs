@@ -1,0 +1,118 @@
+//! A replica that has started gets the rows of tables with `ENGINE=MEMORY` from the primary's agent.
+//!
+//! ```text
+//! primary's agent   Held ─ Run … ─ All ────────── StillHeld
+//! replica's agent                      Filled ──┘
+//! ```
+
+use std::time::Duration;
+
+use quorate_api::link::{LinkError, Purpose, receive, send};
+use quorate_mariadb::act::{ActError, drain};
+use quorate_mariadb::memory_tables::{Locked, begin_to_fill, fill};
+use quorate_mariadb::{Connector, Layout, SqlError};
+use quorate_model::GtidSet;
+use serde::{Deserialize, Serialize};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::time::timeout;
+
+use crate::mariadb::feed::{Caller, DialError, dial};
+use crate::mariadb::machine::Target;
+use quorate_api::chain;
+
+/// For one statement.
+const LIMIT: Duration = Duration::from_secs(5);
+/// Longest time for which writes to such tables wait.
+const HELD_MAX: Duration = Duration::from_secs(10);
+
+/// What the primary's agent says.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Said {
+    /// Nobody writes to the tables from now on, and everything before is in the binlog up to here.
+    Held { position: GtidSet, left_out: Vec<String> },
+    /// Part of their rows.
+    Run { sql: String },
+    /// That was the last part.
+    All,
+    /// Nobody has written to them until now.
+    StillHeld,
+    /// They cannot be had now.
+    Failed { why: String },
+}
+
+/// What the replica's agent answers to [`Said::All`].
+#[derive(Debug, Serialize, Deserialize)]
+struct Filled {}
+
+/// Why a replica did not get them.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum FillError {
+    #[error("the primary cannot be asked")]
+    Dial(#[from] DialError),
+    #[error("the connection to the primary broke")]
+    Link(#[from] LinkError),
+    #[error("the primary does not give them: {0}")]
+    Refused(String),
+    #[error("the replica is not that far")]
+    Behind(#[from] ActError),
+    #[error("the replica does not take them")]
+    Sql(#[from] SqlError),
+}
+
+/// Gives them to a replica. Writes to them wait for as long.
+pub(crate) async fn give(
+    connector: &Connector,
+    layout: &Layout,
+    mut to: impl AsyncRead + AsyncWrite + Unpin,
+) -> Result<(), LinkError> {
+    let given = async {
+        let mut locked = Locked::on(connector, layout, LIMIT).await?;
+        let held = Said::Held {
+            position: locked.position.clone(),
+            left_out: std::mem::take(&mut locked.left_out),
+        };
+        send(&mut to, &held).await?;
+        while let Some(statements) = locked.next(LIMIT).await? {
+            for sql in statements {
+                send(&mut to, &Said::Run { sql }).await?;
+            }
+        }
+        send(&mut to, &Said::All).await?;
+        let Filled {} = receive(&mut to).await?;
+        locked.release(LIMIT).await?;
+        Ok::<(), FillError>(())
+    };
+    let last = match timeout(HELD_MAX, given).await {
+        Ok(Ok(())) => Said::StillHeld,
+        Ok(Err(FillError::Link(error))) => return Err(error),
+        Ok(Err(error)) => Said::Failed { why: chain(&error) },
+        Err(_) => Said::Failed {
+            why: format!("it took longer than {HELD_MAX:?}"),
+        },
+    };
+    send(&mut to, &last).await
+}
+
+/// Fills them on this replica. Returns those that could not be had, with the reason.
+pub(crate) async fn take(connector: &Connector, caller: &Caller, target: &Target) -> Result<Vec<String>, FillError> {
+    let purpose = Purpose::MemoryTables {
+        node: caller.node.clone(),
+    };
+    let mut session = connector.connect(LIMIT).await?;
+    begin_to_fill(&mut session, LIMIT).await?;
+    let mut from = dial(caller, target, purpose).await?;
+    let mut missing = Vec::new();
+    loop {
+        match receive(&mut from).await? {
+            Said::Held { position, left_out } => {
+                drain(&mut session, &position, LIMIT).await?;
+                missing = left_out;
+            }
+            Said::Run { sql } => fill(&mut session, &sql, LIMIT).await?,
+            Said::All => send(&mut from, &Filled {}).await?,
+            Said::StillHeld => return Ok(missing),
+            Said::Failed { why } => return Err(FillError::Refused(why)),
+        }
+    }
+}

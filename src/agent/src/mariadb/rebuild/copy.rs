@@ -1,0 +1,176 @@
+//! Takes in another node's data.
+
+use std::fs;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use quorate_api::link::Purpose;
+use quorate_mariadb::Layout;
+use quorate_mariadb::backup::{BackupError, Tools, Unpack};
+use quorate_model::{Epoch, GtidSet, NodeId, room_for_copy};
+use tokio::io::{AsyncRead, AsyncWriteExt as _};
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+
+use super::error::RebuildError;
+use super::pack::{Packed, unpack};
+use super::place::workplace;
+use super::quarantine::make_room;
+use super::wire::{Message, Said, receive};
+use crate::mariadb::feed::{Caller, dial};
+use crate::mariadb::machine::{Job, Target};
+
+/// A donor says every 5 s that it is alive.
+const SILENCE_MAX: Duration = Duration::from_secs(30);
+/// Pieces between the network and the disk.
+const PIECES: usize = 8;
+const MIB: u64 = 1024 * 1024;
+
+/// Bytes that came and bytes that should, read by whoever reports.
+#[derive(Debug, Default)]
+pub(super) struct Counts {
+    pub(super) copied: AtomicU64,
+    pub(super) total: AtomicU64,
+}
+
+/// Copies the source's data into an empty work folder. Returns the binlog state that it stands at.
+pub(super) async fn copy(
+    caller: &Caller,
+    job: &Job,
+    home: &Path,
+    counts: &Arc<Counts>,
+) -> Result<GtidSet, RebuildError> {
+    let source_node = || job.source.clone();
+    let lost = |source| RebuildError::Lost {
+        source_node: source_node(),
+        source,
+    };
+    let tools = Tools::discover().map_err(BackupError::from)?;
+    let target = Target {
+        epoch: Epoch::ZERO,
+        node: job.source.clone(),
+        door: job.source_door.clone(),
+    };
+    let purpose = Purpose::Backup {
+        node: caller.node.clone(),
+    };
+    let mut donor = dial(caller, &target, purpose)
+        .await
+        .map_err(|source| RebuildError::Dial {
+            source_node: source_node(),
+            source,
+        })?;
+    let total = match next(&mut donor, &job.source).await? {
+        Message::Said(Said::Size { bytes }) => bytes,
+        other => return Err(unexpected(&job.source, other)),
+    };
+    counts.total.store(total, Ordering::Relaxed);
+    let copy = blocking({
+        let home = home.to_owned();
+        move || empty_place(&home, total)
+    })
+    .await?;
+    let (unpacking, stream) = Unpack::start(&tools, &copy)?;
+    donor.write_u8(1).await.map_err(lost)?;
+    donor.flush().await.map_err(lost)?;
+
+    let (pieces, came) = mpsc::channel(PIECES);
+    let writing = tokio::task::spawn_blocking(move || unpack(came, stream));
+    let state = take_all(&mut donor, &job.source, pieces, counts).await?;
+    let written = writing.await.map_err(io::Error::other).and_then(|written| written);
+    // If nothing more was taken, the program says why.
+    unpacking.finish().await?;
+    written.map_err(RebuildError::files(&copy))?;
+    state.ok_or_else(|| lost(io::ErrorKind::WriteZero.into()))
+}
+
+/// None if the pieces are not taken any more.
+async fn take_all(
+    donor: &mut (impl AsyncRead + Unpin),
+    source: &NodeId,
+    pieces: mpsc::Sender<Packed>,
+    counts: &Counts,
+) -> Result<Option<GtidSet>, RebuildError> {
+    loop {
+        match next(donor, source).await? {
+            Message::Piece(piece) => {
+                counts.copied.fetch_add(u64::from(piece.len), Ordering::Relaxed);
+                if pieces.send(piece).await.is_err() {
+                    return Ok(None);
+                }
+            }
+            Message::Said(Said::Alive) => {}
+            Message::Said(Said::End { state }) => return Ok(Some(state)),
+            other @ Message::Said(_) => return Err(unexpected(source, other)),
+        }
+    }
+}
+
+async fn next(donor: &mut (impl AsyncRead + Unpin), source: &NodeId) -> Result<Message, RebuildError> {
+    match timeout(SILENCE_MAX, receive(donor)).await {
+        Ok(Ok(message)) => Ok(message),
+        Ok(Err(error)) => Err(RebuildError::Lost {
+            source_node: source.clone(),
+            source: error,
+        }),
+        Err(_) => Err(RebuildError::Silent {
+            source_node: source.clone(),
+            after: SILENCE_MAX,
+        }),
+    }
+}
+
+fn unexpected(source: &NodeId, message: Message) -> RebuildError {
+    let why = match message {
+        Message::Said(Said::Failed { why }) => why,
+        Message::Said(_) | Message::Piece(_) => {
+            "it answers in the wrong order; are the agents of one version?".to_owned()
+        }
+    };
+    RebuildError::Donor {
+        source_node: source.clone(),
+        why,
+    }
+}
+
+/// An empty directory for the copy, if there is room for it beside the present one.
+fn empty_place(home: &Path, total: u64) -> Result<std::path::PathBuf, RebuildError> {
+    let work = workplace(home);
+    clear(&work).map_err(RebuildError::files(&work))?;
+    let needed = room_for_copy(total);
+    let free = make_room(home, needed).map_err(RebuildError::files(home))?;
+    if free < needed {
+        return Err(RebuildError::NoRoom {
+            home: home.to_owned(),
+            needed_mib: needed / MIB,
+            free_mib: free / MIB,
+        });
+    }
+    let copy = Layout::below(&work).datadir();
+    fs::create_dir_all(&copy).map_err(RebuildError::files(&copy))?;
+    Ok(copy)
+}
+
+/// Removes an unfinished copy.
+pub(super) fn clear(work: &Path) -> io::Result<()> {
+    match fs::remove_dir_all(work) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        Ok(()) | Err(_) => Ok(()),
+    }
+}
+
+/// Work on files, away from the threads that everybody needs.
+pub(super) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, RebuildError> + Send + 'static,
+) -> Result<T, RebuildError> {
+    match tokio::task::spawn_blocking(work).await {
+        Ok(done) => done,
+        Err(error) => Err(RebuildError::Files {
+            path: workplace(Path::new("")),
+            source: io::Error::other(error),
+        }),
+    }
+}

@@ -1,0 +1,364 @@
+//! Carries out what the machine orders, for as long as it takes.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use quorate_api::clock::Clock;
+use quorate_mariadb::Layout;
+use quorate_mariadb::backup::{Adoption, BackupError, Lost, Tools, adopt, find_lost, prepare, seal, write_lost};
+use quorate_mariadb::config::ServerConfig;
+use quorate_mariadb::identity::{IDENTITY_FILE, Identity};
+use quorate_mariadb::process::Launch;
+use quorate_model::{GtidSet, RebuildProgress, RebuildStep};
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use super::copy::{Counts, blocking, clear, copy};
+use super::error::RebuildError;
+use super::place::{place, workplace};
+use super::quarantine::{Limits, Note, tidy};
+use crate::mariadb::feed::Caller;
+use crate::mariadb::machine::{self, Event, Job};
+use crate::mariadb::server::{Site, UNLOGGED};
+use quorate_api::chain;
+
+/// Between two attempts, at first and at most.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(30);
+/// How often progress is told.
+const TELL_EVERY: Duration = Duration::from_millis(500);
+/// How often the quarantine is looked at.
+const TIDY_EVERY: Duration = Duration::from_secs(3600);
+/// Starting on a copy that was made consistent takes seconds; large buffer pools and slow disks longer.
+const START_MAX: Duration = Duration::from_secs(600);
+/// Where transactions that only the old directory has are written.
+const LOST_SQL: &str = "lost.sql";
+
+/// The task that rebuilds. Dropping its future ends every program that it has started.
+pub(crate) struct Worker {
+    pub(crate) site: Arc<Site>,
+    pub(crate) caller: Caller,
+    pub(crate) events: mpsc::Sender<Event>,
+    pub(crate) wanted: watch::Receiver<Option<Job>>,
+    pub(crate) config: crate::config::Rebuild,
+}
+
+/// What an attempt came to.
+enum Outcome {
+    Placed(Identity),
+    /// Something else is wanted.
+    GivenUp,
+}
+
+impl Worker {
+    pub(crate) async fn run(mut self, stop: CancellationToken) {
+        tokio::select! {
+            () = stop.cancelled() => {}
+            () = self.work() => {}
+        }
+    }
+
+    async fn work(&mut self) {
+        let mut idle = false;
+        loop {
+            let Some(job) = self.wanted.borrow_and_update().clone() else {
+                self.tidy(idle).await;
+                match timeout(TIDY_EVERY, self.wanted.changed()).await {
+                    Ok(Err(_)) => return,
+                    Ok(Ok(())) => idle = false,
+                    Err(_) => idle = true,
+                }
+                continue;
+            };
+            let placed = match self.rebuild(job).await {
+                Outcome::Placed(identity) => Some(identity),
+                Outcome::GivenUp => None,
+            };
+            let done = placed.is_some();
+            let placed = placed.map(|identity| machine::Identity {
+                node: identity.node,
+                incarnation: identity.incarnation,
+                server_id: identity.server_id,
+            });
+            if self.events.send(Event::RebuildEnded { placed }).await.is_err() {
+                return;
+            }
+            if done && self.wanted.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Tries until it is done or given up.
+    async fn rebuild(&mut self, mut job: Job) -> Outcome {
+        let mut pause = RETRY_AFTER;
+        let mut trouble = None;
+        loop {
+            tracing::info!(operation = %job.operation, source = %job.source, "rebuilding the data directory");
+            let mut meter = Meter::new(&job, trouble.take(), self.events.clone());
+            let (copied, changes) = (meter.counts.clone(), self.wanted.clone());
+            match self.attempt(&job, &mut meter).await {
+                Ok(outcome @ Outcome::Placed(_)) => return outcome,
+                Ok(Outcome::GivenUp) => {}
+                Err(error) => {
+                    let why = chain(&error);
+                    tracing::warn!(operation = %job.operation, why, "the rebuild did not succeed; trying again");
+                    meter.wait(why.clone()).await;
+                    trouble = Some(why);
+                    // Each backup that the donor gives up has held up its commits.
+                    let refused = matches!(error, RebuildError::Donor { .. });
+                    if !refused && copied.copied.load(Ordering::Relaxed) > 0 {
+                        pause = RETRY_AFTER;
+                    }
+                    let mut changes = changes;
+                    let _early = timeout(pause, changes.changed()).await;
+                    pause = pause.saturating_mul(2).min(RETRY_AFTER_MAX);
+                }
+            }
+            match self.wanted.borrow_and_update().clone() {
+                Some(next) if next.operation == job.operation => job = next,
+                Some(_) | None => return Outcome::GivenUp,
+            }
+        }
+    }
+
+    async fn attempt(&self, job: &Job, meter: &mut Meter) -> Result<Outcome, RebuildError> {
+        let home = self.home();
+        let incarnation = job.incarnation(&self.site.node);
+        let present = Identity::read(&Layout::below(&home).datadir()).map_err(BackupError::from)?;
+        if let Some(present) = present.filter(|present| present.incarnation == incarnation) {
+            return Ok(Outcome::Placed(present));
+        }
+        let complete = Layout::below(workplace(&home)).datadir();
+        let ready = Identity::read(&complete).map_err(BackupError::from)?;
+        let identity = match ready.filter(|identity| identity.incarnation == incarnation) {
+            Some(identity) => identity,
+            None => {
+                let counts = meter.counts.clone();
+                let copying = copy(&self.caller, job, &home, &counts);
+                let state = tokio::select! {
+                    state = meter.during(RebuildStep::Copying, copying) => state?,
+                    () = self.changed_from(|wanted| wanted == job) => return Ok(Outcome::GivenUp),
+                };
+                // From here on it does not matter any more who the source is.
+                tokio::select! {
+                    made = self.complete(job, &state, meter) => made?,
+                    () = self.changed_from(|wanted| wanted.operation == job.operation) => return Ok(Outcome::GivenUp),
+                }
+            }
+        };
+        // Not given up in the middle: whoever waits for the end must know which directory is in place.
+        meter.step = RebuildStep::Placing;
+        meter.tell().await;
+        blocking(move || place(&home).map_err(RebuildError::files(&home))).await?;
+        self.site.connector.forget_data().await;
+        tracing::info!(%incarnation, "the new data directory is in place");
+        Ok(Outcome::Placed(identity))
+    }
+
+    /// Makes a server's data directory of a copy; its identity is written last.
+    async fn complete(&self, job: &Job, state: &GtidSet, meter: &mut Meter) -> Result<Identity, RebuildError> {
+        let tools = Tools::discover().map_err(BackupError::from)?;
+        let work = Layout::below(workplace(&self.home())).with_socket(self.site.launch.layout.socket());
+        let datadir = work.datadir();
+        let memory = self.site.config.tuning.buffer_pool_mib;
+        meter
+            .during(RebuildStep::Preparing, prepare(&tools, &datadir, memory))
+            .await?;
+
+        let old = self.site.launch.layout.datadir();
+        let replaced = Identity::read(&old).map_err(BackupError::from)?;
+        let identity = Identity {
+            cluster: self.caller.cluster.clone(),
+            node: self.site.node.clone(),
+            incarnation: job.incarnation(&self.site.node),
+            server_id: unused_server_id(state, replaced.as_ref()),
+        };
+        let adoption = Adoption {
+            launch: &Launch {
+                layout: work.clone(),
+                ..self.site.launch.clone()
+            },
+            config: &ServerConfig {
+                layout: work.clone(),
+                server_id: identity.server_id,
+                ..self.site.config.clone()
+            },
+            account: &self.site.secrets.agent,
+            state,
+            limit: START_MAX,
+        };
+        meter.during(RebuildStep::Placing, adopt(adoption)).await?;
+
+        let keeping = self.keep_what_only_the_old_has(job, &tools, state, replaced.as_ref(), &identity);
+        meter.during(RebuildStep::Placing, keeping).await?;
+        let (run_as, sealed) = (self.site.launch.run_as.clone(), identity.clone());
+        let sealing = blocking(move || Ok(seal(&datadir, &sealed, run_as.as_deref())?));
+        meter.during(RebuildStep::Placing, sealing).await?;
+        Ok(identity)
+    }
+
+    /// Writes the note that goes into quarantine with the old directory, and as SQL what nobody else has. That the old directory
+    /// cannot be read does not stop a rebuild: it is kept for good then.
+    async fn keep_what_only_the_old_has(
+        &self,
+        job: &Job,
+        tools: &Tools,
+        state: &GtidSet,
+        replaced: Option<&Identity>,
+        identity: &Identity,
+    ) -> Result<(), RebuildError> {
+        let work = workplace(&self.home());
+        let (old, agreed) = (self.site.launch.layout.datadir(), state.clone());
+        let found = tokio::task::spawn_blocking(move || find_lost(&old, &agreed)).await;
+        // What its binlog does not have is not found there.
+        let strayed = self.site.connector.local_log().strayed().await;
+        let is_unlogged = matches!(strayed, Ok(Some(why)) if why == UNLOGGED);
+        let lost = match found {
+            Ok(Ok(_)) if is_unlogged => None,
+            Ok(Ok(lost)) => Some(lost),
+            Ok(Err(error)) => {
+                tracing::error!(error = %chain(&error), "cannot tell what only the old data directory has; it is kept");
+                None
+            }
+            Err(_) => None,
+        };
+        if let Some(lost) = lost.as_ref().filter(|lost| !lost.is_empty())
+            && let Err(error) = write_lost(tools, lost, &work.join(LOST_SQL)).await
+        {
+            tracing::error!(error = %chain(&error), "cannot write out what only the old data directory has; it is kept");
+        }
+        let at = Clock.unix();
+        let note = Note {
+            why: why(job, lost.as_ref()),
+            when: jiff::Timestamp::from_millisecond(i64::try_from(at.0).unwrap_or_default())
+                .map_or_else(|_| String::new(), |when| when.to_string()),
+            at,
+            operation: job.operation.clone(),
+            source: job.source.clone(),
+            replaced: replaced.map_or_else(
+                || quorate_model::Incarnation::new("unknown"),
+                |old| old.incarnation.clone(),
+            ),
+            replaced_by: identity.incarnation.clone(),
+            lost: lost.as_ref().map(|lost| lost.count),
+            lost_last: lost.map(|lost| lost.last).unwrap_or_default(),
+        };
+        blocking(move || note.write(&work).map_err(RebuildError::files(&work))).await
+    }
+
+    /// Ends when something else is wanted.
+    async fn changed_from(&self, same: impl Fn(&Job) -> bool) {
+        let mut wanted = self.wanted.clone();
+        let _agent_is_stopping = wanted.wait_for(|wanted| !wanted.as_ref().is_some_and(&same)).await;
+    }
+
+    fn home(&self) -> PathBuf {
+        self.site.launch.layout.home().to_owned()
+    }
+
+    /// Nothing is wanted: an unfinished copy only takes room, and the quarantine has limits. A complete one may still be asked
+    /// for after a restart of the agent, but not after a long time.
+    async fn tidy(&self, idle: bool) {
+        let (home, config) = (self.home(), self.config);
+        let limits = Limits::new(config.quarantine_days, config.quarantine_gib);
+        let tidied = blocking(move || {
+            let work = workplace(&home);
+            if idle || !Layout::below(&work).datadir().join(IDENTITY_FILE).exists() {
+                clear(&work).map_err(RebuildError::files(&work))?;
+            }
+            tidy(&home, limits).map_err(RebuildError::files(&home))
+        });
+        if let Err(error) = tidied.await {
+            tracing::warn!(error = %chain(&error), "cannot tidy up what rebuilds have left");
+        }
+    }
+}
+
+fn why(job: &Job, lost: Option<&Lost>) -> String {
+    let holds = match lost {
+        None => "What only it holds is not known, so it is never deleted by itself.".to_owned(),
+        Some(lost) if lost.is_empty() => {
+            "Everything in it is on other nodes too; it is deleted after a while.".to_owned()
+        }
+        Some(lost) => format!(
+            "It alone holds {} transactions, which are in {LOST_SQL}; it is never deleted by itself.",
+            lost.count
+        ),
+    };
+    format!(
+        "Replaced by a copy of {}; `quorate events` says why. {holds}",
+        job.source
+    )
+}
+
+/// A server skips transactions that carry its own id, so no server ever gets one that is in any history.
+fn unused_server_id(state: &GtidSet, replaced: Option<&Identity>) -> u32 {
+    let mut random = StdRng::from_os_rng();
+    loop {
+        let id = random.random_range(1 << 16..1 << 31);
+        if state.iter().all(|gtid| gtid.server != id) && replaced.is_none_or(|old| old.server_id != id) {
+            return id;
+        }
+    }
+}
+
+/// Tells how far it is.
+struct Meter {
+    job: Job,
+    step: RebuildStep,
+    counts: Arc<Counts>,
+    began: Instant,
+    trouble: Option<String>,
+    events: mpsc::Sender<Event>,
+}
+
+impl Meter {
+    fn new(job: &Job, trouble: Option<String>, events: mpsc::Sender<Event>) -> Self {
+        Self {
+            job: job.clone(),
+            step: RebuildStep::Waiting,
+            counts: Arc::default(),
+            began: Instant::now(),
+            trouble,
+            events,
+        }
+    }
+
+    async fn tell(&self) {
+        let progress = RebuildProgress {
+            operation: self.job.operation.clone(),
+            source: self.job.source.clone(),
+            step: self.step,
+            copied: self.counts.copied.load(Ordering::Relaxed),
+            total: self.counts.total.load(Ordering::Relaxed),
+            elapsed: self.began.elapsed(),
+            trouble: self.trouble.clone(),
+        };
+        let _agent_is_stopping = self.events.send(Event::RebuildGoes(progress)).await;
+    }
+
+    async fn wait(&mut self, why: String) {
+        self.step = RebuildStep::Waiting;
+        self.trouble = Some(why);
+        self.tell().await;
+    }
+
+    /// Tells again and again while the work goes on.
+    async fn during<T>(&mut self, step: RebuildStep, work: impl Future<Output = T>) -> T {
+        self.step = step;
+        let mut work = std::pin::pin!(work);
+        loop {
+            self.tell().await;
+            tokio::select! {
+                done = &mut work => return done,
+                () = sleep(TELL_EVERY) => {}
+            }
+        }
+    }
+}

@@ -1,0 +1,127 @@
+//! Says why a replica falls behind, while it does.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_mariadb::Session;
+use quorate_mariadb::applier::{Obstacle, Work, work as applier_work};
+use quorate_model::{Finding, Severity};
+use tokio::time::sleep;
+
+use super::Site;
+use super::locks::{clock_time, opened};
+use crate::mariadb::machine::Event;
+
+/// Between two looks.
+const EVERY: Duration = Duration::from_secs(2);
+/// A lag worth an explanation; the supervisors call a replica lagging from here on.
+const BEHIND: Duration = Duration::from_secs(5);
+/// A transaction that takes no longer is not the reason: there are too many of them.
+const LONG: Duration = Duration::from_secs(2);
+/// For one look; the lists are in memory.
+const LIMIT: Duration = Duration::from_secs(5);
+
+/// Looks as long as the server is behind, and tells whenever the reason is another one.
+pub(super) async fn work(site: Arc<Site>) {
+    let mut session: Option<Session> = None;
+    let mut told: Option<Reason> = None;
+    loop {
+        sleep(EVERY).await;
+        let found = if site.mood.lag().is_some_and(|lag| lag > BEHIND) {
+            look(&site, &mut session).await.filter(|work| work.busy > LONG)
+        } else {
+            None
+        };
+        let reason = found.as_ref().map(Reason::of);
+        if reason == told {
+            continue;
+        }
+        told = reason;
+        let finding = found.as_ref().map(finding);
+        if let Some(finding) = &finding {
+            tracing::warn!(problem = finding.problem, "this replica falls behind");
+        }
+        if site.events.send(Event::Behind(finding)).await.is_err() {
+            return;
+        }
+    }
+}
+
+/// What tells one reason from another, however long it lasts.
+#[derive(Debug, PartialEq, Eq)]
+struct Reason {
+    thread: u64,
+    statement: Option<String>,
+    locked_by: Option<u64>,
+    lacks_key: bool,
+    is_delayed: bool,
+}
+
+impl Reason {
+    fn of(work: &Work) -> Self {
+        Self {
+            thread: work.thread,
+            statement: work.statement.clone(),
+            locked_by: match &work.obstacle {
+                Some(Obstacle::Lock(culprit)) => Some(culprit.connection),
+                _ => None,
+            },
+            lacks_key: matches!(work.obstacle, Some(Obstacle::NoKey(_))),
+            is_delayed: matches!(work.obstacle, Some(Obstacle::Delay)),
+        }
+    }
+}
+
+async fn look(site: &Site, session: &mut Option<Session>) -> Option<Work> {
+    let found = applier_work(opened(site, session).await?, &site.secrets.agent.user, LIMIT).await;
+    found
+        .inspect_err(|error| tracing::debug!(%error, "it cannot be seen what the applier does"))
+        .ok()?
+}
+
+fn finding(work: &Work) -> Finding {
+    let statement = match &work.statement {
+        Some(text) => format!("`{text}`"),
+        None => "a transaction".to_owned(),
+    };
+    let since = clock_time(work.busy);
+    let (code, problem, remedy) = match &work.obstacle {
+        Some(Obstacle::Lock(culprit)) => (
+            "applier.locked",
+            format!(
+                "its applier waits for a lock with {statement}: connection {} ({}) {}, since {}",
+                culprit.connection,
+                culprit.who,
+                culprit.what,
+                clock_time(culprit.held)
+            ),
+            format!("let it finish, or end it on this server: KILL {}", culprit.connection),
+        ),
+        Some(Obstacle::NoKey(table)) => (
+            "applier.no_key",
+            format!("for each row of {statement} its applier searches {table}, which has no unique key, since {since}"),
+            format!(
+                "wait, or let a copy of another node bring the result at once: `quorate rebuild` with this node's name. Then give {table} a \
+                 primary key"
+            ),
+        ),
+        Some(Obstacle::Delay) => (
+            "applier.delayed",
+            format!("somebody set MASTER_DELAY: its applier waits with everything, since {since}"),
+            "restart its agent: it then applies what it has at once, and without a delay from there on".to_owned(),
+        ),
+        None => (
+            "applier.long",
+            format!("its applier has been busy with {statement} since {since}"),
+            "wait; smaller transactions are applied side by side, and others need not wait for them".to_owned(),
+        ),
+    };
+    Finding {
+        code: code.to_owned(),
+        severity: Severity::Warning,
+        problem,
+        lost_guarantee:
+            "speed: reads go to other nodes, and if it took over it would first have to apply what it lacks".to_owned(),
+        remedy,
+    }
+}

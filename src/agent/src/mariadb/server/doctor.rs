@@ -1,0 +1,157 @@
+//! Checks, again and again, everything that the promise rests on.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_mariadb::Session;
+use quorate_mariadb::applier::blocker;
+use quorate_mariadb::doctor::{Connections, PREPARED, Role, examine, give_back, restore, settings};
+use quorate_mariadb::identity::Identity;
+use quorate_mariadb::locks::Culprit;
+use quorate_model::{Finding, Severity};
+use tokio::time::{Instant, sleep};
+
+use super::Site;
+use super::crowd::{self, Crowd};
+use super::sizes::{judge, memory_mib};
+use crate::mariadb::machine::Event;
+
+/// First check after a start.
+const FIRST_AFTER: Duration = Duration::from_secs(2);
+/// Between two checks.
+const EVERY: Duration = Duration::from_secs(10);
+/// What was mended is not shown any longer than this.
+const AFTER_MENDING: Duration = Duration::from_millis(500);
+/// How long clients may wait for somebody's lock of a table before it is told.
+const LOCKED_MAX: Duration = Duration::from_secs(5);
+/// For one check.
+const LIMIT: Duration = Duration::from_secs(10);
+
+/// Tells what is found, whenever that changes.
+pub(super) async fn work(site: Arc<Site>) {
+    // Nothing was told of this boot: what an earlier one found may be mended.
+    let (mut told, mut alike) = (None, BTreeMap::new());
+    let (mut session, mut prepared): (Option<Session>, _) = (None, None);
+    sleep(FIRST_AFTER).await;
+    loop {
+        let role = site.mood.role();
+        let mut open = match session.take() {
+            Some(open) => Some(open),
+            None => site.connector.connect(LIMIT).await.ok(),
+        };
+        let mut news = Vec::new();
+        let mut mended = false;
+        if let Some(open) = &mut open {
+            if let Ok(mut found) = examine(open, role, &site.secrets, LIMIT).await
+                // A role that changed meanwhile makes right values look wrong.
+                && role == site.mood.role()
+            {
+                match restore(open, role, &found, LIMIT).await {
+                    Ok(restored) if restored.is_empty() => {}
+                    Ok(restored) => {
+                        tracing::warn!(?restored, "variables that somebody changed have their values again");
+                        mended = true;
+                    }
+                    Err(error) => tracing::warn!(%error, "a variable that somebody changed cannot be restored"),
+                }
+                give_back_own(&site, open, role).await;
+                if role.is_open() {
+                    found.extend(kept_waiting(open, &site.secrets.agent.user).await);
+                }
+                found.extend(unreachable(&site));
+                // Once is their normal life.
+                let now = found.iter().find(|finding| finding.code == PREPARED).cloned();
+                if now != prepared {
+                    found.retain(|finding| finding.code != PREPARED);
+                    prepared = now;
+                }
+                let connections = Connections::read(open, LIMIT).await;
+                if let Ok(Crowd::Full(finding)) =
+                    connections.map(|now| crowd::judge(now, site.config.tuning.connections_max))
+                {
+                    found.push(finding);
+                }
+                let memory = memory_mib().filter(|_| !site.laboratory);
+                found.extend(memory.and_then(|memory| judge(&site.config.tuning, memory)));
+                if told.as_ref() != Some(&found) {
+                    found.iter().for_each(log);
+                    told = Some(found.clone());
+                    news.push(Event::Findings(found));
+                }
+            }
+            if let Ok(read) = settings(open, LIMIT).await
+                && read != alike
+            {
+                alike.clone_from(&read);
+                news.push(Event::Alike(read));
+            }
+        }
+        for event in news {
+            if site.events.send(event).await.is_err() {
+                return;
+            }
+        }
+        session = open.filter(|open| !open.is_broken());
+        rest(&site, role, if mended { AFTER_MENDING } else { EVERY }).await;
+    }
+}
+
+/// What a statement of somebody's took from the server, and no failover could do without.
+async fn give_back_own(site: &Site, session: &mut Session, role: Role) {
+    let identity = Identity::read(&site.config.layout.datadir()).ok().flatten();
+    let Some(Identity { server_id, .. }) = identity else {
+        return;
+    };
+    match give_back(session, role, server_id, LIMIT).await {
+        Ok(given) if given.is_empty() => {}
+        Ok(given) => tracing::warn!(?given, "what somebody changed or dropped is as it was"),
+        Err(error) => tracing::warn!(%error, "what somebody changed or dropped cannot be given back"),
+    }
+}
+
+/// Sessions that are open go on without the socket, and nobody can open another.
+fn unreachable(site: &Site) -> Option<Finding> {
+    let socket = site.config.layout.socket();
+    (!socket.exists()).then(|| Finding {
+        code: "server.socket".to_owned(),
+        severity: Severity::Critical,
+        problem: format!("its socket was deleted: {}", socket.display()),
+        lost_guarantee: "availability: nobody can log in to this server any more, and it could not lead".to_owned(),
+        remedy: "restart this node's agent, which makes it anew; if it is the primary, `quorate switchover` first"
+            .to_owned(),
+    })
+}
+
+/// Clients that wait for a table lock do so without an error, and more of them come.
+async fn kept_waiting(session: &mut Session, own: &str) -> Option<Finding> {
+    let found = blocker(session, own, LOCKED_MAX, LIMIT).await;
+    let found = found.inspect_err(|error| tracing::debug!(%error, "the locks cannot be read"));
+    let Culprit {
+        connection, who, what, ..
+    } = found.ok()??;
+    Some(Finding {
+        code: "statements.locked".to_owned(),
+        severity: Severity::Warning,
+        problem: format!("statements wait for a lock: connection {connection} ({who}) {what}"),
+        lost_guarantee: "speed: whoever uses that table waits. Nothing is lost, and no failover would help".to_owned(),
+        remedy: format!("let it finish, or end it on the primary: KILL {connection}"),
+    })
+}
+
+/// Until the next check, which a new role brings forward: other values are right for it.
+async fn rest(site: &Site, role: Role, span: Duration) {
+    let until = Instant::now() + span;
+    while Instant::now() < until && site.mood.role() == role {
+        sleep(AFTER_MENDING).await;
+    }
+}
+
+fn log(finding: &Finding) {
+    tracing::warn!(
+        code = finding.code,
+        problem = finding.problem,
+        lost = finding.lost_guarantee,
+        "the doctor found something"
+    );
+}

@@ -1,0 +1,164 @@
+//! From the start of a server to its end.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_mariadb::act::own_position;
+use quorate_mariadb::observe;
+use quorate_mariadb::parse::groups::binlog_end;
+use quorate_mariadb::process::{ProcessError, Server};
+use quorate_mariadb::{Facts, Session};
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+
+use super::start::Doubt;
+use super::{
+    Job, Site, behind, binlog, crowd, doctor, locks, observe as watching, probes, refill, room, schedule, size, start,
+    steps,
+};
+use crate::mariadb::machine::{Binlog, Event, Probe};
+use quorate_api::chain;
+
+/// Crash recovery of a large server takes long; the machine and its operators see that it is starting.
+const READY_MAX: Duration = Duration::from_secs(24 * 3600);
+/// The first look at a server that has just let us in.
+const FIRST_LOOK: Duration = Duration::from_secs(10);
+/// `mariadbd --version`.
+const VERSION_MAX: Duration = Duration::from_secs(20);
+
+/// One boot.
+pub(super) struct Life {
+    pub(super) site: Arc<Site>,
+    pub(super) boot: u64,
+    pub(super) binlog: Binlog,
+    pub(super) kill: CancellationToken,
+}
+
+impl Life {
+    pub(super) async fn run(self, jobs: mpsc::Receiver<Job>, asked: mpsc::Receiver<Probe>) {
+        let exit = match start::start(&self.site, self.binlog.clone()).await {
+            Ok((server, doubt)) => {
+                self.site.tasks.spawn(tell_version(self.site.clone()));
+                self.attend(&server, doubt, jobs, asked).await
+            }
+            Err(error) => chain(&error),
+        };
+        let boot = self.boot;
+        tracing::warn!(boot, exit, "mariadbd ended");
+        self.tell(Event::ServerExited { boot, exit }).await;
+        let index = self.site.config.layout.binlog_index();
+        let position = tokio::task::spawn_blocking(move || {
+            if index.exists() {
+                binlog_end(&index).map(Some)
+            } else {
+                Ok(None)
+            }
+        })
+        .await;
+        let position = match position {
+            Ok(Ok(end)) => end,
+            Ok(Err(error)) => {
+                tracing::warn!(error = %chain(&error), "the dead server's binlog cannot be read");
+                None
+            }
+            Err(_) => None,
+        };
+        self.tell(Event::FinalBinlog { boot, position }).await;
+    }
+
+    async fn tell(&self, event: Event) {
+        let _agent_is_stopping = self.site.events.send(event).await;
+    }
+
+    /// Until the process is gone; says how it ended.
+    async fn attend(
+        &self,
+        server: &Server,
+        doubt: Option<Doubt>,
+        jobs: mpsc::Receiver<Job>,
+        asked: mpsc::Receiver<Probe>,
+    ) -> String {
+        let ready = tokio::select! {
+            ready = server.ready(&self.site.connector, READY_MAX) => Some(ready),
+            () = self.kill.cancelled() => None,
+        };
+        let tasks = CancellationToken::new();
+        let _end_of_boot = tasks.clone().drop_guard();
+        match ready {
+            Some(Ok(mut session)) => {
+                if let Some(doubt) = doubt {
+                    start::prove(&self.site, doubt).await;
+                }
+                if let Err(error) = own_position(&mut session, FIRST_LOOK).await {
+                    tracing::error!(error = %chain(&error), "the replicated position cannot be looked at");
+                }
+                if let Ok(facts) = observe(&mut session, FIRST_LOOK).await {
+                    self.welcome(facts, session, jobs, asked, &tasks).await;
+                } else {
+                    tracing::error!(boot = self.boot, "the server let us in but does not answer; killing it");
+                    self.kill.cancel();
+                }
+            }
+            Some(Err(error @ ProcessError::DiedAtStart { .. })) => return chain(&error),
+            Some(Err(error)) => {
+                tracing::error!(error = %chain(&error), "the server does not come up; killing it");
+                self.kill.cancel();
+            }
+            None => {}
+        }
+        tokio::select! {
+            exit = server.exited() => return exit.to_string(),
+            () = self.kill.cancelled() => {}
+        }
+        if let Err(error) = server.kill() {
+            tracing::error!(error = %chain(&error), "cannot kill the server");
+        }
+        // A process that hangs in the kernel does not end here: then its death is not told either.
+        server.exited().await.to_string()
+    }
+
+    async fn welcome(
+        &self,
+        facts: Facts,
+        session: Session,
+        jobs: mpsc::Receiver<Job>,
+        asked: mpsc::Receiver<Probe>,
+        tasks: &CancellationToken,
+    ) {
+        let (site, boot) = (&self.site, self.boot);
+        let facts = facts.report(None);
+        self.tell(Event::ServerUp { boot, facts }).await;
+        let spawn = |work: std::pin::Pin<Box<dyn Future<Output = ()> + Send>>| {
+            let stop = tasks.clone();
+            site.tasks.spawn(async move {
+                tokio::select! {
+                    () = stop.cancelled() => {}
+                    () = work => {}
+                }
+            });
+        };
+        spawn(Box::pin(steps::work(site.clone(), session, jobs)));
+        spawn(Box::pin(watching::facts(site.clone(), boot)));
+        spawn(Box::pin(watching::lag(site.clone())));
+        spawn(Box::pin(binlog::work(site.clone(), self.kill.clone())));
+        spawn(Box::pin(crowd::work(site.clone(), self.kill.clone())));
+        spawn(Box::pin(probes::work(site.clone(), asked)));
+        spawn(Box::pin(locks::work(site.clone())));
+        spawn(Box::pin(behind::work(site.clone())));
+        spawn(Box::pin(room::work(site.clone(), boot)));
+        spawn(Box::pin(doctor::work(site.clone())));
+        spawn(Box::pin(size::work(site.clone())));
+        spawn(Box::pin(schedule::work(site.clone())));
+        spawn(Box::pin(refill::work(site.clone())));
+    }
+}
+
+/// Beside the start, which does not wait for it: packages are upgraded while their old program still runs.
+async fn tell_version(site: Arc<Site>) {
+    match site.launch.binaries.check_version(VERSION_MAX).await {
+        Ok(version) => {
+            let _agent_is_stopping = site.events.send(Event::Version(version)).await;
+        }
+        Err(error) => tracing::error!(error = %chain(&error), "the server's program is not one that Quorate supports"),
+    }
+}

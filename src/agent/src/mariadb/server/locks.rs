@@ -1,0 +1,116 @@
+//! Says who holds up the commits, while they are held up; and ends who keeps a server from leading.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_api::clock::Clock;
+use quorate_mariadb::Session;
+use quorate_mariadb::applier::{Obstacle, work as applier_work};
+use quorate_mariadb::locks::{Culprit, culprit, end};
+use quorate_model::{Finding, Moment, Severity};
+use tokio::time::sleep;
+
+use super::Site;
+use crate::mariadb::machine::Event;
+
+/// Between two looks.
+const EVERY: Duration = Duration::from_millis(250);
+/// A failover that waits for so long for an applier behind a lock waits for the lock. All writes wait with it, and a backup can be repeated.
+const LOCKED_MAX: Duration = Duration::from_secs(2);
+/// For one look; the lists are in memory.
+const LIMIT: Duration = Duration::from_secs(5);
+
+/// Looks for the culprit as long as commits hang, and tells whenever it is another one.
+pub(super) async fn work(site: Arc<Site>) {
+    let mut session: Option<Session> = None;
+    let mut told: Option<u64> = None;
+    let mut waits_since: Option<Moment> = None;
+    loop {
+        sleep(EVERY).await;
+        let now = Clock.now();
+        waits_since = site.mood.must_apply().then(|| waits_since.unwrap_or(now));
+        if waits_since.is_some_and(|since| now.since(since) > LOCKED_MAX) {
+            unlock(&site, &mut session).await;
+        }
+        let found = if site.mood.held_up() {
+            look(&site, &mut session).await
+        } else {
+            None
+        };
+        let connection = found.as_ref().map(|culprit| culprit.connection);
+        if connection == told {
+            continue;
+        }
+        told = connection;
+        let finding = found.map(|culprit| finding(&culprit));
+        if let Some(finding) = &finding {
+            tracing::warn!(problem = finding.problem, "commits are held up");
+        }
+        if site.events.send(Event::HeldUp(finding)).await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Ends the connection whose lock the applier waits for, if it does: a backup's, or a report's that reads a table which is to be altered.
+async fn unlock(site: &Site, session: &mut Option<Session>) {
+    let Some(open) = opened(site, session).await else {
+        return;
+    };
+    let culprit = match applier_work(open, &site.secrets.agent.user, LIMIT).await {
+        Ok(Some(work)) => match work.obstacle {
+            Some(Obstacle::Lock(culprit)) => culprit,
+            Some(Obstacle::NoKey(_) | Obstacle::Delay) | None => return,
+        },
+        Ok(None) => return,
+        Err(error) => return tracing::debug!(%error, "it cannot be seen what the applier waits for"),
+    };
+    let Culprit {
+        connection, who, what, ..
+    } = &culprit;
+    match end(open, &culprit, LIMIT).await {
+        Ok(()) => tracing::warn!(connection, who, what, "ended: a failover waited for its lock"),
+        Err(error) => tracing::debug!(%error, connection, "it cannot be ended"),
+    }
+}
+
+/// A session that is kept from look to look.
+pub(super) async fn opened<'a>(site: &Site, session: &'a mut Option<Session>) -> Option<&'a mut Session> {
+    if session.as_ref().is_none_or(Session::is_broken) {
+        *session = site.connector.connect(LIMIT).await.ok();
+    }
+    session.as_mut()
+}
+
+async fn look(site: &Site, session: &mut Option<Session>) -> Option<Culprit> {
+    let found = culprit(opened(site, session).await?, &site.secrets.agent.user, LIMIT).await;
+    found
+        .inspect_err(|error| tracing::debug!(%error, "the locks cannot be read"))
+        .ok()?
+}
+
+/// When something began that has lasted for so long.
+pub(super) fn clock_time(lasted: Duration) -> String {
+    let lasted = u64::try_from(lasted.as_millis()).unwrap_or(u64::MAX);
+    let began = Clock.unix().0.saturating_sub(lasted) / 1000;
+    let (hour, minute, second) = (began / 3600 % 24, began / 60 % 60, began % 60);
+    format!("{hour:02}:{minute:02}:{second:02} UTC")
+}
+
+fn finding(culprit: &Culprit) -> Finding {
+    let Culprit {
+        connection,
+        who,
+        what,
+        held,
+    } = culprit;
+    let since = clock_time(*held);
+    Finding {
+        code: "commits.locked".to_owned(),
+        severity: Severity::Warning,
+        problem: format!("writes wait for a lock: connection {connection} ({who}) {what}, since {since}"),
+        lost_guarantee: "no write is confirmed until the lock is gone; nothing is lost, and no failover would help"
+            .to_owned(),
+        remedy: format!("let it finish, or end it on the primary: KILL {connection}"),
+    }
+}

@@ -1,0 +1,294 @@
+//! The server's life: one boot after the other, each with its tasks.
+
+mod behind;
+mod binlog;
+mod crowd;
+mod disk;
+mod doctor;
+mod life;
+mod locks;
+mod observe;
+mod probes;
+mod refill;
+mod room;
+mod schedule;
+mod size;
+mod sizes;
+mod start;
+mod steps;
+
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use quorate_api::clock::Clock;
+use quorate_mariadb::Connector;
+use quorate_mariadb::act::Source;
+use quorate_mariadb::config::ServerConfig;
+use quorate_mariadb::doctor::Role;
+use quorate_mariadb::process::Launch;
+use quorate_mariadb::secrets::Secrets;
+use quorate_model::{Moment, NodeId};
+use tokio::sync::{Notify, mpsc, watch};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::mariadb::feed::{Caller, OwnServer};
+use crate::mariadb::machine::{Binlog, Event, Probe, Step, Target};
+
+pub(crate) use binlog::{BinlogWatch, UNLOGGED};
+pub(crate) use disk::watch as watch_disk;
+
+/// A lag that was read longer ago than this is not the present one. It is read twice a second.
+const LAG_FRESH: Duration = Duration::from_millis(1500);
+
+/// What every boot needs.
+#[derive(Debug)]
+pub(crate) struct Site {
+    pub(crate) node: NodeId,
+    pub(crate) launch: Launch,
+    pub(crate) config: ServerConfig,
+    pub(crate) connector: Connector,
+    pub(crate) secrets: Secrets,
+    /// The local end of the relay.
+    pub(crate) source: Source,
+    pub(crate) events: mpsc::Sender<Event>,
+    pub(crate) tasks: TaskTracker,
+    /// Looks at the server soon, because its stream fell silent.
+    pub(crate) nudge: Arc<Notify>,
+    pub(crate) mood: Mood,
+    /// Whether the server still writes its binlog.
+    pub(crate) binlog: Arc<BinlogWatch>,
+    /// Whether no other machine can reach this node: then its small sizes are meant.
+    pub(crate) laboratory: bool,
+    pub(crate) caller: Caller,
+    /// Whom this node replicates from.
+    pub(crate) primary: watch::Receiver<Option<Target>>,
+    /// Told to the relay, which carries nobody else.
+    pub(crate) own: Arc<OwnServer>,
+}
+
+/// What the tasks must know of the machine's state, set after each event.
+#[derive(Debug, Default)]
+pub(crate) struct Mood {
+    observe_every_ms: AtomicU64,
+    role: AtomicU8,
+    lag: Mutex<Option<Lag>>,
+    answered: Mutex<Option<Moment>>,
+    held_up: AtomicBool,
+    must_apply: AtomicBool,
+    room_again: AtomicBool,
+    lacks_rows: AtomicBool,
+    forgives: AtomicBool,
+}
+
+/// How far behind the server was, and when that was read.
+#[derive(Debug, Clone, Copy)]
+struct Lag {
+    was: Duration,
+    read: Moment,
+}
+
+impl Lag {
+    /// What is not read any more grows with the time: the table is locked, and then nothing newer is applied to it either.
+    fn at(self, now: Moment) -> Duration {
+        let age = now.since(self.read);
+        if age > LAG_FRESH {
+            self.was.saturating_add(age)
+        } else {
+            self.was
+        }
+    }
+}
+
+impl Mood {
+    pub(crate) fn new() -> Self {
+        let mood = Self::default();
+        mood.set(Duration::from_millis(100), Role::Replica);
+        mood
+    }
+
+    pub(crate) fn set(&self, observe_every: Duration, role: Role) {
+        let millis = u64::try_from(observe_every.as_millis()).unwrap_or(u64::MAX);
+        self.observe_every_ms.store(millis, Ordering::Relaxed);
+        let number = match role {
+            Role::Replica => 0,
+            Role::Armed => 1,
+            Role::Primary => 2,
+            Role::Unprotected => 3,
+        };
+        self.role.store(number, Ordering::Relaxed);
+    }
+
+    fn observe_every(&self) -> Duration {
+        Duration::from_millis(self.observe_every_ms.load(Ordering::Relaxed).max(10))
+    }
+
+    fn role(&self) -> Role {
+        match self.role.load(Ordering::Relaxed) {
+            3 => Role::Unprotected,
+            2 => Role::Primary,
+            1 => Role::Armed,
+            _ => Role::Replica,
+        }
+    }
+
+    fn lag(&self) -> Option<Duration> {
+        let lag = *self.lag.lock().unwrap_or_else(PoisonError::into_inner);
+        lag.filter(|_| self.role() == Role::Replica)
+            .map(|lag| lag.at(Clock.now()))
+    }
+
+    /// Whether commits hang though replicas are there.
+    pub(crate) fn set_held_up(&self, held_up: bool) {
+        self.held_up.store(held_up, Ordering::Relaxed);
+    }
+
+    fn held_up(&self) -> bool {
+        self.held_up.load(Ordering::Relaxed)
+    }
+
+    /// Whether a failover may wait for what this server has received and not applied.
+    pub(crate) fn set_must_apply(&self, must: bool) {
+        self.must_apply.store(must, Ordering::Relaxed);
+    }
+
+    fn must_apply(&self) -> bool {
+        self.must_apply.load(Ordering::Relaxed)
+    }
+
+    /// Whether the disk was full until a short while ago.
+    pub(crate) fn set_room_again(&self, again: bool) {
+        self.room_again.store(again, Ordering::Relaxed);
+    }
+
+    fn room_again(&self) -> bool {
+        self.room_again.load(Ordering::Relaxed)
+    }
+
+    /// Whether tables in memory lost their rows with the process before, and have not got them again.
+    fn set_lacks_rows(&self, lacks: bool) {
+        self.lacks_rows.store(lacks, Ordering::Relaxed);
+    }
+
+    fn lacks_rows(&self) -> bool {
+        self.lacks_rows.load(Ordering::Relaxed)
+    }
+
+    /// Whether the agent itself lets the applier pass over changes that do not fit.
+    fn set_forgives(&self, forgives: bool) {
+        self.forgives.store(forgives, Ordering::Release);
+    }
+
+    fn forgives(&self) -> bool {
+        self.forgives.load(Ordering::Acquire)
+    }
+
+    fn set_answered(&self) {
+        *self.answered.lock().unwrap_or_else(PoisonError::into_inner) = Some(Clock.now());
+    }
+
+    /// Whether the server has answered somebody who was logged in, this recently.
+    fn answers(&self, within: Duration) -> bool {
+        let answered = *self.answered.lock().unwrap_or_else(PoisonError::into_inner);
+        answered.is_some_and(|at| Clock.now().since(at) < within)
+    }
+
+    fn set_lag(&self, was: Option<Duration>) {
+        let lag = was.map(|was| Lag { was, read: Clock.now() });
+        *self.lag.lock().unwrap_or_else(PoisonError::into_inner) = lag;
+    }
+}
+
+/// A step to do.
+#[derive(Debug)]
+struct Job {
+    id: u64,
+    step: Step,
+    cancel: CancellationToken,
+}
+
+/// One start of the server. Dropping it kills the process.
+#[derive(Debug)]
+pub(crate) struct Boot {
+    boot: u64,
+    kill: CancellationToken,
+    steps: mpsc::Sender<Job>,
+    probes: mpsc::Sender<Probe>,
+    current: Option<(u64, CancellationToken)>,
+}
+
+impl Boot {
+    /// Starts the server; what comes of it is told in events.
+    pub(crate) fn start(site: &Arc<Site>, boot: u64, binlog: Binlog) -> Self {
+        let kill = CancellationToken::new();
+        let (steps, jobs) = mpsc::channel(4);
+        let (probes, asked) = mpsc::channel(4);
+        let life = life::Life {
+            site: site.clone(),
+            boot,
+            binlog,
+            kill: kill.clone(),
+        };
+        site.tasks.spawn(life.run(jobs, asked));
+        Self {
+            boot,
+            kill,
+            steps,
+            probes,
+            current: None,
+        }
+    }
+
+    pub(crate) fn kill(&self, boot: u64) {
+        if boot == self.boot {
+            self.kill.cancel();
+        }
+    }
+
+    /// Hands a step over. The machine has at most one under way, so there is always room.
+    pub(crate) fn step(&mut self, id: u64, step: Step) -> bool {
+        let cancel = CancellationToken::new();
+        self.current = Some((id, cancel.clone()));
+        self.steps.try_send(Job { id, step, cancel }).is_ok()
+    }
+
+    pub(crate) fn cancel_step(&self, id: u64) {
+        if let Some((current, cancel)) = &self.current
+            && *current == id
+        {
+            cancel.cancel();
+        }
+    }
+
+    /// Hands a probe over; false if the earlier ones were not even taken yet.
+    pub(crate) fn probe(&self, probe: Probe) -> bool {
+        self.probes.try_send(probe).is_ok()
+    }
+}
+
+impl Drop for Boot {
+    fn drop(&mut self) {
+        self.kill.cancel();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A locked heartbeat table kept a replica at the lag that it had before, for a minute.
+    #[test]
+    fn a_lag_that_is_not_read_any_more_grows() {
+        let read = Moment::from_micros(1_000_000);
+        let lag = Lag {
+            was: Duration::from_millis(140),
+            read,
+        };
+        assert_eq!(
+            lag.at(read.after(Duration::from_millis(500))),
+            Duration::from_millis(140)
+        );
+        assert_eq!(lag.at(read.after(Duration::from_secs(9))), Duration::from_millis(9140));
+    }
+}

@@ -1,0 +1,46 @@
+//! Finds out whether the server sleeps on though its disk has room again.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_mariadb::Session;
+use quorate_mariadb::locks::waits_for_room;
+use tokio::time::sleep;
+
+use super::Site;
+use crate::mariadb::machine::Event;
+
+/// Between two looks.
+const EVERY: Duration = Duration::from_millis(250);
+/// For one look; the list is in memory.
+const LIMIT: Duration = Duration::from_secs(5);
+
+/// Looks for a short while after the disk was full.
+pub(super) async fn work(site: Arc<Site>, boot: u64) {
+    let mut session: Option<Session> = None;
+    loop {
+        sleep(EVERY).await;
+        if !site.mood.room_again() {
+            session = None;
+            continue;
+        }
+        let mut open = match session.take() {
+            Some(open) => open,
+            None => match site.connector.connect(LIMIT).await {
+                Ok(open) => open,
+                Err(error) => {
+                    tracing::debug!(%error, "the server lets nobody in");
+                    continue;
+                }
+            },
+        };
+        let sleeps = waits_for_room(&mut open, LIMIT).await;
+        session = Some(open).filter(|open| !open.is_broken());
+        if sleeps.is_ok_and(|sleeps| sleeps) {
+            tracing::warn!("the disk has room again, but the server sleeps on");
+            if site.events.send(Event::Oversleeps { boot }).await.is_err() {
+                return;
+            }
+        }
+    }
+}

@@ -1,0 +1,145 @@
+//! What is prepared before a server starts, and proven before anybody looks at it.
+
+use std::fs;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use quorate_mariadb::config::ServerConfig;
+use quorate_mariadb::identity::Identity;
+use quorate_mariadb::parse::groups::Place;
+use quorate_mariadb::process::{ProcessError, Server};
+use quorate_mariadb::tail::{self, Tail, engine_end, is_within};
+use quorate_model::DATA_GONE;
+
+use super::Site;
+use crate::mariadb::machine::Binlog;
+use quorate_api::chain;
+
+/// The error log is begun anew at a start when it is larger; one older one is kept.
+const ERROR_LOG_MAX: u64 = 16 * 1024 * 1024;
+
+/// A binlog was cut, and the engine must not have committed what stood behind the cut.
+#[derive(Debug)]
+pub(super) struct Doubt {
+    cut: Place,
+    /// Where the error log ended before the start.
+    log_from: u64,
+}
+
+/// Starts the server with so much of its binlog.
+pub(super) async fn start(site: &Arc<Site>, binlog: Binlog) -> Result<(Server, Option<Doubt>), ProcessError> {
+    let unready = |source| ProcessError::Spawn {
+        program: site.launch.binaries.server.clone(),
+        source,
+    };
+    let (keeps, cut) = settle(site, binlog).await;
+    let site = site.clone();
+    let started = tokio::task::spawn_blocking(move || {
+        let log_from = prepare(&site, keeps)?;
+        let server = Server::start(&site.launch).map_err(io::Error::other);
+        server.map(|server| {
+            site.own.started(server.pid());
+            let log = site.config.layout.error_log();
+            if let Err(error) = site.binlog.follow(&log, log_from, &site.config.layout.binlog_index()) {
+                tracing::error!(%error, log = %log.display(), "the server's error log cannot be followed");
+            }
+            (server, cut.map(|cut| Doubt { cut, log_from }))
+        })
+    });
+    match started.await {
+        Ok(result) => result.map_err(unready),
+        Err(error) => Err(ProcessError::Signal(io::Error::other(error))),
+    }
+}
+
+/// Cuts the binlog if it must be; whether the server keeps what is left, and where it was cut. If anything is in the way, the server
+/// truncates by itself: this node may then lack something that others still apply.
+async fn settle(site: &Site, binlog: Binlog) -> (bool, Option<Place>) {
+    let end = match binlog {
+        Binlog::Truncated => return (false, None),
+        Binlog::Kept => {
+            tracing::info!("others hold all of the binlog: it is kept");
+            return (true, None);
+        }
+        Binlog::KeptUpTo(end) => end,
+    };
+    // On disk before the cut: should this process die before the proof, the next one does not take the data for sound.
+    let why = "may have a commit in its tables that nobody acknowledged: that is being looked at";
+    let log = site.connector.local_log();
+    if !matches!(log.suspect(why).await, Ok(true)) {
+        return (false, None);
+    }
+    let index = site.config.layout.binlog_index();
+    let upto = end.clone();
+    let cut = tokio::task::spawn_blocking(move || tail::cut(&index, &upto)).await;
+    match cut {
+        Ok(Ok(Tail::Cut(place))) => {
+            tracing::info!(%end, file = %place.file.display(), offset = place.offset, "cut off what nobody received");
+            return (true, Some(place));
+        }
+        Ok(Ok(Tail::Whole)) => {
+            acquit(site).await;
+            return (true, None);
+        }
+        Ok(Ok(Tail::Lasting)) => {
+            // The server would refuse to start: it cannot truncate that either. With all of it this node's history is visibly another one.
+            tracing::info!("what nobody received cannot be undone: it stays, and the node has to be made anew");
+            acquit(site).await;
+            return (true, None);
+        }
+        Ok(Ok(Tail::Mixed)) => tracing::info!("what nobody received cannot be cut off alone: the server truncates"),
+        Ok(Err(error)) => tracing::warn!(error = %chain(&error), "the binlog cannot be cut: the server truncates"),
+        Err(_) => {}
+    }
+    acquit(site).await;
+    (false, None)
+}
+
+async fn acquit(site: &Site) {
+    if let Err(error) = site.connector.local_log().adopt().await {
+        tracing::warn!(error = %chain(&error), "the data stay marked as different");
+    }
+}
+
+/// Whether the server's own schema is there, without which none starts, wherever its other files are. An agent makes new ones only when it starts itself.
+pub(super) fn has_data(datadir: &Path) -> io::Result<bool> {
+    datadir.join("mysql").try_exists()
+}
+
+/// Clears the data of the suspicion if the engine had committed nothing behind the cut. A commit whose session was killed while it
+/// waited is such a one; then the node needs a rebuild, and stays marked.
+pub(super) async fn prove(site: &Site, doubt: Doubt) {
+    let log = site.config.layout.error_log();
+    let found = tokio::task::spawn_blocking(move || engine_end(&log, doubt.log_from)).await;
+    match found {
+        Ok(Ok(Some(engine))) if is_within(&engine, &doubt.cut) => acquit(site).await,
+        found => tracing::error!(?found, cut = ?doubt.cut, "the tables may hold a commit that nobody acknowledged"),
+    }
+}
+
+/// Writes the configuration; returns where the error log ends.
+fn prepare(site: &Site, keeps_binlog: bool) -> io::Result<u64> {
+    let datadir = site.config.layout.datadir();
+    if !has_data(&datadir)? {
+        return Err(io::Error::other(format!("{DATA_GONE}: {}", datadir.display())));
+    }
+    // A rebuilt data directory has another server id than the one that the agent began with.
+    let found = Identity::read(&site.config.layout.datadir()).map_err(io::Error::other)?;
+    let config = ServerConfig {
+        server_id: found.map_or(site.config.server_id, |identity| identity.server_id),
+        ..site.config.clone()
+    };
+    if keeps_binlog {
+        config.write_keeping_binlog()?;
+    } else {
+        config.write()?;
+    }
+    let log = site.config.layout.error_log();
+    match fs::metadata(&log) {
+        Ok(found) if found.len() > ERROR_LOG_MAX => fs::rename(&log, log.with_extension("log.1")).map(|()| 0),
+        Ok(found) => Ok(found.len()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
+        Err(error) => Err(error),
+    }
+}

@@ -1,0 +1,206 @@
+//! The steps, one at a time, on a session that is kept.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_mariadb::act::{
+    self, ActError, Backlog, EpochRow, Events, Frozen, Source, arm, attach, drain, forget_source, lift_delay,
+    open_writes, protect, resume, salvage, set_strict, stop_receiving, write_epoch_row,
+};
+use quorate_mariadb::filters::forestall;
+use quorate_mariadb::{Session, SqlError, observe};
+use quorate_model::{GtidSet, ServerFacts};
+use tokio::sync::mpsc;
+
+use super::{Job, Site, refill};
+use crate::mariadb::machine::{Event, Step, StepResult};
+use quorate_api::chain;
+
+/// A statement that normally takes milliseconds; a server that needs longer is looked at again from the beginning.
+const LIMIT: Duration = Duration::from_secs(5);
+/// Longer than the machine waits before it kills a server that does not stop receiving.
+const STOP_MAX: Duration = Duration::from_secs(4);
+/// Applying a backlog may take as long as it takes; after this the machine decides again.
+const DRAIN_MAX: Duration = Duration::from_secs(60);
+/// For the few transactions that a replica has not applied yet when its primary dies; longer ones are waited for step by step.
+const CATCH_UP_MAX: Duration = Duration::from_secs(1);
+/// The epoch row waits for its acknowledgement until the server is killed.
+const ROW_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
+
+/// Works off the jobs until the boot ends.
+pub(super) async fn work(site: Arc<Site>, session: Session, mut jobs: mpsc::Receiver<Job>) {
+    let mut worker = Worker {
+        site,
+        session: Some(session),
+        frozen: None,
+        protected: true,
+        strict: false,
+    };
+    worker.begin_lenient().await;
+    while let Some(Job { id, step, cancel }) = jobs.recv().await {
+        let name = format!("{step:?}");
+        let opened = matches!(step, Step::Unlock);
+        let began = tokio::time::Instant::now();
+        let result = tokio::select! {
+            result = worker.run(step) => result.unwrap_or_else(|error| StepResult::Failed(chain(&error))),
+            () = cancel.cancelled() => StepResult::Failed("given up".to_owned()),
+        };
+        if matches!(result, StepResult::Failed(_)) {
+            // A privilege that was granted meanwhile counts for new sessions only.
+            worker.session = None;
+        }
+        let took_ms = began.elapsed().as_secs_f64() * 1e3;
+        match &result {
+            StepResult::Failed(why) => tracing::warn!(step = name, took_ms, why, "step failed"),
+            StepResult::Done(_) | StepResult::Written(_) | StepResult::Frozen(_) => {
+                tracing::info!(step = name, took_ms, "step done");
+            }
+        }
+        if worker.site.events.send(Event::StepDone { id, result }).await.is_err() {
+            return;
+        }
+        if opened && let Err(error) = worker.tidy().await {
+            tracing::warn!(error = %chain(&error), "the new primary still knows its former source");
+        }
+    }
+}
+
+struct Worker {
+    site: Arc<Site>,
+    session: Option<Session>,
+    /// Held commits; dropping it lets them go.
+    frozen: Option<Frozen>,
+    /// Commits wait for an acknowledgement; else it was agreed that they do not.
+    protected: bool,
+    /// Clients of a primary have InnoDB's strict mode.
+    strict: bool,
+}
+
+impl Worker {
+    /// Appliers carry out whatever the primary did, so strict mode is off until a promotion.
+    async fn begin_lenient(&mut self) {
+        let site = self.site.clone();
+        if let Ok(session) = self.session().await {
+            refill::begin(&site, session).await;
+            if let Err(error) = forestall(session, LIMIT).await {
+                tracing::warn!(error = %chain(&error), "a filter may leave out what the primary does");
+            }
+        }
+        let before = async { set_strict(self.session().await?, false, LIMIT).await };
+        match before.await {
+            Ok(before) => self.strict = before,
+            Err(error) => {
+                tracing::warn!(error = %chain(&error), "definitions that are not strict may stop replication");
+            }
+        }
+    }
+
+    async fn attach(&mut self, local: GtidSet, expendable: GtidSet) -> Result<(), ActError> {
+        let source = Source {
+            local,
+            ..self.site.source.clone()
+        };
+        let backlog = if expendable.is_empty() {
+            Backlog::Refuse
+        } else {
+            Backlog::CoveredBy(expendable)
+        };
+        let session = self.session().await?;
+        if resume(session, &source, LIMIT).await? {
+            return Ok(());
+        }
+        match attach(session, &source, &backlog, LIMIT).await {
+            // A busy replica always lacks a few of the last ones, and the new primary waits for it.
+            Err(ActError::Unapplied { received, .. }) => {
+                drain(session, &received, CATCH_UP_MAX).await?;
+                attach(session, &source, &backlog, LIMIT).await
+            }
+            attached => attached,
+        }
+    }
+
+    async fn run(&mut self, step: Step) -> Result<StepResult, ActError> {
+        match step {
+            Step::Salvage => {
+                salvage(self.session().await?, DRAIN_MAX * 60).await?;
+            }
+            Step::StopReceiving => {
+                let stopped = stop_receiving(self.session().await?, STOP_MAX).await?;
+                return Ok(StepResult::Done(stopped.facts.report(self.site.mood.lag())));
+            }
+            Step::Drain { received } => {
+                let session = self.session().await?;
+                lift_delay(session, DRAIN_MAX * 60).await?;
+                drain(session, &received, DRAIN_MAX).await?;
+            }
+            Step::Attach {
+                source_local,
+                expendable,
+                ..
+            } => self.attach(source_local, expendable).await?,
+            Step::Arm => {
+                if self.strict {
+                    set_strict(self.session().await?, true, LIMIT).await?;
+                }
+                let facts = arm(self.session().await?, LIMIT).await?;
+                return Ok(StepResult::Done(facts.report(None)));
+            }
+            Step::WriteEpoch { epoch, operation } => {
+                let node = self.site.node.clone();
+                let row = EpochRow {
+                    epoch,
+                    operation,
+                    node,
+                    protected: self.protected,
+                };
+                let gtid = write_epoch_row(self.session().await?, &row, ROW_MAX).await?;
+                return Ok(StepResult::Written(gtid));
+            }
+            Step::Protect { on } => {
+                protect(self.session().await?, on, LIMIT).await?;
+                self.protected = on;
+            }
+            Step::Unlock => {
+                let (protected, site) = (self.protected, self.site.clone());
+                refill::settle(&site, self.session().await?).await;
+                let facts = open_writes(self.session().await?, Events::On, protected, LIMIT).await?;
+                return Ok(StepResult::Done(facts.report(None)));
+            }
+            Step::Freeze { limit } => {
+                let frozen = act::freeze(&self.site.connector, limit).await?;
+                let position = frozen.position().clone();
+                self.frozen = Some(frozen);
+                return Ok(StepResult::Frozen(position));
+            }
+            Step::Thaw => {
+                if let Some(frozen) = self.frozen.take() {
+                    frozen.thaw(LIMIT).await?;
+                }
+            }
+        }
+        Ok(StepResult::Done(self.facts().await?))
+    }
+
+    /// What a promotion leaves to do once clients are served.
+    async fn tidy(&mut self) -> Result<(), ActError> {
+        forget_source(self.session().await?, LIMIT).await
+    }
+
+    async fn session(&mut self) -> Result<&mut Session, SqlError> {
+        if self.session.as_ref().is_none_or(Session::is_broken) {
+            self.session = None;
+        }
+        match self.session {
+            Some(ref mut session) => Ok(session),
+            None => {
+                let session = self.site.connector.connect(LIMIT).await?;
+                Ok(self.session.insert(session))
+            }
+        }
+    }
+
+    async fn facts(&mut self) -> Result<ServerFacts, SqlError> {
+        let lag = self.site.mood.lag();
+        Ok(observe(self.session().await?, LIMIT).await?.report(lag))
+    }
+}
