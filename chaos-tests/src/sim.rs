@@ -5,18 +5,15 @@
 //!
 //! ```text
 //!   kernel ── virtual time: queue, clocks, chance, network, trace      hosts, links, ledger ── what there is
-//!   config ── the seed's choices               faults ── what goes wrong        clients ── what is asked meanwhile
-//!   world ─── takes the next event ── supervisors, agents, routers ── shells around the real machines
-//!               raft ── an agreed log with a leader    network ── links, partitions     replication ── streams, acks
-//!               mariadb, servers, commits ── a database that obeys the measured facts M1 to M14
+//!   config ── the seed's choices               faults ── what goes wrong
+//!   world ─── takes the next event
+//!     tier/ ───── the agreed log, links and partitions; shells around the real supervisor and router machines
+//!     mariadb/ ── the agent's shell, clients, and a database that obeys the measured facts M1 to M14
 //!   oracle, truth ── the invariants, where they could be broken      liveness ── the way back after the last fault
 //! ```
 //!
 //! Start with [`run`], then `world.rs`.
 
-mod agents;
-mod clients;
-mod commits;
 mod config;
 mod event;
 mod faults;
@@ -26,14 +23,9 @@ mod ledger;
 mod links;
 mod liveness;
 mod mariadb;
-mod network;
 mod oracle;
-mod raft;
-mod replication;
-mod routers;
 mod sabotage;
-mod servers;
-mod supervisors;
+mod tier;
 mod truth;
 mod world;
 

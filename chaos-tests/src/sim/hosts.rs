@@ -12,7 +12,7 @@ use quorate_supervisor::machine as supervisor;
 use super::event::What;
 use super::kernel::clock::{Clock, Micros};
 use super::kernel::rng::Rng;
-use super::mariadb::{Disk, Server};
+use super::mariadb::database::{Disk, Server};
 
 /// One node: its disk, its server, its agent.
 #[derive(Debug)]

@@ -7,7 +7,7 @@ use quorate_model::{DoorState, Epoch, NodeId, Phase, State};
 
 use super::kernel::clock::Micros;
 use super::ledger::{Breach, Promise};
-use super::servers::step_epoch;
+use super::mariadb::servers::step_epoch;
 use super::world::World;
 
 impl World {

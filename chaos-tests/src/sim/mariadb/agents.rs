@@ -6,11 +6,11 @@ mod rebuild;
 use quorate_agent::machine::{Door, Durable, Event, Identity, Machine, Settings};
 use quorate_model::DoorState;
 
-use super::event::What;
-use super::kernel::clock::Micros;
-use super::links::Dialler;
-use super::sabotage::Sabotage;
-use super::world::World;
+use crate::sim::event::What;
+use crate::sim::kernel::clock::Micros;
+use crate::sim::links::Dialler;
+use crate::sim::sabotage::Sabotage;
+use crate::sim::world::World;
 
 impl World {
     pub(crate) fn start_agent(&mut self, at: usize) {

@@ -3,11 +3,11 @@
 use quorate_model::{ClusterId, Epoch, RouteTable};
 use quorate_router::machine::{Effect, Event, Load, Machine};
 
-use super::event::{Upward, What};
-use super::kernel::clock::Micros;
-use super::links::Dialler;
-use super::sabotage::Sabotage;
-use super::world::World;
+use crate::sim::event::{Upward, What};
+use crate::sim::kernel::clock::Micros;
+use crate::sim::links::Dialler;
+use crate::sim::sabotage::Sabotage;
+use crate::sim::world::World;
 
 const TICK: Micros = 250_000;
 

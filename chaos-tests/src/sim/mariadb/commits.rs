@@ -3,10 +3,10 @@
 use quorate_agent::machine::{Event, StepResult};
 use quorate_model::Epoch;
 
-use super::event::{Answer, What};
-use super::kernel::clock::Micros;
-use super::mariadb::{Freeze, Txn, Waiter};
-use super::world::World;
+use crate::sim::event::{Answer, What};
+use crate::sim::kernel::clock::Micros;
+use crate::sim::mariadb::database::{Freeze, Txn, Waiter};
+use crate::sim::world::World;
 
 impl World {
     /// A commit: into the binlog, then to whoever acknowledges (AFTER_SYNC).

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use quorate_model::{Cause, Change, Command, Phase, Reply, State};
 use quorate_supervisor::machine::{self as supervisor, ProposalOutcome};
 
-use super::event::What;
-use super::kernel::clock::Micros;
-use super::world::{VOTERS, World};
+use crate::sim::event::What;
+use crate::sim::kernel::clock::Micros;
+use crate::sim::world::{VOTERS, World};
 
 const BEAT: Micros = 80_000;
 

@@ -3,10 +3,10 @@
 use quorate_agent::machine::{Binlog, Disk, Event, Probe, Step, StepResult};
 use quorate_model::{Epoch, IoThread};
 
-use super::event::What;
-use super::mariadb::{Freeze, Server, Txn, Waiter};
-use super::sabotage::Sabotage;
-use super::world::World;
+use crate::sim::event::What;
+use crate::sim::mariadb::database::{Freeze, Server, Txn, Waiter};
+use crate::sim::sabotage::Sabotage;
+use crate::sim::world::World;
 
 impl World {
     pub(crate) fn start_server(&mut self, at: usize, boot: u64, binlog: Binlog) {

@@ -3,10 +3,10 @@
 use quorate_agent::machine::{Event, Target};
 use quorate_model::IoThread;
 
-use super::event::What;
-use super::kernel::clock::Micros;
-use super::sabotage::Sabotage;
-use super::world::World;
+use crate::sim::event::What;
+use crate::sim::kernel::clock::Micros;
+use crate::sim::sabotage::Sabotage;
+use crate::sim::world::World;
 
 /// The primary's sign of life on an idle stream.
 const HEARTBEAT: Micros = 250_000;

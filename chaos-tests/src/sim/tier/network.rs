@@ -4,10 +4,10 @@ use quorate_agent::machine as agent;
 use quorate_router::machine as router;
 use quorate_supervisor::machine as supervisor;
 
-use super::event::{Downward, Upward, What};
-use super::kernel::clock::Micros;
-use super::links::{Dialler, Lane};
-use super::world::World;
+use crate::sim::event::{Downward, Upward, What};
+use crate::sim::kernel::clock::Micros;
+use crate::sim::links::{Dialler, Lane};
+use crate::sim::world::World;
 
 /// A message waits so long for a path before it is tried again, as TCP would.
 const RETRANSMIT: Micros = 40_000;

@@ -5,10 +5,10 @@ use std::time::Duration;
 use quorate_model::{UnixMillis, VoterView};
 use quorate_supervisor::machine::{Asked, Effect, Event, Machine, Request, Settings};
 
-use super::event::{Downward, What};
-use super::kernel::clock::Micros;
-use super::links::Dialler;
-use super::world::{VOTERS, World};
+use crate::sim::event::{Downward, What};
+use crate::sim::kernel::clock::Micros;
+use crate::sim::links::Dialler;
+use crate::sim::world::{VOTERS, World};
 
 const TICK: Micros = 40_000;
 

@@ -2,11 +2,11 @@
 
 use quorate_model::DoorState;
 
-use super::event::{Answer, What};
-use super::hosts::{Asked, Session};
-use super::kernel::clock::Micros;
-use super::mariadb::Waiter;
-use super::world::World;
+use crate::sim::event::{Answer, What};
+use crate::sim::hosts::{Asked, Session};
+use crate::sim::kernel::clock::Micros;
+use crate::sim::mariadb::database::Waiter;
+use crate::sim::world::World;
 
 /// A client gives up waiting after this; what it asked for may have happened.
 const PATIENCE: Micros = 2_500_000;

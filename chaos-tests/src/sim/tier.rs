@@ -1,0 +1,6 @@
+//! The simulated parts that know no database: Raft, links, supervisors and routers.
+
+pub(super) mod network;
+pub(super) mod raft;
+pub(super) mod routers;
+pub(super) mod supervisors;
