@@ -22,6 +22,7 @@
 //! never killed, since killing a commit that waits for an acknowledgement confirms it. And a server that may have
 //! waiting commits is stopped by SIGKILL only.
 
+pub mod accounts;
 pub mod act;
 pub mod applier;
 pub mod backup;

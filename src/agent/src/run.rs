@@ -23,7 +23,7 @@ use crate::host::health;
 use crate::host::links::{Frame, Link};
 use crate::host::memory;
 use crate::host::signals::Signals;
-use crate::mariadb::door::{Gate, Listener, Searches, room_to_wait};
+use crate::mariadb::door::{Gate, Listener, Passwords, Searches, room_to_wait};
 use crate::mariadb::feed::{Answers, Caller, OwnServer, Relay, Stream};
 use crate::mariadb::machine;
 use crate::mariadb::machine::{Event, Job, Machine, Target};
@@ -140,6 +140,7 @@ impl Agent {
             tasks: self.tasks.clone(),
             donor: donor.clone(),
             waiting: room_to_wait(),
+            passwords: Passwords::new(site.clone()),
             searches: Searches::new(site.secrets.replication.clone()),
             site: site.clone(),
         };

@@ -4,7 +4,7 @@
 //! length-prefixed JSON frames. A *door* is greeted with the same frames and then carries raw bytes. Every peer's name
 //! is its certificate's name. [`pki`] makes such certificates; [`clock`] is the only place that reads a clock.
 //! Until a peer has proven that name, [`strangers`] bounds what it can hold; [`open_port`] does where nobody has to.
-//! [`binlog`] is what an agent shows a router of its server's.
+//! [`binlog`] is what an agent shows a router of its server's, [`login`] how it checks the passwords of a router's clients.
 //! Operators talk REST: [`rest`] has its types, [`client`] speaks it. A router in a pod gets its certificate there ([`enrolment`]).
 //!
 //! ```text
@@ -21,6 +21,7 @@ pub mod enrolment;
 pub mod files;
 pub mod link;
 pub mod log_limit;
+pub mod login;
 pub mod open_port;
 pub mod pki;
 pub mod redis;

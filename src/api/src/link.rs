@@ -158,6 +158,9 @@ pub enum Purpose {
         /// others it is a login.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         searches: bool,
+        /// Wants to ask about accounts. Agents that know of it answer [`DoorWelcome::Accounts`]; for the others it is a login.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        accounts: bool,
     },
     /// A replica's receiving thread.
     Replicate {
@@ -200,6 +203,11 @@ pub enum LoginAs {
 pub enum DoorWelcome {
     /// Raw bytes (or failsafe frames) follow.
     Admitted {
+        /// The door's epoch.
+        epoch: Epoch,
+    },
+    /// The peer sends a [`Question`](crate::login::Question).
+    Accounts {
         /// The door's epoch.
         epoch: Epoch,
     },

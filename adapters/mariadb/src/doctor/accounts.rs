@@ -154,8 +154,8 @@ fn judge_router(found: Option<&Privileges>) -> Option<Finding> {
 
 /// Given by hand, or by the advice of an earlier version.
 fn judge_excess(found: &Privileges) -> Option<Finding> {
-    let (name, bit) = ROUTER_EXCESS;
-    (found.access & bit != 0).then(|| Finding {
+    let (name, _) = ROUTER_EXCESS.iter().find(|(_, bit)| found.access & bit != 0)?;
+    Some(Finding {
         code: "account.router_binlog".to_owned(),
         severity: Severity::Warning,
         problem: format!("{ROUTER_USER}@localhost holds {name}"),
@@ -280,11 +280,7 @@ mod tests {
         );
         let missing = judge_router(None).unwrap();
         assert_eq!(missing.code, "account.router_missing");
-        for part in [
-            "CREATE USER",
-            "GRANT PROCESS, REFERENCES, BINLOG MONITOR ON *.*",
-            "`router`",
-        ] {
+        for part in ["CREATE USER", "GRANT PROCESS, REFERENCES ON *.*", "`router`"] {
             assert!(missing.remedy.contains(part), "{}", missing.remedy);
         }
     }
@@ -336,7 +332,8 @@ mod tests {
             judge_excess(&privileges).map(|found| found.code)
         };
         assert_eq!(judge(1_575_168).as_deref(), Some("account.router_binlog"));
-        assert_eq!(judge(1_050_880), None);
+        assert!(judge(1_050_880).is_some(), "BINLOG MONITOR shows every statement");
+        assert_eq!(judge(2_304), None);
     }
 
     #[test]

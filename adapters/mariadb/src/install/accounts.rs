@@ -27,15 +27,17 @@ pub(crate) const AGENT_PRIVILEGES: [&str; 14] = [
     "READ ONLY ADMIN",          // read_only, and the epoch row before writes open
 ];
 
-/// What the routers' account may do beyond reading `mysql.global_priv` and `quorate.*`; the doctor checks these.
-pub(crate) const ROUTER_PRIVILEGES: [(&str, u64); 3] = [
-    ("PROCESS", 1 << 8),         // whether a statement whose client was lost still runs
-    ("REFERENCES", 1 << 11),     // columns of tables, not their rows: which one is AUTO_INCREMENT
-    ("BINLOG MONITOR", 1 << 20), // binlog positions
+/// What the routers' account may do beyond reading `quorate.*`; the doctor checks these.
+pub(crate) const ROUTER_PRIVILEGES: [(&str, u64); 2] = [
+    ("PROCESS", 1 << 8),     // whether a statement whose client was lost still runs
+    ("REFERENCES", 1 << 11), // columns of tables, not their rows: which one is AUTO_INCREMENT
 ];
 
 /// What the routers' account had before agents read the binlog for it. Its password lies beside every application.
-pub(crate) const ROUTER_EXCESS: (&str, u64) = ("REPLICATION SLAVE", 1 << 19);
+pub(crate) const ROUTER_EXCESS: [(&str, u64); 2] = [
+    ("REPLICATION SLAVE", 1 << 19),
+    ("BINLOG MONITOR", 1 << 20), // SHOW BINLOG EVENTS has the text of every statement, passwords included
+];
 
 /// Where a server notes how far it has replicated, as it makes the table itself. Without it, it replicates nothing.
 const POSITIONS: &str = "CREATE TABLE IF NOT EXISTS mysql.gtid_slave_pos (domain_id INT UNSIGNED NOT NULL, \
@@ -70,6 +72,12 @@ pub fn restore(secrets: &Secrets) -> String {
             grants.join("; ")
         ));
     }
+    if let Some(name) = secrets.router.as_ref().map(at_localhost) {
+        sql.push_str(&format!(
+            "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END; {}; REVOKE SELECT ON mysql.global_priv FROM {name}; END;\n",
+            router_revocation(&name)
+        ));
+    }
     sql.push_str("SET GLOBAL strict_password_validation=@strict;\n");
     sql.push_str(POSITIONS);
     sql
@@ -89,10 +97,7 @@ pub(super) fn own(secrets: &Secrets) -> Vec<(&Account, Vec<String>)> {
         ),
     ];
     if let Some(router) = &secrets.router {
-        let name = at_localhost(router);
-        let mut statements = router_grants(&name).to_vec();
-        statements.push(router_revocation(&name));
-        accounts.push((router, statements));
+        accounts.push((router, router_grants(&at_localhost(router)).to_vec()));
     }
     accounts
 }
@@ -110,18 +115,20 @@ fn agent_grants(account: &str) -> [String; 5] {
 }
 
 /// The statements that give the routers' account what it needs.
-pub(crate) fn router_grants(account: &str) -> [String; 3] {
+pub(crate) fn router_grants(account: &str) -> [String; 2] {
     let global: Vec<&str> = ROUTER_PRIVILEGES.iter().map(|(name, _)| *name).collect();
     [
         format!("GRANT {} ON *.* TO {account}", global.join(", ")),
-        format!("GRANT SELECT ON mysql.global_priv TO {account}"),
         format!("GRANT SELECT ON quorate.* TO {account}"),
     ]
 }
 
 /// The statement that takes from the routers' account what it needs no more. No error if it has not got it.
 pub(crate) fn router_revocation(account: &str) -> String {
-    format!("REVOKE {} ON *.* FROM {account}", ROUTER_EXCESS.0)
+    format!(
+        "REVOKE {} ON *.* FROM {account}",
+        ROUTER_EXCESS.map(|(name, _)| name).join(", ")
+    )
 }
 
 pub(super) fn at_localhost(account: &Account) -> String {

@@ -6,9 +6,10 @@ use quorate_mariadb::doctor::{Role, examine};
 use crate::support::{LIMIT, Node, secrets};
 
 /// What a statement on the primary can do to all nodes at once.
-const DAMAGES: [&str; 7] = [
-    // What routers had before agents read the binlog for them.
-    "GRANT REPLICATION SLAVE ON *.* TO quorate_router@localhost",
+const DAMAGES: [&str; 8] = [
+    // What routers had before agents read the binlog and checked passwords for them.
+    "GRANT SELECT ON mysql.global_priv TO quorate_router@localhost",
+    "GRANT REPLICATION SLAVE, BINLOG MONITOR ON *.* TO quorate_router@localhost",
     "REVOKE ALL PRIVILEGES, GRANT OPTION FROM quorate_agent@localhost",
     "REVOKE SELECT ON mysql.global_priv FROM quorate_agent@localhost",
     "DROP USER quorate_agent@localhost, quorate_repl@localhost, quorate_router@localhost",
@@ -33,7 +34,9 @@ async fn an_account_that_all_nodes_lack_is_back_at_the_next_start() {
         node.client("quorate_repl", "repl-secret").await;
         let mut router = node.client("quorate_router", "router-secret").await;
         let grants: Vec<String> = router.query("SHOW GRANTS").await.unwrap();
-        assert!(!grants.concat().contains("REPLICATION SLAVE"), "{grants:?}");
+        for excess in ["REPLICATION SLAVE", "BINLOG MONITOR", "global_priv"] {
+            assert!(!grants.concat().contains(excess), "{grants:?}");
+        }
         let facts = node.facts().await;
         assert!(
             facts.binlog_state.is_empty() && facts.local.is_empty(),

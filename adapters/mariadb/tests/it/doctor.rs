@@ -178,11 +178,8 @@ async fn the_routers_account_reads_what_it_must_and_writes_nothing_and_is_missed
     node.open_for_test().await;
     let mut router = node.client("quorate_router", "router-secret").await;
     for sql in [
-        "SELECT Priv FROM mysql.global_priv",
         "SELECT epoch FROM quorate.epoch",
         "SELECT id FROM information_schema.processlist",
-        "SHOW BINARY LOGS",
-        "SHOW BINLOG EVENTS LIMIT 1",
         "SELECT @@gtid_binlog_pos, @@gtid_slave_pos",
     ] {
         router.query_drop(sql).await.unwrap();
@@ -190,13 +187,18 @@ async fn the_routers_account_reads_what_it_must_and_writes_nothing_and_is_missed
     for sql in [
         "DELETE FROM quorate.epoch",
         "SELECT * FROM mysql.user",
+        "SELECT Priv FROM mysql.global_priv",
+        "SHOW CREATE USER admin@localhost",
+        "SHOW GRANTS FOR admin@localhost",
+        "SHOW BINLOG EVENTS LIMIT 1",
+        "SHOW RELAYLOG EVENTS LIMIT 1",
         "CREATE DATABASE app",
     ] {
         assert!(router.query_drop(sql).await.is_err(), "{sql}");
     }
     let mut admin = node.admin().await;
     admin
-        .query_drop("REVOKE BINLOG MONITOR ON *.* FROM quorate_router@localhost")
+        .query_drop("REVOKE PROCESS ON *.* FROM quorate_router@localhost")
         .await
         .unwrap();
     assert_eq!(

@@ -10,6 +10,7 @@ use crate::world::World;
 
 pub(super) const CASES: &[Case] = &[
     ("s71_a_changed_password_counts_at_once", s71_password),
+    ("s71_agents_check_every_kind_of_password", s71_kinds),
     ("s71_granted_and_revoked_rights_count_at_once", s71_rights),
     ("s71_rights_of_a_moment_are_left_in_no_connection", s71_passing),
     (
@@ -58,6 +59,33 @@ fn s71_password(world: &World) -> Result<()> {
     let error = shut_out(&someone(world, "changing", "p5")?)?;
     ensure!(error.code == 1045, "{error}");
     Ok(())
+}
+
+/// The router has no hashes: the first login with each password is checked by an agent.
+fn s71_kinds(world: &World) -> Result<()> {
+    let mut admin = world.admin()?;
+    let native = |password| format!("mysql_native_password USING PASSWORD('{password}')");
+    admin.run(&format!(
+        "CREATE OR REPLACE USER `zwölf`@'%' IDENTIFIED VIA {} OR {}",
+        native("one"),
+        native("two")
+    ))?;
+    let wrong = someone(world, "zwölf", "three")?;
+    // More guesses than an agent checks in a second, ahead of the first right password.
+    std::thread::scope(|scope| {
+        let guesses: Vec<_> = (0..15).map(|_| scope.spawn(|| shut_out(&wrong))).collect();
+        Session::open(&someone(world, "zwölf", "one")?)?;
+        for guess in guesses {
+            let error = guess.join().ok().context("a client panicked")??;
+            ensure!(error.code == 1045, "{error}");
+        }
+        Ok(())
+    })?;
+    Session::open(&someone(world, "zwölf", "two")?)?;
+    admin.run("ALTER USER `zwölf`@'%' IDENTIFIED BY ''")?;
+    Session::open(&someone(world, "zwölf", "")?)?;
+    ensure!(shut_out(&someone(world, "zwölf", "one")?)?.code == 1045);
+    admin.run("DROP USER `zwölf`@'%'").map(drop)
 }
 
 fn s71_rights(world: &World) -> Result<()> {

@@ -14,6 +14,7 @@ mod failover;
 mod lease;
 mod local;
 mod overhead;
+mod passwords;
 mod process;
 mod rate;
 mod rebuild;

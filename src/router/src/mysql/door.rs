@@ -35,6 +35,8 @@ enum Errand {
     Login(Access, LoginAs),
     /// An agent of before takes it for the router's own login.
     Search,
+    /// Likewise.
+    Accounts(Access),
 }
 
 /// Who speaks next at the other end.
@@ -42,7 +44,7 @@ enum Errand {
 pub(crate) enum Passed {
     /// The server, with its greeting.
     ToServer(DoorStream),
-    /// Its agent, which waits for a search. Only who asked for one gets there.
+    /// Its agent, which waits for a search or a question about accounts.
     ToAgent(DoorStream),
 }
 
@@ -103,6 +105,12 @@ impl Visitor {
             .await
     }
 
+    /// One attempt, for a question about accounts.
+    pub(crate) async fn accounts(&self, door: &Endpoint, epoch: Epoch, access: Access) -> Result<Passed, DoorError> {
+        self.within_limit(self.pass(door, epoch, Errand::Accounts(access), None::<fn()>))
+            .await
+    }
+
     /// As [`Visitor::knock`], for an application; `announced` if a PROXY header goes first. A writer who comes before the door is open waits for it, and must leave when the epoch ends.
     /// `at_door` is called when everything is done that costs somebody work, and only the door's answer is missing.
     pub(crate) async fn wait_at(
@@ -141,8 +149,10 @@ impl Visitor {
             .await
             .map_err(DoorError::Tls)?;
         let searches = matches!(errand, Errand::Search);
+        let accounts = matches!(errand, Errand::Accounts(_));
         let (access, login) = match errand {
             Errand::Login(access, login) => (access, login),
+            Errand::Accounts(access) => (access, LoginAs::Router),
             Errand::Search => (Access::Write, LoginAs::Router),
         };
         let purpose = Purpose::Client {
@@ -152,6 +162,7 @@ impl Visitor {
             waits: at_door.is_some() && access == Access::Write,
             login: Some(login),
             searches,
+            accounts,
         };
         let hello = DoorHello {
             protocol: PROTOCOL,
@@ -165,10 +176,12 @@ impl Visitor {
         }
         match link::receive(&mut stream).await.map_err(DoorError::Talk)? {
             DoorWelcome::Admitted { epoch: theirs } if theirs == epoch => Ok(Passed::ToServer(stream)),
-            DoorWelcome::Searches { epoch: theirs } if theirs == epoch => Ok(Passed::ToAgent(stream)),
-            DoorWelcome::Admitted { epoch: theirs } | DoorWelcome::Searches { epoch: theirs } => {
-                Err(DoorError::OtherEpoch(theirs))
+            DoorWelcome::Searches { epoch: theirs } | DoorWelcome::Accounts { epoch: theirs } if theirs == epoch => {
+                Ok(Passed::ToAgent(stream))
             }
+            DoorWelcome::Admitted { epoch: theirs }
+            | DoorWelcome::Searches { epoch: theirs }
+            | DoorWelcome::Accounts { epoch: theirs } => Err(DoorError::OtherEpoch(theirs)),
             DoorWelcome::Refused { code, epoch, why } => Err(DoorError::Refused { code, epoch, why }),
         }
     }

@@ -19,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::gate::{Gate, Guest, Pass, Refusal};
+use super::passwords::Passwords;
 use super::searches::Searches;
 use super::terms::Terms;
 use super::{client, failsafe, replica};
@@ -48,6 +49,8 @@ const STRANGERS: Places = Places {
 };
 /// Questions to one agent that wait at once.
 const ASKS_MAX: usize = 4;
+/// For a question about accounts and its answer; longer than a router waits.
+const QUESTION_MAX: Duration = Duration::from_secs(10);
 /// After a failure to accept, for instance because of too many open files.
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -68,6 +71,7 @@ pub(crate) struct Listener {
     pub(crate) waiting: Semaphore,
     /// Shows routers what became of their statements.
     pub(crate) searches: Searches,
+    pub(crate) passwords: Passwords,
     pub(crate) site: Arc<Site>,
 }
 
@@ -160,7 +164,11 @@ impl Listener {
                 waits,
                 login,
                 searches,
+                accounts,
             } => {
+                if accounts {
+                    return self.accounts(tls, router, write, epoch).await;
+                }
                 if searches {
                     return self.search(tls, router, epoch).await;
                 }
@@ -202,6 +210,32 @@ impl Listener {
                 self.searches.serve(tls, &self.socket, &pass, router).await
             }
             Err(Refusal { code, epoch, why }) => refuse(&mut tls, code, epoch, why).await,
+        }
+    }
+
+    /// Under the same conditions as a client.
+    async fn accounts(
+        &self,
+        mut tls: TlsStream<TcpStream>,
+        router: RouterId,
+        write: bool,
+        epoch: Epoch,
+    ) -> io::Result<()> {
+        let guest = Guest::Client {
+            router: Some(router.clone()),
+            write,
+            epoch,
+        };
+        let pass = match self.gate.admit(guest, None) {
+            Ok(pass) => pass,
+            Err(Refusal { code, epoch, why }) => return refuse(&mut tls, code, epoch, why).await,
+        };
+        send(&mut tls, &DoorWelcome::Accounts { epoch: pass.epoch })
+            .await
+            .map_err(broken)?;
+        tokio::select! {
+            served = timeout(QUESTION_MAX, Box::pin(self.passwords.serve(tls, router))) => served?.map_err(broken),
+            () = pass.cut.cancelled() => Ok(()),
         }
     }
 

@@ -3,7 +3,8 @@
 //! Peers come over mutual TLS and say who they are and under which epoch; [`gate`] decides. Then bytes are relayed to the
 //! server's unix socket: those of clients as they are while the lease holds ([`client`]), those of replicas with their
 //! acknowledgements held back unless they are in the ack set ([`replica`]). A client that reads the binlog never
-//! acknowledges ([`reader`]). Routers are shown what became of their own statements ([`searches`]). Quorate's own accounts are not for clients ([`terms`]).
+//! acknowledges ([`reader`]). Routers are shown what became of their own statements ([`searches`]), and their clients' passwords are
+//! checked for them ([`passwords`]). Quorate's own accounts are not for clients ([`terms`]).
 
 mod accept;
 mod client;
@@ -13,6 +14,7 @@ mod failsafe;
 mod gate;
 mod login;
 mod packets;
+mod passwords;
 mod pump;
 mod reader;
 mod replica;
@@ -21,5 +23,6 @@ mod terms;
 
 pub(crate) use accept::{Listener, room_to_wait};
 pub(crate) use gate::Gate;
+pub(crate) use passwords::Passwords;
 pub(crate) use pump::Buffer;
 pub(crate) use searches::Searches;

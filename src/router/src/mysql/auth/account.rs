@@ -2,10 +2,10 @@
 
 use std::cmp::Reverse;
 
+use quorate_api::login::ed25519::{self, PublicKey};
+use quorate_api::login::native::{self, Stage2};
 use serde::Deserialize;
 
-use super::ed25519::{self, PublicKey};
-use super::native::{self, Stage2};
 use super::pattern::{Origin, Pattern};
 
 /// An account.
@@ -22,6 +22,8 @@ pub(crate) struct Account {
     pub(crate) needs_tls: bool,
     /// Whether it has the privilege PROCESS.
     pub(crate) sees_processes: bool,
+    /// Of its passwords, if an agent has listed it without their hashes.
+    pub(crate) version: Option<u64>,
 }
 
 /// PROCESS among the bits of `access`.
@@ -32,9 +34,9 @@ const PROCESS: u64 = 1 << 8;
 pub(crate) enum Method {
     /// `mysql_native_password` with an empty hash: no password.
     Nothing,
-    /// `mysql_native_password`; without a hash nobody gets in.
+    /// `mysql_native_password`; without a hash only an agent can check it.
     Native(Option<Stage2>),
-    /// `ed25519`; without a key nobody gets in.
+    /// `ed25519`; without a key likewise.
     Ed25519(Option<PublicKey>),
     /// A plugin that needs more than the router can have.
     Other(String),
@@ -84,6 +86,7 @@ impl Account {
             methods,
             needs_tls: found.ssl_type > 0,
             sees_processes: found.access & PROCESS != 0,
+            version: None,
         })
     }
 

@@ -1,4 +1,4 @@
-//! The servers' accounts, read through the router's own connection and kept until something newer is needed.
+//! The servers' accounts, as an agent lists them, kept until something newer is needed.
 //!
 //! ```text
 //!   login ── find ──► the latest snapshot          no IO
@@ -12,30 +12,35 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::chain;
+use quorate_api::login::Proof;
+use quorate_model::Endpoint;
 use thiserror::Error;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::account::Account;
+use super::agents::{Agents, AskError};
 use super::pattern::Origin;
 use super::rows::QueryError;
 use super::service::{Service, ServiceError, ServiceLogin};
-use crate::core::route::{Access, Route};
-use crate::mysql::door::Visitor;
+use super::withheld::{Verifier, Withheld};
+use crate::core::route::Access;
 
 /// Least time between the beginnings of two reads: wrong passwords must not become queries at the servers.
 const READ_EVERY_MIN: Duration = Duration::from_millis(500);
 /// For one read, its login included.
 const READ_MAX: Duration = Duration::from_secs(5);
 
-/// The hashes, at one moment.
+/// The accounts, at one moment.
 #[derive(Debug)]
 pub(crate) struct Snapshot {
     /// The servers' version, as they greet.
     pub(crate) version: String,
     /// By user, in the server's order; the anonymous ones under the empty name.
     accounts: HashMap<String, Vec<Arc<Account>>>,
+    /// By [`Account::version`].
+    withheld: HashMap<u64, Arc<Withheld>>,
     begun: Instant,
 }
 
@@ -55,8 +60,7 @@ pub(crate) struct Keeper {
 
 /// Where to read.
 pub(crate) struct Source {
-    pub(crate) visitor: Arc<Visitor>,
-    pub(crate) routes: watch::Receiver<Route>,
+    pub(crate) agents: Agents,
     pub(crate) account: ServiceLogin,
     /// How often to read when nobody asks.
     pub(crate) every: Duration,
@@ -146,8 +150,23 @@ impl Snapshot {
         Self {
             version,
             accounts,
+            withheld: HashMap::new(),
             begun,
         }
+    }
+
+    /// What accepts a proof for an account that is listed without its hashes; none if the proof is wrong.
+    pub(super) async fn verifier(
+        &self,
+        account: &Account,
+        proof: &Proof,
+        limit: Duration,
+    ) -> Result<Option<Verifier>, Unread> {
+        let Some(withheld) = account.version.and_then(|version| self.withheld.get(&version)) else {
+            return Ok(None);
+        };
+        let found = withheld.verifier((&account.user, &account.host), proof, limit).await;
+        found.map_err(|error| Unread(chain(&error)))
     }
 
     /// The account that the server would take.
@@ -170,14 +189,15 @@ impl Keeper {
         let mut told = None;
         loop {
             let begun = Instant::now();
+            let last = self.state.borrow().snapshot.clone();
             tokio::select! {
                 () = stop.cancelled() => return,
                 // The server that is being asked may never answer.
-                () = source.next_epoch() => {
+                () = source.agents.next_epoch() => {
                     connection = None;
                     continue;
                 }
-                outcome = source.read(&mut connection, self.state.borrow().snapshot.is_none()) => {
+                outcome = source.read(&mut connection, last.as_deref()) => {
                     self.publish(outcome, begun, &mut told);
                 }
             }
@@ -191,7 +211,7 @@ impl Keeper {
 
     /// Resolves when a read is wanted, or when a failed one may now succeed.
     async fn needed(&self, source: &Source, begun: Instant) {
-        let mut routes = source.routes.clone();
+        let mut routes = source.agents.routes.clone();
         routes.mark_unchanged();
         if self.state.borrow().failure.is_some() {
             tokio::select! {
@@ -255,33 +275,64 @@ impl From<ServiceError> for Failed {
 }
 
 impl Source {
-    /// Resolves when another epoch begins.
-    async fn next_epoch(&self) {
-        let mut routes = self.routes.clone();
-        let epoch = routes.borrow().epoch();
-        if routes.wait_for(|route| route.epoch() != epoch).await.is_err() {
-            // The router stops, which the caller sees by itself.
-            std::future::pending::<()>().await;
-        }
+    /// Keeps what the `last` snapshot has learned of passwords that are still the same.
+    async fn list(
+        &self,
+        kept: &mut Kept,
+        door: &Endpoint,
+        access: Access,
+        last: Option<&Snapshot>,
+    ) -> Result<Snapshot, Failed> {
+        let begun = Instant::now();
+        let listed = match self.agents.list(door, kept.epoch, access).await {
+            Ok(listed) => listed,
+            Err(AskError::Outdated) => return Ok(with_hashes(&mut kept.service).await?),
+            Err(error) => {
+                let why = format!("{}: {}", door.node, chain(&error));
+                return Err(Failed { why, lasting: false });
+            }
+        };
+        let accounts = listed.iter().filter_map(|listed| {
+            let mut account = Account::parse(&listed.user, &listed.host, listed.privileges.as_bytes())?;
+            account.version = Some(listed.version);
+            Some(account)
+        });
+        let withheld = listed.iter().map(|listed| {
+            let known = last.and_then(|last| last.withheld.get(&listed.version)).cloned();
+            (
+                listed.version,
+                known.unwrap_or_else(|| Arc::new(Withheld::new(self.agents.clone()))),
+            )
+        });
+        Ok(Snapshot {
+            withheld: withheld.collect(),
+            ..Snapshot::new(kept.service.version().to_owned(), accounts, begun)
+        })
     }
 
-    async fn read(&self, connection: &mut Option<Kept>, replicas_too: bool) -> Result<Snapshot, Failed> {
-        let route = self.routes.borrow().clone();
+    async fn read(&self, connection: &mut Option<Kept>, last: Option<&Snapshot>) -> Result<Snapshot, Failed> {
+        let route = self.agents.routes.borrow().clone();
         let primary = route.writable().map(|endpoint| (endpoint, Access::Write));
         let replicas = route.readable().iter().map(|endpoint| (endpoint, Access::Read));
         let mut failed = Failed {
             why: "no primary is open".to_owned(),
             lasting: false,
         };
-        for (endpoint, access) in primary.into_iter().chain(replicas.filter(|_| replicas_too)) {
+        for (endpoint, access) in primary.into_iter().chain(replicas.filter(|_| last.is_none())) {
             let kept = connection
                 .take()
                 .filter(|kept| kept.epoch == route.epoch() && kept.node == endpoint.node && !kept.service.is_broken());
             let kept = match kept {
                 Some(kept) => Ok(kept),
                 None => {
-                    let opened =
-                        Service::connect(&self.visitor, endpoint, route.epoch(), access, &self.account, READ_MAX);
+                    let opened = Service::connect(
+                        &self.agents.visitor,
+                        endpoint,
+                        route.epoch(),
+                        access,
+                        &self.account,
+                        READ_MAX,
+                    );
                     opened.await.map(|service| Kept {
                         service,
                         epoch: route.epoch(),
@@ -290,12 +341,12 @@ impl Source {
                 }
             };
             match kept {
-                Ok(mut kept) => match snapshot(&mut kept.service).await {
+                Ok(mut kept) => match self.list(&mut kept, endpoint, access, last).await {
                     Ok(snapshot) => {
                         *connection = Some(kept);
                         return Ok(snapshot);
                     }
-                    Err(error) => failed = error.into(),
+                    Err(error) => failed = error,
                 },
                 Err(error) => failed = error.into(),
             }
@@ -304,14 +355,15 @@ impl Source {
     }
 }
 
-/// A connection from the last read.
+/// A connection from the last read. Its greeting tells the server's version, and its login that the routers' account works.
 struct Kept {
     service: Service,
     epoch: quorate_model::Epoch,
     node: quorate_model::NodeId,
 }
 
-async fn snapshot(service: &mut Service) -> Result<Snapshot, ServiceError> {
+/// From the server itself: under an agent of an older version the routers' account may read them.
+async fn with_hashes(service: &mut Service) -> Result<Snapshot, ServiceError> {
     let begun = Instant::now();
     let rows = service
         .rows("SELECT User, Host, Priv FROM mysql.global_priv", READ_MAX)

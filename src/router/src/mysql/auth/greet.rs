@@ -3,6 +3,7 @@
 //! The last word is the server's: after this the session logs in as the client and forwards the server's OK or ERR under
 //! the next number, so that locked accounts, missing databases and connection limits read as without a router.
 
+use quorate_api::login::native::{self, Scramble};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio_util::sync::CancellationToken;
 
@@ -13,7 +14,6 @@ use super::front::Front;
 use super::hello::Hello;
 use super::identify::{Claim, Verdict, identify, scramble};
 use super::login::Login;
-use super::native::{self, Scramble};
 use super::packet::{PHASE_MAX, PacketError, Packets};
 use super::patience::{GreetError, Patience};
 use super::pattern::Origin;

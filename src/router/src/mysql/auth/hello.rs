@@ -1,8 +1,9 @@
 //! The greeting: the first packet of a server.
 
+use quorate_api::login::native::Scramble;
+
 use super::fields::{Fields, put_nul};
 use super::flags::LONG_PASSWORD;
-use super::native::Scramble;
 
 /// A greeting of protocol 10.
 #[derive(Debug, Clone, PartialEq, Eq)]

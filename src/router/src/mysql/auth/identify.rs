@@ -3,21 +3,23 @@
 //! Unknown users, wrong passwords and unusable accounts take the same path: an answer is asked for, compared with
 //! something, and compared again after the accounts were read anew. Only then is anybody sent away.
 
+use quorate_api::login::Proof;
+use quorate_api::login::ed25519::{self, ANSWER_LEN, SCRAMBLE_LEN};
+use quorate_api::login::native::{self, Scramble, Stage2};
 use rand::Rng as _;
 use tokio::io::{AsyncRead, AsyncWrite};
 use zeroize::Zeroizing;
 
 use super::account::{Account, Method};
 use super::accounts::Snapshot;
-use super::ed25519::{self, ANSWER_LEN, SCRAMBLE_LEN};
 use super::front::Front;
-use super::native::{self, Scramble, Stage2};
 use super::packet::{PHASE_MAX, Packets};
 use super::patience::{GreetError, Patience};
 use super::pattern::Origin;
 use super::secret::Secret;
 use super::server_error::ServerError;
 use super::switch::Switch;
+use super::withheld::Verifier;
 
 /// Compared with the answers of users who do not exist.
 const NOBODY: Stage2 = [0x5a; 20];
@@ -49,6 +51,34 @@ pub(super) enum Verdict {
 struct Answers {
     native: Option<(Scramble, Zeroizing<Vec<u8>>)>,
     ed25519: Option<([u8; SCRAMBLE_LEN], Zeroizing<Vec<u8>>)>,
+    /// What an agent was asked, by the version of the account's passwords.
+    checked: Vec<(u64, Method)>,
+}
+
+impl Answers {
+    /// The proof for a method whose hash only the agents have, unless they were asked already.
+    fn unchecked(&mut self, account: &Account, method: &Method) -> Option<Proof> {
+        let (scramble, answer) = match method {
+            Method::Native(None) => self
+                .native
+                .as_ref()
+                .map(|(scramble, answer)| (scramble.to_vec(), answer))?,
+            Method::Ed25519(None) => self
+                .ed25519
+                .as_ref()
+                .map(|(scramble, answer)| (scramble.to_vec(), answer))?,
+            _ => return None,
+        };
+        let question = (account.version?, method.clone());
+        if !(1..=ANSWER_LEN).contains(&answer.len()) || self.checked.contains(&question) {
+            return None;
+        }
+        self.checked.push(question);
+        Some(Proof {
+            scramble,
+            answer: answer.to_vec(),
+        })
+    }
 }
 
 /// How one method judges.
@@ -109,7 +139,20 @@ async fn judge<S: AsyncRead + AsyncWrite + Unpin>(
     let mut native = false;
     for method in methods {
         native |= matches!(method, Method::Nothing | Method::Native(_));
-        match attempt(packets, front, claim, method, answers, patience).await? {
+        let mut outcome = attempt(packets, front, claim, method, answers, patience).await?;
+        if let Some(account) = account
+            && let Some(proof) = answers.unchecked(account, method)
+            && let Some(verifier) = snapshot.verifier(account, &proof, front.patience()).await?
+        {
+            let method = match verifier {
+                Verifier::Native(hash) => Method::Native(Some(hash)),
+                Verifier::Ed25519(key) => Method::Ed25519(Some(key)),
+            };
+            // It was right, so a second look at the accounts must come to the same.
+            answers.checked.pop();
+            outcome = attempt(packets, front, claim, &method, answers, patience).await?;
+        }
+        match outcome {
             Outcome::Right(secret) => return Ok(admit(account.map(AsRef::as_ref), claim, secret)),
             Outcome::Wrong => {}
             Outcome::Useless(why) => return Ok(Judged::Hindered(why)),

@@ -1,15 +1,15 @@
 //! The router as its client at a server.
 
+use quorate_api::login::ed25519;
+use quorate_api::login::native::{self, Scramble};
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncWrite};
 use zeroize::Zeroizing;
 
 use super::change::Change;
-use super::ed25519;
 use super::fields::Fields;
 use super::flags::{CONNECT_ATTRS, CONNECT_WITH_DB, LONG_PASSWORD, PHASE, PLUGIN_AUTH_LENENC, SSL};
 use super::hello::Hello;
-use super::native::{self, Scramble};
 use super::packet::{PHASE_MAX, PacketError, Packets};
 use super::response::Response;
 use super::secret::{Secret, Unanswerable};

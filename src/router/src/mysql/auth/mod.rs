@@ -4,10 +4,10 @@
 //!   client ──► greet ──► Login { user, database, secret, … } ──► login ──► server
 //!                │                     ▲                           │
 //!             accounts             change_user                  its own verdict reaches the client word for word
-//!          (the servers' hashes)
+//!          (from the agents)
 //! ```
-//! The router holds no passwords of clients. For `mysql_native_password` it knows SHA1(SHA1(password)) from the servers'
-//! `mysql.global_priv`, and a client's answer to the router's scramble yields SHA1(password), which answers any server's
+//! The router holds no passwords of clients, and cannot read the servers' hashes: an agent checks the first login (`withheld.rs`).
+//! For `mysql_native_password` a client's right answer to the router's scramble yields SHA1(password), which answers any server's
 //! scramble. It lives as long as the session. `ed25519` answers yield nothing, so those passwords come from a file.
 //!
 //! Start with `greet.rs` (towards clients), then `login.rs` (towards servers). Packets are in `hello.rs`, `response.rs`,
@@ -15,9 +15,9 @@
 
 pub(crate) mod account;
 pub(crate) mod accounts;
+pub(crate) mod agents;
 pub(crate) mod change;
 pub(crate) mod credentials;
-pub(crate) mod ed25519;
 pub(crate) mod fields;
 pub(crate) mod flags;
 pub(crate) mod front;
@@ -25,7 +25,6 @@ pub(crate) mod greet;
 pub(crate) mod hello;
 mod identify;
 pub(crate) mod login;
-pub(crate) mod native;
 pub(crate) mod packet;
 pub(crate) mod patience;
 pub(crate) mod pattern;
@@ -37,6 +36,7 @@ pub(crate) mod server_error;
 pub(crate) mod service;
 pub(crate) mod stream;
 pub(crate) mod switch;
+mod withheld;
 
 #[cfg(test)]
 mod tests;

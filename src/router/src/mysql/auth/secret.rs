@@ -3,12 +3,11 @@
 use std::fmt;
 use std::sync::Arc;
 
+use quorate_api::login::native::Stage1;
+use quorate_api::login::{ed25519, native};
 use sha2::{Digest as _, Sha256};
 use thiserror::Error;
 use zeroize::Zeroizing;
-
-use super::native::Stage1;
-use super::{ed25519, native};
 
 /// What a session keeps to log in at further servers. Wiped when dropped; `Debug` shows nothing.
 #[derive(Clone)]

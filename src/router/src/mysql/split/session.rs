@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::binlog::Key;
+use quorate_api::login::native::Scramble;
 use thiserror::Error;
 use tokio::time::{Sleep, sleep};
 use tokio_util::sync::WaitForCancellationFutureOwned;
@@ -16,7 +17,6 @@ use super::job::asks_for_nothing;
 use super::shared::Split;
 use crate::mysql::auth::greet::Peer;
 use crate::mysql::auth::login::Login;
-use crate::mysql::auth::native::Scramble;
 use crate::mysql::fleet::registry::Enrolled;
 use crate::mysql::fleet::replays::Replaying;
 use crate::mysql::fleet::rights::Rights;

@@ -18,6 +18,7 @@ use crate::core::metrics::Metrics;
 use crate::core::route::Route;
 use crate::error::Error;
 use crate::mysql::auth::accounts::{Accounts, Source, accounts};
+use crate::mysql::auth::agents::Agents;
 use crate::mysql::auth::credentials::Credentials;
 use crate::mysql::auth::front::Front;
 use crate::mysql::auth::proxy_protocol::Proxies;
@@ -91,8 +92,10 @@ pub(crate) fn start(config: &Config, service: &ServiceAccount, files: ClientFile
     };
     let (accounts, keeper) = accounts();
     let source = Source {
-        visitor: around.visitor.clone(),
-        routes: around.routes.clone(),
+        agents: Agents {
+            visitor: around.visitor.clone(),
+            routes: around.routes.clone(),
+        },
         account: account.clone(),
         every: service.refresh(),
     };

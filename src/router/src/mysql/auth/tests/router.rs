@@ -17,6 +17,7 @@ use super::server::Server;
 use crate::config::ProxyProtocol;
 use crate::core::route::{Access, Routes};
 use crate::mysql::auth::accounts::{Source, accounts};
+use crate::mysql::auth::agents::Agents;
 use crate::mysql::auth::flags;
 use crate::mysql::auth::front::Front;
 use crate::mysql::auth::greet::{Greeted, Peer, greet};
@@ -59,8 +60,10 @@ impl Router {
         let (accounts, keeper) = accounts();
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
         let source = Source {
-            visitor: Arc::new(door.visitor()),
-            routes: routes.subscribe(),
+            agents: Agents {
+                visitor: Arc::new(door.visitor()),
+                routes: routes.subscribe(),
+            },
             account: ServiceLogin {
                 user: "quorate_router".to_owned(),
                 password_file: server.password_file(),

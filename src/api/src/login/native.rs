@@ -8,20 +8,21 @@ use subtle::ConstantTimeEq as _;
 use zeroize::{Zeroize as _, Zeroizing};
 
 /// The plugin's name.
-pub(crate) const PLUGIN: &str = "mysql_native_password";
+pub const PLUGIN: &str = "mysql_native_password";
 
 /// What servers and clients throw in.
-pub(crate) type Scramble = [u8; 20];
+pub type Scramble = [u8; 20];
 
 /// SHA1(SHA1(password)), as in `*HEX`.
-pub(crate) type Stage2 = [u8; 20];
+pub type Stage2 = [u8; 20];
 
 /// SHA1(password). As good as the password itself, so wiped when dropped.
-pub(crate) type Stage1 = Zeroizing<[u8; 20]>;
+pub type Stage1 = Zeroizing<[u8; 20]>;
 
 /// A client's answer checked against what the server keeps; yields SHA1(password) if it is right.
 /// Takes the same time for right and wrong answers.
-pub(crate) fn verify(answer: &[u8; 20], scramble: &Scramble, stage2: &Stage2) -> Option<Stage1> {
+#[must_use]
+pub fn verify(answer: &[u8; 20], scramble: &Scramble, stage2: &Stage2) -> Option<Stage1> {
     let mask = Sha1::new().chain_update(scramble).chain_update(stage2).finalize();
     let stage1 = xor(answer, &mask.into());
     let found: [u8; 20] = Sha1::digest(stage1.as_slice()).into();
@@ -29,7 +30,8 @@ pub(crate) fn verify(answer: &[u8; 20], scramble: &Scramble, stage2: &Stage2) ->
 }
 
 /// The answer to a server's scramble.
-pub(crate) fn answer(stage1: &Stage1, scramble: &[u8]) -> [u8; 20] {
+#[must_use]
+pub fn answer(stage1: &Stage1, scramble: &[u8]) -> [u8; 20] {
     let stage2 = Sha1::digest(stage1.as_slice());
     let mut mask: [u8; 20] = Sha1::new()
         .chain_update(scramble)
@@ -42,12 +44,20 @@ pub(crate) fn answer(stage1: &Stage1, scramble: &[u8]) -> [u8; 20] {
 }
 
 /// SHA1(password), for passwords that the router is told: its own, and those of the credentials file.
-pub(crate) fn stage1(password: &[u8]) -> Stage1 {
+#[must_use]
+pub fn stage1(password: &[u8]) -> Stage1 {
     Zeroizing::new(Sha1::digest(password).into())
 }
 
+/// What the server keeps of the password whose SHA1 this is.
+#[must_use]
+pub fn stage2(stage1: &Stage1) -> Stage2 {
+    Sha1::digest(stage1.as_slice()).into()
+}
+
 /// Reads `*` and forty hexadecimal digits.
-pub(crate) fn parse_stage2(text: &str) -> Option<Stage2> {
+#[must_use]
+pub fn parse_stage2(text: &str) -> Option<Stage2> {
     let digits = text.strip_prefix('*')?.as_bytes();
     let (pairs, []) = digits.as_chunks::<2>() else {
         return None;

@@ -9,32 +9,35 @@ use sha2::{Digest as _, Sha512};
 use zeroize::Zeroizing;
 
 /// The plugin's name towards clients; the server's side is `ed25519`.
-pub(crate) const PLUGIN: &str = "client_ed25519";
+pub const PLUGIN: &str = "client_ed25519";
 
 /// Bytes of a scramble.
-pub(crate) const SCRAMBLE_LEN: usize = 32;
+pub const SCRAMBLE_LEN: usize = 32;
 
 /// Bytes of an answer.
-pub(crate) const ANSWER_LEN: usize = 64;
+pub const ANSWER_LEN: usize = 64;
 
 /// What the server keeps.
-pub(crate) type PublicKey = [u8; 32];
+pub type PublicKey = [u8; 32];
 
 /// The answer to a scramble.
-pub(crate) fn answer(password: &[u8], scramble: &[u8]) -> [u8; ANSWER_LEN] {
+#[must_use]
+pub fn answer(password: &[u8], scramble: &[u8]) -> [u8; ANSWER_LEN] {
     let secret = expand(password);
     let public = VerifyingKey::from(&secret);
     raw_sign::<Sha512>(&secret, scramble, &public).to_bytes()
 }
 
 /// Whether an answer is right.
-pub(crate) fn verify(answer: &[u8; ANSWER_LEN], scramble: &[u8], public: &PublicKey) -> bool {
+#[must_use]
+pub fn verify(answer: &[u8; ANSWER_LEN], scramble: &[u8], public: &PublicKey) -> bool {
     VerifyingKey::from_bytes(public)
         .is_ok_and(|key| key.verify_strict(scramble, &Signature::from_bytes(answer)).is_ok())
 }
 
 /// What the server would keep for a password.
-pub(crate) fn public_key(password: &[u8]) -> PublicKey {
+#[must_use]
+pub fn public_key(password: &[u8]) -> PublicKey {
     VerifyingKey::from(&expand(password)).to_bytes()
 }
 
@@ -44,7 +47,8 @@ fn expand(password: &[u8]) -> ExpandedSecretKey {
 }
 
 /// Reads the 43 characters of Base64 without padding that the server keeps.
-pub(crate) fn parse_public_key(text: &str) -> Option<PublicKey> {
+#[must_use]
+pub fn parse_public_key(text: &str) -> Option<PublicKey> {
     let mut key = [0; 32];
     if text.len() != 43 {
         return None;

@@ -1,0 +1,179 @@
+//! Checks the passwords of routers' clients, so that no password hash leaves the database hosts.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_api::chain;
+use quorate_api::clock::Clock;
+use quorate_api::link::{LinkError, receive, send};
+use quorate_api::log_limit::LogLimit;
+use quorate_api::login::{Answer, Listed, Proof, Question};
+use quorate_mariadb::accounts::{self, StoredAccount};
+use quorate_mariadb::secrets::{AGENT_USER, REPLICATION_USER, ROUTER_USER};
+use quorate_mariadb::{Session, SqlError};
+use quorate_model::{Moment, RouterId};
+use sha2::{Digest as _, Sha256};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::Mutex;
+
+use crate::mariadb::server::Site;
+
+/// Wrong proofs that are checked for one user and one router in a [`WINDOW`].
+const FAILURES_MAX: u32 = 10;
+const WINDOW: Duration = Duration::from_secs(1);
+/// For a login or a query at the server.
+const SQL_MAX: Duration = Duration::from_secs(2);
+/// Accounts in one frame.
+const ACCOUNTS_PER_FRAME: usize = 256;
+/// A router that reaches the limit is logged once in this time.
+const LOG_EVERY: Duration = Duration::from_secs(60);
+
+/// Answers routers' questions about accounts.
+pub(crate) struct Passwords {
+    site: Arc<Site>,
+    /// Keys [`Listed::version`].
+    key: [u8; 32],
+    /// One question at a time: any number of routers cost the server one connection.
+    turn: Mutex<Turn>,
+    logged: LogLimit<RouterId>,
+}
+
+#[derive(Default)]
+struct Turn {
+    session: Option<Session>,
+    failures: Failures,
+}
+
+/// Wrong proofs in the present window. Only users that exist get an entry.
+#[derive(Debug, Default)]
+struct Failures {
+    since: Moment,
+    counts: HashMap<(RouterId, String), u32>,
+}
+
+impl Failures {
+    fn is_limited(&mut self, source: &(RouterId, String), now: Moment) -> bool {
+        if now.since(self.since) >= WINDOW {
+            self.since = now;
+            self.counts.clear();
+        }
+        self.counts.get(source).is_some_and(|count| *count >= FAILURES_MAX)
+    }
+
+    fn count(&mut self, source: (RouterId, String)) {
+        *self.counts.entry(source).or_default() += 1;
+    }
+}
+
+impl Passwords {
+    pub(crate) fn new(site: Arc<Site>) -> Self {
+        Self {
+            site,
+            key: rand::random(),
+            turn: Mutex::default(),
+            logged: LogLimit::new(LOG_EVERY),
+        }
+    }
+
+    /// Answers one question. The caller bounds the time.
+    pub(super) async fn serve(
+        &self,
+        mut link: impl AsyncRead + AsyncWrite + Unpin,
+        router: RouterId,
+    ) -> Result<(), LinkError> {
+        let answers = match receive(&mut link).await? {
+            Question::List => self.list().await,
+            Question::Check { user, host, proof } => self
+                .check((router, user), &host, &proof)
+                .await
+                .map(|answer| vec![answer]),
+        };
+        for answer in answers.unwrap_or_else(|error| vec![Answer::Failed(chain(&error))]) {
+            send(&mut link, &answer).await?;
+        }
+        Ok(())
+    }
+
+    async fn list(&self) -> Result<Vec<Answer>, SqlError> {
+        let all = self.read(&mut self.turn.lock().await.session, None).await?;
+        let frames = all.chunks(ACCOUNTS_PER_FRAME);
+        let frames = frames.map(|some| Answer::Accounts(some.iter().map(|account| self.listed(account)).collect()));
+        Ok(frames.chain([Answer::End]).collect())
+    }
+
+    fn listed(&self, account: &StoredAccount) -> Listed {
+        // With the names, or equal versions would tell of equal passwords.
+        let named = (&account.user, &account.host, account.hashes().collect::<Vec<_>>());
+        let digest = Sha256::new()
+            .chain_update(self.key)
+            .chain_update(format!("{named:?}"))
+            .finalize();
+        Listed {
+            user: account.user.clone(),
+            host: account.host.clone(),
+            privileges: account.without_hashes(),
+            version: u64::from_be_bytes(digest.first_chunk().copied().unwrap_or_default()),
+        }
+    }
+
+    async fn check(&self, source: (RouterId, String), host: &str, proof: &Proof) -> Result<Answer, SqlError> {
+        let (router, user) = &source;
+        // No client logs in as one of these, so nobody gets to try passwords for them.
+        if [AGENT_USER, REPLICATION_USER, ROUTER_USER].contains(&user.as_str()) {
+            return Ok(Answer::Wrong);
+        }
+        let mut turn = self.turn.lock().await;
+        if turn.failures.is_limited(&source, Clock.now()) {
+            if let Some(left_out) = self.logged.due(router.clone(), Clock.now()) {
+                tracing::warn!(%router, user, left_out, "too many wrong passwords (limit: {FAILURES_MAX} a second); these logins are delayed");
+            }
+            return Ok(Answer::Limited);
+        }
+        let found = self.read(&mut turn.session, Some(user)).await?;
+        let Some(account) = found.iter().find(|account| account.host == host) else {
+            return Ok(Answer::Wrong);
+        };
+        let proven = account
+            .hashes()
+            .find_map(|(plugin, stored)| proof.check(plugin, stored));
+        if proven.is_none() {
+            turn.failures.count(source);
+        }
+        Ok(proven.map_or(Answer::Wrong, Answer::Right))
+    }
+
+    /// The session is taken out while it is used, so that a question that is cut off leaves no half-read answer behind.
+    async fn read(&self, kept: &mut Option<Session>, user: Option<&str>) -> Result<Vec<StoredAccount>, SqlError> {
+        // A restart or a promotion may have ended it.
+        if let Some(mut session) = kept.take()
+            && let Ok(found) = accounts::read(&mut session, user, SQL_MAX).await
+        {
+            *kept = Some(session);
+            return Ok(found);
+        }
+        let mut session = self.site.connector.connect(SQL_MAX).await?;
+        let found = accounts::read(&mut session, user, SQL_MAX).await?;
+        *kept = Some(session);
+        Ok(found)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn guessing_is_limited_for_one_user_and_router_and_only_for_a_while() {
+        let source = |router: &str, user: &str| (RouterId::new(router), user.to_owned());
+        let (mut failures, now) = (Failures::default(), Moment::from_micros(5_000_000));
+        for _ in 0..FAILURES_MAX {
+            assert!(!failures.is_limited(&source("r1", "ann"), now));
+            failures.count(source("r1", "ann"));
+        }
+        assert!(failures.is_limited(&source("r1", "ann"), now));
+        assert!(!failures.is_limited(&source("r2", "ann"), now));
+        assert!(!failures.is_limited(&source("r1", "bob"), now));
+        assert!(!failures.is_limited(&source("r1", "ann"), now.after(WINDOW)));
+    }
+}

@@ -1,0 +1,72 @@
+//! What a router learns of the server's accounts.
+
+use mysql_async::prelude::Queryable as _;
+use quorate_api::link::{DoorWelcome, Purpose, receive, send};
+use quorate_api::login::{Answer, Listed, Proof, Proven, Question, native};
+
+use crate::support::Cluster;
+
+/// Application hosts had an account that reads every password hash.
+///
+/// Scenario: Somebody has a router's files and asks for the accounts. They get no password hash, and can try only few passwords.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_router_gets_no_hash_and_few_guesses() {
+    let cluster = Cluster::open(&["m1", "m2"]).await;
+    let mut admin = cluster.admin("m1").await;
+    let twins = "CREATE USER ann@localhost IDENTIFIED BY 'same', bob@localhost IDENTIFIED BY 'same'";
+    admin.query_drop(twins).await.unwrap();
+    let before = list(&cluster).await;
+    assert!(before.iter().all(|it| !it.privileges.contains('*')), "{before:?}");
+    let version = |all: &[Listed], user: &str| all.iter().find(|it| it.user == user).unwrap().version;
+    assert_ne!(version(&before, "ann"), version(&before, "bob"));
+
+    let right = check(&cluster, "ann", "same").await;
+    assert!(matches!(right, Answer::Right(Proven::Native(it)) if it == *native::stage1(b"same")));
+    for (user, password) in [("ann", "other"), ("' OR ''='", "same"), ("quorate_repl", "repl-secret")] {
+        assert!(matches!(check(&cluster, user, password).await, Answer::Wrong), "{user}");
+    }
+
+    admin
+        .query_drop("ALTER USER ann@localhost IDENTIFIED BY 'other'")
+        .await
+        .unwrap();
+    let after = list(&cluster).await;
+    assert_ne!(version(&before, "ann"), version(&after, "ann"));
+    assert_eq!(version(&before, "bob"), version(&after, "bob"));
+
+    let mut guesses = 0;
+    while !matches!(check(&cluster, "ann", "a guess").await, Answer::Limited) {
+        guesses += 1;
+        assert!(guesses < 1000, "guessing is not limited");
+    }
+    assert!(matches!(check(&cluster, "bob", "same").await, Answer::Right(_)));
+}
+
+async fn list(cluster: &Cluster) -> Vec<Listed> {
+    match ask(cluster, &Question::List).await {
+        Answer::Accounts(all) => all,
+        other => panic!("{other:?}"),
+    }
+}
+
+async fn check(cluster: &Cluster, user: &str, password: &str) -> Answer {
+    let scramble = vec![7; 20];
+    let answer = native::answer(&native::stage1(password.as_bytes()), &scramble).to_vec();
+    let question = Question::Check {
+        user: user.to_owned(),
+        host: "localhost".to_owned(),
+        proof: Proof { scramble, answer },
+    };
+    ask(cluster, &question).await
+}
+
+async fn ask(cluster: &Cluster, question: &Question) -> Answer {
+    let mut hello = cluster.router.hello(1, true);
+    if let Purpose::Client { accounts, .. } = &mut hello.purpose {
+        *accounts = true;
+    }
+    let (mut stream, welcome) = cluster.router.dial("m1", &cluster.door("m1"), &hello).await;
+    assert!(matches!(welcome, DoorWelcome::Accounts { .. }), "{welcome:?}");
+    send(&mut stream, question).await.unwrap();
+    receive(&mut stream).await.unwrap()
+}

@@ -1,0 +1,113 @@
+//! How a router checks its clients' passwords without the server's hashes: it asks an agent (docs/decisions/0047).
+//!
+//! ```text
+//!   router: DoorHello { accounts } ──► DoorWelcome::Accounts ── Question::List  ──► Answer::Accounts …, Answer::End
+//!                                                            └─ Question::Check ──► Answer::Right | Wrong | Limited
+//! ```
+//! One question for each connection. [`native`] and [`ed25519`] are the two authentication plugins that a router can carry.
+
+pub mod ed25519;
+pub mod native;
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// What a router asks.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Question {
+    /// Which accounts there are.
+    List,
+    /// Whether a client knows the password of an account.
+    Check {
+        /// The account's user, as listed.
+        user: String,
+        /// The account's host, as listed.
+        host: String,
+        /// What the client said.
+        proof: Proof,
+    },
+}
+
+/// What an agent answers.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Answer {
+    /// Some of the accounts.
+    Accounts(Vec<Listed>),
+    /// There are no more accounts.
+    End,
+    /// The proof is right.
+    Right(Proven),
+    /// The proof is wrong, or there is no such account.
+    Wrong,
+    /// Too many wrong proofs for this account came from this router; this one was not checked.
+    Limited,
+    /// The server's accounts cannot be read, and why.
+    Failed(String),
+}
+
+/// An account without its password hashes.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Listed {
+    /// Empty for the anonymous user.
+    pub user: String,
+    /// As the server writes it.
+    pub host: String,
+    /// The JSON of `mysql.global_priv`, with a placeholder for each hash.
+    pub privileges: String,
+    /// Changes with the account's passwords. It is keyed by the agent, so no guess can be tried against it.
+    pub version: u64,
+}
+
+/// A client's response to a challenge.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Proof {
+    /// The challenge.
+    pub scramble: Vec<u8>,
+    /// The response.
+    pub answer: Vec<u8>,
+}
+
+/// What a right proof yields. It lets the router log in as this client, or check the password in its `credentials_file`.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Proven {
+    /// SHA1(password).
+    Native([u8; 20]),
+    /// The key that the client has signed for.
+    Ed25519(ed25519::PublicKey),
+}
+
+impl Proof {
+    /// Checks it against the `plugin` and `authentication_string` of an account.
+    #[must_use]
+    pub fn check(&self, plugin: &str, stored: &str) -> Option<Proven> {
+        let (scramble, answer) = (self.scramble.as_slice(), self.answer.as_slice());
+        match plugin {
+            "" | native::PLUGIN => {
+                let stored = native::parse_stage2(stored)?;
+                let stage1 = native::verify(answer.try_into().ok()?, scramble.try_into().ok()?, &stored)?;
+                Some(Proven::Native(*stage1))
+            }
+            "ed25519" => {
+                let key = ed25519::parse_public_key(stored)?;
+                ed25519::verify(answer.try_into().ok()?, scramble, &key).then_some(Proven::Ed25519(key))
+            }
+            _ => None,
+        }
+    }
+}
+
+impl fmt::Debug for Proof {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Proof(…)")
+    }
+}
+
+impl fmt::Debug for Proven {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Proven(…)")
+    }
+}
