@@ -22,6 +22,7 @@ use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
+use super::faults::{FaultRun, kills};
 use super::process::{cpu_ns, resident_kib};
 use super::say;
 use crate::lab::Lab;
@@ -30,6 +31,8 @@ use crate::lab::Lab;
 const DIALS: usize = 64;
 /// Longest that a table may take to reach all; it ends a run that hangs.
 const ARRIVAL_MAX: Duration = Duration::from_secs(30);
+/// Numbers the writers' rows apart from those of other parts of the benchmark.
+const FIRST_RUN: u64 = 7001;
 /// Memory-backed, so that ten thousand keys are written quickly.
 const SHM: &str = "/dev/shm";
 
@@ -42,6 +45,8 @@ pub struct PushRun {
     pub cores: Vec<f64>,
     /// Resident memory of the supervisor with all links, in KiB.
     pub resident_kib: u64,
+    /// Crashes of the primary as clients of one real router see them, while all the others are linked.
+    pub kills: FaultRun,
 }
 
 /// An open epoch on its way to the routers.
@@ -104,7 +109,7 @@ impl Arrivals {
     }
 }
 
-/// Links `count` routers to the leading supervisor and switches over `rounds` times.
+/// Links `count` routers to the leading supervisor, then kills the primary and switches over `rounds` times each.
 ///
 /// # Errors
 /// If a link is refused or ends, or a table does not reach everybody.
@@ -125,6 +130,7 @@ pub async fn push(lab: &Lab, count: usize, rounds: u64) -> Result<PushRun> {
         spread: Vec::new(),
         cores: Vec::new(),
         resident_kib: resident_kib(arrivals.pid)?,
+        kills: kills(lab, rounds, FIRST_RUN).await?,
     };
     for round in 0..rounds {
         let before = lab.wait_healthy(Duration::from_secs(60))?;

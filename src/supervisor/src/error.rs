@@ -54,8 +54,8 @@ pub enum Error {
     /// Raft does not start.
     #[error("Raft does not start")]
     Raft(#[from] StartError),
-    /// Raft's thread does not start.
-    #[error("cannot start a thread for Raft")]
+    /// A thread does not start.
+    #[error("cannot start a thread; check the limits on processes and open files")]
     Thread(#[source] io::Error),
     /// Raft has stopped.
     #[error("Raft has stopped; the log says why, and a restart may help")]

@@ -9,12 +9,15 @@
 //! lies in `watch` channels, so a slow peer costs no memory and gets the newest order first.
 
 mod dial;
+mod fanout;
 mod gate;
 mod greet;
 mod listen;
 mod session;
+mod thread;
 
 pub(crate) use dial::{Dialler, dial};
+pub(crate) use fanout::Fanout;
 pub(crate) use gate::Gate;
 pub(crate) use greet::Rules;
 pub(crate) use listen::listen;

@@ -29,7 +29,7 @@ use crate::config::{Config, ConfigError};
 use crate::core::{Core, INPUTS_MAX, Views};
 use crate::error::Error;
 use crate::lanes::Lanes;
-use crate::link::{Dialler, Gate, Rules, dial, listen};
+use crate::link::{Dialler, Fanout, Gate, Rules, dial, listen};
 use crate::machine::Settings;
 use crate::pods::{Signer, label_roles};
 use crate::redis::{Board, Watcher};
@@ -54,6 +54,8 @@ pub async fn run(config: Config, shutdown: CancellationToken) -> Result<(), Erro
     let apis = bind("api", config.listen.api)?;
     let raft = raft::Raft::start(&config, &tls).await?;
     let stop = shutdown.child_token();
+    // The links' thread must end too if this future is dropped.
+    let _stopping = stop.clone().drop_guard();
     let tasks = TaskTracker::new();
 
     let lanes = Lanes::new(settings(&config), Clock.now()).ok_or(ConfigError::NoClusters)?;
@@ -65,10 +67,10 @@ pub async fn run(config: Config, shutdown: CancellationToken) -> Result<(), Erro
         certificates: certificates.clone(),
         rules: rules(&config, &lanes),
         core: core.clone(),
+        routes: Fanout::new(tasks.clone()),
         ids: AtomicU64::new(0),
     };
-    let links = tokio::net::TcpListener::from_std(links).map_err(Error::Serve)?;
-    tasks.spawn(listen(links, Arc::new(gate), tasks.clone(), stop.clone()));
+    listen(links, gate, &tasks, stop.clone()).map_err(Error::Thread)?;
     dial_peers((&config, &tls), &told, lanes.redis(), &tasks, &stop);
     watch_redis(&config, raft.node(), lanes.redis(), &tasks, &stop);
     keep_seaweedfs(&config, raft.node(), lanes.seaweedfs(), &tasks, &stop);

@@ -8,9 +8,6 @@ use clap::{Parser, ValueEnum};
 use quorate_chaos::bench::{self, FaultRun, Figure, Program, Report, Unit, say};
 use quorate_chaos::lab::Lab;
 
-/// Routers that follow one supervisor.
-const ROUTERS: usize = 10_000;
-
 /// Measures write gaps and overheads on real servers.
 #[derive(Debug, Parser)]
 struct Arguments {
@@ -20,6 +17,9 @@ struct Arguments {
     /// Rounds of SIGKILL; freezes and switchovers do a third.
     #[arg(long, default_value_t = 30)]
     rounds: u64,
+    /// How many routers `--only routers` links to one supervisor.
+    #[arg(long, default_value_t = 10_000)]
+    routers: usize,
     /// How long `--only stalls` starves the machine.
     #[arg(long, default_value_t = 10)]
     minutes: u64,
@@ -95,7 +95,7 @@ async fn measure(arguments: &Arguments, binary: &Path, report: &mut Report) -> R
         clean &= doubles(binary, arguments.rounds, report).await?;
     }
     if wants(Part::Routers) {
-        routers(binary, arguments.third(), report).await?;
+        clean &= routers(binary, arguments.routers, arguments.third(), report).await?;
     }
     if wants(Part::Supervisors) {
         say("killing every supervisor …");
@@ -130,12 +130,16 @@ async fn doubles(binary: &Path, rounds: u64, report: &mut Report) -> Result<bool
     Ok(lost == 0)
 }
 
-async fn routers(binary: &Path, rounds: u64, report: &mut Report) -> Result<()> {
+async fn routers(binary: &Path, count: usize, rounds: u64, report: &mut Report) -> Result<bool> {
     quorate_api::files::raise_file_limit();
-    say(&format!("linking {ROUTERS} routers to one supervisor …"));
     let lab = Lab::up(binary)?;
-    let run = bench::push(&lab, ROUTERS, rounds).await?;
-    let name = format!("{ROUTERS} routers learn of a new primary, first to last");
+    say(&format!("killing the primary {rounds} times with one router …"));
+    let alone = bench::kills(&lab, rounds, 6001).await?;
+    let mut clean = add(report, "write gap: SIGKILL, 1 router", &alone, &[]);
+    say(&format!("linking {count} routers to one supervisor …"));
+    let run = bench::push(&lab, count, rounds).await?;
+    clean &= add(report, &format!("write gap: SIGKILL, {count} routers"), &run.kills, &[]);
+    let name = format!("{count} routers learn of a new primary, first to last");
     report
         .figures
         .extend(Figure::of_gaps(&name, &run.spread, &[("p50", 200.0)]));
@@ -154,7 +158,7 @@ async fn routers(binary: &Path, rounds: u64, report: &mut Report) -> Result<()> 
         vec![resident],
         &[],
     ));
-    Ok(())
+    Ok(clean)
 }
 
 async fn stalls(binary: &Path, minutes: u64, report: &mut Report) -> Result<bool> {

@@ -15,7 +15,7 @@ use crate::telemetry::{self, LogOptions};
 
 /// Threads of an agent, which carries one machine's share of bytes.
 const WORKERS: usize = 2;
-/// A supervisor needs one beside Raft's own, a router one beside those that carry its clients: it decides and does little else,
+/// A supervisor needs one beside those of Raft and of the routers' links, a router one beside those that carry its clients: it decides and does little else,
 /// and threads that wake each other would cost more than the work.
 const DECIDER: usize = 1;
 

@@ -6,9 +6,11 @@ use std::sync::atomic::AtomicU64;
 use quorate_api::tls::Tls;
 use tokio::sync::mpsc;
 
+use super::fanout::Fanout;
 use super::greet::Rules;
 use crate::certificates::Certificates;
 use crate::core::Input;
+use crate::lanes::Issued;
 
 /// What every session needs.
 #[derive(Debug)]
@@ -21,6 +23,8 @@ pub(crate) struct Gate {
     pub(crate) rules: Rules,
     /// Where events go.
     pub(crate) core: mpsc::Sender<Input>,
+    /// Where routers get their tables.
+    pub(crate) routes: Fanout<Option<Issued>>,
     /// Numbers connections.
     pub(crate) ids: AtomicU64,
 }

@@ -11,6 +11,7 @@ use quorate_api::strangers::{Places, Strangers};
 use quorate_api::tls::{Certificate, PeerName, Role};
 use quorate_model::ClusterId;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
@@ -19,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{debug, warn};
 
-use super::{Gate, LinkEvent, Live, session};
+use super::{Gate, LinkEvent, Live, session, thread};
 use crate::core::Input;
 
 /// Open links of agents and supervisors.
@@ -36,8 +37,23 @@ const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
 /// After a failed accept (out of file descriptors, mostly).
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Accepts links until `stop`.
-pub(crate) async fn listen(listener: TcpListener, gate: Arc<Gate>, tasks: TaskTracker, stop: CancellationToken) {
+/// Accepts links until `stop`, on a thread of their own. Those of agents and supervisors then run on the caller's.
+///
+/// # Errors
+/// If the thread does not start.
+pub(crate) fn listen(
+    listener: std::net::TcpListener,
+    gate: Gate,
+    tasks: &TaskTracker,
+    stop: CancellationToken,
+) -> io::Result<()> {
+    let decider = Handle::current();
+    thread::spawn(listener, tasks, |listener| {
+        accept(listener, Arc::new(gate), decider, tasks.clone(), stop)
+    })
+}
+
+async fn accept(listener: TcpListener, gate: Arc<Gate>, decider: Handle, tasks: TaskTracker, stop: CancellationToken) {
     let servers = Arc::new(Semaphore::new(SERVERS_MAX));
     let routers = Arc::new(Semaphore::new(ROUTERS_MAX));
     let strangers = Strangers::new(STRANGERS);
@@ -61,23 +77,28 @@ pub(crate) async fn listen(listener: TcpListener, gate: Arc<Gate>, tasks: TaskTr
         };
         let (gate, acceptor, stop) = (gate.clone(), acceptor.clone(), stop.clone());
         let (servers, routers) = (servers.clone(), routers.clone());
+        let (decider, tracker) = (decider.clone(), tasks.clone());
         tasks.spawn(async move {
             let greeted = tokio::select! {
                 greeted = timeout(GREETING_TIMEOUT, greet(&gate, &acceptor, stream)) => greeted,
                 () = stranger.evicted() => return debug!(%from, "link dropped: silent while others wait"),
             };
             match greeted {
-                Ok(Ok((cluster, certificate, stream))) => {
+                Ok(Ok((cluster, certificate, mut stream))) => {
                     stranger.proven();
-                    let places = if certificate.holder.role == Role::Router {
-                        routers
-                    } else {
-                        servers
-                    };
-                    let Ok(_link) = places.try_acquire_owned() else {
+                    let is_router = certificate.holder.role == Role::Router;
+                    let places = if is_router { routers } else { servers };
+                    let Ok(place) = places.try_acquire_owned() else {
                         return warn!(peer = %certificate.holder, "link dropped: too many peers of this role are linked");
                     };
-                    run(&gate, cluster, certificate, stream, &stop).await;
+                    let link = async move {
+                        if !is_router && let Err(error) = thread::adopt(stream.get_mut().0) {
+                            warn!(%error, peer = %certificate.holder, "the link stays on the routers' thread");
+                        }
+                        run(&gate, cluster, certificate, stream, &stop).await;
+                        drop(place);
+                    };
+                    tracker.spawn_on(link, &if is_router { Handle::current() } else { decider });
                 }
                 Ok(Err(error @ GreetError::Refused { .. })) => warn!(%from, %error, "link refused"),
                 // Port scanners and plain probes end here; a peer with a wrong certificate says so itself.

@@ -70,9 +70,7 @@ pub(super) fn queues(role: Role, cluster: &ClusterId, gate: &Gate) -> (Option<Ou
         Role::Router => {
             let clusters = gate.rules.clusters.load();
             let sources = clusters.get(cluster).map_or(Sources::Nothing, |listed| {
-                let mut routes = listed.routes.clone();
-                routes.mark_changed();
-                Sources::Routes(routes)
+                Sources::Routes(gate.routes.subscribe(cluster, &listed.routes))
             });
             (None, sources)
         }

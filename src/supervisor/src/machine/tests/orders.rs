@@ -146,6 +146,12 @@ fn for_very_many_routers_only_a_new_primary_is_urgent() {
         writable: None,
         ..other.clone()
     };
+    assert_eq!(
+        publish(&mut rig, closed.clone()),
+        None,
+        "the next primary may be there in a moment"
+    );
+    rig.wait(Duration::from_millis(250));
     assert!(publish(&mut rig, closed).is_some());
     let open = publish(&mut rig, first).unwrap();
     rig.wait(Duration::from_millis(500));
