@@ -61,6 +61,8 @@ pub struct Supervisor {
     pub id: String,
     /// Its process; none while it is down.
     pub pid: Option<i32>,
+    /// URL of its REST API.
+    pub api: String,
 }
 
 /// An agent with its server.

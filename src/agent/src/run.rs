@@ -253,6 +253,7 @@ impl Agent {
                 caller: self.caller.clone(),
                 reports: frames.clone(),
                 events: self.events.clone(),
+                identity: self.tls.clone(),
                 renewed: self.tls.changes(),
             };
             self.spawn(link.run(self.stop.clone()));

@@ -123,6 +123,8 @@ pub enum FromSupervisor {
     Lease(LeaseGrant),
     /// To a router.
     Routes(RouteTable),
+    /// To an agent or a router: the renewal of its certificate, as PEM.
+    Certificate(String),
 }
 
 /// First frame of a connection to a door.

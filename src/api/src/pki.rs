@@ -1,7 +1,7 @@
 //! A small certificate authority for air-gapped sites: one root, one certificate per role and name.
 //!
 //! ```text
-//!   ca.crt ca.key     the root; the key belongs on no server
+//!   ca.crt ca.key     the root; the key belongs on no server, unless supervisors shall renew certificates
 //!   ca.crl            what was revoked, signed by the root; goes wherever ca.crt is
 //!   m1.crt m1.key     the newest pair of each part
 //!   issued/           a copy of every certificate by its number, so that all of a name can be revoked
@@ -27,10 +27,12 @@ use crate::clock::Clock;
 use crate::tls::{Certificate, Life, Role, TlsError, TlsFiles, cluster_name};
 
 mod renewal;
+mod renewer;
 mod revocation;
 mod routers;
 
 pub use renewal::{Renewal, Renewed};
+pub use renewer::Renewer;
 pub use revocation::Which;
 pub use routers::{ROUTERS_CERT, ROUTERS_KEY, RouterAuthority, is_due};
 
@@ -190,17 +192,7 @@ impl Authority {
             subject: subject.clone(),
             source,
         };
-        let [localhost, loopback] = LOOPBACK;
-        let mut names = vec![subject.clone(), role.dns_suffix().to_owned(), localhost.to_owned()];
-        names.extend(self.clusters.iter().map(|cluster| cluster_name(cluster)));
-        names.extend(hosts.iter().filter(|host| host.parse::<IpAddr>().is_err()).cloned());
-        let mut params = CertificateParams::new(names).map_err(failed)?;
-        let addresses = [loopback].into_iter().chain(hosts.iter().map(String::as_str));
-        let addresses = addresses.filter_map(|host| host.parse().ok());
-        params.subject_alt_names.extend(addresses.map(SanType::IpAddress));
-        params.distinguished_name.push(DnType::CommonName, subject.as_str());
-        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+        let mut params = leaf(role, name, &self.clusters, hosts).map_err(failed)?;
         let life = life(self.days, self.ends);
         limit(&mut params, life);
         let key = KeyPair::generate().map_err(failed)?;
@@ -222,6 +214,23 @@ impl Authority {
         write_private(&files.cert, &cert.pem())?;
         Ok(files)
     }
+}
+
+/// The names and uses in the certificate of a part.
+fn leaf(role: Role, name: &str, clusters: &[String], hosts: &[String]) -> Result<CertificateParams, rcgen::Error> {
+    let subject = role.dns_name(name);
+    let [localhost, loopback] = LOOPBACK;
+    let mut names = vec![subject.clone(), role.dns_suffix().to_owned(), localhost.to_owned()];
+    names.extend(clusters.iter().map(|cluster| cluster_name(cluster)));
+    names.extend(hosts.iter().filter(|host| host.parse::<IpAddr>().is_err()).cloned());
+    let mut params = CertificateParams::new(names)?;
+    let addresses = [loopback].into_iter().chain(hosts.iter().map(String::as_str));
+    let addresses = addresses.filter_map(|host| host.parse().ok());
+    params.subject_alt_names.extend(addresses.map(SanType::IpAddress));
+    params.distinguished_name.push(DnType::CommonName, subject.as_str());
+    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+    Ok(params)
 }
 
 /// What every root certificate has, and how long it lasts.

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::io;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use arc_swap::ArcSwap;
 use rustls::client::Resumption;
@@ -20,6 +20,7 @@ mod inspect;
 mod material;
 mod operator;
 mod reload;
+mod renewed;
 mod tickets;
 mod trust;
 mod upkeep;
@@ -28,6 +29,7 @@ mod upkeep;
 #[path = "tls/trust_test.rs"]
 mod trust_test;
 
+pub(crate) use certificate::renewal_name;
 pub use certificate::{Age, Certificate, Life, cluster_name};
 pub use inspect::{Expected, inspect};
 use material::Material;
@@ -159,6 +161,8 @@ pub struct Tls {
     files: TlsFiles,
     provider: Arc<CryptoProvider>,
     current: Arc<ArcSwap<Material>>,
+    /// Held while `current` is replaced, so that a renewal does not undo a revocation that is read at the same moment.
+    replacing: Mutex<()>,
     changes: watch::Sender<()>,
 }
 
@@ -174,6 +178,7 @@ impl Tls {
             files: files.clone(),
             provider,
             current: Arc::new(ArcSwap::from_pointee(material)),
+            replacing: Mutex::default(),
             changes: watch::Sender::new(()),
         }))
     }
@@ -184,7 +189,9 @@ impl Tls {
     /// # Errors
     /// As [`Tls::load`].
     pub fn reload(&self) -> Result<bool, TlsError> {
-        let material = Material::read(&self.files, &self.provider)?;
+        let mut material = Material::read(&self.files, &self.provider)?;
+        let _replacing = self.replacing.lock().unwrap_or_else(PoisonError::into_inner);
+        material.renew(&self.chain());
         let changed = !material.is(&self.current.load());
         if changed {
             self.current.store(Arc::new(material));

@@ -53,8 +53,8 @@ pub(crate) struct Parts {
     route: watch::Receiver<Route>,
     /// One for everything that is dialled, so that TLS sessions are resumed.
     connector: TlsConnector,
-    /// Tells when the router's certificate was replaced.
-    renewed: watch::Receiver<()>,
+    /// The router's certificate, which may be replaced or renewed.
+    identity: Arc<Tls>,
     /// Everything but clients, until `stop`.
     tasks: TaskTracker,
     stop: CancellationToken,
@@ -96,7 +96,7 @@ impl Parts {
     /// Everything that is there before the first task, and the side that replaces the route snapshot.
     pub(crate) fn new(
         config: &Config,
-        tls: &Tls,
+        tls: &Arc<Tls>,
         metrics: Metrics,
         plane: Plane,
     ) -> (Self, Routes, mpsc::Receiver<RouteTable>) {
@@ -118,7 +118,7 @@ impl Parts {
                 config: live.clone(),
             }),
             connector,
-            renewed: tls.changes(),
+            identity: tls.clone(),
             tasks: TaskTracker::new(),
             outward: TaskTracker::new(),
             yielded: stop.child_token(),
@@ -183,7 +183,7 @@ impl Parts {
             tables: self.tables.clone(),
             reports: latest_report,
             metrics: self.metrics.clone(),
-            renewed: self.renewed.clone(),
+            identity: self.identity.clone(),
         };
         self.outward.spawn(links.run(self.yielded.clone()));
     }

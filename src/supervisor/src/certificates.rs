@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use quorate_api::clock::Clock;
+use quorate_api::pki::Renewer;
 use quorate_api::rest::{DoctorView, FindingView, SeverityView};
 use quorate_api::tls::{Age, Certificate, Life, Role, Tls};
 use quorate_model::UnixMillis;
+use rustls::pki_types::CertificateDer;
 
 use crate::metric;
 
@@ -17,6 +19,7 @@ const NAMES_MAX: usize = 8;
 #[derive(Debug)]
 pub(crate) struct Certificates {
     tls: Arc<Tls>,
+    renewer: Option<Renewer>,
     /// By the holder's full name, with the connection that showed it.
     shown: Mutex<BTreeMap<String, (u64, Certificate)>>,
     /// Whom the gauges name.
@@ -32,9 +35,10 @@ pub(crate) struct Shown {
 }
 
 impl Certificates {
-    pub(crate) fn new(tls: Arc<Tls>) -> Arc<Self> {
+    pub(crate) fn new(tls: Arc<Tls>, renewer: Option<Renewer>) -> Arc<Self> {
         Arc::new(Self {
             tls,
+            renewer,
             shown: Mutex::default(),
             gauged: Mutex::default(),
         })
@@ -50,6 +54,15 @@ impl Certificates {
             holder,
             id,
         }
+    }
+
+    /// The successor, as PEM, of a verified certificate that is due, if this supervisor renews certificates.
+    pub(crate) fn renewal(&self, verified: &[CertificateDer<'_>]) -> Option<String> {
+        let renewed = self.renewer.as_ref()?.renew(verified.first()?);
+        renewed.unwrap_or_else(|error| {
+            tracing::warn!(error = quorate_api::chain(&error), "a certificate cannot be renewed");
+            None
+        })
     }
 
     fn all(&self) -> Vec<Certificate> {
@@ -110,8 +123,7 @@ fn findings(certificates: &[Certificate], authorities: &[Life], now: UnixMillis)
         });
     };
     let of = |age: Age| -> Vec<&Certificate> { certificates.iter().filter(|it| it.life.age(now) == age).collect() };
-    let renew =
-        "`quorate pki renew DIR`, and replace its files; nothing is restarted (docs/runbooks/certificate-expiry.md)";
+    let renew = "`quorate pki renew DIR`, and replace its files, or set `renewal` for the supervisors (docs/runbooks/certificate-expiry.md)";
     for certificate in of(Age::Ended) {
         let (holder, day) = (&certificate.holder, certificate.life.last_day());
         let problem = format!("the certificate of {holder} ended on {day}");
@@ -158,5 +170,40 @@ fn names(certificates: &[&Certificate]) -> Option<String> {
         0 => None,
         count if count > NAMES_MAX => Some(format!("{told} and {} more", count.saturating_sub(NAMES_MAX))),
         _ => Some(told),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_api::tls::PeerName;
+
+    use super::*;
+
+    #[test]
+    fn certificates_that_end_soon_or_never_are_found() {
+        const YEAR_S: u64 = 365 * 86_400;
+        for (years, code) in [
+            (1, Some("ended")),
+            (4, Some("due")),
+            (10, None),
+            (2000, Some("endless")),
+        ] {
+            let certificate = Certificate {
+                holder: PeerName {
+                    role: Role::Agent,
+                    name: "m1".to_owned(),
+                },
+                clusters: vec!["main".to_owned()],
+                hosts: Vec::new(),
+                serial: String::new(),
+                renews: None,
+                life: Life {
+                    begins: 0,
+                    ends: years * YEAR_S,
+                },
+            };
+            let found = findings(&[certificate], &[], UnixMillis(3 * YEAR_S * 1000));
+            assert_eq!(found.first().and_then(|it| it.code.strip_prefix("certificate.")), code);
+        }
     }
 }

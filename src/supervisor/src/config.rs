@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use quorate_api::pki::{PkiError, Renewer};
 use quorate_api::tls::TlsFiles;
 use quorate_model::{ClusterSpec, NodeId, NodeSpec, SupervisorId};
 use schemars::JsonSchema;
@@ -44,6 +45,9 @@ pub struct Config {
     pub data_dir: PathBuf,
     /// Certificates.
     pub tls: TlsFiles,
+    /// Renew the certificates of supervisors, agents and routers automatically. Unless set, `quorate pki renew` does it by hand.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub renewal: Option<RenewalConfig>,
     /// JSON file with the REST API's tokens: a list of `{name, role, sha256}`.
     pub tokens_file: PathBuf,
     /// How fast the loss of the leading supervisor is noticed.
@@ -63,6 +67,25 @@ pub const UPGRADE_PATIENCE_S: u64 = 600;
 
 const fn default_upgrade_patience() -> u64 {
     UPGRADE_PATIENCE_S
+}
+
+/// Automatic renewal of certificates, after two thirds of their life.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RenewalConfig {
+    /// PEM of the private key of an authority in `tls.ca`. Whoever can read it can issue any certificate.
+    pub ca_key: PathBuf,
+}
+
+impl Config {
+    /// Who renews certificates, if that is configured.
+    ///
+    /// # Errors
+    /// If the key cannot be read, or is of no authority in `tls.ca`.
+    pub fn renewer(&self) -> Result<Option<Renewer>, PkiError> {
+        let load = |renewal: &RenewalConfig| Renewer::load(&self.tls.ca, &renewal.ca_key);
+        self.renewal.as_ref().map(load).transpose()
+    }
 }
 
 /// One supervised cluster.

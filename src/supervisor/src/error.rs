@@ -51,6 +51,9 @@ pub enum Error {
     /// The authority that signs routers' certificates is unusable.
     #[error("cannot sign routers' certificates (`kubernetes.routers`)")]
     RouterAuthority(#[from] PkiError),
+    /// The key for renewals is unusable.
+    #[error("cannot renew certificates (`renewal.ca_key`)")]
+    Renewal(#[source] PkiError),
     /// Raft does not start.
     #[error("Raft does not start")]
     Raft(#[from] StartError),

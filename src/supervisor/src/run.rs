@@ -48,6 +48,7 @@ pub async fn run(config: Config, shutdown: CancellationToken) -> Result<(), Erro
     raise_file_limit();
     let tls = Tls::load(&config.tls)?;
     check_name(&config, &tls)?;
+    let certificates = Certificates::new(tls.clone(), config.renewer().map_err(Error::Renewal)?);
     let keys = Arc::new(Keys::load(config.tokens_file.clone())?);
     let claim = claim::Claim::take(&config)?;
     let links = bind("link", config.listen.link)?;
@@ -61,7 +62,6 @@ pub async fn run(config: Config, shutdown: CancellationToken) -> Result<(), Erro
     let lanes = Lanes::new(settings(&config), Clock.now()).ok_or(ConfigError::NoClusters)?;
     let (core, inputs) = mpsc::channel(INPUTS_MAX);
     let (views, told) = watch::channel(Views::new());
-    let certificates = Certificates::new(tls.clone());
     let gate = Gate {
         tls: tls.clone(),
         certificates: certificates.clone(),

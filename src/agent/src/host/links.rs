@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_api::backoff::Backoff;
 use quorate_api::link::{FromSupervisor, Hello, LinkError, PROTOCOL, Peer, Welcome, receive, receive_known, send};
-use quorate_api::tls::{Role, server_name};
+use quorate_api::tls::{Role, Tls, server_name};
 use rustix::net::sockopt::set_tcp_user_timeout;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
@@ -33,6 +33,8 @@ pub(crate) struct Link {
     pub(crate) caller: Caller,
     pub(crate) reports: watch::Receiver<Option<Frame>>,
     pub(crate) events: mpsc::Sender<Event>,
+    /// Takes renewed certificates.
+    pub(crate) identity: Arc<Tls>,
     /// Our certificate was replaced: supervisors shall see the new one.
     pub(crate) renewed: watch::Receiver<()>,
 }
@@ -96,12 +98,16 @@ impl Link {
 
     async fn talk(&mut self, link: &mut TlsStream<TcpStream>) -> Result<Talk, LinkError> {
         let (mut from, mut to) = tokio::io::split(link);
-        let events = self.events.clone();
+        let (events, tls) = (self.events.clone(), self.identity.clone());
         let listen = async {
             loop {
                 let event = match receive_known(&mut from).await? {
                     FromSupervisor::Order(order) => Event::Order(order),
                     FromSupervisor::Lease(grant) => Event::Lease(grant),
+                    FromSupervisor::Certificate(pem) => {
+                        tls.adopt(&pem);
+                        continue;
+                    }
                     FromSupervisor::Routes(_) => continue,
                 };
                 if events.send(event).await.is_err() {

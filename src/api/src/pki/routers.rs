@@ -15,7 +15,7 @@ use rustls_pki_types::pem::PemObject as _;
 
 use super::{PkiError, life, limit, make_folder, root, write_private};
 use crate::clock::Clock;
-use crate::tls::{Age, Life, Role, cluster_name};
+use crate::tls::{Life, Role, cluster_name};
 
 /// File of the routers' root certificate.
 pub const ROUTERS_CERT: &str = "routers-ca.crt";
@@ -112,5 +112,5 @@ impl RouterAuthority {
 pub fn is_due(cert: &Path) -> bool {
     let read = CertificateDer::from_pem_file(cert).ok();
     let life = read.as_ref().and_then(Life::read);
-    !life.is_some_and(|life| matches!(life.age(Clock.unix()), Age::Young | Age::Endless))
+    life.is_none_or(|life| life.is_due(Clock.unix()))
 }

@@ -11,6 +11,8 @@ use super::{PeerName, Role, TlsError};
 
 /// Ends the DNS name by which a certificate names a cluster, for example `prod.cluster.quorate`.
 const CLUSTER_SUFFIX: &str = ".cluster.quorate";
+/// Ends the DNS name by which a renewed certificate names the serial number of the one that was issued.
+const RENEWAL_SUFFIX: &str = ".renews.quorate";
 /// Whoever gives a certificate longer than this means that it never ends.
 const ENDLESS_S: u64 = 100 * 365 * 86_400;
 
@@ -20,6 +22,11 @@ const ROLES: [Role; 4] = [Role::Supervisor, Role::Agent, Role::Router, Role::Red
 #[must_use]
 pub fn cluster_name(cluster: &str) -> String {
     format!("{cluster}{CLUSTER_SUFFIX}")
+}
+
+/// DNS name in the renewals of the certificate with this serial number.
+pub(crate) fn renewal_name(serial: &str) -> String {
+    format!("{serial}{RENEWAL_SUFFIX}")
 }
 
 /// What a peer's certificate says.
@@ -33,6 +40,8 @@ pub struct Certificate {
     pub hosts: Vec<String>,
     /// Its number at its authority, in hexadecimal.
     pub serial: String,
+    /// In an automatic renewal: the number of the certificate that was issued. Revoking that one revokes this one.
+    pub renews: Option<String>,
     /// How long it lasts.
     pub life: Life,
 }
@@ -48,6 +57,7 @@ impl Certificate {
         let names = parsed.subject_alternative_name().ok().flatten();
         let names = names.ok_or(TlsError::NamelessPeer)?;
         let (mut holder, mut clusters, mut hosts) = (None, Vec::new(), Vec::new());
+        let mut renews = None;
         for name in &names.value.general_names {
             match name {
                 GeneralName::DNSName(dns) => {
@@ -55,6 +65,8 @@ impl Certificate {
                         holder.get_or_insert(peer);
                     } else if let Some(cluster) = dns.strip_suffix(CLUSTER_SUFFIX) {
                         clusters.push(cluster.to_owned());
+                    } else if let Some(serial) = dns.strip_suffix(RENEWAL_SUFFIX) {
+                        renews = Some(serial.to_owned());
                     } else if !ROLES.iter().any(|role| role.dns_suffix() == *dns) {
                         hosts.push((*dns).to_owned());
                     }
@@ -68,8 +80,14 @@ impl Certificate {
             clusters,
             hosts,
             serial: hex(parsed.raw_serial()),
+            renews,
             life: Life::of(&parsed),
         })
+    }
+
+    /// The number under which it was issued, before any automatic renewal.
+    pub(crate) fn first_serial(&self) -> &str {
+        self.renews.as_deref().unwrap_or(&self.serial)
     }
 
     /// Whether a part of this cluster may use it.
@@ -131,6 +149,12 @@ impl Life {
         } else {
             Age::Young
         }
+    }
+
+    /// Whether two thirds of it are over, or all.
+    #[must_use]
+    pub const fn is_due(self, now: UnixMillis) -> bool {
+        matches!(self.age(now), Age::Due | Age::Ended)
     }
 
     /// The day of its beginning, for people, in UTC.

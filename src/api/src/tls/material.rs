@@ -22,7 +22,7 @@ pub(super) struct Material {
     pub(super) key: Arc<CertifiedKey>,
     pub(super) roots: Vec<CertificateDer<'static>>,
     revocations: Vec<CertificateRevocationListDer<'static>>,
-    pub(super) trust: Trust,
+    pub(super) trust: Arc<Trust>,
     pub(super) ticketer: Arc<dyn ProducesTickets>,
     pub(super) purse: Purse,
 }
@@ -64,7 +64,7 @@ impl Material {
             key: Arc::new(key),
             roots: authorities,
             revocations,
-            trust,
+            trust: Arc::new(trust),
             ticketer: Ticketer::new().map_err(TlsError::Tickets)?,
             purse: Purse::default(),
         };
@@ -73,6 +73,38 @@ impl Material {
             (Some(list), Err(error @ Error::InvalidCertRevocationList(_))) => Err(unusable(list, &error)),
             _ => Ok(material),
         }
+    }
+
+    /// The same with new session tickets: a resumed session would go on under the certificate that began it.
+    pub(super) fn without_sessions(&self) -> Option<Self> {
+        Some(Self {
+            key: self.key.clone(),
+            roots: self.roots.clone(),
+            revocations: self.revocations.clone(),
+            trust: self.trust.clone(),
+            ticketer: Ticketer::new().ok()?,
+            purse: Purse::default(),
+        })
+    }
+
+    /// Shows `renewal` instead of the file's certificate, if it is a valid renewal of that one. Says whether it is.
+    pub(super) fn renew(&mut self, renewal: &[CertificateDer<'static>]) -> bool {
+        let (Ok(old), Ok(new), Some(first)) = (
+            Certificate::read(&self.key.cert),
+            Certificate::read(renewal),
+            renewal.first(),
+        ) else {
+            return false;
+        };
+        let key = CertifiedKey::new(vec![first.clone()], self.key.key.clone());
+        let fits = new.renews.as_deref() == Some(old.first_serial())
+            && (&new.holder, &new.clusters) == (&old.holder, &old.clusters)
+            && key.keys_match().is_ok()
+            && self.trust.verify_client((first, &[]), now()).is_ok();
+        if fits {
+            self.key = Arc::new(key);
+        }
+        fits
     }
 
     /// Whether peers with the same authorities accept our certificate.

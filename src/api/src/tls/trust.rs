@@ -125,8 +125,11 @@ impl Trust {
         }
         let parsed = x509_parser::parse_x509_certificate(certificate);
         parsed.is_ok_and(|(_, it)| {
-            let entry = (it.issuer().as_raw().to_vec(), hex(it.raw_serial()));
-            self.revoked.contains(&entry)
+            let renews = Certificate::read(std::slice::from_ref(certificate))
+                .ok()
+                .and_then(|it| it.renews);
+            let mut serials = renews.into_iter().chain([hex(it.raw_serial())]);
+            serials.any(|serial| self.revoked.contains(&(it.issuer().as_raw().to_vec(), serial)))
         })
     }
 
@@ -136,6 +139,10 @@ impl Trust {
         let Ok(certificate) = Certificate::read(std::slice::from_ref(first)) else {
             return Ok(());
         };
+        // rustls has looked for its own number only.
+        if certificate.renews.is_some() && self.is_revoked(first) {
+            return Err(CertificateError::Revoked.into());
+        }
         self.admit(&certificate)?;
         let (peer, life) = (&certificate.holder, certificate.life);
         if fits != now

@@ -19,6 +19,11 @@ pub(crate) trait RoleConfig: DeserializeOwned {
     /// Its certificate files, and whose they must be.
     fn certificates(&self) -> (&TlsFiles, Expected<'_>);
 
+    /// What is wrong with further keys.
+    fn key_complaint(&self) -> Option<String> {
+        None
+    }
+
     /// Whether the role itself gets its certificate when it starts.
     fn enrols(&self) -> bool {
         false
@@ -32,6 +37,11 @@ impl RoleConfig for quorate_supervisor::Config {
 
     fn secrets(&self) -> Vec<(&'static str, &Path)> {
         vec![("tokens_file", &self.tokens_file)]
+    }
+
+    fn key_complaint(&self) -> Option<String> {
+        let error = self.renewer().err()?;
+        Some(format!("renewal.ca_key: {}", quorate_api::chain(&error)))
     }
 
     fn certificates(&self) -> (&TlsFiles, Expected<'_>) {
@@ -132,7 +142,11 @@ pub(crate) fn read_with_certificates<T: RoleConfig>(path: &Path) -> Result<T, Pr
         } else {
             inspect(files, &expected)
         };
-        certificates.into_iter().chain(unreadable).collect()
+        certificates
+            .into_iter()
+            .chain(unreadable)
+            .chain(config.key_complaint())
+            .collect()
     })
 }
 

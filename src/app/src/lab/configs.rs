@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use anyhow::Context as _;
 use quorate_agent as agent;
+use quorate_api::pki::CA_KEY;
 use quorate_api::tls::TlsFiles;
 use quorate_supervisor::config::{
-    ClusterConfig, Engine, ListenConfig, NodeConfig, PeerConfig, PolicyConfig, RaftProfile, RedisConfig, RepairConfig,
-    SeaweedfsConfig, UPGRADE_PATIENCE_S,
+    ClusterConfig, Engine, ListenConfig, NodeConfig, PeerConfig, PolicyConfig, RaftProfile, RedisConfig, RenewalConfig,
+    RepairConfig, SeaweedfsConfig, UPGRADE_PATIENCE_S,
 };
 
 use super::dir::{LabDir, TOKENS};
@@ -81,6 +82,9 @@ impl<'a> Configs<'a> {
             peers: peers.collect(),
             listen,
             data_dir: self.dir.data(id),
+            renewal: Some(RenewalConfig {
+                ca_key: tls.ca.with_file_name(CA_KEY),
+            }),
             tls,
             tokens_file: self.dir.secret(TOKENS),
             raft_profile: RaftProfile::default(),

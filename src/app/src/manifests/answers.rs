@@ -40,6 +40,8 @@ pub(crate) struct Answers {
     pub(crate) routers: u32,
     /// Service accounts whose pods may have a router beside them: `NAMESPACE/NAME`, or `NAMESPACE/*`.
     pub(crate) applications: Vec<String>,
+    /// Supervisors and agents get their certificates renewed automatically. This puts the root's key into the supervisors' Secret.
+    pub(crate) renew_certificates: bool,
 }
 
 /// One MariaDB cluster.
@@ -108,6 +110,7 @@ impl Default for Answers {
             clusters: BTreeMap::from([("mariadb".to_owned(), Database::default())]),
             redis: None,
             seaweedfs: None,
+            renew_certificates: false,
             supervisor_disk: Disk::default(),
             routers: 2,
             applications: vec!["default/*".to_owned()],

@@ -8,11 +8,12 @@ use quorate_api::pki::{ROUTERS_CERT, ROUTERS_KEY};
 use quorate_api::tls::TlsFiles;
 use quorate_supervisor::config::{
     ClusterConfig, Engine, KubernetesConfig, ListenConfig, NodeConfig, PeerConfig, PolicyConfig, RaftProfile,
-    RedisConfig, RepairConfig, RouterCertificatesConfig, SeaweedfsConfig, UPGRADE_PATIENCE_S, usual_grace_s,
+    RedisConfig, RenewalConfig, RepairConfig, RouterCertificatesConfig, SeaweedfsConfig, UPGRADE_PATIENCE_S,
+    usual_grace_s,
 };
 
 use super::answers::{Answers, Database};
-use super::files::{ADMIN_TOKENS, CA, ROUTER};
+use super::files::{ADMIN_TOKENS, CA, RENEWAL_KEY, ROUTER};
 use super::routers::ADMIN;
 use super::supervisors::{self, API, LINK, RAFT};
 use super::{databases, redis, routers, seaweedfs};
@@ -46,20 +47,10 @@ pub(super) fn supervisor(answers: &Answers, name: &str) -> quorate_supervisor::C
         api: format!("https://{}", address(&it, API)),
         id: it,
     });
-    let clusters = answers.clusters.iter().map(|(cluster, database)| {
-        let nodes = databases::names(cluster, database).into_iter().map(|node| {
-            let door = databases::door(answers, cluster, &node);
-            (node, NodeConfig { door, priority: 100 })
-        });
-        let config = ClusterConfig {
-            engine: Engine::Mariadb,
-            id: None,
-            nodes: nodes.collect(),
-            routers: None,
-            policy: PolicyConfig::default(),
-        };
-        (cluster.clone(), config)
-    });
+    let clusters = answers
+        .clusters
+        .iter()
+        .map(|(name, database)| (name.clone(), cluster(answers, name, database)));
     let file = |name: &str| Path::new(SECRETS).join(name);
     let own = tls(name);
     let redis = answers.redis.as_ref().map(|servers| {
@@ -98,6 +89,9 @@ pub(super) fn supervisor(answers: &Answers, name: &str) -> quorate_supervisor::C
         // Nodes share their cores with whatever else was scheduled there.
         raft_profile: RaftProfile::Tolerant,
         upgrade_patience_s: UPGRADE_PATIENCE_S,
+        renewal: answers.renew_certificates.then(|| RenewalConfig {
+            ca_key: file(RENEWAL_KEY),
+        }),
         kubernetes: Some(KubernetesConfig {
             role_labels: true,
             routers: Some(RouterCertificatesConfig {
@@ -108,6 +102,20 @@ pub(super) fn supervisor(answers: &Answers, name: &str) -> quorate_supervisor::C
                 days: ROUTER_DAYS,
             }),
         }),
+    }
+}
+
+fn cluster(answers: &Answers, name: &str, database: &Database) -> ClusterConfig {
+    let nodes = databases::names(name, database).into_iter().map(|node| {
+        let door = databases::door(answers, name, &node);
+        (node, NodeConfig { door, priority: 100 })
+    });
+    ClusterConfig {
+        engine: Engine::Mariadb,
+        id: None,
+        nodes: nodes.collect(),
+        routers: None,
+        policy: PolicyConfig::default(),
     }
 }
 

@@ -14,3 +14,5 @@ pub(super) const ROUTER: &str = "router";
 
 /// Passwords of a cluster's accounts, one file each.
 pub(super) const PASSWORDS: [&str; 5] = ["agent", "replication", "admin", "app", ROUTER];
+/// A copy of the root's key for supervisors that renew certificates. The original is kept out of every chart.
+pub(super) const RENEWAL_KEY: &str = "renewal.key";

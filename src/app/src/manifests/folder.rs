@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::answers::{Answers, FILE, answers};
 use super::chart::Generated;
-use super::files::{ADMIN_TOKEN, ADMIN_TOKENS, CA, PASSWORDS, ROUTER};
+use super::files::{ADMIN_TOKEN, ADMIN_TOKENS, CA, PASSWORDS, RENEWAL_KEY, ROUTER};
 use super::objects::{PART_OF, labels, started_with, yaml};
 use super::secrets::Secrets;
 use super::{chart, configs, databases, redis, routers, seaweedfs, sidecar, supervisors};
@@ -193,6 +193,11 @@ impl Folder<'_> {
         let pair = |name: &str| [format!("secrets/pki/{name}.crt"), format!("secrets/pki/{name}.key")];
         let mut files: Vec<String> = supervisors::names().flat_map(|name| pair(&name)).collect();
         files.extend([ROUTERS_CERT, ROUTERS_KEY].map(|name| format!("secrets/pki/{name}")));
+        files.extend(
+            self.answers
+                .renew_certificates
+                .then(|| format!("secrets/{RENEWAL_KEY}")),
+        );
         files.extend([CA, ADMIN_TOKEN, ADMIN_TOKENS].map(|name| format!("secrets/{name}")));
         let password = self
             .answers

@@ -242,3 +242,23 @@ metadata: {name: web}
     assert_eq!(names("containers"), ["web"]);
     assert!(inject(dir.path(), None, &once).is_err(), "it has one");
 }
+
+#[test]
+fn supervisors_have_the_roots_key_only_while_they_shall_renew_certificates() {
+    let home = tempfile::tempdir().unwrap();
+    let dir = home.path();
+    for wanted in [true, false] {
+        fs::write(dir.join(FILE), format!("renew_certificates: {wanted}\n")).unwrap();
+        write(dir).unwrap();
+        let renewer = quorate_api::pki::Renewer::load(&dir.join("secrets").join(CA), &dir.join("secrets/renewal.key"));
+        assert_eq!(renewer.is_ok(), wanted);
+        let configs = supervisors::names().map(|name| format!("config/{name}.yaml"));
+        for file in configs.chain(["kustomization.yaml".to_owned()]) {
+            assert_eq!(
+                fs::read_to_string(dir.join(&file)).unwrap().contains("renewal.key"),
+                wanted,
+                "{file}"
+            );
+        }
+    }
+}

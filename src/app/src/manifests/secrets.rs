@@ -13,7 +13,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
 use super::answers::Answers;
-use super::files::{ADMIN_TOKEN, ADMIN_TOKENS, CA, PASSWORDS};
+use super::files::{ADMIN_TOKEN, ADMIN_TOKENS, CA, PASSWORDS, RENEWAL_KEY};
 use super::objects::pod_host;
 use super::routers::TUNNEL;
 use super::{databases, redis, seaweedfs, supervisors};
@@ -44,6 +44,12 @@ impl Secrets {
         let read = |name: &str| fs::read(pki.join(name)).with_context(|| format!("reading `{name}`"));
         let both = [read(CA_CERT)?, read(ROUTERS_CERT)?].concat();
         replace_private(&self.dir.join(CA), &both)?;
+        let renewal = self.dir.join(RENEWAL_KEY);
+        if answers.renew_certificates {
+            replace_private(&renewal, &read(CA_KEY)?)?;
+        } else if renewal.exists() {
+            fs::remove_file(&renewal).with_context(|| format!("removing `{}`", renewal.display()))?;
+        }
         certificates(answers, &pki)?;
         for cluster in answers.clusters.keys() {
             let dir = self.dir.join(cluster);

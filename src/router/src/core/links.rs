@@ -10,7 +10,7 @@ use std::time::Duration;
 use quorate_api::backoff::Backoff;
 use quorate_api::chain;
 use quorate_api::link::{self, FromSupervisor, Hello, LinkError, PROTOCOL, Peer, ToSupervisor, Welcome};
-use quorate_api::tls::{Role, TlsError, server_name};
+use quorate_api::tls::{Role, Tls, TlsError, server_name};
 use quorate_model::{ClusterId, RouteTable, RouterId, RouterReport, SupervisorId};
 use thiserror::Error;
 use tokio::io::{ReadHalf, WriteHalf};
@@ -42,7 +42,7 @@ pub(crate) struct Links {
     pub(crate) tables: mpsc::Sender<RouteTable>,
     pub(crate) reports: watch::Receiver<Option<RouterReport>>,
     pub(crate) metrics: Arc<Metrics>,
-    pub(crate) renewed: watch::Receiver<()>,
+    pub(crate) identity: Arc<Tls>,
 }
 
 /// One supervisor's link.
@@ -55,6 +55,7 @@ struct Link {
     reports: watch::Receiver<Option<RouterReport>>,
     metrics: Arc<Metrics>,
     /// Our certificate was replaced.
+    identity: Arc<Tls>,
     renewed: watch::Receiver<()>,
 }
 
@@ -128,7 +129,8 @@ impl Links {
             tables: self.tables.clone(),
             reports: self.reports.clone(),
             metrics: self.metrics.clone(),
-            renewed: self.renewed.clone(),
+            identity: self.identity.clone(),
+            renewed: self.identity.changes(),
         }
     }
 }
@@ -176,7 +178,7 @@ impl Link {
         let ended = loop {
             let (reader, writer) = tokio::io::split(&mut stream);
             tokio::select! {
-                ended = receive(reader, &self.hello.cluster, &self.tables) => break ended,
+                ended = receive(reader, &self.hello.cluster, &self.tables, &self.identity) => break ended,
                 ended = send(writer, &mut self.reports) => break ended,
                 Ok(()) = self.renewed.changed() => {}
             }
@@ -213,6 +215,7 @@ async fn receive(
     mut from: ReadHalf<&mut TlsStream<TcpStream>>,
     cluster: &ClusterId,
     tables: &mpsc::Sender<RouteTable>,
+    identity: &Tls,
 ) -> Broken {
     loop {
         match link::receive_known(&mut from).await {
@@ -222,6 +225,7 @@ async fn receive(
                 }
             }
             Ok(FromSupervisor::Routes(table)) => return Broken::ForeignTable(table.cluster),
+            Ok(FromSupervisor::Certificate(pem)) => identity.adopt(&pem),
             Ok(FromSupervisor::Order(_) | FromSupervisor::Lease(_)) => return Broken::NotForUs,
             Err(error) => return Broken::Talk(error),
         }

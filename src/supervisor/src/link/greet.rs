@@ -135,6 +135,7 @@ mod tests {
             clusters: vec!["lab".to_owned()],
             hosts: Vec::new(),
             serial: String::new(),
+            renews: None,
             life: Life { begins: 0, ends: 1 },
         };
         match rules.answer(&hello, &certificate) {

@@ -122,6 +122,7 @@ enum GreetError {
     Refused { code: RefusalCode, why: String },
 }
 
+/// Refuses the peer, or leaves its welcome to [`run`].
 async fn greet(
     gate: &Gate,
     acceptor: &TlsAcceptor,
@@ -132,18 +133,18 @@ async fn greet(
     let certificate = Certificate::read(stream.get_ref().1.peer_certificates().unwrap_or_default())?;
     let hello: Hello = receive(&mut stream).await?;
     let welcome = gate.rules.answer(&hello, &certificate);
-    send(&mut stream, &welcome).await?;
-    match welcome {
-        Welcome::Accepted { .. } => Ok((hello.cluster, certificate, stream)),
-        Welcome::Refused { code, why } => Err(GreetError::Refused { code, why }),
+    if let Welcome::Refused { code, why } = welcome.clone() {
+        send(&mut stream, &welcome).await?;
+        return Err(GreetError::Refused { code, why });
     }
+    Ok((hello.cluster, certificate, stream))
 }
 
 async fn run(
     gate: &Gate,
     cluster: ClusterId,
     certificate: Certificate,
-    stream: TlsStream<TcpStream>,
+    mut stream: TlsStream<TcpStream>,
     stop: &CancellationToken,
 ) {
     let id = gate.ids.fetch_add(1, Ordering::Relaxed);
@@ -165,6 +166,13 @@ async fn run(
     {
         return;
     }
+    // Only now: a welcomed peer closes its old link, and the core must not take that for the peer's end.
+    let welcome = Welcome::Accepted {
+        supervisor: gate.rules.me.clone(),
+    };
+    if !matches!(timeout(GREETING_TIMEOUT, send(&mut stream, &welcome)).await, Ok(Ok(()))) {
+        stop.cancel();
+    }
     let ended = async {
         tokio::select! {
             () = stop.cancelled() => session::stopping(),
@@ -174,7 +182,9 @@ async fn run(
             }
         }
     };
-    let end = session::run((&cluster, &peer), stream, sources, &gate.core, ended).await;
+    // Supervisors renew their own, and read nothing on the links that they dial.
+    let renewal = || (peer.role != Role::Supervisor).then(|| gate.certificates.renewal(&chain))?;
+    let end = session::run((&cluster, &peer), stream, sources, renewal, &gate.core, ended).await;
     debug!(%peer, why = end.why, "link ended");
     // At the very end there is no core left to tell.
     let _ = gate

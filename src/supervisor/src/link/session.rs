@@ -9,8 +9,8 @@ use quorate_api::link::{FromSupervisor, LinkError, ToSupervisor, encode, receive
 use quorate_api::tls::{PeerName, Role};
 use quorate_model::{ClusterId, LeaseGrant, Order};
 use tokio::io::{AsyncRead, AsyncWrite, split};
-use tokio::sync::{mpsc, watch};
-use tokio::time::timeout;
+use tokio::sync::{Mutex, mpsc, watch};
+use tokio::time::{sleep, timeout};
 
 use super::{Gate, LinkEvent, Outbox};
 use crate::core::Input;
@@ -20,6 +20,8 @@ use crate::lanes::Issued;
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 /// A peer that takes nothing for so long is gone.
 const SEND_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often a link that stands is checked for a certificate that is due.
+const RENEW_EVERY: Duration = Duration::from_hours(1);
 
 /// What is to be sent to a peer. The newest wins.
 #[derive(Debug)]
@@ -86,14 +88,17 @@ pub(super) async fn run(
     (cluster, peer): (&ClusterId, &PeerName),
     stream: impl AsyncRead + AsyncWrite + Send,
     sources: Sources,
+    renewal: impl Fn() -> Option<String> + Send,
     core: &mpsc::Sender<Input>,
     ended: impl Future<Output = End> + Send,
 ) -> End {
     let (from, to) = split(stream);
+    let to = Mutex::new(to);
     // Neither direction survives the other, so a frame cut in half by the end of the race harms nothing.
     let mut race = FuturesUnordered::from_iter([
         read((cluster, peer), from, core).boxed(),
-        write(to, sources).boxed(),
+        write(&to, sources).boxed(),
+        renew(&to, renewal).boxed(),
         ended.boxed(),
     ]);
     race.next().await.unwrap_or_else(stopping)
@@ -142,25 +147,39 @@ fn speaks_for(peer: &PeerName, frame: &ToSupervisor) -> bool {
     role == peer.role && name == peer.name
 }
 
-async fn write(mut to: impl AsyncWrite + Unpin, mut sources: Sources) -> End {
+async fn write(to: &Mutex<impl AsyncWrite + Unpin>, mut sources: Sources) -> End {
     loop {
-        let frame = match next(&mut sources).await {
-            Ok(Some(Ok(frame))) => frame,
-            Ok(Some(Err(error))) => return error.into(),
-            Ok(None) => continue,
-            Err(_) => return stopping(),
+        let Ok(news) = next(&mut sources).await else {
+            return stopping();
         };
-        match timeout(SEND_TIMEOUT, send_frame(&mut to, &frame)).await {
-            Ok(Ok(())) => {}
-            Ok(Err(error)) => return error.into(),
-            Err(_) => {
-                return End {
-                    reset: false,
-                    why: format!("took nothing for {SEND_TIMEOUT:?}"),
-                };
-            }
+        if let Some(frame) = news
+            && let Err(end) = send(to, frame).await
+        {
+            return end;
         }
     }
+}
+
+/// Offers the peer the renewal of its certificate. A peer that takes it dials anew.
+async fn renew(to: &Mutex<impl AsyncWrite + Unpin>, renewal: impl Fn() -> Option<String>) -> End {
+    loop {
+        let offer = renewal().map(|pem| frame(&FromSupervisor::Certificate(pem)));
+        if let Some(frame) = offer
+            && let Err(end) = send(to, frame).await
+        {
+            return end;
+        }
+        sleep(RENEW_EVERY).await;
+    }
+}
+
+async fn send(to: &Mutex<impl AsyncWrite + Unpin>, frame: Result<Bytes, LinkError>) -> Result<(), End> {
+    let (frame, mut to) = (frame?, to.lock().await);
+    let sent = timeout(SEND_TIMEOUT, send_frame(&mut *to, &frame)).await;
+    Ok(sent.map_err(|_| End {
+        reset: false,
+        why: format!("took nothing for {SEND_TIMEOUT:?}"),
+    })??)
 }
 
 /// Waits for news. Orders go first.

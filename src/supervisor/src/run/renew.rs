@@ -1,4 +1,4 @@
-//! New tokens without a restart, and what new certificates mean for Raft and the metrics.
+//! New tokens without a restart, the renewal of our own certificate, and what new certificates mean for Raft and the metrics.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,6 +33,9 @@ pub(super) async fn renew(
             () = stop.cancelled() => return,
             Ok(()) = changes.changed() => node.reload_tls(&certificates(&tls)),
             _ = tick.tick() => {}
+        }
+        if let Some(pem) = shown.renewal(&tls.chain()) {
+            tls.adopt(&pem);
         }
         shown.observe();
         let problem = keys.reload().err().map(|error| error.to_string()).unwrap_or_default();

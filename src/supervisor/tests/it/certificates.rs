@@ -1,9 +1,10 @@
 //! Certificates that end, are replaced or are revoked while supervisors run.
 
-use quorate_api::link::{Peer, Welcome};
-use quorate_api::pki::{Authority, Which};
+use quorate_api::link::{FromSupervisor, Peer, Welcome, receive};
+use quorate_api::pki::{Authority, CA_KEY, Which};
 use quorate_api::rest::{DoctorView, SeverityView};
 use quorate_api::tls::{Role, Tls};
+use quorate_supervisor::config::RenewalConfig;
 use tokio::io::AsyncReadExt as _;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -103,5 +104,33 @@ async fn the_part_of_another_cluster_is_refused_whatever_it_says() {
     let r1 = Tls::load(&authority.issue(Role::Router, "r1", &[]).unwrap()).unwrap();
     let error = greet(&r1, &group.links()[0], "test", router("r1")).await.unwrap_err();
     assert!(error.to_string().contains("is for cluster `test`"), "{error}");
+    group.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_thief_does_not_outlast_a_revocation_by_a_renewal() {
+    let mut group = Group::lasting(1, 0);
+    let ca_key = group.dir.path().join("pki").join(CA_KEY);
+    group.configs.get_mut("s1").unwrap().renewal = Some(RenewalConfig { ca_key });
+    group.start();
+    group.until("a leader", |_| true).await;
+    let (link, stolen) = (&group.links()[0], group.issue(Role::Router, "r1"));
+    let (mut open, _) = greet(&stolen, link, "test", router("r1")).await.unwrap();
+    while stolen.own().unwrap().renews.is_none() {
+        if let FromSupervisor::Certificate(pem) = receive(&mut open).await.unwrap() {
+            stolen.adopt(&pem);
+        }
+    }
+    greet(&stolen, link, "test", router("r1")).await.unwrap();
+    group
+        .authority
+        .revoke(&Which::Name(stolen.own_name().unwrap()))
+        .unwrap();
+    let refused = async {
+        while greet(&stolen, link, "test", router("r1")).await.is_ok() {
+            sleep(std::time::Duration::from_millis(200)).await;
+        }
+    };
+    timeout(PATIENCE, refused).await.unwrap();
     group.stop().await;
 }

@@ -94,6 +94,7 @@ impl Group {
                 raft_profile: RaftProfile::Balanced,
                 upgrade_patience_s: 600,
                 kubernetes: None,
+                renewal: None,
             };
             (peer.id.clone(), config)
         });

@@ -151,7 +151,7 @@ impl Agent {
                         match frame {
                             FromSupervisor::Order(order) => self.obey(&order),
                             FromSupervisor::Lease(_) => *self.leases.lock().unwrap() += 1,
-                            FromSupervisor::Routes(_) => {}
+                            FromSupervisor::Routes(_) | FromSupervisor::Certificate(_) => {}
                         }
                     }
                 };

@@ -1,0 +1,76 @@
+//! Certificates that end, and tokens that are refused.
+
+use std::time::Duration;
+
+use quorate_api::client::Client;
+use quorate_api::pki::Authority;
+use quorate_chaos::checkers::{lost_writes, stored_ids};
+use quorate_chaos::lab::Lab;
+use quorate_chaos::workloads::SetWorkload;
+
+use super::{Alone, RECOVERY};
+
+/// The lines with `text` in a process's log, once there are any.
+async fn logged(lab: &Lab, id: &str, text: &str) -> Vec<String> {
+    let reading = async {
+        loop {
+            let log = std::fs::read_to_string(lab.dir().join(format!("log/{id}.log"))).unwrap();
+            if log.contains(text) {
+                return log
+                    .lines()
+                    .filter(|line| line.contains(text))
+                    .map(str::to_owned)
+                    .collect();
+            }
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+    };
+    let found = tokio::time::timeout(RECOVERY, reading).await;
+    assert!(found.is_ok(), "{id} never logged `{text}`");
+    found.unwrap()
+}
+
+/// Scenario: The certificates of all supervisors, agents and routers end under load. They are renewed without a person or a failover.
+#[tokio::test(flavor = "multi_thread")]
+async fn ended_certificates_are_renewed_while_clients_write() {
+    let alone = Alone::up(&[]);
+    let (lab, options) = (&alone.lab, alone.options());
+    let before = lab.status().unwrap();
+    SetWorkload::prepare(&options).await.unwrap();
+    let workload = SetWorkload::start(&options, 2, 1);
+    Authority::load(&lab.dir().join("pki"))
+        .unwrap()
+        .lasting(0)
+        .renew(true)
+        .unwrap();
+    for id in ["s1", "s2", "s3", "m1", "m2", "m3", "r1"] {
+        assert_eq!(logged(lab, id, "this certificate was renewed").await.len(), 1, "{id}");
+    }
+    lab.wait_sound(RECOVERY).unwrap();
+    assert_eq!(lab.wait_healthy(RECOVERY).unwrap().epoch, before.epoch);
+    // Every connection of the next epoch is made with the new ones.
+    lab.must(&["switchover"]).unwrap();
+    workload.wait_for(50, RECOVERY).await.unwrap();
+    let history = workload.finish().await.unwrap();
+    let loss = lost_writes(&history, &stored_ids(&options).await.unwrap());
+    assert!(loss.lost.is_empty(), "{loss:?}");
+}
+
+/// Scenario: Somebody tries API tokens. The log has their address, and not a line for each try.
+#[tokio::test(flavor = "multi_thread")]
+async fn refused_tokens_are_logged_with_their_source_at_a_limited_rate() {
+    const TRIES: usize = 20;
+    let alone = Alone::up(&[]);
+    let supervisor = alone.lab.info().unwrap().supervisors.swap_remove(0);
+    let ca = std::fs::read(alone.lab.dir().join("pki/ca.crt")).unwrap();
+    let stranger = Client::new(vec![supervisor.api], "a-guess", &ca).unwrap();
+    for _ in 0..TRIES {
+        stranger.raft().await.unwrap_err();
+    }
+    let lines = logged(&alone.lab, &supervisor.id, "an API token was refused").await;
+    assert!(lines.len() < TRIES / 2, "{lines:?}");
+    assert!(
+        lines[0].contains("127.0.0.1") && !lines[0].contains("a-guess"),
+        "{lines:?}"
+    );
+}
