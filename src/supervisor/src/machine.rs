@@ -13,6 +13,7 @@
 //! flight, so every change is planned on a state that holds all changes before it.
 
 mod decide;
+mod declaration;
 mod event;
 mod lease;
 mod observe;

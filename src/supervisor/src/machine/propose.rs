@@ -32,7 +32,7 @@ impl Machine {
         if self.in_flight.is_some() || now < self.cooling {
             return;
         }
-        if self.state.spec.as_ref() != Some(&self.settings.spec) && self.is_backed() && self.may_declare() {
+        if self.is_declaration_due() {
             let spec = self.settings.spec.clone();
             self.propose(now, PLANNER, Change::PolicyChanged { spec }, None, effects);
             return;
@@ -85,28 +85,6 @@ impl Machine {
             }
             _ => true,
         }
-    }
-
-    /// Whether a majority of the supervisors has the same declaration in its file. So leaders with different files do not undo each
-    /// other's, and a change holds as soon as most files have it.
-    fn is_backed(&self) -> bool {
-        let Some(own) = &self.settings.declares else {
-            return false;
-        };
-        let others = self.seen.voters.values();
-        let alike = others.filter(|seen| seen.value.declares.as_ref() == Some(own)).count();
-        (alike + 1) * 2 > self.settings.supervisors
-    }
-
-    /// A declaration that drops a node on which acknowledged writes rest is not taken over.
-    fn may_declare(&self) -> bool {
-        let nodes = &self.settings.spec.nodes;
-        self.state
-            .ack_set
-            .keys()
-            .chain(&self.state.primary)
-            .chain(&self.state.deposed)
-            .all(|node| nodes.contains_key(node))
     }
 
     pub(super) fn propose(

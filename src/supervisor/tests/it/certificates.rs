@@ -21,7 +21,7 @@ fn ended(doctor: &DoctorView) -> Vec<&str> {
     found.filter_map(|it| it.problem.split(' ').nth(3)).collect()
 }
 
-async fn until(group: &Group, what: &str, wanted: impl Fn(&DoctorView) -> bool) -> DoctorView {
+pub(crate) async fn until(group: &Group, what: &str, wanted: impl Fn(&DoctorView) -> bool) -> DoctorView {
     let begin = Instant::now();
     loop {
         let doctor = group.client("viewer").doctor().await;

@@ -73,6 +73,10 @@ impl Group {
             token("viewer", AccessRole::Viewer),
             token("operator", AccessRole::Operator),
             token("admin", AccessRole::Admin),
+            TokenRecord {
+                clusters: Some(["billing".to_owned()].into()),
+                ..token("billing", AccessRole::Admin)
+            },
         ];
         std::fs::write(&tokens_file, serde_json::to_vec(&tokens).unwrap()).unwrap();
         let configs = peers.iter().zip(ports.chunks(3)).map(|(peer, ports)| {
@@ -180,6 +184,17 @@ impl Group {
     pub(crate) async fn stop_one(&mut self, id: &str) {
         self.stops.remove(id).unwrap().cancel();
         sleep(Duration::from_millis(100)).await;
+    }
+
+    /// Stops all supervisors, and starts them with what their configurations are now.
+    pub(crate) async fn restart(&mut self) {
+        std::mem::take(&mut self.stops)
+            .values()
+            .for_each(CancellationToken::cancel);
+        self.tasks.close();
+        timeout(PATIENCE, self.tasks.wait()).await.unwrap();
+        self.tasks.reopen();
+        self.start();
     }
 
     /// Stops everything; fails if something does not end.

@@ -8,6 +8,7 @@
 )]
 
 mod certificates;
+mod clusters;
 mod failover;
 mod group;
 mod links;

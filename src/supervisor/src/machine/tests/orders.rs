@@ -181,3 +181,30 @@ fn nobody_leaves_the_ack_set_while_an_order_may_still_let_it_in() {
     let effects = rig.run_with(Duration::from_secs(1), &["m1", "m3"], without_m2(index));
     assert!(removes(&effects));
 }
+
+#[test]
+fn routers_that_are_gone_are_forgotten() {
+    let mut rig = Rig::following();
+    for nth in 0..1000 {
+        rig.feed(Event::RouterReport(quorate_model::RouterReport {
+            router: format!("pod-{nth}").as_str().into(),
+            confirmed: rig.state.epoch,
+            index: 0,
+            connections: 0,
+            held: 0,
+        }));
+    }
+    assert_eq!(rig.machine.observations().routers.len(), 1000);
+    rig.wait(rig.machine.policy().router_patience);
+    rig.run(Duration::from_millis(300), &["m1", "m2", "m3"]);
+    assert!(rig.machine.observations().routers.is_empty());
+}
+
+#[test]
+fn any_number_of_status_requests_cost_one_plan_per_tick() {
+    let mut rig = Rig::following();
+    let first = rig.machine.look(rig.now);
+    assert!(std::sync::Arc::ptr_eq(&first, &rig.machine.look(rig.now)));
+    rig.wait(Duration::from_millis(50));
+    assert!(!std::sync::Arc::ptr_eq(&first, &rig.machine.look(rig.now)));
+}

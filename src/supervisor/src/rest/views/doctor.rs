@@ -32,6 +32,7 @@ pub(in crate::rest) fn doctor(machine: &mut Machine, now: Moment, group: Group) 
         })
         .collect();
     let mut cluster = of_supervisors(machine, &group);
+    cluster.extend(machine.declaration_finding().as_ref().map(finding));
     cluster.extend(of_plan(machine, &plan, now));
     cluster.extend(known::of_cluster(&shown));
     let told = nodes.iter().flat_map(|node| &node.findings).chain(&cluster);

@@ -245,7 +245,11 @@ fn alarms(machine: &Machine, now: Moment) -> Vec<String> {
     let twice = machine.rivals(now).into_iter().map(twice);
     let outdated = machine.outdated().map(|(id, why)| outdated(id, why));
     let alone = alone(machine.state());
+    let refused = machine
+        .declaration_finding()
+        .filter(|found| found.code == "config.refused");
     violations
+        .chain(refused.map(|found| found.problem))
         .chain(alone)
         .chain(twice)
         .chain(outdated)

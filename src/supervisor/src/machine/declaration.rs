@@ -1,0 +1,66 @@
+//! Whether the cluster in this supervisor's file becomes the agreed one, and why not.
+
+use quorate_model::{Finding, NodeId, Severity};
+
+use super::Machine;
+
+impl Machine {
+    /// Whether the file differs from what is agreed, and may replace it.
+    pub(super) fn is_declaration_due(&self) -> bool {
+        self.declares_otherwise() && self.is_backed() && self.dropped().is_none()
+    }
+
+    /// Why what somebody wrote into a supervisor's file is not in force.
+    #[must_use]
+    pub fn declaration_finding(&self) -> Option<Finding> {
+        let me = &self.settings.me;
+        let finding = |code: &str, problem, remedy| Finding {
+            code: code.to_owned(),
+            severity: Severity::Warning,
+            problem,
+            lost_guarantee: "none: the agreed nodes and policy stay in force".to_owned(),
+            remedy,
+        };
+        if let Some(node) = self.dropped().filter(|_| self.declares_otherwise()) {
+            return Some(finding(
+                "config.refused",
+                format!(
+                    "the configuration of supervisor {me} is not applied: it leaves out {node}, which holds acknowledged writes"
+                ),
+                format!(
+                    "put {node} back, or stop its agent: the configuration is applied once {node} is neither primary nor in the ack set"
+                ),
+            ));
+        }
+        let voters = self.seen.voters.iter();
+        let unlike = voters.filter(|(_, seen)| seen.value.declares != self.settings.declares);
+        let unlike: Vec<&str> = unlike.map(|(voter, _)| voter.as_str()).collect();
+        (!unlike.is_empty()).then(|| {
+            finding(
+                "config.differs",
+                format!("this cluster is configured differently for supervisor {me} than for {}", unlike.join(", ")),
+                "give all supervisors the same `clusters` and restart them in turn; a change is applied once the leader and a majority have it".to_owned(),
+            )
+        })
+    }
+
+    fn declares_otherwise(&self) -> bool {
+        self.settings.declares.is_some() && self.state.spec.as_ref() != Some(&self.settings.spec)
+    }
+
+    /// Whether a majority of the supervisors has the same declaration in its file. So leaders with different files do not undo each other's.
+    fn is_backed(&self) -> bool {
+        let others = self.seen.voters.values();
+        let alike = others
+            .filter(|seen| seen.value.declares == self.settings.declares)
+            .count();
+        (alike + 1) * 2 > self.settings.supervisors
+    }
+
+    /// A node on which acknowledged writes rest, and which the file leaves out.
+    fn dropped(&self) -> Option<&NodeId> {
+        let state = &self.state;
+        let mut needed = state.ack_set.keys().chain(&state.primary).chain(&state.deposed);
+        needed.find(|node| !self.settings.spec.nodes.contains_key(node))
+    }
+}
