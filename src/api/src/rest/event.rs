@@ -11,11 +11,34 @@ pub struct EventQuery {
     /// The cluster's name; may be left out while there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
-    /// Only those after this log index; none means the newest ones.
+    /// Only those after this log index; none means the newest ones. At most 2^53 - 1. One that the log has not reached yet
+    /// gives no events: the supervisor that answers may lag behind the one that was asked before.
+    #[param(maximum = 9007199254740991_u64)]
     pub after: Option<u64>,
     /// How many at most: 1 to 1000, 100 if not given.
     #[param(minimum = 1, maximum = 1000)]
     pub limit: Option<u16>,
+}
+
+impl EventQuery {
+    /// The largest integer that every JSON client reads exactly.
+    const AFTER_MAX: u64 = (1 << 53) - 1;
+
+    /// The parameter that is out of bounds, and what is allowed.
+    #[must_use]
+    pub fn out_of_bounds(&self) -> Option<(String, &'static str)> {
+        let limit = self.limit.filter(|limit| !(1..=1000).contains(limit));
+        let after = self.after.filter(|after| *after > Self::AFTER_MAX);
+        let after = after.map(|after| {
+            (
+                format!("after is {after}"),
+                "use the index of an event, or a page's `next`",
+            )
+        });
+        limit
+            .map(|limit| (format!("limit is {limit}"), "use 1 to 1000"))
+            .or(after)
+    }
 }
 
 /// Some events.

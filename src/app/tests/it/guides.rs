@@ -171,7 +171,15 @@ fn every_command_in_a_sentence_exists() {
     for (name, guide) in guides() {
         // Every other piece between backticks is code; blocks have three, which changes nothing.
         let code = guide.split('`').skip(1).step_by(2);
-        for command in code.filter(|code| code.starts_with("quorate ") && !code.contains('\n')) {
+        let inline = code.filter(|code| !code.contains('\n'));
+        // These blocks name hosts that no lab has. What follows ` -- ` is another program's.
+        let blocks = blocks(&name, &guide);
+        let shown = blocks
+            .iter()
+            .filter(|block| block.language == "text")
+            .flat_map(|block| block.code.lines());
+        let shown = shown.filter_map(|line| line.split(" -- ").next()?.split(" #").next());
+        for command in inline.chain(shown).filter(|code| code.starts_with("quorate ")) {
             if NO_COMMANDS.iter().any(|other| command.starts_with(other)) {
                 continue;
             }

@@ -104,6 +104,14 @@ mod tests {
                 assert!(answers.get(status).is_some(), "{path} may answer {status}: {answers}");
             }
         }
+        for (path, item) in paths.iter().filter(|(_, item)| item["get"]["parameters"].is_array()) {
+            for status in ["400", "403", "404", "422"] {
+                assert!(
+                    item["get"]["responses"].get(status).is_some(),
+                    "{path} may answer {status}"
+                );
+            }
+        }
         let codes = document["components"]["schemas"]["ErrorCode"]["enum"]
             .as_array()
             .unwrap();

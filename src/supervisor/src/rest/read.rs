@@ -8,8 +8,8 @@ use axum::http::HeaderMap;
 use axum::http::header::ACCEPT;
 use axum::response::{IntoResponse, Response};
 use quorate_api::rest::{
-    CallerView, ClusterQuery, DoctorView, EpochList, EpochView, ErrorBody, ErrorCode, EventPage, EventQuery,
-    ExplainView, RaftView, RouteView, StatusView,
+    CallerView, ClusterQuery, DoctorView, EpochList, EpochView, ErrorBody, EventPage, EventQuery, ExplainView,
+    RaftView, RouteView, StatusView,
 };
 
 use super::api::Api;
@@ -54,7 +54,9 @@ pub(super) async fn status(caller: Viewer, State(api): State<Arc<Api>>) -> Answe
 
 /// The last epochs, each with everything that it rests on.
 #[utoipa::path(get, path = "/v1/epochs", tag = "read", security(("bearer" = [])), params(ClusterQuery), responses(
-    (status = 200, body = EpochList), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 422, body = ErrorBody)))]
+    (status = 200, body = EpochList),
+    (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
+    (status = 404, body = ErrorBody), (status = 422, body = ErrorBody)))]
 pub(super) async fn epochs(
     caller: Viewer,
     State(api): State<Arc<Api>>,
@@ -69,8 +71,9 @@ pub(super) async fn epochs(
 /// One epoch.
 #[utoipa::path(get, path = "/v1/epochs/{epoch}", tag = "read", security(("bearer" = [])),
     params(("epoch" = u64, Path, description = "Its number"), ClusterQuery), responses(
-    (status = 200, body = EpochView), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
-    (status = 422, body = ErrorBody)))]
+    (status = 200, body = EpochView),
+    (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
+    (status = 404, body = ErrorBody), (status = 422, body = ErrorBody)))]
 pub(super) async fn epoch(
     caller: Viewer,
     State(api): State<Arc<Api>>,
@@ -88,8 +91,9 @@ pub(super) async fn epoch(
 ///
 /// While there is no leader, every supervisor answers from its own observations.
 #[utoipa::path(get, path = "/v1/explain", tag = "read", security(("bearer" = [])), params(ClusterQuery), responses(
-    (status = 200, body = ExplainView), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 421, body = ErrorBody),
-    (status = 422, body = ErrorBody),
+    (status = 200, body = ExplainView),
+    (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
+    (status = 404, body = ErrorBody), (status = 421, body = ErrorBody), (status = 422, body = ErrorBody),
     (status = 503, body = ErrorBody)))]
 pub(super) async fn explain(
     caller: Viewer,
@@ -108,8 +112,9 @@ pub(super) async fn explain(
 ///
 /// The leader answers; while there is none, every supervisor does, from its own observations.
 #[utoipa::path(get, path = "/v1/doctor", tag = "read", security(("bearer" = [])), params(ClusterQuery), responses(
-    (status = 200, body = DoctorView), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 421, body = ErrorBody),
-    (status = 422, body = ErrorBody),
+    (status = 200, body = DoctorView),
+    (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
+    (status = 404, body = ErrorBody), (status = 421, body = ErrorBody), (status = 422, body = ErrorBody),
     (status = 503, body = ErrorBody)))]
 pub(super) async fn doctor(
     caller: Viewer,
@@ -133,7 +138,9 @@ pub(super) async fn doctor(
 
 /// The committed decisions, oldest first. As server-sent events with `Accept: text/event-stream`.
 #[utoipa::path(get, path = "/v1/events", tag = "read", security(("bearer" = [])), params(EventQuery), responses(
-    (status = 200, body = EventPage), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody)))]
+    (status = 200, body = EventPage),
+    (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
+    (status = 404, body = ErrorBody), (status = 422, body = ErrorBody)))]
 pub(super) async fn events(
     caller: Viewer,
     State(api): State<Arc<Api>>,
@@ -145,13 +152,7 @@ pub(super) async fn events(
         return watch::events(caller, State(api), Query(query)).await;
     }
     let limit = query.limit.unwrap_or(100);
-    if !(1..=1000).contains(&limit) {
-        return Err(ApiError::new(
-            ErrorCode::Malformed,
-            format!("limit is {limit}"),
-            "use 1 to 1000",
-        ));
-    }
+    watch::within_bounds(&query)?;
     let cluster = api.cluster(&caller, query.cluster.as_deref())?;
     Ok(Json(views::events(&api.state(&cluster), query.after, usize::from(limit))).into_response())
 }
@@ -171,8 +172,9 @@ pub(super) async fn raft(_: Viewer, State(api): State<Arc<Api>>) -> Answer<RaftV
 
 /// What routers follow.
 #[utoipa::path(get, path = "/v1/routes", tag = "read", security(("bearer" = [])), params(ClusterQuery), responses(
-    (status = 200, body = RouteView), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody), (status = 421, body = ErrorBody),
-    (status = 422, body = ErrorBody),
+    (status = 200, body = RouteView),
+    (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
+    (status = 404, body = ErrorBody), (status = 421, body = ErrorBody), (status = 422, body = ErrorBody),
     (status = 503, body = ErrorBody)))]
 pub(super) async fn routes(
     caller: Viewer,

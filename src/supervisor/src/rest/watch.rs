@@ -26,13 +26,15 @@ const PAGE: usize = 256;
 
 /// The committed decisions as they come, from `after` or from now on. `event: gap` says that some are no longer kept.
 #[utoipa::path(get, path = "/v1/events/stream", tag = "read", security(("bearer" = [])), params(EventQuery), responses(
-    (status = 200, body = EventView, content_type = "text/event-stream"), (status = 400, body = ErrorBody),
-    (status = 401, body = ErrorBody), (status = 429, body = ErrorBody)))]
+    (status = 200, body = EventView, content_type = "text/event-stream"),
+    (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
+    (status = 404, body = ErrorBody), (status = 422, body = ErrorBody), (status = 429, body = ErrorBody)))]
 pub(super) async fn events(
     caller: Viewer,
     State(api): State<Arc<Api>>,
     Query(query): Query<EventQuery>,
 ) -> Result<Response, ApiError> {
+    within_bounds(&query)?;
     let cluster = api.cluster(&caller, query.cluster.as_deref())?;
     let permit = permit(&api)?;
     let states = api.node.watch_state();
@@ -66,10 +68,18 @@ pub(super) async fn events(
     Ok(respond(&api, events))
 }
 
+pub(super) fn within_bounds(query: &EventQuery) -> Result<(), ApiError> {
+    query.out_of_bounds().map_or(Ok(()), |(problem, hint)| {
+        Err(ApiError::new(ErrorCode::Malformed, problem, hint))
+    })
+}
+
 /// The route table, now and whenever it changes.
 #[utoipa::path(get, path = "/v1/routes/watch", tag = "read", security(("bearer" = [])), params(ClusterQuery), responses(
-    (status = 200, body = RouteView, content_type = "text/event-stream"), (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
-    (status = 421, body = ErrorBody), (status = 422, body = ErrorBody), (status = 429, body = ErrorBody), (status = 503, body = ErrorBody)))]
+    (status = 200, body = RouteView, content_type = "text/event-stream"),
+    (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
+    (status = 404, body = ErrorBody), (status = 421, body = ErrorBody), (status = 422, body = ErrorBody),
+    (status = 429, body = ErrorBody), (status = 503, body = ErrorBody)))]
 pub(super) async fn routes(
     caller: Viewer,
     State(api): State<Arc<Api>>,

@@ -63,6 +63,14 @@ async fn bad_requests_get_a_documented_code_and_a_hint() {
     let post = |path: &'static str, body: &str| (Method::POST, path, Some((JSON, body.to_owned())));
     let get = |path: &'static str| (Method::GET, path, None);
     for ((method, path, body), token, status, code) in [
+        (get("/v1/events?after=-1"), operator, 400, ErrorCode::Malformed),
+        (
+            get("/v1/events?after=9007199254740992"),
+            operator,
+            400,
+            ErrorCode::Malformed,
+        ),
+        (get("/v1/events/stream?limit=0"), operator, 400, ErrorCode::Malformed),
         (get("/v1/status"), None, 401, ErrorCode::Unauthenticated),
         (get("/v1/status"), Some("Bearer wrong"), 401, ErrorCode::Unauthenticated),
         (
