@@ -10,6 +10,10 @@ pub(crate) struct Config {
     pub(crate) routers: usize,
     /// With more of them than this, none is agreed on by name.
     pub(crate) routers_named: u32,
+    /// Longest that a router takes to confirm that its old connections are gone.
+    pub(crate) drain: Micros,
+    /// Routers start within this time, for some seeds in the midst of the faults.
+    pub(crate) routers_start: Micros,
     pub(crate) clients: usize,
     /// A link without a path for this long is dead.
     pub(crate) link_dies_after: Micros,
@@ -43,6 +47,8 @@ impl Config {
             },
             routers: if rng.chance(500) { 2 } else { 1 },
             routers_named: 64,
+            drain: 3_000,
+            routers_start: 500_000,
             clients: usize::try_from(rng.range(2, 6)).unwrap_or(2),
             link_dies_after: rng.range(1_000_000, 3_500_000),
             ghosts: if rng.chance(500) { rng.below(20) } else { 0 },
@@ -58,6 +64,12 @@ impl Config {
         // Drawn last, so that older seeds go on to mean what they meant.
         if rng.chance(250) {
             config.routers_named = u32::try_from(rng.below(2)).unwrap_or(0);
+        }
+        // From bits of the taste that no kind of fault uses, so that all other seeds keep their story.
+        match config.taste >> 61 {
+            0 => config.drain = 3_000_000,
+            1 => config.routers_start = config.calm + config.storm,
+            _ => {}
         }
         config
     }

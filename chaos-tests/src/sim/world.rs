@@ -113,7 +113,7 @@ impl World {
             self.after(wait, What::SupervisorStart { supervisor });
         }
         for router in 0..self.routers.len() {
-            let wait = self.rng.below(500_000);
+            let wait = self.rng.below(self.config.routers_start);
             self.after(wait, What::RouterStart { router });
         }
         for client in 0..self.clients.len() {

@@ -102,7 +102,7 @@ impl World {
                     self.routers[at].floor = self.routers[at].floor.max(below.0);
                     self.cut_clients_of(at, below.0);
                 }
-                let wait = self.rng.below(3_000);
+                let wait = self.rng.below(self.config.drain);
                 let event = Box::new(Event::Drained { below });
                 self.after(
                     wait,
