@@ -35,11 +35,12 @@ impl Server {
         }
     }
 
-    fn refused(&self, call: &'static str, status: &Status) -> Error {
-        Error::Refused {
-            address: self.address.clone(),
-            call: name(call),
-            reason: status.message().to_owned(),
+    /// tonic reports its own transport errors as a status too. Only those have a source.
+    fn failed(&self, call: &'static str, status: &Status) -> Error {
+        let (address, call, reason) = (self.address.clone(), name(call), status.message().to_owned());
+        match std::error::Error::source(status) {
+            Some(_) => Error::Broken { address, call, reason },
+            None => Error::Refused { address, call, reason },
         }
     }
 
@@ -54,7 +55,7 @@ impl Server {
     async fn client(&self, call: &'static str) -> Result<Grpc<Channel>, Error> {
         let mut client = Grpc::new(self.channel.clone()).max_decoding_message_size(MESSAGE_MAX);
         let ready = client.ready().await;
-        ready.map_err(|error| self.refused(call, &Status::unavailable(error.to_string())))?;
+        ready.map_err(|error| self.failed(call, &Status::from_error(error.into())))?;
         Ok(client)
     }
 
@@ -71,7 +72,7 @@ impl Server {
             ProstCodec::<Q, A>::default(),
         );
         match timeout(limit, asking).await {
-            Ok(answer) => Ok(answer.map_err(|status| self.refused(call, &status))?.into_inner()),
+            Ok(answer) => Ok(answer.map_err(|status| self.failed(call, &status))?.into_inner()),
             Err(_) => Err(self.silent(call, limit)),
         }
     }
@@ -95,12 +96,12 @@ impl Server {
             ProstCodec::<Q, A>::default(),
         );
         let answers = timeout(limit, asking).await.map_err(|_| self.silent(call, limit))?;
-        let mut answers: Streaming<A> = answers.map_err(|status| self.refused(call, &status))?.into_inner();
+        let mut answers: Streaming<A> = answers.map_err(|status| self.failed(call, &status))?.into_inner();
         loop {
             let next = timeout(limit, answers.message())
                 .await
                 .map_err(|_| self.silent(call, limit))?;
-            match next.map_err(|status| self.refused(call, &status))? {
+            match next.map_err(|status| self.failed(call, &status))? {
                 Some(answer) => each(answer),
                 None => return Ok(()),
             }

@@ -17,7 +17,17 @@ pub enum Error {
         #[source]
         source: tonic::transport::Error,
     },
-    /// It refused, or broke off.
+    /// A connection that stood has ended, or could not be made again.
+    #[error("the connection to {address} broke during {call}: {reason}")]
+    Broken {
+        /// Who was called.
+        address: String,
+        /// What it was asked.
+        call: &'static str,
+        /// What the transport says.
+        reason: String,
+    },
+    /// It answered with an error.
     #[error("{address} refused {call}: {reason}")]
     Refused {
         /// Who was called.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use quorate_chaos::lab::{Seaweedfs, Server};
+use quorate_seaweedfs::{Client, Lines};
 use reqwest::Method;
 use rustix::process::Signal;
 use tokio::time::{sleep, timeout};
@@ -20,6 +21,10 @@ pub(crate) const CASES: &[Case] = &[
     ("s02_a_volume_server_freezes", |world| {
         under_load(world, |all| signal(&all.volumes[1], Signal::STOP))
     }),
+    (
+        "s01_a_killed_server_is_silent_on_a_connection_from_before",
+        killed_is_silent,
+    ),
     ("s38_a_gateway_is_killed_while_an_object_is_read", gateway_lost),
     ("s29_a_filer_is_killed", |world| {
         under_load(world, |all| kill(&all.filers[0]))
@@ -49,6 +54,38 @@ fn under_load(world: &World, fault: impl Fn(&Seaweedfs) -> Result<()>) -> Result
         fault(&servers)?;
         load.goes_on().await?;
         load.end().await
+    })?;
+    whole(world)
+}
+
+/// A broken connection was taken for an answer. After an election of the masters a dead server then counted as running, and no copy was made
+/// for a minute.
+///
+/// Scenario: A SeaweedFS volume server dies while the supervisors have a connection to it.
+fn killed_is_silent(world: &World) -> Result<()> {
+    let servers = world.servers()?;
+    let (lost, mut lines) = (&servers.volumes[3], Lines::default());
+    let client = Client::new(world.masters()?);
+    world.run(async {
+        let topology = client.look().await?;
+        until("an answer of each", async || {
+            Ok(client.silent(&mut lines, &topology).await.is_empty())
+        })
+        .await?;
+        let _parent = hang_parent(lost)?;
+        kill(lost)?;
+        until("its end", async || {
+            Ok(reqwest::get(format!("http://{}", lost.address)).await.is_err())
+        })
+        .await?;
+        for _ in 0..3 {
+            let silent = client.silent(&mut lines, &topology).await;
+            ensure!(
+                silent.contains(&lost.address),
+                "{lost:?} is dead, and counts as running"
+            );
+        }
+        Ok(())
     })?;
     whole(world)
 }
@@ -186,6 +223,11 @@ fn old_copies(world: &World) -> Result<()> {
     let servers = world.servers()?;
     let holders = async |volume| holders(&servers.masters[0], volume).await;
     let old = &servers.volumes[0];
+    // A surplus copy that the test before has left would be counted as one to be made again.
+    world.run(until("exactly the wanted copies", async || {
+        let [servers, volumes, complete] = world.volumes()?;
+        Ok(servers == 4 && complete == volumes)
+    }))?;
     let (volume, before) = world.run(async {
         for volume in 1..100 {
             let before = holders(volume).await?;

@@ -3,7 +3,7 @@
 use std::future::Future;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use quorate_chaos::lab::{Lab, Seaweedfs, Server, binary};
 use quorate_chaos::s3::Client;
 use rustix::process::{Pid, Signal, kill_process};
@@ -59,8 +59,23 @@ impl World {
         Ok(world)
     }
 
+    /// An error comes with what the supervisors say at that moment: the lab is gone when somebody reads it.
     pub(crate) fn run<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
-        self.runtime.block_on(work)
+        self.runtime.block_on(work).map_err(|error| {
+            let said = self
+                .lab
+                .run(&["status"])
+                .map(|output| output.stdout)
+                .unwrap_or_default();
+            anyhow!("{error:#}\n{}", String::from_utf8_lossy(&said))
+        })
+    }
+
+    /// The masters, as the supervisors dial them.
+    pub(crate) fn masters(&self) -> Result<Vec<String>> {
+        let config = std::fs::read_to_string(self.lab.dir().join("conf/s1.yaml"))?;
+        let config: quorate_supervisor::Config = serde_saphyr::from_str(&config)?;
+        Ok(config.seaweedfs.into_values().flat_map(|store| store.masters).collect())
     }
 
     fn credentials(&self) -> Result<Credentials> {
@@ -105,6 +120,11 @@ impl World {
         let status = self.lab.run(&["--json", "status"])?.stdout;
         let status: serde_json::Value = serde_json::from_slice(&status)?;
         let store = &status["seaweedfs"][0];
+        let partial = store["troubles"].to_string().contains("servers.unheard");
+        ensure!(
+            !partial,
+            "the numbers are from before: the masters' leader has not heard of all servers"
+        );
         let number = |value: &serde_json::Value| value.as_u64().context("no number");
         Ok([
             number(&store["servers"])?,
