@@ -213,7 +213,7 @@ fn s65_while_waiting(world: &World) -> Result<()> {
             ("hold_wait_ms: 10000", "hold_wait_ms: 90000"),
         ],
     )?;
-    let seen = killed_while_waiting(world);
+    let seen = killed_while_waiting(world).and_then(|()| killer_waits(world));
     world.restore("r2", &before)?;
     seen?;
     let found = world.direct()?.rows("SELECT id FROM s65w")?;
@@ -224,6 +224,27 @@ fn s65_while_waiting(world: &World) -> Result<()> {
     Ok(())
 }
 
+/// By the time the killer has a connection, the victim's server thread serves somebody else: here the killer itself.
+fn killer_waits(world: &World) -> Result<()> {
+    let login = World::login(&world.router("r2")?.rw);
+    let (mut victim, mut killer, mut watcher) =
+        (Session::open(&login)?, Session::open(&login)?, Session::open(&login)?);
+    victim.run("BEGIN")?;
+    victim.run("SELECT id FROM s65w FOR UPDATE")?;
+    killer.send(command::QUERY, format!("KILL QUERY {}", victim.id).as_bytes())?;
+    until("the killer waits for a connection", || somebody_waits(&mut watcher))?;
+    victim.run("COMMIT")?;
+    let reply = killer.reply()?;
+    ensure!(reply.error().is_none(), "the thread was killed: {:?}", reply.error());
+    Ok(())
+}
+
+fn somebody_waits(session: &mut Session) -> Result<bool> {
+    let rows = session.rows("SHOW QUORATE STATUS")?;
+    let waiting = rows.iter().find(|row| row[0].as_deref() == Some("waiting_for_backend"));
+    Ok(waiting.is_some_and(|row| row[1].as_deref() != Some("0")))
+}
+
 fn killed_while_waiting(world: &World) -> Result<()> {
     let login = World::login(&world.router("r2")?.rw);
     let (mut holder, mut victim, mut killer) = (Session::open(&login)?, Session::open(&login)?, Session::open(&login)?);
@@ -231,11 +252,7 @@ fn killed_while_waiting(world: &World) -> Result<()> {
     holder.run("INSERT INTO s65w VALUES (1)")?;
     for (kill, code) in [("KILL QUERY", 1317), ("KILL", 1927)] {
         victim.send(command::QUERY, b"INSERT INTO s65w VALUES (2)")?;
-        until("the victim waits for a connection", || {
-            let rows = killer.rows("SHOW QUORATE STATUS")?;
-            let waiting = rows.iter().find(|row| row[0].as_deref() == Some("waiting_for_backend"));
-            Ok(waiting.is_some_and(|row| row[1].as_deref() != Some("0")))
-        })?;
+        until("the victim waits for a connection", || somebody_waits(&mut killer))?;
         killer.run(&format!("{kill} {}", victim.id))?;
         let reply = victim.reply().with_context(|| kill.to_owned())?;
         let error = reply.error().with_context(|| format!("{kill}: it was carried out"))?;
