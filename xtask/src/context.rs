@@ -51,6 +51,20 @@ impl Context {
         command
     }
 
+    /// Builds every program that tests and steps start, with the features of the tests. A package alone gets other features of its
+    /// dependencies, and would compile them all again.
+    pub(crate) fn build_programs(&self) -> anyhow::Result<ExitStatus> {
+        self.run(self.cargo(&["build", "--locked", "--workspace", "--bins", "--examples"]))
+    }
+
+    /// One of these programs, freshly built.
+    pub(crate) fn program(&self, name: &str) -> anyhow::Result<Command> {
+        anyhow::ensure!(self.build_programs()?.success(), "`{name}` does not build; see above");
+        let mut command = Command::new(self.target().join("debug").join(name));
+        command.current_dir(&self.root).stdin(Stdio::null());
+        Ok(command)
+    }
+
     /// Runs with its output shown.
     pub(crate) fn run(&self, mut command: Command) -> anyhow::Result<ExitStatus> {
         if self.quiet_stdout {

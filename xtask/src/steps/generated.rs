@@ -16,8 +16,8 @@ type Files = BTreeMap<PathBuf, Vec<u8>>;
 
 pub(super) fn run(context: &Context) -> anyhow::Result<Outcome> {
     let fresh = tempfile::Builder::new().prefix("quorate-generated-").tempdir()?;
-    let mut command = context.cargo(&["run", "--quiet", "--locked", "--package", "quorate", "--", "gen"]);
-    command.arg(fresh.path());
+    let mut command = context.program("quorate")?;
+    command.arg("gen").arg(fresh.path());
     if !context.run(command)?.success() {
         return Ok(Outcome::from_findings(
             vec!["`quorate gen` failed; see above".to_owned()],

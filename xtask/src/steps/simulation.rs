@@ -23,19 +23,10 @@ pub(super) fn run(context: &Context) -> anyhow::Result<Outcome> {
             ..Outcome::from_tests(Tally::default(), true)
         });
     }
-    let args = [
-        "run",
-        "--locked",
-        "--package",
-        PACKAGE,
-        "--bin",
-        BINARY,
-        "--",
-        "--seeds",
-        SEEDS,
-    ];
+    let mut command = context.program(BINARY)?;
+    command.args(["--seeds", SEEDS]);
     let mut last_count = None;
-    let status = context.run_reading(context.cargo(&args), |line| last_count = counts(line).or(last_count))?;
+    let status = context.run_reading(command, |line| last_count = counts(line).or(last_count))?;
     scenarios::keep(context, "make test", &[("simulation".to_owned(), status.success())])?;
     Ok(Outcome::from_tests(
         last_count.unwrap_or_else(|| Tally {

@@ -4,21 +4,9 @@ use crate::context::Context;
 use crate::outcome::{Outcome, Tally};
 use crate::scenarios;
 
-/// Programs that tests start as processes: the binary, and the agent alone. Built before any test runs, since `cargo test`
-/// builds only its own package's binary, and examples only as tests.
-const PROGRAMS: [&str; 8] = [
-    "build",
-    "--locked",
-    "--package",
-    "quorate",
-    "--package",
-    "quorate-agent",
-    "--bins",
-    "--examples",
-];
-
 pub(super) fn run(context: &Context) -> anyhow::Result<Outcome> {
-    let build = context.run(context.cargo(&PROGRAMS))?;
+    // `cargo test` builds examples only as tests.
+    let build = context.build_programs()?;
     if !build.success() {
         return Ok(Outcome::from_tests(Tally::default(), false));
     }
