@@ -189,6 +189,7 @@ async fn clients_neither_fill_the_door_nor_pass_for_somebody_else() {
         ("quorate_agent", "agent-secret"),
         ("quorate_repl", "repl-secret"),
         ("quorate_router", "router-secret"),
+        ("'quorate_repl'", "repl-secret"),
     ] {
         let refused = port.login(user, password).await.unwrap_err().to_string();
         assert!(

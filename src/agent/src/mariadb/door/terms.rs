@@ -82,7 +82,8 @@ impl Denied {
     }
 }
 
-/// The name as a server reads it, also from a client whose character set is `filename`: there `@0071` is a `q`.
+/// The name as a server reads it, also from a client whose character set is `filename`: there `@0071` is a `q`. A server also strips
+/// single quotes around a name, and reads up to the first NUL.
 fn plain(user: &[u8]) -> Vec<u8> {
     let mut plain = Vec::with_capacity(user.len());
     let mut rest = user;
@@ -100,7 +101,13 @@ fn plain(user: &[u8]) -> Vec<u8> {
             }
         }
     }
-    plain
+    let unquoted = plain.strip_prefix(b"'").and_then(|name| name.strip_suffix(b"'"));
+    unquoted
+        .unwrap_or(&plain)
+        .iter()
+        .copied()
+        .take_while(|byte| *byte != 0)
+        .collect()
 }
 
 #[cfg(test)]
@@ -112,7 +119,14 @@ mod tests {
         let application = Terms::of(Some(&LoginAs::Application { announced: false }));
         let router = Terms::of(Some(&LoginAs::Router));
         for terms in [application, router, Terms::of(None), Terms::DIRECT] {
-            for user in ["quorate_agent", "quorate_repl", "@0071uorate@005fagent"] {
+            for user in [
+                "quorate_agent",
+                "quorate_repl",
+                "@0071uorate@005fagent",
+                "'quorate_agent'",
+                "@0027quorate_repl@0027",
+                "quorate_agent@0000x",
+            ] {
                 assert!(terms.denies(user.as_bytes(), 1).is_some(), "{user} {terms:?}");
             }
             for user in ["app", "admin", "", "quorate_agents", "me@example.org", "@"] {
