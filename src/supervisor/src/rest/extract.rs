@@ -1,16 +1,32 @@
 //! Bodies, paths and queries, with refusals in our words.
 
 use axum::extract::rejection::{JsonRejection, PathRejection, QueryRejection};
-use axum::extract::{FromRequest, FromRequestParts};
+use axum::extract::{FromRequest, FromRequestParts, Request};
 use axum::http::StatusCode;
 use quorate_api::rest::ErrorCode;
+use serde::de::DeserializeOwned;
 
 use super::error::ApiError;
 
 /// A JSON body.
-#[derive(Debug, FromRequest)]
-#[from_request(via(axum::Json), rejection(ApiError))]
+#[derive(Debug)]
 pub(super) struct Body<T>(pub(super) T);
+
+impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for Body<T> {
+    type Rejection = ApiError;
+
+    async fn from_request(request: Request, state: &S) -> Result<Self, ApiError> {
+        // An ignored `?cluster=` or `?dry_run=` would change something else than the caller means.
+        if request.uri().query().is_some_and(|query| !query.is_empty()) {
+            return Err(ApiError::new(
+                ErrorCode::Malformed,
+                "this request takes no query parameters",
+                "put them into the JSON body",
+            ));
+        }
+        Ok(Self(axum::Json::from_request(request, state).await?.0))
+    }
+}
 
 /// Path parameters.
 #[derive(Debug, FromRequestParts)]

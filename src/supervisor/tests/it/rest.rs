@@ -71,6 +71,12 @@ async fn bad_requests_get_a_documented_code_and_a_hint() {
             ErrorCode::Malformed,
         ),
         (get("/v1/events/stream?limit=0"), operator, 400, ErrorCode::Malformed),
+        (
+            post("/v1/pause?cluster=other", r#"{"why":"x"}"#),
+            operator,
+            400,
+            ErrorCode::Malformed,
+        ),
         (get("/v1/status"), None, 401, ErrorCode::Unauthenticated),
         (get("/v1/status"), Some("Bearer wrong"), 401, ErrorCode::Unauthenticated),
         (
