@@ -88,10 +88,10 @@ impl Config {
         if self.clusters.is_empty() {
             return Err(ConfigError::NoClusters);
         }
-        let mut ids = BTreeSet::new();
+        let (mut ids, mut doors) = (BTreeSet::new(), BTreeSet::new());
         for (name, cluster) in &self.clusters {
             check_name("clusters", name)?;
-            cluster.check(name)?;
+            cluster.check(name, &mut doors)?;
             if !ids.insert(cluster.id(name)) {
                 return Err(ConfigError::Duplicate {
                     field: "clusters: id",
@@ -157,10 +157,10 @@ fn without_grpc(master: &str) -> &str {
 }
 
 impl ClusterConfig {
-    fn check(&self, name: &str) -> Result<(), ConfigError> {
+    /// `doors`: those of the clusters before it.
+    fn check<'a>(&'a self, name: &str, doors: &mut BTreeSet<&'a String>) -> Result<(), ConfigError> {
         let field = |field: &str| format!("clusters.{name}.{field}");
         check_name("clusters: id", self.id(name))?;
-        let mut doors = BTreeSet::new();
         for (id, node) in &self.nodes {
             check_name("clusters: nodes", id)?;
             check_address(&field(&format!("nodes.{id}.door")), &node.door)?;

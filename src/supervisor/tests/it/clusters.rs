@@ -29,6 +29,13 @@ async fn a_cluster_is_added_has_tokens_of_its_own_and_outlives_its_entry() {
     for (id, config) in &mut group.configs {
         authority.issue(Role::Supervisor, id, &[]).unwrap();
         config.clusters.insert("billing".to_owned(), cluster());
+        assert!(
+            config.check().unwrap_err().to_string().contains("door"),
+            "they are the other cluster's"
+        );
+        for node in config.clusters.get_mut("billing").unwrap().nodes.values_mut() {
+            node.door.push('0');
+        }
     }
     group.restart().await;
     let limited = || group.client("billing");
