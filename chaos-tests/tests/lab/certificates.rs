@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use quorate_api::client::Client;
-use quorate_api::pki::Authority;
-use quorate_chaos::checkers::{lost_writes, stored_ids};
+use quorate_api::pki::{Authority, Which};
+use quorate_api::tls::{PeerName, Role};
 use quorate_chaos::lab::Lab;
-use quorate_chaos::workloads::SetWorkload;
 
 use super::{Alone, RECOVERY};
 
@@ -34,10 +33,9 @@ async fn logged(lab: &Lab, id: &str, text: &str) -> Vec<String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn ended_certificates_are_renewed_while_clients_write() {
     let alone = Alone::up(&[]);
-    let (lab, options) = (&alone.lab, alone.options());
+    let lab = &alone.lab;
     let before = lab.status().unwrap();
-    SetWorkload::prepare(&options).await.unwrap();
-    let workload = SetWorkload::start(&options, 2, 1);
+    let workload = alone.load().await;
     Authority::load(&lab.dir().join("pki"))
         .unwrap()
         .lasting(0)
@@ -50,10 +48,31 @@ async fn ended_certificates_are_renewed_while_clients_write() {
     assert_eq!(lab.wait_healthy(RECOVERY).unwrap().epoch, before.epoch);
     // Every connection of the next epoch is made with the new ones.
     lab.must(&["switchover"]).unwrap();
-    workload.wait_for(50, RECOVERY).await.unwrap();
-    let history = workload.finish().await.unwrap();
-    let loss = lost_writes(&history, &stored_ids(&options).await.unwrap());
-    assert!(loss.lost.is_empty(), "{loss:?}");
+    alone.goes_on_without_loss(workload).await;
+}
+
+/// Only connections that a revoked peer had dialled were ended. A primary is dialled by all others, and went on for good.
+///
+/// Scenario: The certificate of the primary's agent is revoked. Another node takes over, and no write is lost.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_primary_whose_certificate_is_revoked_is_replaced() {
+    let alone = Alone::up(&[]);
+    let (workload, name) = (alone.load().await, alone.primary());
+    let revoked = Which::Name(PeerName {
+        role: Role::Agent,
+        name: name.clone(),
+    });
+    Authority::load(&alone.lab.dir().join("pki"))
+        .unwrap()
+        .revoke(&revoked)
+        .unwrap();
+    alone
+        .lab
+        .wait("another primary", RECOVERY, |status| {
+            status.primary.as_ref().is_some_and(|it| *it != name)
+        })
+        .unwrap();
+    alone.goes_on_without_loss(workload).await;
 }
 
 /// Scenario: Somebody tries API tokens. The log has their address, and not a line for each try.

@@ -29,6 +29,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use mysql_async::{Conn, OptsBuilder};
+use quorate_chaos::checkers::{lost_writes, stored_ids};
 use quorate_chaos::lab::{Lab, binary};
 use quorate_chaos::workloads::SetWorkload;
 
@@ -74,6 +75,22 @@ impl Alone {
             .user(Some(&admin.user))
             .pass(Some(&admin.password));
         Conn::new(around).await.unwrap()
+    }
+
+    /// Two writers, once their first writes are acknowledged.
+    async fn load(&self) -> SetWorkload {
+        SetWorkload::prepare(&self.options()).await.unwrap();
+        let workload = SetWorkload::start(&self.options(), 2, 1);
+        workload.wait_for(50, RECOVERY).await.unwrap();
+        workload
+    }
+
+    /// Further writes are acknowledged, and all are there.
+    async fn goes_on_without_loss(&self, workload: SetWorkload) {
+        workload.wait_for(50, RECOVERY).await.unwrap();
+        let history = workload.finish().await.unwrap();
+        let loss = lost_writes(&history, &stored_ids(&self.options()).await.unwrap());
+        assert!(loss.lost.is_empty(), "{loss:?}");
     }
 
     fn primary(&self) -> String {

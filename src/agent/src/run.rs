@@ -63,6 +63,7 @@ pub async fn run(config: Config, shutdown: CancellationToken) -> Result<(), Erro
     let agent = Agent {
         caller: Caller {
             client: tls.client(),
+            tls: tls.clone(),
             cluster: ClusterId::new(config.cluster.as_str()),
             node: NodeId::new(config.node.as_str()),
         },
@@ -253,7 +254,6 @@ impl Agent {
                 caller: self.caller.clone(),
                 reports: frames.clone(),
                 events: self.events.clone(),
-                identity: self.tls.clone(),
                 renewed: self.tls.changes(),
             };
             self.spawn(link.run(self.stop.clone()));

@@ -14,6 +14,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tokio::sync::watch;
+use tokio_rustls::client::TlsStream;
 
 mod certificate;
 mod inspect;
@@ -173,7 +174,7 @@ impl Tls {
     /// If a file cannot be read or does not fit the others.
     pub fn load(files: &TlsFiles) -> Result<Arc<Self>, TlsError> {
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-        let material = Material::read(files, &provider)?;
+        let material = Material::read(files, &provider, &[])?;
         Ok(Arc::new(Self {
             files: files.clone(),
             provider,
@@ -189,7 +190,8 @@ impl Tls {
     /// # Errors
     /// As [`Tls::load`].
     pub fn reload(&self) -> Result<bool, TlsError> {
-        let mut material = Material::read(&self.files, &self.provider)?;
+        let mut material = Material::read(&self.files, &self.provider, &self.chain())?;
+        // Not held while a disk may stall, so a renewal may have come meanwhile.
         let _replacing = self.replacing.lock().unwrap_or_else(PoisonError::into_inner);
         material.renew(&self.chain());
         let changed = !material.is(&self.current.load());
@@ -230,6 +232,26 @@ impl Tls {
             .with_client_cert_resolver(Arc::new(CurrentKey(self.current.clone())));
         config.resumption = Resumption::store(Arc::new(CurrentPurse(self.current.clone())));
         Arc::new(config)
+    }
+
+    /// For links to supervisors. No session is resumed: its ticket may be from before a renewal, and would show the old certificate.
+    #[must_use]
+    pub fn link_client(&self) -> Arc<ClientConfig> {
+        let mut config = Arc::unwrap_or_clone(self.client());
+        config.resumption = Resumption::disabled();
+        Arc::new(config)
+    }
+
+    /// Resolves when the certificate of the peer that was dialled is revoked: the connection must end.
+    pub fn server_revoked<S>(self: &Arc<Self>, stream: &TlsStream<S>) -> impl Future<Output = io::Error> + use<S> {
+        let (tls, chain) = (
+            self.clone(),
+            stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec(),
+        );
+        async move {
+            tls.revoked(&chain).await;
+            io::Error::new(io::ErrorKind::PermissionDenied, "its certificate was revoked")
+        }
     }
 
     /// For listeners of peers: a certificate of our root is required. No ALPN.

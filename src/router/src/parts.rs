@@ -11,7 +11,6 @@ use quorate_model::{Epoch, RouteTable};
 use rand::Rng as _;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
-use tokio_rustls::TlsConnector;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -52,7 +51,6 @@ pub(crate) struct Parts {
     hold: Arc<Hold>,
     route: watch::Receiver<Route>,
     /// One for everything that is dialled, so that TLS sessions are resumed.
-    connector: TlsConnector,
     /// The router's certificate, which may be replaced or renewed.
     identity: Arc<Tls>,
     /// Everything but clients, until `stop`.
@@ -103,7 +101,6 @@ impl Parts {
         let (stop, stopping) = (CancellationToken::new(), CancellationToken::new());
         let (tables, for_driver) = mpsc::channel(TABLES_MAX);
         let routes = Routes::new(Clock.now());
-        let connector = TlsConnector::from(tls.client());
         let live: Live = Arc::new(ArcSwap::from_pointee(config.clone()));
         let parts = Self {
             clock: Clock,
@@ -114,10 +111,9 @@ impl Parts {
             visitor: Arc::new(Visitor {
                 cluster: config.cluster.clone(),
                 router: config.router.clone(),
-                tls: sealed::unlocked(connector.config()),
+                tls: sealed::unlocked(&tls.client()),
                 config: live.clone(),
             }),
-            connector,
             identity: tls.clone(),
             tasks: TaskTracker::new(),
             outward: TaskTracker::new(),
@@ -179,7 +175,6 @@ impl Parts {
         self.outward.spawn(writing);
         let links = Links {
             config: self.config.clone(),
-            tls: self.connector.clone(),
             tables: self.tables.clone(),
             reports: latest_report,
             metrics: self.metrics.clone(),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_api::backoff::Backoff;
 use quorate_api::link::{FromSupervisor, Hello, LinkError, PROTOCOL, Peer, Welcome, receive, receive_known, send};
-use quorate_api::tls::{Role, Tls, server_name};
+use quorate_api::tls::{Role, server_name};
 use rustix::net::sockopt::set_tcp_user_timeout;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
@@ -33,8 +33,6 @@ pub(crate) struct Link {
     pub(crate) caller: Caller,
     pub(crate) reports: watch::Receiver<Option<Frame>>,
     pub(crate) events: mpsc::Sender<Event>,
-    /// Takes renewed certificates.
-    pub(crate) identity: Arc<Tls>,
     /// Our certificate was replaced: supervisors shall see the new one.
     pub(crate) renewed: watch::Receiver<()>,
 }
@@ -97,8 +95,9 @@ impl Link {
     }
 
     async fn talk(&mut self, link: &mut TlsStream<TcpStream>) -> Result<Talk, LinkError> {
+        let revoked = self.caller.tls.server_revoked(link);
         let (mut from, mut to) = tokio::io::split(link);
-        let (events, tls) = (self.events.clone(), self.identity.clone());
+        let (events, tls) = (self.events.clone(), self.caller.tls.clone());
         let listen = async {
             loop {
                 let event = match receive_known(&mut from).await? {
@@ -132,6 +131,7 @@ impl Link {
         tokio::select! {
             ended = listen => ended,
             ended = speak => ended,
+            error = revoked => Err(LinkError::Io(error)),
             Ok(()) = self.renewed.changed() => Ok(Talk::Renewed),
         }
     }
@@ -141,7 +141,7 @@ impl Link {
         let _best_effort = stream.set_nodelay(true);
         let _best_effort = set_tcp_user_timeout(&stream, STALLED_MS);
         let name = server_name(Role::Supervisor, None).map_err(|error| LinkError::Io(error.into()))?;
-        let connector = TlsConnector::from(self.caller.client.clone());
+        let connector = TlsConnector::from(self.caller.tls.link_client());
         let mut link = connector.connect(name, stream).await.map_err(LinkError::Io)?;
         let hello = Hello {
             protocol: PROTOCOL,

@@ -33,7 +33,12 @@ impl Material {
         self.key.cert == other.key.cert && self.roots == other.roots && self.revocations == other.revocations
     }
 
-    pub(super) fn read(files: &TlsFiles, provider: &Arc<CryptoProvider>) -> Result<Self, TlsError> {
+    /// `shown` is the chain in use: it stays if it is a renewal of the file's.
+    pub(super) fn read(
+        files: &TlsFiles,
+        provider: &Arc<CryptoProvider>,
+        shown: &[CertificateDer<'static>],
+    ) -> Result<Self, TlsError> {
         let authorities: Vec<CertificateDer<'static>> = all(&files.ca)?;
         let mut roots = RootCertStore::empty();
         for cert in &authorities {
@@ -60,7 +65,7 @@ impl Material {
         let clusters = Certificate::read(&key.cert).map(|own| own.clusters).unwrap_or_default();
         let trust = Trust::new(roots, revocations.clone(), provider, (clusters, files.require_cluster))
             .map_err(|error| unusable(list.as_deref().unwrap_or(&files.ca), &error))?;
-        let material = Self {
+        let mut material = Self {
             key: Arc::new(key),
             roots: authorities,
             revocations,
@@ -68,6 +73,7 @@ impl Material {
             ticketer: Ticketer::new().map_err(TlsError::Tickets)?,
             purse: Purse::default(),
         };
+        material.renew(shown);
         match (&list, material.verify_own()) {
             // With a list that its authority did not sign every peer would be refused.
             (Some(list), Err(error @ Error::InvalidCertRevocationList(_))) => Err(unusable(list, &error)),

@@ -38,7 +38,6 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// The links to all supervisors that are configured at the moment.
 pub(crate) struct Links {
     pub(crate) config: Live,
-    pub(crate) tls: TlsConnector,
     pub(crate) tables: mpsc::Sender<RouteTable>,
     pub(crate) reports: watch::Receiver<Option<RouterReport>>,
     pub(crate) metrics: Arc<Metrics>,
@@ -125,7 +124,7 @@ impl Links {
             supervisor: supervisor.clone(),
             address: address.to_owned(),
             hello: hello(&config.cluster, &config.router),
-            tls: self.tls.clone(),
+            tls: self.identity.link_client().into(),
             tables: self.tables.clone(),
             reports: self.reports.clone(),
             metrics: self.metrics.clone(),
@@ -176,10 +175,12 @@ impl Link {
         tracing::info!(supervisor = %self.supervisor, address = self.address, "link to supervisor is up");
         self.metrics.links.increment(1.0);
         let ended = loop {
+            let revoked = self.identity.server_revoked(&stream);
             let (reader, writer) = tokio::io::split(&mut stream);
             tokio::select! {
                 ended = receive(reader, &self.hello.cluster, &self.tables, &self.identity) => break ended,
                 ended = send(writer, &mut self.reports) => break ended,
+                error = revoked => break Broken::Connect(error),
                 Ok(()) = self.renewed.changed() => {}
             }
             // The supervisor shall see the new certificate; the old link stands until the new one does.

@@ -149,7 +149,7 @@ async fn connect(
     let name = server_name(Role::Supervisor, Some(id))?;
     let stream = TcpStream::connect(addr).await.map_err(DialError::Connect)?;
     stream.set_nodelay(true).map_err(DialError::Connect)?;
-    let connector = TlsConnector::from(dialler.tls.client());
+    let connector = TlsConnector::from(dialler.tls.link_client());
     let mut stream = connector.connect(name, stream).await.map_err(DialError::Handshake)?;
     let peer = Peer::Supervisor {
         supervisor: dialler.me.clone(),

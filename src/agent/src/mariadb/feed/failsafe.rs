@@ -58,6 +58,7 @@ impl Answers {
         let Ok(primary) = dial(&self.caller, target, purpose).await else {
             return;
         };
+        let revoked = self.caller.tls.server_revoked(&primary);
         let (mut from, mut to) = tokio::io::split(primary);
         let questions = async {
             loop {
@@ -83,6 +84,7 @@ impl Answers {
         let ended = tokio::select! {
             ended = questions => ended,
             ended = replies => ended,
+            error = revoked => Err(LinkError::Io(error)),
         };
         if let Err(error) = ended {
             tracing::debug!(%error, "the failsafe connection ended");

@@ -17,6 +17,7 @@ pub(crate) use stream::Stream;
 
 use std::sync::Arc;
 
+use quorate_api::tls::Tls;
 use quorate_model::{ClusterId, NodeId};
 use rustls::ClientConfig;
 
@@ -25,6 +26,7 @@ use rustls::ClientConfig;
 pub(crate) struct Caller {
     /// Kept, so that a door that was dialled before is greeted with one round trip less.
     pub(crate) client: Arc<ClientConfig>,
+    pub(crate) tls: Arc<Tls>,
     pub(crate) cluster: ClusterId,
     pub(crate) node: NodeId,
 }

@@ -92,6 +92,7 @@ impl Relay {
         let (remote, ()) = tokio::try_join!(reach, self.own.must_have_dialled(&local))?;
         let standing = self.stream.opened().await;
         tracing::info!(primary = %target.node, epoch = %target.epoch, "replication stream stands");
+        let revoked = self.caller.tls.server_revoked(&remote);
         let (mut from_primary, mut to_primary) = tokio::io::split(remote);
         let (mut from_server, mut to_server) = local.into_split();
         let up = async {
@@ -149,6 +150,7 @@ impl Relay {
         let ended = tokio::select! {
             ended = up => ended,
             ended = down => ended,
+            error = revoked => Err(error),
         };
         drop(standing);
         ended
