@@ -4,6 +4,8 @@ use std::fmt;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use sha1::{Digest as _, Sha1};
+
 /// A password. `Debug` hides it and there is no `Display`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Password(String);
@@ -101,6 +103,15 @@ pub const ROUTER_USER: &str = "quorate_router";
 pub const REPLICATION_USER: &str = "quorate_repl";
 
 impl Secrets {
+    /// A key that all nodes of a cluster have, and no router.
+    #[must_use]
+    pub fn node_key(&self) -> [u8; 20] {
+        let both = Sha1::new()
+            .chain_update(self.agent.password.reveal())
+            .chain_update(self.replication.password.reveal());
+        both.finalize().into()
+    }
+
     /// Reads `agent`, `replication`, `admin`, `app` and, if it exists, `router` (one password a file) from a directory.
     ///
     /// # Errors

@@ -38,8 +38,8 @@ pub enum Answer {
     Accounts(Vec<Listed>),
     /// There are no more accounts.
     End,
-    /// The proof is right.
-    Right(Proven),
+    /// The proof is right, for this [version](Listed::version) of the account.
+    Right(Proven, u64),
     /// The proof is wrong, or there is no such account.
     Wrong,
     /// Too many wrong proofs for this account came from this router; this one was not checked.
@@ -57,7 +57,7 @@ pub struct Listed {
     pub host: String,
     /// The JSON of `mysql.global_priv`, with a placeholder for each hash.
     pub privileges: String,
-    /// Changes with the account's passwords. It is keyed by the agent, so no guess can be tried against it.
+    /// Changes with the account's passwords. It is keyed by the agents' secrets, so no guess can be tried against it.
     pub version: u64,
 }
 

@@ -71,9 +71,9 @@ fn s71_kinds(world: &World) -> Result<()> {
         native("two")
     ))?;
     let wrong = someone(world, "zwölf", "three")?;
-    // More guesses than an agent checks in a second, ahead of the first right password.
+    // Clients with an old password, ahead of the first right password.
     std::thread::scope(|scope| {
-        let guesses: Vec<_> = (0..15).map(|_| scope.spawn(|| shut_out(&wrong))).collect();
+        let guesses: Vec<_> = (0..50).map(|_| scope.spawn(|| shut_out(&wrong))).collect();
         Session::open(&someone(world, "zwölf", "one")?)?;
         for guess in guesses {
             let error = guess.join().ok().context("a client panicked")??;

@@ -3,6 +3,7 @@
 use mysql_async::prelude::Queryable as _;
 use quorate_api::link::{DoorWelcome, Purpose, receive, send};
 use quorate_api::login::{Answer, Listed, Proof, Proven, Question, native};
+use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::support::Cluster;
 
@@ -21,7 +22,7 @@ async fn a_router_gets_no_hash_and_few_guesses() {
     assert_ne!(version(&before, "ann"), version(&before, "bob"));
 
     let right = check(&cluster, "ann", "same").await;
-    assert!(matches!(right, Answer::Right(Proven::Native(it)) if it == *native::stage1(b"same")));
+    assert!(matches!(right, Answer::Right(Proven::Native(it), _) if it == *native::stage1(b"same")));
     for (user, password) in [("ann", "other"), ("' OR ''='", "same"), ("quorate_repl", "repl-secret")] {
         assert!(matches!(check(&cluster, user, password).await, Answer::Wrong), "{user}");
     }
@@ -34,12 +35,12 @@ async fn a_router_gets_no_hash_and_few_guesses() {
     assert_ne!(version(&before, "ann"), version(&after, "ann"));
     assert_eq!(version(&before, "bob"), version(&after, "bob"));
 
-    let mut guesses = 0;
-    while !matches!(check(&cluster, "ann", "a guess").await, Answer::Limited) {
-        guesses += 1;
-        assert!(guesses < 1000, "guessing is not limited");
+    let mut floods = 0;
+    while !is_limited(&cluster).await {
+        floods += 1;
+        assert!(floods < 10, "guessing is not limited");
     }
-    assert!(matches!(check(&cluster, "bob", "same").await, Answer::Right(_)));
+    assert!(matches!(check(&cluster, "bob", "same").await, Answer::Right(..)));
 }
 
 async fn list(cluster: &Cluster) -> Vec<Listed> {
@@ -49,24 +50,50 @@ async fn list(cluster: &Cluster) -> Vec<Listed> {
     }
 }
 
+/// Sends many guesses at once, on connections that stand already.
+async fn is_limited(cluster: &Cluster) -> bool {
+    let mut streams = Vec::new();
+    for _ in 0..210 {
+        streams.push(dial(cluster).await);
+    }
+    for stream in &mut streams {
+        // On a slow machine the door may have given up on the first ones.
+        let _ = send(stream, &guess("ann", "a guess")).await;
+    }
+    for stream in &mut streams {
+        if matches!(receive(stream).await, Ok(Answer::Limited)) {
+            return true;
+        }
+    }
+    false
+}
+
 async fn check(cluster: &Cluster, user: &str, password: &str) -> Answer {
+    ask(cluster, &guess(user, password)).await
+}
+
+fn guess(user: &str, password: &str) -> Question {
     let scramble = vec![7; 20];
     let answer = native::answer(&native::stage1(password.as_bytes()), &scramble).to_vec();
-    let question = Question::Check {
+    Question::Check {
         user: user.to_owned(),
         host: "localhost".to_owned(),
         proof: Proof { scramble, answer },
-    };
-    ask(cluster, &question).await
+    }
 }
 
 async fn ask(cluster: &Cluster, question: &Question) -> Answer {
+    let mut stream = dial(cluster).await;
+    send(&mut stream, question).await.unwrap();
+    receive(&mut stream).await.unwrap()
+}
+
+async fn dial(cluster: &Cluster) -> impl AsyncRead + AsyncWrite + Unpin + use<> {
     let mut hello = cluster.router.hello(1, true);
     if let Purpose::Client { accounts, .. } = &mut hello.purpose {
         *accounts = true;
     }
-    let (mut stream, welcome) = cluster.router.dial("m1", &cluster.door("m1"), &hello).await;
+    let (stream, welcome) = cluster.router.dial("m1", &cluster.door("m1"), &hello).await;
     assert!(matches!(welcome, DoorWelcome::Accounts { .. }), "{welcome:?}");
-    send(&mut stream, question).await.unwrap();
-    receive(&mut stream).await.unwrap()
+    stream
 }

@@ -19,8 +19,9 @@ use tokio::sync::Mutex;
 
 use crate::mariadb::server::Site;
 
-/// Wrong proofs that are checked for one user and one router in a [`WINDOW`].
-const FAILURES_MAX: u32 = 10;
+/// Wrong proofs that are checked for one user and one router in a [`WINDOW`]. After a password was changed, hundreds of clients may
+/// still try the old one, and the first with the new one waits behind them.
+const FAILURES_MAX: u32 = 100;
 const WINDOW: Duration = Duration::from_secs(1);
 /// For a login or a query at the server.
 const SQL_MAX: Duration = Duration::from_secs(2);
@@ -32,8 +33,8 @@ const LOG_EVERY: Duration = Duration::from_secs(60);
 /// Answers routers' questions about accounts.
 pub(crate) struct Passwords {
     site: Arc<Site>,
-    /// Keys [`Listed::version`].
-    key: [u8; 32],
+    /// Keys [`Listed::version`]. The same on all nodes, so that what routers have learned outlasts a failover.
+    key: [u8; 20],
     /// One question at a time: any number of routers cost the server one connection.
     turn: Mutex<Turn>,
     logged: LogLimit<RouterId>,
@@ -69,8 +70,8 @@ impl Failures {
 impl Passwords {
     pub(crate) fn new(site: Arc<Site>) -> Self {
         Self {
+            key: site.secrets.node_key(),
             site,
-            key: rand::random(),
             turn: Mutex::default(),
             logged: LogLimit::new(LOG_EVERY),
         }
@@ -140,7 +141,9 @@ impl Passwords {
         if proven.is_none() {
             turn.failures.count(source);
         }
-        Ok(proven.map_or(Answer::Wrong, Answer::Right))
+        Ok(proven.map_or(Answer::Wrong, |proven| {
+            Answer::Right(proven, self.listed(account).version)
+        }))
     }
 
     /// The session is taken out while it is used, so that a question that is cut off leaves no half-read answer behind.

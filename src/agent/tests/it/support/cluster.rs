@@ -119,7 +119,7 @@ impl Cluster {
                 listen: free_address(),
                 direct_clients: false,
                 routers: None,
-                connections_max: 100,
+                connections_max: 300,
             },
             relay: Relay { listen: free_address() },
             server: Server {

@@ -39,8 +39,8 @@ pub(crate) struct Snapshot {
     pub(crate) version: String,
     /// By user, in the server's order; the anonymous ones under the empty name.
     accounts: HashMap<String, Vec<Arc<Account>>>,
-    /// By [`Account::version`].
-    withheld: HashMap<u64, Arc<Withheld>>,
+    /// By user and host.
+    withheld: HashMap<(String, String), Arc<Withheld>>,
     begun: Instant,
 }
 
@@ -162,10 +162,10 @@ impl Snapshot {
         proof: &Proof,
         limit: Duration,
     ) -> Result<Option<Verifier>, Unread> {
-        let Some(withheld) = account.version.and_then(|version| self.withheld.get(&version)) else {
+        let Some(withheld) = self.withheld.get(&(account.user.clone(), account.host.clone())) else {
             return Ok(None);
         };
-        let found = withheld.verifier((&account.user, &account.host), proof, limit).await;
+        let found = withheld.verifier(account, proof, limit).await;
         found.map_err(|error| Unread(chain(&error)))
     }
 
@@ -275,7 +275,7 @@ impl From<ServiceError> for Failed {
 }
 
 impl Source {
-    /// Keeps what the `last` snapshot has learned of passwords that are still the same.
+    /// Keeps what the `last` snapshot has learned of passwords.
     async fn list(
         &self,
         kept: &mut Kept,
@@ -298,9 +298,10 @@ impl Source {
             Some(account)
         });
         let withheld = listed.iter().map(|listed| {
-            let known = last.and_then(|last| last.withheld.get(&listed.version)).cloned();
+            let name = (listed.user.clone(), listed.host.clone());
+            let known = last.and_then(|last| last.withheld.get(&name)).cloned();
             (
-                listed.version,
+                name,
                 known.unwrap_or_else(|| Arc::new(Withheld::new(self.agents.clone()))),
             )
         });

@@ -43,6 +43,8 @@ pub(super) enum AskError {
     Outdated,
     #[error("too many wrong passwords were tried for this account through this router; try again in a moment")]
     Limited,
+    #[error("other logins of this account still wait for an agent to check their passwords")]
+    Queued,
     #[error("the agent says: {0}")]
     Failed(String),
     #[error("the agent's answer does not fit the question")]
@@ -73,9 +75,14 @@ impl Agents {
         }
     }
 
-    /// What a proof yields; none if it is wrong. Asks until there is a verdict, through a failover too, so the caller bounds the time.
+    /// What a proof yields, with the account's version; none if it is wrong. Asks until there is a verdict, through a failover too, so the caller bounds the time.
     /// `last` gets the reason for each delay.
-    pub(super) async fn check(&self, (user, host): (&str, &str), proof: &Proof, last: &mut AskError) -> Option<Proven> {
+    pub(super) async fn check(
+        &self,
+        (user, host): (&str, &str),
+        proof: &Proof,
+        last: &mut AskError,
+    ) -> Option<(Proven, u64)> {
         let question = Question::Check {
             user: user.to_owned(),
             host: host.to_owned(),
@@ -97,11 +104,11 @@ impl Agents {
     }
 
     /// Only the primary's no is final. While it gives no verdict, a replica's yes will do.
-    async fn check_once(&self, question: &Question) -> Result<Option<Proven>, AskError> {
+    async fn check_once(&self, question: &Question) -> Result<Option<(Proven, u64)>, AskError> {
         let route = self.routes.borrow().clone();
         let verdict =
             async |door, access| match answer(&mut self.ask(door, route.epoch(), access, question).await?).await? {
-                Answer::Right(proven) => Ok(Some(proven)),
+                Answer::Right(proven, version) => Ok(Some((proven, version))),
                 Answer::Wrong => Ok(None),
                 _ => Err(AskError::Unexpected),
             };

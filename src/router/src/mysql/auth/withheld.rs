@@ -2,6 +2,7 @@
 //!
 //! The first login with a password costs a question to an agent. What that yields checks the following ones here, also while no agent answers.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -9,6 +10,7 @@ use quorate_api::login::{Proof, Proven, ed25519, native};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
+use super::account::Account;
 use super::agents::{Agents, AskError};
 
 /// Passwords that are remembered of one account; few have more than one.
@@ -21,10 +23,11 @@ pub(super) enum Verifier {
     Ed25519(ed25519::PublicKey),
 }
 
-/// What this router's own clients have proven, for as long as the account's passwords stay the same.
+/// What this router's own clients have proven.
 pub(super) struct Withheld {
     agents: Agents,
-    learned: ArcSwap<Vec<Verifier>>,
+    /// Newest first, each with the version of the account that it holds for.
+    learned: ArcSwap<Vec<(u64, Verifier)>>,
     /// One question at a time: a connection pool that starts asks once.
     asking: Semaphore,
 }
@@ -52,44 +55,51 @@ impl Withheld {
         }
     }
 
-    /// The verifier that accepts a proof for `account` (user, host); none if the proof is wrong.
+    /// The verifier that accepts a proof; none if the proof is wrong for this version of the account.
     pub(super) async fn verifier(
         &self,
-        account: (&str, &str),
+        account: &Account,
         proof: &Proof,
         limit: Duration,
     ) -> Result<Option<Verifier>, AskError> {
-        let known = || {
-            self.learned
-                .load()
-                .iter()
-                .copied()
-                .find(|verifier| verifier.accepts(proof))
-        };
-        if let Some(verifier) = known() {
-            return Ok(Some(verifier));
+        if let Some(verdict) = self.verdict(account, proof) {
+            return Ok(verdict);
         }
-        let mut last = AskError::TooSlow;
+        let mut last = AskError::Queued;
         let asking = async {
             let _turn = self.asking.acquire().await;
-            if let Some(verifier) = known() {
-                return Some(verifier);
+            if let Some(verdict) = self.verdict(account, proof) {
+                return verdict;
             }
-            let verifier = match self.agents.check(account, proof, &mut last).await? {
+            last = AskError::TooSlow;
+            let (proven, version) = self
+                .agents
+                .check((&account.user, &account.host), proof, &mut last)
+                .await?;
+            let verifier = match proven {
                 Proven::Native(stage1) => Verifier::Native(native::stage2(&stage1.into())),
                 Proven::Ed25519(key) => Verifier::Ed25519(key),
             };
-            self.learned.rcu(|before| {
-                [verifier]
-                    .iter()
-                    .chain(before.iter())
-                    .copied()
-                    .take(LEARNED_MAX)
-                    .collect::<Vec<_>>()
-            });
+            let (new, before) = ((version, verifier), self.learned.load_full());
+            let others = before.iter().copied().filter(|known| *known != new);
+            self.learned
+                .store(Arc::new([new].into_iter().chain(others).take(LEARNED_MAX).collect()));
             Some(verifier)
         };
         timeout(limit, Box::pin(asking)).await.map_err(|_| last)
+    }
+
+    /// What can be said without an agent: right, or wrong because all passwords of the account are known.
+    fn verdict(&self, account: &Account, proof: &Proof) -> Option<Option<Verifier>> {
+        let learned = self.learned.load();
+        let known = || {
+            learned
+                .iter()
+                .filter(|(version, _)| Some(*version) == account.version)
+                .map(|(_, verifier)| *verifier)
+        };
+        let right = known().find(|verifier| verifier.accepts(proof));
+        (right.is_some() || known().count() >= account.methods.len()).then_some(right)
     }
 }
 
