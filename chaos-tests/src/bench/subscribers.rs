@@ -242,6 +242,7 @@ async fn follow(router: RouterId, stream: TlsStream<TcpStream>, arrivals: Arc<Ar
         index: 0,
         connections: 0,
         held: 0,
+        unreachable: [].into(),
     };
     let mut every = Duration::from_secs(1);
     let (tables, mut arrived) = tokio::sync::mpsc::channel(4);

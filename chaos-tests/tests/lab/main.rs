@@ -9,6 +9,7 @@ mod certificates;
 mod chaos;
 mod clusters;
 mod disks;
+mod doors;
 mod epochs;
 mod events;
 mod faults;

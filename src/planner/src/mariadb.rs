@@ -28,6 +28,7 @@ mod loss;
 mod needs;
 mod open;
 mod plan;
+mod reach;
 mod readiness;
 mod rebuild;
 mod refused;

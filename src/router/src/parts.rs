@@ -113,6 +113,7 @@ impl Parts {
                 router: config.router.clone(),
                 tls: sealed::unlocked(&tls.client()),
                 config: live.clone(),
+                dials: Arc::default(),
             }),
             identity: tls.clone(),
             tasks: TaskTracker::new(),
@@ -177,6 +178,7 @@ impl Parts {
             config: self.config.clone(),
             tables: self.tables.clone(),
             reports: latest_report,
+            dials: self.visitor.dials.clone(),
             metrics: self.metrics.clone(),
             identity: self.identity.clone(),
         };

@@ -183,13 +183,13 @@ pub(crate) fn observe(machine: &mut Machine, group: Group, now: Moment) {
     }
 }
 
-/// Whether clients' writes are carried out, as far as it can be told from here.
+/// Whether clients' writes are carried out, as far as it can be told from here. A silent primary blocks them unless replicas still hear it.
 fn is_writable(machine: &Machine, plan: &Plan) -> bool {
     let state = machine.state();
     let primary = state.primary.as_ref().and_then(|primary| plan.nodes.get(primary));
     state.phase == Phase::Open
         && plan.blocked.is_none()
-        && primary.is_some_and(|primary| primary.state == NodeState::Healthy)
+        && primary.is_some_and(|primary| matches!(primary.state, NodeState::Healthy | NodeState::Silent))
 }
 
 /// What is known of each node. What is not known lately is not a number, rather than what it was.

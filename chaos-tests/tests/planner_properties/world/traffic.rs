@@ -200,6 +200,7 @@ impl World {
             index: self.state.index,
             connections: 0,
             held: 0,
+            unreachable: [].into(),
         };
         let at = self.now;
         for leader in &mut self.leaders {

@@ -1,6 +1,8 @@
 //! What routers follow.
 
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -59,4 +61,12 @@ pub struct RouterReport {
     pub connections: u64,
     /// Client connections waiting for a primary.
     pub held: u64,
+    /// Nodes whose door it has been dialling in vain for seconds, with the last error.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub unreachable: BTreeMap<NodeId, String>,
+}
+
+impl RouterReport {
+    /// An older report says nothing of the present: routers report more often.
+    pub const AGE_MAX: Duration = Duration::from_secs(5);
 }

@@ -5,10 +5,11 @@
 
 use std::time::Duration;
 
-use quorate_model::{AgentReport, Cause, Evidence, NodeId, Progress, ServerState};
+use quorate_model::{AgentReport, Cause, Evidence, NodeId, Progress, ServerFacts, ServerState};
 
 use super::draft::Draft;
 use super::forecast::alternatives;
+use super::reach::failed_elections;
 use super::readiness::{Readiness, lacking, obstacle, readiness};
 use super::suspect::{Suspicion, down, here, reset, there};
 use super::view::{View, facts, ms};
@@ -17,6 +18,10 @@ use super::view::{View, facts, ms};
 const STUCK_MAX: Duration = Duration::from_secs(5);
 /// One that still applies what it received after this is given up for one that is ready.
 const APPLYING_MAX: Duration = Duration::from_secs(2);
+/// A replica that gets no stream for so long has dialled twice in vain.
+const UNFED_MAX: Duration = Duration::from_secs(4);
+/// A node that was elected in vain is tried again after this, while the present one cannot be reached either.
+const RETRY_AFTER: Duration = Duration::from_secs(60);
 
 /// Looks at the candidate of an elected epoch. Whatever happened, it never opened.
 pub(crate) fn candidate(view: &View<'_>, draft: &mut Draft) -> Option<Suspicion> {
@@ -51,6 +56,39 @@ pub(crate) fn candidate(view: &View<'_>, draft: &mut Draft) -> Option<Suspicion>
         .map(|evidence| Suspicion::new(Cause::CandidateLost, evidence, view.last_heard(candidate)))
         .or_else(|| busy(view, candidate, report, draft))
         .or_else(|| stuck(view, candidate, report, draft))
+        .or_else(|| unreached(view, candidate, report, draft))
+}
+
+/// It waits for an acknowledgement, and no member of the ack set gets a stream from it. Each other node is tried once, then rarely.
+fn unreached(view: &View<'_>, candidate: &NodeId, report: &AgentReport, draft: &mut Draft) -> Option<Suspicion> {
+    let waits = matches!(report.progress, Progress::Busy { .. }) && facts(report)?.waiting_commits > 0;
+    if !waits || view.in_phase() <= STUCK_MAX || view.state.ack_set.is_empty() {
+        return None;
+    }
+    let door = &view.spec.nodes.get(candidate)?.door;
+    let unfed = |member: &NodeId| {
+        let without = view.now.since(*view.seen.unfed.get(member)?);
+        (without >= UNFED_MAX).then(|| {
+            Evidence::new(
+                member,
+                format!("no stream from {candidate} at {door} for {}", ms(without)),
+            )
+        })
+    };
+    let evidence = view.state.ack_set.keys().map(unfed).collect::<Option<Vec<_>>>()?;
+    let worth_a_try = |(node, facts): &(&NodeId, &ServerFacts)| {
+        readiness(view, node, facts) == Readiness::Soon
+            && (failed_elections(view, node) == 0 || view.in_phase() >= RETRY_AFTER)
+    };
+    if alternatives(view).iter().any(worth_a_try) {
+        return Some(Suspicion::new(Cause::CandidateLost, evidence, view.seen.phase_since));
+    }
+    draft.hold(
+        format!("opening of epoch {} on {candidate}", view.epoch()),
+        format!("a replica to connect to {door}: check that address and the firewalls"),
+        None,
+    );
+    None
 }
 
 /// It still applies what it has received, and will for long: then whoever holds as much and is ready leads instead.

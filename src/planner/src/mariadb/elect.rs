@@ -8,6 +8,7 @@ use quorate_model::{AgentReport, Cause, Change, Evidence, GtidSet, Incarnation, 
 
 use super::draft::Draft;
 use super::ground::{Ground, Kind};
+use super::reach::{failed_elections, unreachable};
 use super::readiness::{is_sound, obstacle, readiness};
 use super::returned::only;
 use super::safe::{grounds, safe};
@@ -140,13 +141,16 @@ fn all_busy(view: &View<'_>, candidates: &[Candidate<'_>], draft: &mut Draft) ->
     true
 }
 
-/// Order of preference: a disk that takes writes, ready soonest, the older major version, most received, least to apply, not the one that just failed or wants to go, priority, name.
+/// Order of preference: a disk that takes writes, ready soonest, reachable, elected in vain least often, the older major version,
+/// most received, least to apply, not the one that just failed or wants to go, priority, name.
 pub(crate) fn rank<'a>(view: &View<'_>, node: &'a NodeId, facts: &ServerFacts) -> impl Ord + use<'a> {
     let leaving = view.report(node).is_some_and(|report| report.wants_handover);
     let priority = view.spec.nodes.get(node).map(|spec| spec.priority).unwrap_or_default();
     (
         view.bad_disk(node).is_some(),
         readiness(view, node, facts),
+        unreachable(view, node).is_some(),
+        failed_elections(view, node),
         series(view, node),
         Reverse(extent(&facts.received)),
         facts.applied.missing(&facts.received),

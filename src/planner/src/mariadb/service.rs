@@ -78,6 +78,12 @@ fn passing(why: &str) -> Blocked {
 fn open(view: &View<'_>) -> Option<Blocked> {
     let primary = view.state.primary.as_ref()?;
     let Some(report) = view.fresh(primary) else {
+        // Cut off from the supervisors only, it goes on under the failsafe lease of a replica.
+        let lately = SETTLED_AFTER.min(view.silence(primary) / 2);
+        let fed = |node| streams(view, node) && view.stream_silence(node).is_some_and(|silence| silence < lately);
+        if view.state.ack_set.keys().any(fed) {
+            return None;
+        }
         let silence = ms(view.silence(primary));
         return Some(Blocked {
             remedy: unacknowledged(view),

@@ -9,6 +9,7 @@ use quorate_model::{
 
 use super::draft::Draft;
 use super::elect::rank;
+use super::reach::unreachable;
 use super::readiness::obstacle;
 use super::refused::Refused;
 use super::safe::is_switchover;
@@ -120,6 +121,9 @@ fn caught_up<'a>(view: &View<'a>, primary: &NodeId, node: &NodeId) -> Result<&'a
     let Some(facts) = facts(report) else {
         return Err(format!("the server of {node} does not run"));
     };
+    if let Some(why) = unreachable(view, node).filter(|_| unreachable(view, primary).is_none()) {
+        return Err(format!("routers cannot reach the door of {node} ({why})"));
+    }
     let follows = matches!(&report.progress, Progress::Following { epoch, source }
         if *epoch == view.epoch() && source == primary);
     if follows && facts.io == IoThread::Yes && !facts.applier {

@@ -23,8 +23,9 @@ mod pause;
 #[cfg(test)]
 mod power_loss;
 #[cfg(test)]
-mod readiness;
+mod reach;
 #[cfg(test)]
+mod readiness;
 mod rebuild;
 #[cfg(test)]
 mod rejoin;

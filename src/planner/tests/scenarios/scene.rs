@@ -258,6 +258,7 @@ impl Scene {
                     index: self.state.index,
                     connections: 0,
                     held: 0,
+                    unreachable: [].into(),
                 },
             },
         );

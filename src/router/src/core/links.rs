@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use quorate_api::backoff::Backoff;
 use quorate_api::chain;
+use quorate_api::clock::Clock;
 use quorate_api::link::{self, FromSupervisor, Hello, LinkError, PROTOCOL, Peer, ToSupervisor, Welcome};
 use quorate_api::tls::{Role, Tls, TlsError, server_name};
 use quorate_model::{ClusterId, RouteTable, RouterId, RouterReport, SupervisorId};
@@ -24,6 +25,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::Config;
 use crate::config::Live;
+use crate::core::dials::Dials;
 use crate::core::metrics::Metrics;
 use crate::core::socket;
 
@@ -41,6 +43,7 @@ pub(crate) struct Links {
     pub(crate) tables: mpsc::Sender<RouteTable>,
     pub(crate) reports: watch::Receiver<Option<RouterReport>>,
     pub(crate) metrics: Arc<Metrics>,
+    pub(crate) dials: Arc<Dials>,
     pub(crate) identity: Arc<Tls>,
 }
 
@@ -54,6 +57,7 @@ struct Link {
     reports: watch::Receiver<Option<RouterReport>>,
     metrics: Arc<Metrics>,
     /// Our certificate was replaced.
+    dials: Arc<Dials>,
     identity: Arc<Tls>,
     renewed: watch::Receiver<()>,
 }
@@ -128,6 +132,7 @@ impl Links {
             tables: self.tables.clone(),
             reports: self.reports.clone(),
             metrics: self.metrics.clone(),
+            dials: self.dials.clone(),
             identity: self.identity.clone(),
             renewed: self.identity.changes(),
         }
@@ -179,7 +184,7 @@ impl Link {
             let (reader, writer) = tokio::io::split(&mut stream);
             tokio::select! {
                 ended = receive(reader, &self.hello.cluster, &self.tables, &self.identity) => break ended,
-                ended = send(writer, &mut self.reports) => break ended,
+                ended = send(writer, &mut self.reports, &self.dials) => break ended,
                 error = revoked => break Broken::Connect(error),
                 Ok(()) = self.renewed.changed() => {}
             }
@@ -237,13 +242,17 @@ async fn receive(
 async fn send(
     mut to: WriteHalf<&mut TlsStream<TcpStream>>,
     reports: &mut watch::Receiver<Option<RouterReport>>,
+    dials: &Dials,
 ) -> Broken {
     reports.mark_changed();
     loop {
         if reports.changed().await.is_err() {
             return Broken::Stopping;
         }
-        let report = reports.borrow_and_update().clone();
+        let report = reports.borrow_and_update().clone().map(|report| RouterReport {
+            unreachable: dials.unreachable(Clock.now()),
+            ..report
+        });
         if let Some(report) = report
             && let Err(error) = link::send(&mut to, &ToSupervisor::Router(report)).await
         {

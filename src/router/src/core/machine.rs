@@ -184,6 +184,8 @@ impl Machine {
             index: self.table.as_ref().map_or(0, |table| table.index),
             connections: self.load.connections,
             held: self.load.held,
+            // Filled in by the links: no decision here depends on it.
+            unreachable: [].into(),
         };
         // Ten thousand that confirm within the same instant would keep the supervisor from sending the next table.
         let awaited = self.table.as_ref().is_none_or(|table| !table.nobody_waits);

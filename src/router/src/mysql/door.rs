@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_api::clock::Clock;
 use quorate_api::link::{self, DoorHello, DoorWelcome, LinkError, LoginAs, PROTOCOL, Purpose, RefusalCode};
 use quorate_api::tls::{Role, TlsError, server_name};
 use quorate_model::{ClusterId, Endpoint, Epoch, RouterId};
@@ -13,6 +14,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::config::Live;
+use crate::core::dials::Dials;
 use crate::core::metrics::DoorFailure;
 use crate::core::route::Access;
 use crate::core::sealed::{self, Sealed};
@@ -28,6 +30,7 @@ pub(crate) struct Visitor {
     /// One for all doors, so that TLS sessions are resumed. Lets secrets out, to [`sealed`] only.
     pub(crate) tls: Arc<ClientConfig>,
     pub(crate) config: Live,
+    pub(crate) dials: Arc<Dials>,
 }
 
 /// What a connection is for.
@@ -96,18 +99,18 @@ impl Visitor {
     pub(crate) async fn knock(&self, door: &Endpoint, epoch: Epoch, access: Access) -> Result<DoorStream, DoorError> {
         let errand = Errand::Login(access, LoginAs::Router);
         let passing = self.pass(door, epoch, errand, None::<fn()>);
-        self.within_limit(passing).await.map(Passed::into_stream)
+        self.within_limit(door, passing).await.map(Passed::into_stream)
     }
 
     /// One attempt, for a look at the open primary's binlog.
     pub(crate) async fn search(&self, door: &Endpoint, epoch: Epoch) -> Result<Passed, DoorError> {
-        self.within_limit(self.pass(door, epoch, Errand::Search, None::<fn()>))
+        self.within_limit(door, self.pass(door, epoch, Errand::Search, None::<fn()>))
             .await
     }
 
     /// One attempt, for a question about accounts.
     pub(crate) async fn accounts(&self, door: &Endpoint, epoch: Epoch, access: Access) -> Result<Passed, DoorError> {
-        self.within_limit(self.pass(door, epoch, Errand::Accounts(access), None::<fn()>))
+        self.within_limit(door, self.pass(door, epoch, Errand::Accounts(access), None::<fn()>))
             .await
     }
 
@@ -122,17 +125,28 @@ impl Visitor {
     ) -> Result<DoorStream, DoorError> {
         let errand = Errand::Login(access, LoginAs::Application { announced });
         let passing = self.pass(door, epoch, errand, Some(at_door));
-        self.within_limit(passing).await.map(Passed::into_stream)
+        self.within_limit(door, passing).await.map(Passed::into_stream)
     }
 
     async fn within_limit(
         &self,
+        door: &Endpoint,
         passing: impl Future<Output = Result<Passed, DoorError>>,
     ) -> Result<Passed, DoorError> {
         let patience = self.config.load().limits.dial_timeout();
-        timeout(patience, passing)
+        let passed = timeout(patience, passing)
             .await
-            .unwrap_or(Err(DoorError::TooSlow(patience)))
+            .unwrap_or(Err(DoorError::TooSlow(patience)));
+        let failure = passed
+            .as_ref()
+            .err()
+            .filter(|error| !matches!(error.kind(), DoorFailure::Refused));
+        self.dials.note(
+            &door.node,
+            failure.map(|error| format!("{}: {error}", door.door)),
+            Clock.now(),
+        );
+        passed
     }
 
     async fn pass(

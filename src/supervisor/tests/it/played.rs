@@ -348,6 +348,7 @@ pub(crate) async fn route(
                 index,
                 connections: 1,
                 held: 0,
+                unreachable: [].into(),
             };
             if send(&mut to, &ToSupervisor::Router(report)).await.is_err() {
                 return;

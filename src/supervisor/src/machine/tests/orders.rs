@@ -192,6 +192,7 @@ fn routers_that_are_gone_are_forgotten() {
             index: 0,
             connections: 0,
             held: 0,
+            unreachable: [].into(),
         }));
     }
     assert_eq!(rig.machine.observations().routers.len(), 1000);

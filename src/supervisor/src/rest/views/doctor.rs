@@ -33,6 +33,10 @@ pub(in crate::rest) fn doctor(machine: &mut Machine, now: Moment, group: Group) 
         .collect();
     let mut cluster = of_supervisors(machine, &group);
     cluster.extend(machine.declaration_finding().as_ref().map(finding));
+    cluster.extend(status::unreachable_doors(machine, now).into_iter().map(|problem| {
+        found("door.unreachable", SeverityView::Critical, problem, "availability: their clients cannot use this node, also when it is the primary",
+            "compare its `door` in the supervisors' configuration with the agent's, and check the firewalls; if it leads, `quorate switchover`")
+    }));
     cluster.extend(of_plan(machine, &plan, now));
     cluster.extend(known::of_cluster(&shown));
     let told = nodes.iter().flat_map(|node| &node.findings).chain(&cluster);

@@ -9,7 +9,7 @@ use quorate_api::rest::{
 };
 use quorate_model::{
     Admission, Blocked, ClusterSpec, Moment, NodeId, NodeRole, NodeState, NodeVerdict, Phase, Plan, Rebuild,
-    RebuildProgress, RebuildStep, RouterId, Severity, State, SupervisorId, UnixMillis,
+    RebuildProgress, RebuildStep, RouterId, RouterReport, Severity, State, SupervisorId, UnixMillis,
 };
 
 use super::{forecast, held_back, millis};
@@ -250,11 +250,35 @@ fn alarms(machine: &Machine, now: Moment) -> Vec<String> {
         .filter(|found| found.code == "config.refused");
     violations
         .chain(refused.map(|found| found.problem))
+        .chain(unreachable_doors(machine, now))
         .chain(alone)
         .chain(twice)
         .chain(outdated)
         .chain(findings)
         .collect()
+}
+
+/// Doors that routers cannot reach although their agents report, in words.
+pub(super) fn unreachable_doors(machine: &Machine, now: Moment) -> Vec<String> {
+    let seen = machine.observations();
+    let running = seen
+        .agents
+        .iter()
+        .filter(|(_, heard)| now.since(heard.at) < SILENT_AFTER);
+    let doors = running.filter_map(|(node, _)| {
+        let routers = seen
+            .routers
+            .iter()
+            .filter(|(_, heard)| now.since(heard.at) <= RouterReport::AGE_MAX);
+        let mut failing = routers.filter_map(|(router, heard)| Some((router, heard.value.unreachable.get(node)?)));
+        let (router, why) = failing.next()?;
+        let others = match failing.count() {
+            0 => String::new(),
+            more => format!(" and {more} more"),
+        };
+        Some(format!("router {router}{others} cannot connect to {node} at {why}"))
+    });
+    doors.collect()
 }
 
 /// Writes are confirmed that exist on one machine only, in words.

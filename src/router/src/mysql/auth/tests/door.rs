@@ -63,6 +63,7 @@ impl Door {
         Visitor {
             cluster: "lab".into(),
             router: "r1".into(),
+            dials: Arc::default(),
             tls: crate::core::sealed::unlocked(&tls.client()),
             config: Arc::new(ArcSwap::from_pointee(settings())),
         }

@@ -1,0 +1,35 @@
+//! Whether others can reach a node's door. Its agent dials the supervisors, so it looks healthy behind a firewall or under a wrong address.
+//!
+//! This only orders candidates that are safe anyway.
+
+use quorate_model::{NodeId, RouterReport};
+
+use super::view::View;
+
+/// Routers whose word is taken; there may be thousands.
+const ROUTERS_ASKED: usize = 16;
+
+/// Why most routers cannot reach the node, if so.
+pub(crate) fn unreachable<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a str> {
+    let heard = view
+        .seen
+        .routers
+        .values()
+        .filter(|seen| view.now.since(seen.at) <= RouterReport::AGE_MAX);
+    let asked = heard.take(ROUTERS_ASKED);
+    let mut errors = asked.clone().filter_map(|seen| seen.value.unreachable.get(node));
+    (errors.clone().count() * 2 > asked.count()).then(|| errors.next().map(String::as_str))?
+}
+
+/// How often the node was elected in vain since an epoch was last open.
+pub(crate) fn failed_elections(view: &View<'_>, node: &NodeId) -> usize {
+    let unopened = view
+        .state
+        .history
+        .iter()
+        .rev()
+        .take_while(|record| record.opened_at.is_none());
+    unopened
+        .filter(|record| record.epoch < view.epoch() && record.primary.as_ref() == Some(node))
+        .count()
+}

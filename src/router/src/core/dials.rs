@@ -1,0 +1,63 @@
+//! Which doors this router cannot reach. Agents dial the supervisors, so only routers and replicas notice a wrong address or a firewall.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use quorate_model::{Moment, NodeId};
+
+/// Dials must fail for so long. A node that is lost leaves the route table sooner.
+const FAILING_MIN: Duration = Duration::from_secs(3);
+/// A door that was not dialled for longer is not in the route table any more.
+const FORGOTTEN_AFTER: Duration = Duration::from_secs(8);
+
+/// Dials that failed in a row, by node.
+#[derive(Debug, Default)]
+pub(crate) struct Dials(Mutex<BTreeMap<NodeId, Failing>>);
+
+#[derive(Debug)]
+struct Failing {
+    first: Moment,
+    last: Moment,
+    why: String,
+}
+
+impl Dials {
+    /// Notes a dial; `failure` is none if the door answered, even with a refusal.
+    pub(crate) fn note(&self, node: &NodeId, failure: Option<String>, now: Moment) {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let before = all.remove(node);
+        if let Some(why) = failure {
+            let first = before.map_or(now, |before| before.first);
+            all.insert(node.clone(), Failing { first, last: now, why });
+        }
+    }
+
+    /// The nodes that cannot be reached, with the last error.
+    pub(crate) fn unreachable(&self, now: Moment) -> BTreeMap<NodeId, String> {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.retain(|_, failing| now.since(failing.last) < FORGOTTEN_AFTER);
+        let lasting = all
+            .iter()
+            .filter(|(_, failing)| failing.last.since(failing.first) >= FAILING_MIN);
+        lasting
+            .map(|(node, failing)| (node.clone(), failing.why.clone()))
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_failures_that_last_are_reported() {
+        let (dials, m1) = (Dials::default(), NodeId::new("m1"));
+        let at = |seconds: u64| Moment::from_micros(seconds * 1_000_000);
+        for (second, fails, reported) in [(1, true, 0), (4, true, 1), (5, false, 0), (6, true, 0), (9, true, 1)] {
+            dials.note(&m1, fails.then(|| "refused".to_owned()), at(second));
+            assert_eq!(dials.unreachable(at(second)).len(), reported, "{second}");
+        }
+        assert!(dials.unreachable(at(20)).is_empty());
+    }
+}
