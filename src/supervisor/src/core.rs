@@ -259,7 +259,10 @@ impl Core {
         match event {
             LinkEvent::Up { cluster, peer, live } => {
                 info!(%cluster, %peer, "link up");
-                if self.live.insert(live_key(&cluster, &peer), live).is_some() {
+                let key = live_key(&cluster, &peer);
+                let replaces = self.live.get(&key).is_some_and(|old| !live.renews(old));
+                self.live.insert(key, live);
+                if replaces {
                     let replaced = Event::Replaced { peer: peer.to_string() };
                     if peer.role == Role::Supervisor {
                         self.feed_all(&replaced);

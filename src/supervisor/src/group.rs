@@ -19,6 +19,8 @@ pub(crate) struct Group {
     pub(crate) view: RaftView,
     /// For how long no leader has been known; zero while one is.
     leaderless: Duration,
+    /// Voters that are there and cannot write their log.
+    full: Vec<String>,
 }
 
 /// How many vote, and how many of them are there.
@@ -61,7 +63,11 @@ impl Group {
             Some(_) => Duration::ZERO,
             None => leadership.since.elapsed(),
         };
-        Self { view, leaderless }
+        Self {
+            view,
+            leaderless,
+            full: Vec::new(),
+        }
     }
 
     /// Adds who is there, as the machine hears of them.
@@ -80,13 +86,22 @@ impl Group {
             if matches!(member.role, MemberRole::Leader | MemberRole::Follower) {
                 voters.all += 1;
                 voters.reachable += usize::from(there);
+                // It ends at its next entry and is started again, so it is heard of most of the time.
+                if there
+                    && machine
+                        .disks()
+                        .any(|(id, disk)| id.as_str() == member.id && disk.free == 0)
+                {
+                    self.full.push(member.id.clone());
+                }
             }
             if !there && member.role != MemberRole::Absent {
                 member.role = MemberRole::Unreachable;
             }
         }
         let acknowledged = machine.quorum_silence(now).is_none_or(|silence| silence < SILENT_AFTER);
-        self.view.quorum = voters.reachable * 2 > voters.all && self.leaderless < SILENT_AFTER && acknowledged;
+        let voting = voters.reachable.saturating_sub(self.full.len());
+        self.view.quorum = voting * 2 > voters.all && self.leaderless < SILENT_AFTER && acknowledged;
         (self, voters)
     }
 
@@ -100,7 +115,12 @@ impl Group {
             .filter(|member| matches!(member.role, MemberRole::Unreachable | MemberRole::Absent))
             .map(|member| member.id.as_str())
             .collect();
-        Some(if missing.is_empty() {
+        Some(if !self.full.is_empty() {
+            format!(
+                "no majority of the supervisors can vote: the disk with the log is full on {}; make room there",
+                self.full.join(", ")
+            )
+        } else if missing.is_empty() {
             "the supervisors have no leader whom a majority acknowledges; see their logs, and the network between them"
                 .to_owned()
         } else {
@@ -182,7 +202,11 @@ mod tests {
                 member("s3", MemberRole::Follower),
             ],
         };
-        Group { view, leaderless }
+        Group {
+            view,
+            leaderless,
+            full: Vec::new(),
+        }
     }
 
     /// Two dead supervisors read `follower`, and the forecast named a successor.
@@ -206,6 +230,18 @@ mod tests {
         let (seen, voters) = group(Duration::ZERO).seen_by(&machine, end);
         assert_eq!((voters.all, voters.reachable, seen.view.quorum), (3, 1, false));
         assert!(seen.powerless().unwrap().contains("missing: s2, s3"));
+    }
+
+    /// They ended and were started again all the time, and the forecast named a successor.
+    #[test]
+    fn a_supervisor_with_a_full_disk_makes_no_majority() {
+        let (mut machine, now) = (machine(), START.after(SILENT_AFTER));
+        hears(&mut machine, now, "s2");
+        machine.handle(now, Event::Disk(quorate_model::DiskSpace { size: 1000, free: 0 }));
+        let (seen, _) = group(Duration::ZERO).seen_by(&machine, now);
+        assert!(seen.powerless().unwrap().contains("full on s1"));
+        hears(&mut machine, now, "s3");
+        assert_eq!(group(Duration::ZERO).seen_by(&machine, now).0.powerless(), None);
     }
 
     #[test]

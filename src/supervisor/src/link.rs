@@ -34,14 +34,22 @@ pub(crate) struct Live {
     pub(crate) id: u64,
     /// Where to put what an agent shall get; routers and supervisors have none.
     pub(crate) outbox: Option<Outbox>,
+    /// Whether the peer's certificate was due for renewal.
+    due: bool,
     _stop: DropGuard,
 }
 
 impl Live {
-    fn new(id: u64, stop: CancellationToken, outbox: Option<Outbox>) -> Self {
+    /// Whether the peer has dialled anew to show its renewed certificate.
+    pub(crate) const fn renews(&self, old: &Self) -> bool {
+        old.due && !self.due
+    }
+
+    fn new(id: u64, stop: CancellationToken, outbox: Option<Outbox>, due: bool) -> Self {
         Self {
             id,
             outbox,
+            due,
             _stop: stop.drop_guard(),
         }
     }

@@ -158,7 +158,7 @@ pub(crate) fn observe(machine: &mut Machine, group: Group, now: Moment) {
     ] {
         gauge!("quorate_phase", "cluster" => cluster.to_owned(), "phase" => name).set(flag(state.phase == phase));
     }
-    gauge!("quorate_leading").set(flag(machine.leads()));
+    gauge!("quorate_leading").set(flag(machine.leads() && group.view.quorum));
     gauge!("quorate_acting").set(flag(machine.may_act(now)));
     of_cluster("quorate_paused", cluster).set(flag(state.paused.is_some()));
     of_cluster("quorate_writes_blocked", cluster).set(flag(plan.blocked.is_some()));

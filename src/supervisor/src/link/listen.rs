@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use quorate_api::chain;
+use quorate_api::clock::Clock;
 use quorate_api::link::{Hello, LinkError, RefusalCode, Welcome, receive, send};
 use quorate_api::strangers::{Places, Strangers};
 use quorate_api::tls::{Certificate, PeerName, Role};
@@ -150,10 +151,11 @@ async fn run(
     let id = gate.ids.fetch_add(1, Ordering::Relaxed);
     let peer: PeerName = certificate.holder.clone();
     let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
+    let due = certificate.life.is_due(Clock.unix());
     let _shown = gate.certificates.show(id, certificate);
     let stop = stop.child_token();
     let (outbox, sources) = session::queues(peer.role, &cluster, gate);
-    let live = Live::new(id, stop.clone(), outbox);
+    let live = Live::new(id, stop.clone(), outbox, due);
     if gate
         .core
         .send(Input::Link(LinkEvent::Up {

@@ -131,11 +131,13 @@ impl Machine {
         }
     }
 
-    pub(super) fn voter_view(&mut self, now: Moment, view: VoterView, effects: &mut Vec<Effect>) {
+    pub(super) fn voter_view(&mut self, now: Moment, mut view: VoterView, effects: &mut Vec<Effect>) {
         if view.voter == self.settings.me {
             return;
         }
         let voter = view.voter.clone();
+        // One that has just started has not measured it yet.
+        view.disk = view.disk.or_else(|| self.seen.voters.get(&voter)?.value.disk);
         let disconnected = view.disconnected.clone();
         let before = self.seen.voters.insert(voter, Seen { at: now, value: view });
         if before.map_or(!disconnected.is_empty(), |before| {

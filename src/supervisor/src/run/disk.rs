@@ -10,8 +10,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::core::Input;
 
-/// Between two measurements. A disk fills in minutes at the fastest.
-const EVERY: Duration = Duration::from_secs(10);
+/// Between two measurements. The forecast depends on it.
+const EVERY: Duration = Duration::from_secs(2);
 
 /// Tells the room again and again, until `stop`.
 pub(super) async fn measure(folder: PathBuf, core: mpsc::Sender<Input>, stop: CancellationToken) {
