@@ -31,6 +31,11 @@ async fn a_node_with_an_unreachable_door_is_reported_and_does_not_stay_elected()
     )
     .unwrap();
     let before = lab.wait_healthy(RECOVERY).unwrap();
+    assert!(
+        lab.must(&["events"])
+            .unwrap()
+            .contains(&format!("{hidden} at 127.0.0.1:9"))
+    );
     let switchover = ["switchover", "--to", &hidden];
     let refused = lab.must(&switchover).unwrap_err().to_string();
     assert!(refused.contains("cannot reach the door"), "{refused}");

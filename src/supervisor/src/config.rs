@@ -28,7 +28,7 @@ pub use seaweedfs::{SeaweedfsConfig, usual_grace_s};
 pub struct Config {
     /// This supervisor's id; one of `peers`, and the name in its certificate.
     pub id: String,
-    /// What is supervised, by name. A change counts once a majority of the supervisors has it in its file; a cluster that is missing here
+    /// What is supervised, by name. A change counts once the leader and a majority of the supervisors have it; a cluster that is missing here
     /// goes on: `quorate cluster remove` ends it.
     pub clusters: BTreeMap<String, ClusterConfig>,
     /// Redis Clusters that are kept whole, by name. All supervisors should have the same ones.

@@ -297,7 +297,10 @@ impl Core {
                 ToSupervisor::Agent(report) => self.feed(&cluster, Event::Report(report)),
                 ToSupervisor::Router(report) => self.feed(&cluster, Event::RouterReport(report)),
                 ToSupervisor::Redis(opinion) => self.lanes.redis().hear(opinion, Clock.now()),
-                ToSupervisor::Voter(view) => self.feed(&view.cluster.clone(), Event::VoterView(view)),
+                ToSupervisor::Voter(view) => {
+                    self.lanes.hear_of(&view, Clock.now());
+                    self.feed(&view.cluster.clone(), Event::VoterView(view));
+                }
             },
         }
     }

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use quorate_api::link::{FromSupervisor, LinkError, encode};
-use quorate_model::{ClusterId, Moment, RouteTable, State, Tier};
+use quorate_model::{ClusterId, Moment, RouteTable, Seen, State, SupervisorId, Tier, VoterView};
 use tokio::sync::watch;
 use tracing::{info, warn};
 
+use crate::group::SILENT_AFTER;
 use crate::machine::{Machine, Settings};
 use crate::redis::Board;
 use crate::seaweedfs::Shown;
@@ -64,6 +65,8 @@ pub(crate) struct Lanes {
     /// For clusters that this supervisor's file does not have.
     template: Settings,
     directory: Arc<ArcSwap<Directory>>,
+    /// Clusters that another supervisor has in its file and that have no lane here: who said so last.
+    undeclared: BTreeMap<ClusterId, Seen<SupervisorId>>,
     redis: Arc<Board>,
     seaweedfs: Arc<Shown>,
 }
@@ -82,6 +85,7 @@ impl Lanes {
             all: lanes.collect(),
             template,
             directory: Arc::default(),
+            undeclared: BTreeMap::new(),
             redis: Board::new(),
             seaweedfs: Arc::default(),
         };
@@ -147,6 +151,29 @@ impl Lanes {
     /// One cluster's lane.
     pub(crate) fn get_mut(&mut self, cluster: &ClusterId) -> Option<&mut Lane> {
         self.all.get_mut(cluster)
+    }
+
+    /// Notes another supervisor's view if it is of a cluster that is unknown here.
+    pub(crate) fn hear_of(&mut self, view: &VoterView, now: Moment) {
+        if !self.all.contains_key(&view.cluster) {
+            self.undeclared.retain(|_, seen| now.since(seen.at) < SILENT_AFTER);
+            self.undeclared.insert(
+                view.cluster.clone(),
+                Seen {
+                    at: now,
+                    value: view.voter.clone(),
+                },
+            );
+        }
+    }
+
+    /// Clusters that only others have in their files, each with one of them.
+    pub(crate) fn undeclared(&self, now: Moment) -> impl Iterator<Item = (&ClusterId, &SupervisorId)> {
+        let lately = self
+            .undeclared
+            .iter()
+            .filter(move |(_, seen)| now.since(seen.at) < SILENT_AFTER);
+        lately.map(|(cluster, seen)| (cluster, &seen.value))
     }
 
     /// The clusters.

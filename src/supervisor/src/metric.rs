@@ -1,5 +1,6 @@
 //! Metrics: every name, what it means, where it is set. Labels have few values: nodes, phases, kinds.
 
+use std::collections::BTreeSet;
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -239,6 +240,19 @@ pub(crate) fn seaweedfs(cluster: &str, incomplete: usize) {
     gauge!("quorate_seaweedfs_volumes_incomplete", "cluster" => cluster.to_owned()).set(count(incomplete));
 }
 
+/// The exposition text without the series of MariaDB clusters that were removed or renamed. The recorder never forgets one, and its last
+/// value would keep alerts firing.
+pub(crate) fn of_present(text: &str, names: &BTreeSet<&str>) -> String {
+    let is_present = |line: &&str| {
+        let other_engine = line.starts_with("quorate_redis_") || line.starts_with("quorate_seaweedfs_");
+        let cluster = line
+            .split_once("cluster=\"")
+            .and_then(|(_, rest)| rest.split('"').next());
+        other_engine || cluster.is_none_or(|name| names.contains(name))
+    };
+    text.split_inclusive('\n').filter(is_present).collect()
+}
+
 pub(crate) fn links(open: usize) {
     gauge!("quorate_links").set(count(open));
 }
@@ -295,4 +309,14 @@ const fn flag(set: bool) -> f64 {
 
 fn count(number: usize) -> f64 {
     u32::try_from(number).map_or(f64::MAX, f64::from)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_removed_cluster_leaves_no_series() {
+        let kept = "quorate_quorum 1\nquorate_writable{cluster=\"main\"} 1\nquorate_redis_slots_served{cluster=\"cache\"} 16384\n";
+        let all = format!("quorate_writable{{cluster=\"billing\"}} 0\n{kept}");
+        assert_eq!(super::of_present(&all, &["main"].into()), kept);
+    }
 }

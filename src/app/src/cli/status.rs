@@ -80,7 +80,7 @@ fn are_harmless(troubles: &[TroubleView]) -> bool {
 /// The status as tables.
 pub(crate) fn print(console: Console, view: &StatusView) {
     if view.clusters.is_empty() {
-        console.line("no cluster is declared yet: the supervisors have not elected a leader");
+        console.line("no MariaDB cluster to show: all were removed, or this token is for other clusters");
     }
     for cluster in &view.clusters {
         print_cluster(console, cluster);

@@ -49,8 +49,8 @@ impl State {
                 if self.spec.as_ref() == Some(spec) {
                     return Err(Refusal::NoChange);
                 }
-                self.spec = Some(spec.clone());
-                Ok(("policy_changed", format!("{} nodes declared", spec.nodes.len())))
+                let before = self.spec.replace(spec.clone());
+                Ok(("policy_changed", spec.describe_change(before.as_ref())))
             }
             Change::NodeRegistered {
                 node,

@@ -22,6 +22,25 @@ pub struct ClusterSpec {
     pub policy: Policy,
 }
 
+impl ClusterSpec {
+    /// What is new since the declaration `before`, for the journal.
+    pub(crate) fn describe_change(&self, before: Option<&Self>) -> String {
+        let mut parts = vec![format!("{} nodes declared", self.nodes.len())];
+        if let Some(before) = before {
+            let changed = self
+                .nodes
+                .iter()
+                .filter(|(id, node)| before.nodes.get(id) != Some(node));
+            parts.extend(changed.map(|(id, node)| format!("{id} at {} with priority {}", node.door, node.priority)));
+            let removed = before.nodes.keys().filter(|id| !self.nodes.contains_key(id));
+            parts.extend(removed.map(|id| format!("{id} removed")));
+            parts.extend((before.name != self.name).then(|| format!("renamed to {}", self.name)));
+            parts.extend((before.policy != self.policy).then(|| "new policy".to_owned()));
+        }
+        parts.join("; ")
+    }
+}
+
 /// One MariaDB node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

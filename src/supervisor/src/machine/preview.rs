@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::{Epoch, Moment, NodeId, Phase, Rebuild, ServerState};
+use quorate_model::{Epoch, Moment, NodeId, Phase, Rebuild, RouterReport, ServerState};
 use quorate_planner::{Refused, loss_precheck, rebuild_precheck, switchover_precheck};
 
 use super::{Denied, Machine, RebuildPreview, SwitchoverPreview};
@@ -97,6 +97,18 @@ impl Machine {
         Err(Denied::Unfit {
             why: format!("agents of this cluster still run: {}", there.join(", ")),
             hint: "stop them first; their data stays where it is".to_owned(),
+        })
+    }
+
+    /// Agents that are only cut off from the supervisors are silent too, and their clients go on.
+    pub(super) fn must_be_unused(&self, now: Moment) -> Result<(), Denied> {
+        let mut routers = self.seen.routers.iter();
+        let used = routers.find(|(_, seen)| now.since(seen.at) <= RouterReport::AGE_MAX && seen.value.connections > 0);
+        used.map_or(Ok(()), |(router, _)| {
+            Err(Denied::Unfit {
+                why: format!("router {router} still has clients of this cluster"),
+                hint: "stop the applications or their routers first".to_owned(),
+            })
         })
     }
 

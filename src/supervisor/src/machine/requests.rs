@@ -93,6 +93,7 @@ impl Machine {
             Request::Resume { why } => Change::Resumed { why: why.clone() },
             Request::Remove { why } => {
                 self.must_be_left(now)?;
+                self.must_be_unused(now)?;
                 Change::Removed { why: why.clone() }
             }
             Request::Note { what, why } => Change::Noted {

@@ -38,7 +38,11 @@ pub(super) async fn readyz(State(api): State<Arc<Api>>) -> Result<&'static str, 
 pub(super) async fn metrics(State(api): State<Arc<Api>>) -> impl IntoResponse {
     let text = api.metrics.as_ref().map_or_else(String::new, |metrics| {
         metrics.run_upkeep();
-        metrics.render()
+        let clusters = api.clusters.load();
+        crate::metric::of_present(
+            &metrics.render(),
+            &clusters.values().map(|listed| listed.name.as_str()).collect(),
+        )
     });
     ([(CONTENT_TYPE, "text/plain; version=0.0.4")], text)
 }

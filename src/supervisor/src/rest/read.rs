@@ -126,14 +126,16 @@ pub(super) async fn doctor(
     let group = api.group();
     let doctor = api.look(cluster, move |machine, now| views::doctor(machine, now, group));
     let mut doctor = doctor.await?;
-    let others = api.look_at_all(move |lanes, _| {
-        let redis = lanes.redis().status(|name| caller.may_see(name));
-        (redis, lanes.seaweedfs().status(|name| caller.may_see(name)))
+    let doctor = api.look_at_all(move |lanes, now| {
+        views::add_undeclared(
+            &mut doctor,
+            lanes.undeclared(now).filter(|(id, _)| caller.may_see(id.as_str())),
+        );
+        views::add_redis(&mut doctor, &lanes.redis().status(|name| caller.may_see(name)));
+        views::add_seaweedfs(&mut doctor, &lanes.seaweedfs().status(|name| caller.may_see(name)));
+        doctor
     });
-    let (redis, seaweedfs) = others.await?;
-    views::add_redis(&mut doctor, &redis);
-    views::add_seaweedfs(&mut doctor, &seaweedfs);
-    Ok(Json(api.certificates.complete(doctor)))
+    Ok(Json(api.certificates.complete(doctor.await?)))
 }
 
 /// The committed decisions, oldest first. As server-sent events with `Accept: text/event-stream`.

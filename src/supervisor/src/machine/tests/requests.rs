@@ -236,3 +236,28 @@ fn a_pause_with_an_end_is_ended_in_the_name_of_who_gave_it() {
     assert!(matches!(end.change, Change::Resumed { .. }), "{end:?}");
     assert_eq!(end.by, "ann");
 }
+
+#[test]
+fn a_cluster_whose_agents_are_silent_is_not_removed_while_it_has_clients() {
+    for (connections, removed) in [(1, false), (0, true)] {
+        let mut rig = Rig::leading();
+        rig.machine.seen.agents.clear();
+        rig.state.routers = quorate_model::Admission::Any;
+        rig.applied();
+        rig.feed(Event::RouterReport(quorate_model::RouterReport {
+            router: "r1".into(),
+            confirmed: rig.state.epoch,
+            index: 0,
+            connections,
+            held: 0,
+            unreachable: [].into(),
+        }));
+        let effects = ask(&mut rig, Request::Remove { why: "test".to_owned() });
+        assert_eq!(
+            proposed(&effects)
+                .iter()
+                .any(|it| matches!(it.change, Change::Removed { .. })),
+            removed
+        );
+    }
+}

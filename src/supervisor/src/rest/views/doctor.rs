@@ -6,7 +6,7 @@ use quorate_api::rest::{
     DoctorView, FindingView, NodeFindings, NodeStatus, RedisStatus, SeaweedfsStatus, SeverityView, TroubleView,
 };
 use quorate_model::redis::SLOTS;
-use quorate_model::{Finding, Moment, NodeId, Plan, differing};
+use quorate_model::{ClusterId, Finding, Moment, NodeId, Plan, SupervisorId, differing};
 
 use super::{forecast, millis, status};
 use crate::group::{Group, SILENT_AFTER};
@@ -52,6 +52,23 @@ pub(in crate::rest) fn doctor(machine: &mut Machine, now: Moment, group: Group) 
     }
 }
 
+/// Clusters that are in another supervisor's file and not in this one's.
+pub(in crate::rest) fn add_undeclared<'a>(
+    doctor: &mut DoctorView,
+    clusters: impl Iterator<Item = (&'a ClusterId, &'a SupervisorId)>,
+) {
+    let findings = clusters.map(|(cluster, voter)| {
+        found(
+            "config.differs",
+            SeverityView::Warning,
+            format!("cluster `{cluster}` is configured for supervisor {voter}, and not for the leader"),
+            "availability: that cluster is not supervised yet",
+            "give all supervisors the same `clusters` and restart them in turn",
+        )
+    });
+    extend(doctor, findings);
+}
+
 /// What is wrong with Redis Clusters.
 pub(in crate::rest) fn add_redis(doctor: &mut DoctorView, clusters: &[RedisStatus]) {
     for cluster in clusters {
@@ -87,6 +104,10 @@ fn add(doctor: &mut DoctorView, engine: &str, troubles: &[TroubleView], lost: &s
         let problem = format!("{engine}: {}", trouble.problem);
         found(&trouble.code, trouble.severity, problem, lost, &trouble.repair)
     });
+    extend(doctor, found);
+}
+
+fn extend(doctor: &mut DoctorView, found: impl Iterator<Item = FindingView>) {
     doctor.cluster.extend(found);
     doctor.cluster.sort_by_key(|finding| Reverse(finding.severity));
     doctor.worst = doctor.worst.max(doctor.cluster.first().map(|finding| finding.severity));
