@@ -85,6 +85,14 @@ fn open(view: &View<'_>) -> Option<Blocked> {
             return None;
         }
         let silence = ms(view.silence(primary));
+        if view.others().all(|node| view.fresh(node).is_none()) {
+            return Some(Blocked {
+                why: format!(
+                    "it is not known whether writes are acknowledged: no agent reports, and the primary {primary} is silent for {silence}"
+                ),
+                remedy: Some("start the agents, or check the network between them and the supervisors".to_owned()),
+            });
+        }
         return Some(Blocked {
             remedy: unacknowledged(view),
             ..passing(&format!("the primary {primary} is silent for {silence}"))

@@ -25,6 +25,7 @@ mod power_loss;
 #[cfg(test)]
 mod reach;
 #[cfg(test)]
+#[cfg(test)]
 mod readiness;
 mod rebuild;
 #[cfg(test)]

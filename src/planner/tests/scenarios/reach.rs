@@ -9,11 +9,12 @@ use crate::scene::{Scene, node};
 fn a_primary_that_only_the_supervisors_miss_blocks_no_writes() {
     let mut scene = Scene::open();
     scene.pass(15_000);
+    assert!(scene.plan().blocked.unwrap().why.starts_with("it is not known"));
     scene.refresh_except(&["m1"]);
     for (silence_ms, blocked) in [(100, false), (15_000, true)] {
         for replica in ["m2", "m3"] {
             scene.again(replica, |report| {
-                report.source_silence = Some(Duration::from_millis(silence_ms))
+                report.source_silence = Some(Duration::from_millis(silence_ms));
             });
         }
         assert_eq!(scene.plan().blocked.is_some(), blocked, "{silence_ms} ms");
