@@ -9,7 +9,7 @@ use quorate_model::{AgentReport, Cause, Evidence, NodeId, Progress, ServerFacts,
 
 use super::draft::Draft;
 use super::forecast::alternatives;
-use super::reach::failed_elections;
+use super::reach::{NO_STREAM, failed_elections};
 use super::readiness::{Readiness, lacking, obstacle, readiness};
 use super::suspect::{Suspicion, down, here, reset, there};
 use super::view::{View, facts, ms};
@@ -68,12 +68,8 @@ fn unreached(view: &View<'_>, candidate: &NodeId, report: &AgentReport, draft: &
     let door = &view.spec.nodes.get(candidate)?.door;
     let unfed = |member: &NodeId| {
         let without = view.now.since(*view.seen.unfed.get(member)?);
-        (without >= UNFED_MAX).then(|| {
-            Evidence::new(
-                member,
-                format!("no stream from {candidate} at {door} for {}", ms(without)),
-            )
-        })
+        (without >= UNFED_MAX)
+            .then(|| Evidence::new(member, format!("{NO_STREAM} {candidate} at {door} for {}", ms(without))))
     };
     let evidence = view.state.ack_set.keys().map(unfed).collect::<Option<Vec<_>>>()?;
     let worth_a_try = |(node, facts): &(&NodeId, &ServerFacts)| {

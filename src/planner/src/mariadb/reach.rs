@@ -2,10 +2,12 @@
 //!
 //! This only orders candidates that are safe anyway.
 
-use quorate_model::{NodeId, RouterReport};
+use quorate_model::{EpochRecord, NodeId, RouterReport};
 
 use super::view::View;
 
+/// Begins the evidence against a candidate that no replica could reach; the history is searched for it.
+pub(crate) const NO_STREAM: &str = "no stream from the candidate";
 /// Routers whose word is taken; there may be thousands.
 const ROUTERS_ASKED: usize = 16;
 
@@ -21,15 +23,17 @@ pub(crate) fn unreachable<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a str>
     (errors.clone().count() * 2 > asked.count()).then(|| errors.next().map(String::as_str))?
 }
 
-/// How often the node was elected in vain since an epoch was last open.
+/// How often the node was elected, and given up because no replica reached it, since an epoch was last open.
 pub(crate) fn failed_elections(view: &View<'_>, node: &NodeId) -> usize {
-    let unopened = view
-        .state
-        .history
-        .iter()
-        .rev()
-        .take_while(|record| record.opened_at.is_none());
-    unopened
-        .filter(|record| record.epoch < view.epoch() && record.primary.as_ref() == Some(node))
-        .count()
+    let unopened = || {
+        view.state
+            .history
+            .iter()
+            .rev()
+            .take_while(|record| record.opened_at.is_none())
+    };
+    let failed = |(next, own): &(&EpochRecord, &EpochRecord)| {
+        own.primary.as_ref() == Some(node) && next.evidence.iter().any(|it| it.fact.starts_with(NO_STREAM))
+    };
+    unopened().zip(unopened().skip(1)).filter(failed).count()
 }

@@ -25,8 +25,8 @@ mod power_loss;
 #[cfg(test)]
 mod reach;
 #[cfg(test)]
-#[cfg(test)]
 mod readiness;
+#[cfg(test)]
 mod rebuild;
 #[cfg(test)]
 mod rejoin;

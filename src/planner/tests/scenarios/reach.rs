@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use crate::scene::{Scene, node};
+use quorate_model::Progress;
+
+use super::scene::{Ask, Scene, following, node, revoked};
 
 /// `status` said that no write is acknowledged while all were.
 #[test]
@@ -34,4 +36,31 @@ fn a_node_that_most_routers_cannot_reach_is_the_last_choice() {
         report.unreachable.insert(node("m2"), "refused".to_owned());
         assert_eq!(scene.plan().forecast.successor, Some(node(successor)), "{router}");
     }
+}
+
+/// The candidate waits for an acknowledgement of its epoch row, and the replica gets no stream from it.
+fn unreached(scene: &mut Scene, candidate: &str, replica: &str, millis: u64) {
+    let epoch = scene.state.epoch;
+    let doing = "waits for the acknowledgement".to_owned();
+    scene.again(candidate, |report| report.progress = Progress::Busy { epoch, doing });
+    scene.facts(candidate, |facts| facts.waiting_commits = 1);
+    scene.hear(following(replica, epoch.0, candidate, "0-1-100"));
+    scene.streams_end(&[replica]);
+    scene.pass(millis);
+    scene.refresh();
+}
+
+#[test]
+fn candidates_that_no_replica_reaches_are_tried_once_each_and_then_rarely() {
+    let mut scene = Scene::elected();
+    unreached(&mut scene, "m2", "m3", 6_000);
+    assert!(scene.step().begins().is_some());
+    for name in ["m2", "m3"] {
+        scene.hear(revoked(name, 3, "0-1-100"));
+    }
+    assert_eq!(scene.step().elects(), Some(&node("m3")));
+    unreached(&mut scene, "m3", "m2", 6_000);
+    assert!(scene.plan().begins().is_none() && scene.plan().waits_for("firewalls"));
+    unreached(&mut scene, "m3", "m2", 60_000);
+    assert!(scene.plan().begins().is_some());
 }

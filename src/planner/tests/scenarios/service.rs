@@ -43,6 +43,7 @@ fn a_lost_primary_that_nobody_can_replace_blocks() {
     let mut scene = Scene::open();
     scene.pass(5_000);
     scene.refresh_except(&["m1", "m3"]);
+    scene.streams_end(&["m2"]);
     assert!(scene.plan().blocked.unwrap().why.contains("the primary m1 is silent"));
 }
 
@@ -88,6 +89,7 @@ fn replicas_that_stop_at_a_transaction_may_pass_over_it_once_the_primary_is_lost
     stop(&mut scene, "m3");
     scene.pass(5_000);
     scene.refresh_except(&["m1"]);
+    scene.streams_end(&["m2", "m3"]);
     let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
     for words in ["agent of m1", "m2 has received everything", "sql_slave_skip_counter"] {
         assert!(remedy.contains(words), "{words}: {remedy}");
