@@ -15,6 +15,8 @@ export CARGO_TARGET_DIR
 
 DEMO := $(CARGO_TARGET_DIR)/demo/quorate
 CHECKS := fmt file-size function-size hygiene purity dependencies links clippy unit
+# The program with the features that its dependencies have in the tests, so that none is compiled twice.
+AS_TESTED := --workspace --bin quorate --examples
 ONCE ?=
 ARGS ?=
 ROUNDS ?= 20
@@ -48,15 +50,16 @@ test: ## Install what is missing and run everything: the static checks, all test
 	@$(CARGO) xtask test
 
 test-upgrade: setup ## This version and one that stands for the next in one tier, upgraded and taken back in every order under load
-	@$(CARGO) build --locked --package quorate --features next
+	@$(CARGO) build --locked $(AS_TESTED) --features quorate/next
 	@cp "$(CARGO_TARGET_DIR)/debug/quorate" "$(CARGO_TARGET_DIR)/quorate-next"
-	@$(CARGO) build --locked --package quorate
-	@QUORATE_NEXT="$(CARGO_TARGET_DIR)/quorate-next" $(CARGO) test --locked --package quorate-chaos --test lab -- --ignored versions
+	@$(CARGO) build --locked $(AS_TESTED)
+	@QUORATE_NEXT="$(CARGO_TARGET_DIR)/quorate-next" $(CARGO) test --locked --workspace --test lab -- --ignored versions
+	@$(CARGO) test --locked --package quorate-planner --features next --lib tally
 
 test-valkey: ## The Redis tests on Valkey 9.1 (ONLY=s55)
 	@scripts/setup.sh --dev
 	@scripts/setup.sh --valkey
-	@$(CARGO) build --locked --workspace --bin quorate
+	@$(CARGO) build --locked $(AS_TESTED)
 	@PATH="$(HOME)/.cache/quorate-valkey/bin:$$PATH" $(CARGO) test --locked --workspace --test redis -- $(ONLY)
 
 verify: ## The same checks without the set-up; changes nothing (ARGS="--skip-tests", "--only fmt", "--json")
@@ -95,8 +98,8 @@ chaos: setup ## Break a lab in random ways and look whether it heals and loses n
 
 compat: ## Run a choice of MariaDB's own regression tests directly and through the router; what differs needs a reason (ONLY=select,kill FROM=select ARGS=...)
 	@scripts/setup.sh --compat
-	@$(CARGO) build --locked --package quorate --package quorate-chaos --bins
-	@$(CARGO) run --locked --package quorate-chaos --bin compat -- \
+	@$(CARGO) build --locked $(AS_TESTED) --bin compat
+	@"$(CARGO_TARGET_DIR)/debug/compat" \
 		$(if $(ONLY),--only $(ONLY)) $(if $(FROM),--from $(FROM)) $(ARGS)
 
 bundle: setup ## Write everything that a site without internet access needs as one archive: program, Debian package, image, scripts, guides

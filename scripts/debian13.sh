@@ -88,8 +88,8 @@ become() { # become COMMAND...
 
 run_tests() {
   local lab
-  "$CARGO" build --locked --package quorate
-  lab=$("$CARGO" test --locked --package quorate-chaos --test lab --no-run 2>&1 | tee /dev/stderr |
+  "$CARGO" build --locked --workspace --bin quorate --examples
+  lab=$("$CARGO" test --locked --workspace --test lab --no-run 2>&1 | tee /dev/stderr |
     sed -n 's/.*Executable .*(\(.*\))$/\1/p')
   [ -n "$lab" ] || die "the lab tests cannot be built"
   case $lab in /*) ;; *) lab=$CHECKOUT/$lab ;; esac
