@@ -13,6 +13,7 @@ mod fanout;
 mod gate;
 mod greet;
 mod listen;
+mod outlet;
 mod session;
 mod thread;
 

@@ -1,22 +1,44 @@
 //! Route tables on their way from the deciding thread to the routers' links.
+//!
+//! One task for each cluster writes to all of them in a loop, the oldest link first. That saves waking ten thousand tasks.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use futures_util::FutureExt as _;
 use quorate_model::ClusterId;
 use tokio::sync::watch;
+use tokio::task::{unconstrained, yield_now};
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Repeats each cluster's newest value on the thread of its subscribers.
-///
-/// The sender of a `watch` channel wakes every receiver itself, with a system call for each on another thread. Through this it wakes one.
+use super::outlet::Outlet;
+use crate::lanes::Issued;
+
+/// Links that are written to before the thread's other tasks get a turn: a few milliseconds.
+const BATCH: usize = 512;
+
+/// The routers of every cluster.
 #[derive(Debug)]
-pub(crate) struct Fanout<T> {
-    clusters: Mutex<BTreeMap<ClusterId, watch::Receiver<T>>>,
+pub(crate) struct Fanout {
+    clusters: Mutex<BTreeMap<ClusterId, Arc<Subscribers>>>,
     tasks: TaskTracker,
 }
 
-impl<T: Clone + Send + Sync + 'static> Fanout<T> {
+/// The routers of one cluster.
+#[derive(Debug)]
+pub(super) struct Subscribers {
+    tables: watch::Receiver<Option<Issued>>,
+    /// By the number of the connection.
+    outlets: Mutex<BTreeMap<u64, Arc<Outlet>>>,
+    /// The cluster was removed.
+    closed: CancellationToken,
+}
+
+/// Takes a link out of the list when it ends.
+struct Subscription<'a>(&'a Subscribers, u64);
+
+impl Fanout {
     pub(crate) fn new(tasks: TaskTracker) -> Self {
         Self {
             clusters: Mutex::default(),
@@ -24,47 +46,118 @@ impl<T: Clone + Send + Sync + 'static> Fanout<T> {
         }
     }
 
-    /// A receiver of what `source` gets, beginning with the present value. It is closed when `source` is.
-    pub(super) fn subscribe(&self, cluster: &ClusterId, source: &watch::Receiver<T>) -> watch::Receiver<T> {
+    /// Those who get a cluster's `tables`. The first call starts its task, on the caller's thread.
+    pub(super) fn of(&self, cluster: &ClusterId, tables: &watch::Receiver<Option<Issued>>) -> Arc<Subscribers> {
         let mut clusters = self.clusters.lock().unwrap_or_else(PoisonError::into_inner);
-        let repeated = clusters.entry(cluster.clone()).or_insert_with(|| {
-            let mut source = source.clone();
-            let (sender, repeated) = watch::channel(source.borrow_and_update().clone());
-            self.tasks.spawn(async move {
-                while source.changed().await.is_ok() {
-                    let newest = source.borrow_and_update().clone();
-                    sender.send_replace(newest);
-                }
+        let subscribers = clusters.entry(cluster.clone()).or_insert_with(|| {
+            let subscribers = Arc::new(Subscribers {
+                tables: tables.clone(),
+                outlets: Mutex::default(),
+                closed: CancellationToken::new(),
             });
-            repeated
+            self.tasks.spawn(subscribers.clone().broadcast(self.tasks.clone()));
+            subscribers
         });
-        let mut subscription = repeated.clone();
-        subscription.mark_changed();
-        subscription
+        subscribers.clone()
+    }
+}
+
+impl Subscribers {
+    /// Sends a link the present table and every later one, until this is dropped or the cluster is removed.
+    pub(super) async fn serve(self: Arc<Self>, id: u64, outlet: Arc<Outlet>) {
+        self.outlets().insert(id, outlet.clone());
+        let _subscription = Subscription(&self, id);
+        self.clone().send_newest(outlet).await;
+        self.closed.cancelled().await;
+    }
+
+    async fn broadcast(self: Arc<Self>, tasks: TaskTracker) {
+        let mut tables = self.tables.clone();
+        while tables.changed().await.is_ok() {
+            let outlets: Vec<_> = self.outlets().values().cloned().collect();
+            for batch in outlets.chunks(BATCH) {
+                for outlet in batch {
+                    let mut sending = Box::pin(unconstrained(self.clone().send_newest(outlet.clone())));
+                    // A router whose socket is full holds up no other.
+                    if sending.as_mut().now_or_never().is_none() {
+                        tasks.spawn(sending);
+                    }
+                }
+                yield_now().await;
+            }
+        }
+        self.closed.cancel();
+    }
+
+    async fn send_newest(self: Arc<Self>, outlet: Arc<Outlet>) {
+        outlet
+            .send(|| self.tables.borrow().as_ref().map(|issued| issued.frame.clone()))
+            .await;
+    }
+
+    fn outlets(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Outlet>>> {
+        self.outlets.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for Subscription<'_> {
+    fn drop(&mut self) {
+        self.0.outlets().remove(&self.1);
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use quorate_api::link::{FromSupervisor, receive};
+    use quorate_model::{Epoch, RouteTable};
+    use tokio::io::{DuplexStream, duplex};
+
     use super::*;
 
+    fn table(epoch: u64) -> Option<Issued> {
+        let table = RouteTable {
+            cluster: "main".into(),
+            epoch: Epoch(epoch),
+            index: epoch,
+            revision: 0,
+            writable: None,
+            elected: None,
+            readable: Vec::new(),
+            nobody_waits: true,
+        };
+        Issued::new(table).ok()
+    }
+
+    async fn next_epoch(router: &mut DuplexStream) -> Option<u64> {
+        let FromSupervisor::Routes(table) = receive(router).await.ok()? else {
+            return None;
+        };
+        Some(table.epoch.0)
+    }
+
     #[tokio::test]
-    async fn any_number_of_subscribers_are_one_receiver_of_the_source() {
-        let (sender, source) = watch::channel(1);
-        let fanout = Fanout::new(TaskTracker::new());
-        let mut all: Vec<_> = (0..100).map(|_| fanout.subscribe(&"main".into(), &source)).collect();
-        drop(source);
-        assert_eq!(sender.receiver_count(), 1);
-        for expected in [1, 2] {
-            for subscriber in &mut all {
-                subscriber.changed().await.unwrap();
-                assert_eq!(*subscriber.borrow(), expected);
-            }
-            if expected == 1 {
-                sender.send_replace(2);
-            }
+    async fn a_router_that_reads_nothing_holds_up_no_other_and_gets_the_newest_table() {
+        let (tasks, (sender, tables)) = (TaskTracker::new(), watch::channel(table(1)));
+        let subscribers = Fanout::new(tasks.clone()).of(&"main".into(), &tables);
+        let [mut slow, mut quick] = [(1, 8), (2, 4096)].map(|(id, room)| {
+            let (router, link) = duplex(room);
+            tasks.spawn(subscribers.clone().serve(id, Arc::new(Outlet::new(link))));
+            router
+        });
+        assert_eq!(next_epoch(&mut quick).await, Some(1));
+        for epoch in 2..=5 {
+            sender.send_replace(table(epoch));
+            assert_eq!(next_epoch(&mut quick).await, Some(epoch));
         }
+        assert_eq!(
+            [next_epoch(&mut slow).await, next_epoch(&mut slow).await],
+            [Some(1), Some(5)]
+        );
         drop(sender);
-        assert!(all[0].changed().await.is_err(), "links end with their cluster");
+        assert_eq!(
+            [next_epoch(&mut slow).await, next_epoch(&mut quick).await],
+            [None, None]
+        );
+        assert!(subscribers.outlets().is_empty());
     }
 }

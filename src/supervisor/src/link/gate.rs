@@ -10,7 +10,6 @@ use super::fanout::Fanout;
 use super::greet::Rules;
 use crate::certificates::Certificates;
 use crate::core::Input;
-use crate::lanes::Issued;
 
 /// What every session needs.
 #[derive(Debug)]
@@ -24,7 +23,7 @@ pub(crate) struct Gate {
     /// Where events go.
     pub(crate) core: mpsc::Sender<Input>,
     /// Where routers get their tables.
-    pub(crate) routes: Fanout<Option<Issued>>,
+    pub(crate) routes: Fanout,
     /// Numbers connections.
     pub(crate) ids: AtomicU64,
 }

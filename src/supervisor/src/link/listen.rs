@@ -21,6 +21,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{debug, warn};
 
+use super::outlet::End;
 use super::{Gate, LinkEvent, Live, session, thread};
 use crate::core::Input;
 
@@ -154,7 +155,7 @@ async fn run(
     let due = certificate.life.is_due(Clock.unix());
     let _shown = gate.certificates.show(id, certificate);
     let stop = stop.child_token();
-    let (outbox, sources) = session::queues(peer.role, &cluster, gate);
+    let (outbox, sources) = session::queues(peer.role, id, &cluster, gate);
     let live = Live::new(id, stop.clone(), outbox, due);
     if gate
         .core
@@ -177,10 +178,10 @@ async fn run(
     }
     let ended = async {
         tokio::select! {
-            () = stop.cancelled() => session::stopping(),
+            () = stop.cancelled() => End::stopping(),
             () = gate.tls.revoked(&chain) => {
                 warn!(%peer, "link ended: its certificate was revoked");
-                session::End { reset: false, why: "revoked".to_owned() }
+                End { reset: false, why: "revoked".to_owned() }
             }
         }
     };

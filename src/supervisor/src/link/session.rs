@@ -1,25 +1,25 @@
 //! One open link: frames in, newest of everything out.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
-use quorate_api::link::{FromSupervisor, LinkError, ToSupervisor, encode, receive_known, send_frame};
+use quorate_api::link::{FromSupervisor, LinkError, ToSupervisor, encode, receive_known};
 use quorate_api::tls::{PeerName, Role};
 use quorate_model::{ClusterId, LeaseGrant, Order};
 use tokio::io::{AsyncRead, AsyncWrite, split};
-use tokio::sync::{Mutex, mpsc, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
 
+use super::fanout::Subscribers;
+use super::outlet::{End, Outlet};
 use super::{Gate, LinkEvent, Outbox};
 use crate::core::Input;
-use crate::lanes::Issued;
 
 /// A peer that says nothing for so long is gone; agents, routers and supervisors all speak several times a second.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
-/// A peer that takes nothing for so long is gone.
-const SEND_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often a link that stands is checked for a certificate that is due.
 const RENEW_EVERY: Duration = Duration::from_hours(1);
 
@@ -33,32 +33,14 @@ pub(super) enum Sources {
         /// How long its primary may write.
         leases: watch::Receiver<Option<LeaseGrant>>,
     },
-    /// To a router.
-    Routes(watch::Receiver<Option<Issued>>),
+    /// To the router on the connection with this number.
+    Routes(Arc<Subscribers>, u64),
     /// Other supervisors are told on the links that are dialled to them.
     Nothing,
 }
 
-/// How a session ended.
-#[derive(Debug)]
-pub(super) struct End {
-    /// By a reset or an end of file.
-    pub(super) reset: bool,
-    /// For the log.
-    pub(super) why: String,
-}
-
-impl From<LinkError> for End {
-    fn from(error: LinkError) -> Self {
-        Self {
-            reset: error.is_closed(),
-            why: error.to_string(),
-        }
-    }
-}
-
 /// The queues of a new session; the core gets the writing end of an agent's.
-pub(super) fn queues(role: Role, cluster: &ClusterId, gate: &Gate) -> (Option<Outbox>, Sources) {
+pub(super) fn queues(role: Role, id: u64, cluster: &ClusterId, gate: &Gate) -> (Option<Outbox>, Sources) {
     match role {
         Role::Agent => {
             let (orders, ordered) = watch::channel(None);
@@ -72,7 +54,7 @@ pub(super) fn queues(role: Role, cluster: &ClusterId, gate: &Gate) -> (Option<Ou
         Role::Router => {
             let clusters = gate.rules.clusters.load();
             let sources = clusters.get(cluster).map_or(Sources::Nothing, |listed| {
-                Sources::Routes(gate.routes.subscribe(cluster, &listed.routes))
+                Sources::Routes(gate.routes.of(cluster, &listed.routes), id)
             });
             (None, sources)
         }
@@ -82,26 +64,26 @@ pub(super) fn queues(role: Role, cluster: &ClusterId, gate: &Gate) -> (Option<Ou
 
 /// Runs a session until one side or `ended` ends it.
 ///
-/// Each direction is polled only when it is woken itself: ten thousand routers get a new table at the same moment, and looking at everything
-/// else for each of them took as long as sending.
+/// Each part is polled only when it is woken itself: there may be ten thousand sessions.
 pub(super) async fn run(
     (cluster, peer): (&ClusterId, &PeerName),
-    stream: impl AsyncRead + AsyncWrite + Send,
+    stream: impl AsyncRead + AsyncWrite + Send + 'static,
     sources: Sources,
     renewal: impl Fn() -> Option<String> + Send,
     core: &mpsc::Sender<Input>,
     ended: impl Future<Output = End> + Send,
 ) -> End {
     let (from, to) = split(stream);
-    let to = Mutex::new(to);
+    let to = Arc::new(Outlet::new(to));
     // Neither direction survives the other, so a frame cut in half by the end of the race harms nothing.
     let mut race = FuturesUnordered::from_iter([
         read((cluster, peer), from, core).boxed(),
         write(&to, sources).boxed(),
         renew(&to, renewal).boxed(),
+        to.failed().boxed(),
         ended.boxed(),
     ]);
-    race.next().await.unwrap_or_else(stopping)
+    race.next().await.unwrap_or_else(End::stopping)
 }
 
 async fn read(
@@ -132,7 +114,7 @@ async fn read(
             .await
             .is_err()
         {
-            return stopping();
+            return End::stopping();
         }
     }
 }
@@ -147,74 +129,38 @@ fn speaks_for(peer: &PeerName, frame: &ToSupervisor) -> bool {
     role == peer.role && name == peer.name
 }
 
-async fn write(to: &Mutex<impl AsyncWrite + Unpin>, mut sources: Sources) -> End {
-    loop {
-        let Ok(news) = next(&mut sources).await else {
-            return stopping();
-        };
-        if let Some(frame) = news
-            && let Err(end) = send(to, frame).await
-        {
-            return end;
-        }
+async fn write(to: &Arc<Outlet>, sources: Sources) -> End {
+    match sources {
+        Sources::Orders { mut orders, mut leases } => loop {
+            let news = tokio::select! {
+                biased;
+                Ok(()) = orders.changed() => orders.borrow_and_update().clone().map(FromSupervisor::Order),
+                Ok(()) = leases.changed() => leases.borrow_and_update().clone().map(FromSupervisor::Lease),
+                else => break,
+            };
+            if let Err(error) = send(to, news).await {
+                return error.into();
+            }
+        },
+        Sources::Routes(subscribers, id) => subscribers.serve(id, to.clone()).await,
+        Sources::Nothing => std::future::pending().await,
     }
+    End::stopping()
 }
 
 /// Offers the peer the renewal of its certificate. A peer that takes it dials anew.
-async fn renew(to: &Mutex<impl AsyncWrite + Unpin>, renewal: impl Fn() -> Option<String>) -> End {
+async fn renew(to: &Outlet, renewal: impl Fn() -> Option<String>) -> End {
     loop {
-        let offer = renewal().map(|pem| frame(&FromSupervisor::Certificate(pem)));
-        if let Some(frame) = offer
-            && let Err(end) = send(to, frame).await
-        {
-            return end;
+        let offer = renewal().map(FromSupervisor::Certificate);
+        if let Err(error) = send(to, offer).await {
+            return error.into();
         }
         sleep(RENEW_EVERY).await;
     }
 }
 
-async fn send(to: &Mutex<impl AsyncWrite + Unpin>, frame: Result<Bytes, LinkError>) -> Result<(), End> {
-    let (frame, mut to) = (frame?, to.lock().await);
-    let sent = timeout(SEND_TIMEOUT, send_frame(&mut *to, &frame)).await;
-    Ok(sent.map_err(|_| End {
-        reset: false,
-        why: format!("took nothing for {SEND_TIMEOUT:?}"),
-    })??)
-}
-
-/// Waits for news. Orders go first.
-async fn next(sources: &mut Sources) -> Result<Option<Result<Bytes, LinkError>>, watch::error::RecvError> {
-    match sources {
-        Sources::Orders { orders, leases } => tokio::select! {
-            biased;
-            changed = orders.changed() => {
-                changed?;
-                Ok(orders.borrow_and_update().clone().map(|order| frame(&FromSupervisor::Order(order))))
-            }
-            changed = leases.changed() => {
-                changed?;
-                Ok(leases.borrow_and_update().clone().map(|lease| frame(&FromSupervisor::Lease(lease))))
-            }
-        },
-        Sources::Routes(routes) => {
-            routes.changed().await?;
-            Ok(routes
-                .borrow_and_update()
-                .as_ref()
-                .map(|issued| Ok(issued.frame.clone())))
-        }
-        Sources::Nothing => std::future::pending().await,
-    }
-}
-
-fn frame(message: &FromSupervisor) -> Result<Bytes, LinkError> {
-    encode(message).map(Bytes::from)
-}
-
-/// The supervisor ends, or the peer has a newer link.
-pub(super) fn stopping() -> End {
-    End {
-        reset: false,
-        why: "replaced or stopping".to_owned(),
-    }
+async fn send(to: &Outlet, message: Option<FromSupervisor>) -> Result<(), LinkError> {
+    let frame = message.as_ref().map(encode).transpose()?;
+    to.send(|| frame.map(Bytes::from)).await;
+    Ok(())
 }

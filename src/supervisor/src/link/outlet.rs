@@ -1,0 +1,85 @@
+//! The sending half of a link.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_api::link::{LinkError, send_frame};
+use tokio::io::AsyncWrite;
+use tokio::sync::{Mutex, SetOnce};
+use tokio::time::timeout;
+
+/// A peer that takes nothing for so long is gone.
+const SEND_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How a session ended.
+#[derive(Debug, Clone)]
+pub(super) struct End {
+    /// By a reset or an end of file.
+    pub(super) reset: bool,
+    /// For the log.
+    pub(super) why: String,
+}
+
+/// Sends whole frames, for any number of tasks. After a failure it sends nothing more.
+pub(super) struct Outlet {
+    /// With the last frame.
+    to: Mutex<(Box<dyn AsyncWrite + Send + Unpin>, Bytes)>,
+    ended: SetOnce<End>,
+}
+
+impl From<LinkError> for End {
+    fn from(error: LinkError) -> Self {
+        Self {
+            reset: error.is_closed(),
+            why: error.to_string(),
+        }
+    }
+}
+
+impl End {
+    /// The supervisor or the cluster ends, or the peer has a newer link.
+    pub(super) fn stopping() -> Self {
+        Self {
+            reset: false,
+            why: "replaced or stopping".to_owned(),
+        }
+    }
+}
+
+impl Outlet {
+    pub(super) fn new(to: impl AsyncWrite + Send + Unpin + 'static) -> Self {
+        Self {
+            to: Mutex::new((Box::new(to), Bytes::new())),
+            ended: SetOnce::new(),
+        }
+    }
+
+    /// Sends what `newest` gives once it is this caller's turn, unless that very buffer was sent last.
+    pub(super) async fn send(&self, newest: impl FnOnce() -> Option<Bytes>) {
+        let mut turn = self.to.lock().await;
+        let (to, last) = &mut *turn;
+        let Some(frame) = newest().filter(|frame| frame.as_ptr() != last.as_ptr() && !self.ended.initialized()) else {
+            return;
+        };
+        let end = match timeout(SEND_TIMEOUT, send_frame(to, &frame)).await {
+            Ok(Ok(())) => return *last = frame,
+            Ok(Err(error)) => error.into(),
+            Err(_) => End {
+                reset: false,
+                why: format!("took nothing for {SEND_TIMEOUT:?}"),
+            },
+        };
+        let _the_first_counts = self.ended.set(end);
+    }
+
+    /// Resolves when a frame could not be sent.
+    pub(super) async fn failed(&self) -> End {
+        self.ended.wait().await.clone()
+    }
+}
+
+impl std::fmt::Debug for Outlet {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Outlet")
+    }
+}
