@@ -17,8 +17,8 @@ use quorate_model::{Epoch, Moment, RouteTable, RouterId, RouterReport};
 use quorate_router::machine::report_every;
 use tokio::io::{AsyncReadExt as _, split};
 use tokio::net::TcpStream;
+use tokio::sync::Notify;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
@@ -31,6 +31,8 @@ use crate::lab::Lab;
 const DIALS: usize = 64;
 /// Longest that a table may take to reach all; it ends a run that hangs.
 const ARRIVAL_MAX: Duration = Duration::from_secs(30);
+/// For the table that names the returned old primary to reach everybody. It would be counted as a part of the next round.
+const SETTLING: Duration = Duration::from_secs(1);
 /// Numbers the writers' rows apart from those of other parts of the benchmark.
 const FIRST_RUN: u64 = 7001;
 /// Memory-backed, so that ten thousand keys are written quickly.
@@ -45,7 +47,8 @@ pub struct PushRun {
     pub cores: Vec<f64>,
     /// Resident memory of the supervisor with all links, in KiB.
     pub resident_kib: u64,
-    /// Crashes of the primary as clients of one real router see them, while all the others are linked.
+    /// Crashes of the primary as clients of one real router see them, while all the others are linked. It has the oldest link, so it
+    /// gets each table first; the last router gets it [`PushRun::spread`] later.
     pub kills: FaultRun,
 }
 
@@ -66,15 +69,15 @@ struct Arrivals {
     epochs: Mutex<BTreeMap<Epoch, Arrival>>,
     /// The last frame and what it says: all get the same bytes, and ten thousand readers on one machine would otherwise measure
     /// themselves.
-    parsed: Mutex<(Vec<u8>, Option<RouteTable>)>,
+    parsed: Mutex<(Vec<u8>, Option<Arc<RouteTable>>)>,
 }
 
 impl Arrivals {
-    fn parse(&self, frame: &[u8]) -> Result<Option<RouteTable>> {
+    fn parse(&self, frame: &[u8]) -> Result<Option<Arc<RouteTable>>> {
         let mut parsed = self.parsed.lock().unwrap_or_else(PoisonError::into_inner);
         if parsed.0 != frame {
             let table = match serde_json::from_slice(frame)? {
-                FromSupervisor::Routes(table) => Some(table),
+                FromSupervisor::Routes(table) => Some(Arc::new(table)),
                 _ => None,
             };
             *parsed = (frame.to_vec(), table);
@@ -134,6 +137,7 @@ pub async fn push(lab: &Lab, count: usize, rounds: u64) -> Result<PushRun> {
     };
     for round in 0..rounds {
         let before = lab.wait_healthy(Duration::from_secs(60))?;
+        tokio::time::sleep(SETTLING).await;
         lab.must(&["switchover", "--why", "bench"])?;
         let arrival = tokio::select! {
             arrival = wait(&arrivals, Epoch(before.epoch)) => arrival.with_context(|| format!("round {round}"))?,
@@ -244,8 +248,8 @@ async fn follow(router: RouterId, stream: TlsStream<TcpStream>, arrivals: Arc<Ar
         held: 0,
         unreachable: [].into(),
     };
-    let mut every = Duration::from_secs(1);
-    let (tables, mut arrived) = tokio::sync::mpsc::channel(4);
+    let newest = Mutex::new(None::<Arc<RouteTable>>);
+    let (newest, awaited) = (|| newest.lock().unwrap_or_else(PoisonError::into_inner), Notify::new());
     let reading = async {
         let (mut frame, mut known) = (Vec::new(), Epoch::ZERO);
         loop {
@@ -257,25 +261,21 @@ async fn follow(router: RouterId, stream: TlsStream<TcpStream>, arrivals: Arc<Ar
                     known = table.epoch;
                     arrivals.note(known);
                 }
-                tables.send(table).await?;
+                // As routers do: otherwise the next regular report confirms it.
+                if !table.nobody_waits {
+                    awaited.notify_one();
+                }
+                *newest() = Some(table);
             }
         }
     };
     let writing = async {
-        let mut last = Instant::now();
+        let mut every = Duration::from_secs(1);
         loop {
-            tokio::select! {
-                () = tokio::time::sleep_until(last + every) => {}
-                Some(table) = arrived.recv() => {
-                    (report.confirmed, report.index) = (table.epoch, table.index);
-                    every = report_every(&table);
-                    // As routers do.
-                    if table.nobody_waits {
-                        continue;
-                    }
-                }
+            let _either = tokio::time::timeout(every, awaited.notified()).await;
+            if let Some(table) = newest().take() {
+                (report.confirmed, report.index, every) = (table.epoch, table.index, report_every(&table));
             }
-            last = Instant::now();
             send(&mut to, &ToSupervisor::Router(report.clone())).await?;
         }
     };
