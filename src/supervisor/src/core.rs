@@ -70,6 +70,8 @@ pub(crate) enum Input {
     },
     /// The room on the disk that holds the log.
     Disk(DiskSpace),
+    /// A write to that disk has not returned for seconds. The next measurement ends it.
+    DiskHangs,
     /// Somebody wants to look at the machines.
     Look(Look),
 }
@@ -90,7 +92,7 @@ impl fmt::Debug for Input {
             Self::Leading { .. } => "Leading",
             Self::Proposed { .. } => "Proposed",
             Self::Ask { .. } => "Ask",
-            Self::Disk(_) => "Disk",
+            Self::Disk(_) | Self::DiskHangs => "Disk",
             Self::Look(_) => "Look",
         })
     }
@@ -251,6 +253,7 @@ impl Core {
                 self.feed(&cluster, Event::Request(Asked { id, by, request }));
             }
             Input::Disk(space) => self.feed_all(&Event::Disk(space)),
+            Input::DiskHangs => self.feed_all(&Event::DiskHangs),
             Input::Look(look) => look(&mut self.lanes, Clock.now()),
         }
     }

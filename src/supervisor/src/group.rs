@@ -19,8 +19,8 @@ pub(crate) struct Group {
     pub(crate) view: RaftView,
     /// For how long no leader has been known; zero while one is.
     leaderless: Duration,
-    /// Voters that are there and cannot write their log.
-    full: Vec<String>,
+    /// Voters that are there and cannot write their log, in words.
+    pub(crate) bad_disks: Vec<String>,
 }
 
 /// How many vote, and how many of them are there.
@@ -66,7 +66,7 @@ impl Group {
         Self {
             view,
             leaderless,
-            full: Vec::new(),
+            bad_disks: Vec::new(),
         }
     }
 
@@ -86,21 +86,16 @@ impl Group {
             if matches!(member.role, MemberRole::Leader | MemberRole::Follower) {
                 voters.all += 1;
                 voters.reachable += usize::from(there);
-                // It ends at its next entry and is started again, so it is heard of most of the time.
-                if there
-                    && machine
-                        .disks()
-                        .any(|(id, disk)| id.as_str() == member.id && disk.free == 0)
-                {
-                    self.full.push(member.id.clone());
-                }
+                let fault = machine.disk_fault(&SupervisorId::new(&member.id)).filter(|_| there);
+                self.bad_disks
+                    .extend(fault.map(|fault| format!("the disk with the log of supervisor {} {fault}", member.id)));
             }
             if !there && member.role != MemberRole::Absent {
                 member.role = MemberRole::Unreachable;
             }
         }
         let acknowledged = machine.quorum_silence(now).is_none_or(|silence| silence < SILENT_AFTER);
-        let voting = voters.reachable.saturating_sub(self.full.len());
+        let voting = voters.reachable.saturating_sub(self.bad_disks.len());
         self.view.quorum = voting * 2 > voters.all && self.leaderless < SILENT_AFTER && acknowledged;
         (self, voters)
     }
@@ -115,11 +110,8 @@ impl Group {
             .filter(|member| matches!(member.role, MemberRole::Unreachable | MemberRole::Absent))
             .map(|member| member.id.as_str())
             .collect();
-        Some(if !self.full.is_empty() {
-            format!(
-                "no majority of the supervisors can vote: the disk with the log is full on {}; make room there",
-                self.full.join(", ")
-            )
+        Some(if !self.bad_disks.is_empty() {
+            format!("no majority of the supervisors can vote: {}", self.bad_disks.join(", "))
         } else if missing.is_empty() {
             "the supervisors have no leader whom a majority acknowledges; see their logs, and the network between them"
                 .to_owned()
@@ -173,6 +165,7 @@ mod tests {
             disconnected: Vec::new(),
             unheard: BTreeMap::new(),
             disk: None,
+            disk_hangs: false,
             outdated: None,
             understands: 0,
             declares: None,
@@ -205,7 +198,7 @@ mod tests {
         Group {
             view,
             leaderless,
-            full: Vec::new(),
+            bad_disks: Vec::new(),
         }
     }
 
@@ -239,7 +232,7 @@ mod tests {
         hears(&mut machine, now, "s2");
         machine.handle(now, Event::Disk(quorate_model::DiskSpace { size: 1000, free: 0 }));
         let (seen, _) = group(Duration::ZERO).seen_by(&machine, now);
-        assert!(seen.powerless().unwrap().contains("full on s1"));
+        assert!(seen.powerless().unwrap().contains("s1 is full"));
         hears(&mut machine, now, "s3");
         assert_eq!(group(Duration::ZERO).seen_by(&machine, now).0.powerless(), None);
     }

@@ -102,6 +102,7 @@ pub struct Machine {
     published: Option<Published>,
     rivalry: Rivalry,
     disk: Option<DiskSpace>,
+    disk_hangs: bool,
     outdated: Option<String>,
     understood: Understood,
 }
@@ -134,6 +135,7 @@ impl Machine {
             published: None,
             rivalry: Rivalry::default(),
             disk: None,
+            disk_hangs: false,
             outdated: None,
             understood: Understood::default(),
         }
@@ -152,7 +154,8 @@ impl Machine {
             Event::Report(report) => self.report(now, *report, &mut effects),
             Event::RouterReport(report) => self.router_report(now, report, &mut effects),
             Event::VoterView(view) => self.voter_view(now, view, &mut effects),
-            Event::Disk(space) => self.disk = Some(space),
+            Event::Disk(space) => (self.disk, self.disk_hangs) = (Some(space), false),
+            Event::DiskHangs => self.disk_hangs = true,
             Event::Outdated(why) => self.outdated = why,
             Event::ProposalDone { key, outcome } => self.proposal_done(now, &key, outcome, &mut effects),
             Event::Request(asked) => self.request(now, asked, &mut effects),
@@ -194,6 +197,23 @@ impl Machine {
         let others = self.seen.voters.iter();
         let others = others.filter_map(|(voter, seen)| Some((voter, seen.value.disk?)));
         others.chain(self.disk.map(|disk| (&self.settings.me, disk)))
+    }
+
+    /// Why a supervisor cannot write its log, as last told: its disk "is full" or "hangs".
+    #[must_use]
+    pub fn disk_fault(&self, id: &SupervisorId) -> Option<&'static str> {
+        let other = self
+            .seen
+            .voters
+            .get(id)
+            .map(|seen| (seen.value.disk, seen.value.disk_hangs));
+        let (space, hangs) = if *id == self.settings.me {
+            (self.disk, self.disk_hangs)
+        } else {
+            other?
+        };
+        let full = space.is_some_and(|space| space.free == 0);
+        hangs.then_some("hangs").or_else(|| full.then_some("is full"))
     }
 
     /// Supervisors that are too old to understand the log, and where they stopped.

@@ -48,6 +48,9 @@ pub struct VoterView {
     /// The room on the disk that holds its log; none until it was measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk: Option<DiskSpace>,
+    /// A write to that disk has not returned for seconds.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub disk_hangs: bool,
     /// Where it stopped to understand the log, being of an older build than its peers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outdated: Option<String>,

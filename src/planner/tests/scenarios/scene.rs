@@ -315,6 +315,7 @@ impl Scene {
                 disconnected: Vec::new(),
                 unheard: BTreeMap::new(),
                 disk: None,
+                disk_hangs: false,
                 outdated: None,
                 understands: 0,
                 declares: None,

@@ -54,6 +54,8 @@ pub enum Event {
     VoterView(VoterView),
     /// The room on the disk that holds this supervisor's log.
     Disk(DiskSpace),
+    /// A write to that disk has not returned for seconds. The next measurement ends it.
+    DiskHangs,
     /// Where this supervisor stopped to understand the log: its build is older than its peers'.
     Outdated(Option<String>),
     /// A proposal ended.

@@ -192,6 +192,7 @@ impl Machine {
                 .collect(),
             unheard,
             disk: self.disk,
+            disk_hangs: self.disk_hangs,
             outdated: self.outdated.clone(),
             understands: FORMAT,
             declares: self.settings.declares.clone(),

@@ -144,3 +144,37 @@ async fn the_next_leader_goes_on_where_the_last_one_stopped() {
     group.until_open(2).await;
     group.stop().await;
 }
+
+/// A named pipe that nobody reads stands in for the disk: opening it never returns.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_supervisor_whose_disk_hangs_is_reported() {
+    /// Lets the write return, also after a panic: the runtime would wait for it.
+    struct Pipe(std::path::PathBuf);
+    impl Drop for Pipe {
+        fn drop(&mut self) {
+            let _reader = std::fs::File::options().read(true).write(true).open(&self.0);
+            let _ = std::fs::remove_file(&self.0);
+        }
+    }
+    let mut group = Group::new(1);
+    group.start();
+    group.until("a leader", |_| true).await;
+    let (made, pipe) = (
+        group.dir.path().join("pipe"),
+        Pipe(group.configs["s1"].data_dir.join("probe")),
+    );
+    assert!(
+        std::process::Command::new("mkfifo")
+            .arg(&made)
+            .status()
+            .unwrap()
+            .success()
+    );
+    std::fs::rename(&made, &pipe.0).unwrap();
+    let says =
+        |doctor: &quorate_api::rest::DoctorView| doctor.cluster.iter().any(|it| it.problem.ends_with("s1 hangs"));
+    crate::certificates::until(&group, "the disk hangs", says).await;
+    drop(pipe);
+    crate::certificates::until(&group, "it works again", |doctor| !says(doctor)).await;
+    group.stop().await;
+}

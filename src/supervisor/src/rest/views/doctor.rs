@@ -142,7 +142,7 @@ fn of_supervisors(machine: &Machine, group: &Group) -> Vec<FindingView> {
             SeverityView::Critical,
             why,
             "failover: nobody takes over from a primary that dies now",
-            "start the supervisors that are missing, before any maintenance on a database node",
+            "get a majority of the supervisors running, with working disks, before any maintenance on a database node",
         )
     });
     let filling = machine.disks().filter(|(_, disk)| disk.is_filling()).map(|(id, disk)| {
@@ -160,6 +160,15 @@ fn of_supervisors(machine: &Machine, group: &Group) -> Vec<FindingView> {
             ),
             "failover: a supervisor that cannot write its log has no vote",
             "make room there, or enlarge the file system; never delete files of the log",
+        )
+    });
+    let unwritable = group.bad_disks.iter().map(|problem| {
+        found(
+            "supervisor.no_vote",
+            SeverityView::Critical,
+            problem.clone(),
+            "failover: a supervisor that cannot write its log has no vote",
+            "see that disk and the kernel's log there",
         )
     });
     let outdated = machine.outdated().map(|(id, why)| {
@@ -180,7 +189,12 @@ fn of_supervisors(machine: &Machine, group: &Group) -> Vec<FindingView> {
             "upgrade it as well, or go back to its version everywhere",
         )
     });
-    powerless.chain(filling).chain(outdated).chain(unfinished).collect()
+    powerless
+        .chain(unwritable)
+        .chain(filling)
+        .chain(outdated)
+        .chain(unfinished)
+        .collect()
 }
 
 fn of_plan(machine: &Machine, plan: &Plan, now: Moment) -> Vec<FindingView> {
