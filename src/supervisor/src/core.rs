@@ -36,7 +36,7 @@ pub(crate) const INPUTS_MAX: usize = 1024;
 /// How often time passes for the machine.
 const TICK: Duration = Duration::from_millis(50);
 
-/// Gauges are set this often, in ticks.
+/// Gauges are set, and the leader checks that it hears the agents, this often, in ticks.
 const OBSERVE_TICKS: u64 = 20;
 
 /// What the core is told.
@@ -131,6 +131,8 @@ pub(crate) struct Core {
     wake: Wake,
     /// Requests so far.
     requests: RequestId,
+    /// Checks in a row at which another supervisor heard more agents than this leader.
+    outheard: u32,
     /// Ticks so far.
     ticks: u64,
 }
@@ -161,6 +163,7 @@ impl Core {
             answers: BTreeMap::new(),
             wake: Wake::new(Clock.now()),
             requests: 0,
+            outheard: 0,
             ticks: 0,
         }
     }
@@ -209,6 +212,7 @@ impl Core {
         self.quorum();
         self.feed_all(&Event::Tick { unix: Clock.unix() });
         if self.ticks.is_multiple_of(OBSERVE_TICKS) {
+            self.yield_if_cut_off();
             let group = Group::read(&self.me, &self.peers, &self.node);
             for machine in self.lanes.machines() {
                 metric::observe(machine, group.clone(), Clock.now());

@@ -26,6 +26,7 @@ mod rhythm;
 mod rivals;
 mod routes;
 mod understood;
+mod vantage;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use quorate_api::clock::Clock;
-use quorate_model::{ClusterId, Reply, Tier};
+use quorate_model::{ClusterId, Reply, SupervisorId, Tier};
 use quorate_raft::{Leadership, Node, Role};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
-use tracing::info;
+use tracing::{info, warn};
 
 use super::{Core, Input};
 use crate::error::Error;
@@ -17,6 +17,8 @@ use crate::machine::{Event, ProposalOutcome};
 const PROOF_PAUSE: Duration = Duration::from_millis(20);
 /// A quorum of several voters is heard of more often than this.
 const ALONE_AFTER: Duration = Duration::from_millis(300);
+/// Checks, a second apart, before a leader gives way: agents need a moment to dial one that has just started.
+const OUTHEARD_CHECKS: u32 = 3;
 
 impl Core {
     pub(super) fn leadership(&mut self, now: Leadership) -> Result<(), Error> {
@@ -69,6 +71,46 @@ impl Core {
         if let Some(age) = age.filter(|age| *age < awake) {
             self.feed_all(&Event::QuorumAcked { age });
         }
+    }
+
+    /// Hands the leadership to a supervisor that hears more agents. Each handover is to a better place, so they come to an end.
+    pub(super) fn yield_if_cut_off(&mut self) {
+        let Some((id, name)) = self.term.and_then(|_| self.better_placed()) else {
+            self.outheard = 0;
+            return;
+        };
+        self.outheard += 1;
+        if self.outheard.is_multiple_of(OUTHEARD_CHECKS) {
+            warn!(
+                to = name,
+                "handing over the leadership: that supervisor hears agents that this one does not"
+            );
+            let node = self.node.clone();
+            self.tasks.spawn(async move {
+                if let Err(error) = node.transfer_leadership(id).await {
+                    warn!(%error, "the leadership was not handed over; trying again");
+                }
+            });
+        }
+    }
+
+    fn better_placed(&mut self) -> Option<(u64, String)> {
+        let now = Clock.now();
+        let here: usize = self.lanes.machines().map(|machine| machine.agents_heard(now)).sum();
+        let voters = self.node.members().into_iter().filter(|(_, _, votes)| *votes);
+        let others = voters.filter_map(|(id, member, _)| {
+            let voter = SupervisorId::new(&member.name);
+            let there: Option<usize> = self
+                .lanes
+                .machines()
+                .map(|machine| machine.agents_heard_by(&voter, now))
+                .sum();
+            Some((there?, id, member.name))
+        });
+        others
+            .max()
+            .filter(|(there, ..)| *there > here)
+            .map(|(_, id, name)| (id, name))
     }
 
     fn is_only_voter(&self) -> bool {

@@ -178,3 +178,18 @@ async fn a_supervisor_whose_disk_hangs_is_reported() {
     crate::certificates::until(&group, "it works again", |doctor| !says(doctor)).await;
     group.stop().await;
 }
+
+/// It kept leading, and no failover was possible although the two others heard everybody.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_hears_no_agent_gives_way() {
+    let mut group = Group::new(3);
+    group.start();
+    let leader = group.until("a leader", |_| true).await.answered_by;
+    let others = group.configs.values().filter(|config| config.id != leader);
+    let links: Vec<String> = others.map(|config| config.listen.link.to_string()).collect();
+    let agents = Agents::linked_to(&group, &links);
+    let cluster = group.until_open(1).await.clusters.swap_remove(0);
+    agents.kill(cluster.primary.as_deref().unwrap());
+    group.until_open(cluster.epoch + 1).await;
+    group.stop().await;
+}

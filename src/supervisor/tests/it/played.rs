@@ -35,6 +35,11 @@ pub(crate) struct Agents {
 impl Agents {
     /// Pristine nodes `m1` to `m3`, each linked to every supervisor.
     pub(crate) fn start(group: &Group) -> Self {
+        Self::linked_to(group, &group.links())
+    }
+
+    /// The same, linked to these supervisors only.
+    pub(crate) fn linked_to(group: &Group, links: &[String]) -> Self {
         let nodes: Nodes = Arc::default();
         let changed = Arc::new(Notify::new());
         let leases = Arc::new(Mutex::new(0));
@@ -43,7 +48,7 @@ impl Agents {
         for (name, server_id) in [("m1", 1), ("m2", 2), ("m3", 3)] {
             nodes.lock().unwrap().insert(name.into(), pristine(name, server_id));
             let tls = group.issue(Role::Agent, name);
-            for link in group.links() {
+            for link in links.iter().cloned() {
                 let agent = Agent {
                     node: name.into(),
                     nodes: nodes.clone(),
