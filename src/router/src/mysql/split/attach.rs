@@ -143,7 +143,7 @@ impl Session {
         let view = self.split.fleet.view();
         match &view.primary {
             Some(primary) => format!(
-                "{} leads epoch {}, but no connection to it became free",
+                "{} leads epoch {} as far as this router knows, but no connection to it became free or was accepted",
                 primary.node(),
                 view.epoch
             ),

@@ -215,6 +215,18 @@ fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView) -> Option<Find
         silent_ms,
     } = router;
     let problem = match (silent_ms, confirmed, held) {
+        (Some(ms), Some(confirmed), _) if *ms > ROUTER_SILENT_AFTER_MS && *confirmed < epoch => {
+            return Some(found(
+                "router.stale",
+                SeverityView::Warning,
+                format!(
+                    "router {id} was not heard of for {} s, and has missed epoch {epoch}",
+                    ms / 1000
+                ),
+                "availability: if it still runs, its clients can neither read nor write",
+                "see its log and the network between it and the supervisors; one that is gone for good is forgotten by itself",
+            ));
+        }
         (None, _, _) => format!("router {id} was not heard of here"),
         (Some(ms), _, _) if *ms > ROUTER_SILENT_AFTER_MS => format!("router {id} was not heard of for {} s", ms / 1000),
         (_, Some(confirmed), _) if phase == PhaseView::Open && *confirmed < epoch => {
