@@ -43,18 +43,24 @@ impl Strangers {
 impl Machine {
     /// The doctor's findings and those of the machine.
     pub(super) fn all_findings(&self) -> Vec<Finding> {
+        // It is killed once the promise is on disk, which may hang. Until then it has a primary's variables, rightly.
+        let deposed = self.primary().is_some_and(|primary| primary.epoch < self.top_epoch());
+        let doctors = self
+            .findings
+            .iter()
+            .filter(|finding| !(deposed && finding.code.starts_with("variable.")));
         let own = [
             self.disk_finding(),
             // A server that is about to end counts replicas that have left already.
             self.strangers
                 .finding(self.now)
-                .filter(|_| matches!(self.role(), Some(Role::Primary(_)))),
+                .filter(|_| !deposed && matches!(self.role(), Some(Role::Primary(_)))),
             self.held_up.clone(),
             self.behind.clone(),
             self.lacks_rows.clone(),
             self.alarm.clone(),
         ];
-        own.into_iter().flatten().chain(self.findings.iter().cloned()).collect()
+        own.into_iter().flatten().chain(doctors.cloned()).collect()
     }
 
     fn disk_finding(&self) -> Option<Finding> {

@@ -459,3 +459,34 @@ fn a_primary_that_waits_for_its_epoch_row_opens_alone_once_that_is_agreed() {
         rig.report
     );
 }
+
+/// With a disk that hung, the operator was told of a stranger who acknowledges, and to switch semi-sync off.
+#[test]
+fn a_deposed_primary_that_still_runs_raises_no_false_alarm() {
+    let mut rig = Rig::serving(1);
+    (rig.facts.semi_sync_armed, rig.facts.acknowledgers) = (true, 2);
+    rig.event(Event::Facts {
+        boot: 1,
+        facts: rig.facts.clone(),
+    });
+    rig.event(Event::Findings(vec![quorate_model::Finding {
+        code: "variable.read_only".to_owned(),
+        severity: quorate_model::Severity::Critical,
+        problem: String::new(),
+        lost_guarantee: String::new(),
+        remedy: String::new(),
+    }]));
+    let alarms = |rig: &Rig| {
+        rig.report
+            .findings
+            .iter()
+            .filter(|it| !it.code.starts_with("disk"))
+            .count()
+    };
+    rig.tick(1100);
+    assert_eq!(alarms(&rig), 2, "{:?}", rig.report.findings);
+    rig.hold_persist = true;
+    rig.order(2, Task::Revoke);
+    rig.tick(200);
+    assert_eq!(alarms(&rig), 0, "{:?}", rig.report.findings);
+}
