@@ -111,7 +111,10 @@ impl Group {
             .map(|member| member.id.as_str())
             .collect();
         Some(if !self.bad_disks.is_empty() {
-            format!("no majority of the supervisors can vote: {}", self.bad_disks.join(", "))
+            format!(
+                "no majority of the supervisors is sure to write its next log entry: {}",
+                self.bad_disks.join(", ")
+            )
         } else if missing.is_empty() {
             "the supervisors have no leader whom a majority acknowledges; see their logs, and the network between them"
                 .to_owned()

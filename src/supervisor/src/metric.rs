@@ -9,7 +9,7 @@ use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use quorate_api::tls::Life;
 use quorate_model::{Moment, NodeId, NodeState, Phase, Plan, Task};
 
-use crate::group::Group;
+use crate::group::{Group, SILENT_AFTER};
 use crate::machine::{Machine, ProposalOutcome};
 
 /// What was heard longer ago is not told as if it were so now.
@@ -159,7 +159,11 @@ pub(crate) fn observe(machine: &mut Machine, group: Group, now: Moment) {
     ] {
         gauge!("quorate_phase", "cluster" => cluster.to_owned(), "phase" => name).set(flag(state.phase == phase));
     }
-    gauge!("quorate_leading").set(flag(machine.leads() && group.view.quorum));
+    gauge!("quorate_leading").set(flag(
+        machine
+            .quorum_silence(now)
+            .is_some_and(|silence| silence < SILENT_AFTER),
+    ));
     gauge!("quorate_acting").set(flag(machine.may_act(now)));
     of_cluster("quorate_paused", cluster).set(flag(state.paused.is_some()));
     of_cluster("quorate_writes_blocked", cluster).set(flag(plan.blocked.is_some()));

@@ -230,7 +230,9 @@ fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView) -> Option<Find
         (None, _, _) => format!("router {id} was not heard of here"),
         (Some(ms), _, _) if *ms > ROUTER_SILENT_AFTER_MS => format!("router {id} was not heard of for {} s", ms / 1000),
         (_, Some(confirmed), _) if phase == PhaseView::Open && *confirmed < epoch => {
-            format!("router {id} still has connections of epoch {confirmed}")
+            format!(
+                "router {id} has not confirmed epoch {epoch}: it still has connections of epoch {confirmed}, or cannot write its state file"
+            )
         }
         // For a moment that is their normal life.
         (_, _, Some(held)) if *held > 0 && phase != PhaseView::Open => {
