@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_model::{Epoch, GtidSet, HALTED, IoThread, Moment, NodeId, Task};
 
 use super::server::{Role, Server, Up};
-use super::{Machine, Step};
+use super::{Disk, Machine, Step};
 
 /// A receiving thread that is stopped for this long after the attachment will not start by itself.
 const ATTACH_GRACE: Duration = Duration::from_millis(500);
@@ -51,6 +51,9 @@ impl Machine {
             None => self.start_server(),
             Some(Role::Primary(_)) => self.kill(),
             Some(Role::Gated) => self.start_step(Step::Salvage),
+            // Attaching truncates `mysql.gtid_slave_pos`. Where that fails for want of room, InnoDB does not recover from its next crash
+            // ("Missing FILE_CREATE", seen on 10.11.19).
+            Some(Role::Quiet) if matches!(self.probes.trouble(), Some(Disk::Full(_))) => {}
             Some(Role::Quiet) => {
                 // Otherwise nobody acknowledges the epoch row of a primary whose replicas have all stopped for good.
                 let hopeless = self.up().is_some_and(|up| {

@@ -45,3 +45,14 @@ fn a_primary_that_commits_is_not_killed_for_a_thread_that_sleeps() {
     sleeps_on(&mut rig);
     assert_eq!(rig.steps().last().unwrap(), "KILL");
 }
+
+#[test]
+fn a_server_is_not_attached_while_its_disk_is_full() {
+    let mut rig = Rig::booted();
+    rig.event(Event::DiskProbed(Disk::Full("disk full: /data".to_owned())));
+    rig.follow(1, "m2");
+    rig.tick(5_000);
+    assert!(!rig.steps().contains(&"Attach".to_owned()), "{:?}", rig.steps());
+    rig.event(Event::DiskProbed(Disk::Writes));
+    assert!(rig.steps().contains(&"Attach".to_owned()), "{:?}", rig.steps());
+}
