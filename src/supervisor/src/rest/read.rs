@@ -69,9 +69,11 @@ pub(super) async fn epochs(
 }
 
 /// One epoch.
+///
+/// The leader answers, since a follower may not know yet how it ended; while there is none, every supervisor does.
 #[utoipa::path(get, path = "/v1/epochs/{epoch}", tag = "read", security(("bearer" = [])),
     params(("epoch" = u64, Path, description = "Its number"), ClusterQuery), responses(
-    (status = 200, body = EpochView),
+    (status = 200, body = EpochView), (status = 421, body = ErrorBody),
     (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
     (status = 404, body = ErrorBody), (status = 422, body = ErrorBody)))]
 pub(super) async fn epoch(
@@ -80,6 +82,7 @@ pub(super) async fn epoch(
     Path(number): Path<u64>,
     Query(query): Query<ClusterQuery>,
 ) -> Answer<EpochView> {
+    api.must_not_follow()?;
     let state = api.state(&api.cluster(&caller, query.cluster.as_deref())?);
     let found = state.history.iter().find(|record| record.epoch.0 == number);
     found
