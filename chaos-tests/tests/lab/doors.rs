@@ -1,7 +1,9 @@
-//! A node whose agent reports, and whose door nobody can reach.
+//! Doors that cannot be reached, or do not answer.
 
 use std::fs;
 
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable as _;
 use quorate_chaos::lab::ClusterStatus;
 use quorate_chaos::nemesis;
 use quorate_model::RouterReport;
@@ -51,4 +53,33 @@ async fn a_node_with_an_unreachable_door_is_reported_and_does_not_stay_elected()
     };
     lab.wait("another primary", RECOVERY, another).unwrap();
     alone.goes_on_without_loss(workload).await;
+}
+
+/// It waited for as long as the replica was frozen.
+///
+/// Scenario: Replicas freeze with their agents just before a read is sent to one. The primary answers it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_read_at_a_frozen_replica_is_answered_elsewhere() {
+    let alone = Alone::up(&[]);
+    let replicas = alone.lab.status().unwrap().ack_set;
+    let mut conn = Conn::new(alone.options()).await.unwrap();
+    let reading = async {
+        loop {
+            conn.query_drop("SELECT 1").await.unwrap();
+            let route: Vec<(String, String)> = conn.query("EXPLAIN ROUTE SELECT 1").await.unwrap();
+            if route
+                .iter()
+                .any(|(item, value)| item == "target" && value.starts_with("replica"))
+            {
+                break;
+            }
+            tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+        }
+        conn.query_drop("SELECT 1").await.unwrap();
+        for replica in &replicas {
+            nemesis::freeze(&alone.lab, replica).unwrap();
+        }
+        conn.query_first::<u8, _>("SELECT 1").await.unwrap()
+    };
+    assert_eq!(tokio::time::timeout(RECOVERY, reading).await, Ok(Some(1)));
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use quorate_model::Epoch;
+use quorate_model::{Epoch, NodeId};
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
@@ -26,6 +26,8 @@ struct Inner {
 struct Term {
     seats: u64,
     end: CancellationToken,
+    /// Children of `end`, each shared with the seats at that node.
+    nodes: BTreeMap<NodeId, Arc<CancellationToken>>,
 }
 
 /// A connection's place under its epoch; given back when dropped.
@@ -33,7 +35,7 @@ struct Term {
 pub(crate) struct Seat {
     connections: Arc<Connections>,
     epoch: Epoch,
-    end: CancellationToken,
+    end: Arc<CancellationToken>,
 }
 
 impl Connections {
@@ -47,6 +49,39 @@ impl Connections {
 
     /// Takes a seat; none if the epoch has ended.
     pub(crate) fn enter(self: &Arc<Self>, epoch: Epoch) -> Option<Seat> {
+        self.seat(epoch, |term| Arc::new(term.end.clone()))
+    }
+
+    /// As [`Connections::enter`], for a client's connection, which [`Connections::end_at`] ends too.
+    pub(crate) fn enter_at(self: &Arc<Self>, epoch: Epoch, node: &NodeId) -> Option<Seat> {
+        self.seat(epoch, |term| {
+            term.nodes
+                .entry(node.clone())
+                .or_insert_with(|| Arc::new(term.end.child_token()))
+                .clone()
+        })
+    }
+
+    /// Whether clients have connections to a node.
+    pub(crate) fn any_at(&self, epoch: Epoch, node: &NodeId) -> bool {
+        let inner = self.lock();
+        let end = inner.terms.get(&epoch).and_then(|term| term.nodes.get(node));
+        end.is_some_and(|end| Arc::strong_count(end) > 1)
+    }
+
+    /// Ends the connections that clients have to a node now.
+    pub(crate) fn end_at(&self, epoch: Epoch, node: &NodeId) {
+        if let Some(end) = self
+            .lock()
+            .terms
+            .get_mut(&epoch)
+            .and_then(|term| term.nodes.remove(node))
+        {
+            end.cancel();
+        }
+    }
+
+    fn seat(self: &Arc<Self>, epoch: Epoch, end: impl FnOnce(&mut Term) -> Arc<CancellationToken>) -> Option<Seat> {
         let mut inner = self.lock();
         if epoch < inner.floor {
             return None;
@@ -56,7 +91,7 @@ impl Connections {
         Some(Seat {
             connections: self.clone(),
             epoch,
-            end: term.end.clone(),
+            end: end(term),
         })
     }
 
@@ -82,6 +117,7 @@ impl Connections {
             return 0;
         };
         std::mem::take(&mut term.end).cancel();
+        term.nodes.clear();
         term.seats
     }
 
@@ -139,7 +175,7 @@ impl Seat {
 
     /// As [`Seat::ended`], to be kept and polled again and again.
     pub(crate) fn ended_owned(&self) -> WaitForCancellationFutureOwned {
-        self.end.clone().cancelled_owned()
+        CancellationToken::clone(&self.end).cancelled_owned()
     }
 }
 

@@ -192,7 +192,7 @@ impl Tunnel {
                 continue;
             }
             let _dial = self.dials.acquire().await.ok()?;
-            let seat = self.connections.enter(epoch)?;
+            let seat = self.connections.enter_at(epoch, &target.node)?;
             let share = self.balance.take(&target.node);
             let failure = tokio::select! {
                 biased;

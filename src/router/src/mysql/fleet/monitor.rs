@@ -35,6 +35,8 @@ use crate::mysql::door::Visitor;
 const PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
 /// Longest login, and longest answer: a server that takes longer is not read from, and asked on a new connection.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
+/// How often a replica that has left the table is checked while clients still have connections to it.
+const UNLISTED_EVERY: Duration = Duration::from_secs(5);
 /// How often gauges are set.
 const GAUGES_EVERY: Duration = Duration::from_secs(1);
 
@@ -135,10 +137,14 @@ impl Shared {
             .chain(primary)
             .map(|watch| (watch.endpoint.node.clone(), watch))
             .collect();
-        watchers.running.retain(|node, (watch, stop)| {
+        watchers.running.retain(|node, (watch, watching)| {
             let stays = wanted.get(node) == Some(watch);
             if !stays {
-                stop.cancel();
+                watching.cancel();
+            }
+            if !stays && watch.role == Role::Replica && watch.epoch == table.epoch {
+                let unlisted = self.clone().give_up_silent_replica(watch.clone());
+                watchers.tasks.spawn(stop.clone().run_until_cancelled_owned(unlisted));
             }
             stays
         });
@@ -207,6 +213,31 @@ impl Shared {
             let ended = monitor.connections.end_present(watch.epoch);
             tracing::warn!(node = %watch.endpoint.node, ended, "the primary has not answered for long: its statements are given up");
             *silent_since = None;
+        }
+    }
+
+    /// A replica that has left the table may only lag, and finishes its reads. One that hangs never would, and its kernel keeps their
+    /// connections alive.
+    async fn give_up_silent_replica(self: Arc<Self>, Watch { endpoint, epoch, .. }: Watch) {
+        let (monitor, node) = (&self.monitor, &endpoint.node);
+        let mut was_silent = false;
+        while self.server(node).is_none() && monitor.connections.any_at(epoch, node) {
+            let Some(account) = account(&monitor.config.load()) else {
+                return;
+            };
+            let login = Service::connect(&monitor.visitor, &endpoint, epoch, Access::Read, &account, ANSWER_MAX);
+            was_silent = match login.await.map(drop) {
+                Err(error) if !error.is_silence() => return,
+                Err(_) if was_silent => {
+                    tracing::warn!(%node, "a replica does not answer: its connections are closed");
+                    return monitor.connections.end_at(epoch, node);
+                }
+                Err(_) => true,
+                Ok(()) => {
+                    sleep(UNLISTED_EVERY).await;
+                    false
+                }
+            };
         }
     }
 

@@ -209,7 +209,10 @@ impl Session {
             Grant::Dial(dial) => dial,
         };
         // The seat last: who waits must not keep an epoch from ending.
-        let seat = split.connections.enter(epoch).ok_or(NoBackend::Ended(epoch))?;
+        let seat = split
+            .connections
+            .enter_at(epoch, server.node())
+            .ok_or(NoBackend::Ended(epoch))?;
         let dialling = async {
             let node = server.node().clone();
             let announced = split.live().server.proxy_protocol != ProxyProtocol::None;
