@@ -131,7 +131,7 @@ async fn versions_meet_in_any_order_and_part_again() {
         tier.roll(part, Some(&next)).await;
     }
     let lab = &tier.alone.lab;
-    lab.must_say(&["events"], "the upgrade to format 2 is finished", RECOVERY)
+    lab.must_say(&["events"], "write format 2 now", RECOVERY)
         .unwrap();
     tier.workload.wait_for(STEP, RECOVERY).await.unwrap();
 
