@@ -319,7 +319,7 @@ fn revoke(console: Console, options: &RevokeOptions) -> anyhow::Result<Exit> {
         console.line(format_args!("revoked: {serial}"));
     }
     console.remark(format_args!(
-        "copy {} beside ca.crt on every host of a supervisor or agent; within half a minute its connections end",
+        "copy {} beside ca.crt on every host of a supervisor, agent or router; within half a minute its connections end",
         crl.display()
     ));
     Ok(Exit::Ok)

@@ -54,7 +54,7 @@ fn unacknowledged(view: &View<'_>) -> Option<String> {
         view.phase_age()
     };
     Some(format!(
-        "{leader} has everything and could lead: start the machine or the agent of another node{}",
+        "{leader} has everything and could lead: get the server of another node running{}",
         alone(lasts, leader, first)
     ))
 }

@@ -15,7 +15,7 @@ pub(crate) fn way_out(view: &View<'_>) -> Option<String> {
     let leader = leader(view)?;
     (!lost.is_empty()).then(|| {
         format!(
-            "start the machines or the agents of {}: acknowledged writes may be there that {leader} lacks. {}",
+            "get the servers of {} running (their rows in `quorate status` say what is missing): acknowledged writes may be there that {leader} lacks. {}",
             names(&lost),
             remedy(&lost)
         )
