@@ -35,7 +35,7 @@ impl Cluster {
     async fn of(lab: &Lab, name: &str) -> Result<Self> {
         let info = lab.info()?;
         let mut routers = info.routers.iter();
-        let router = routers.find(|router| router.cluster.as_deref() == Some(name));
+        let router = routers.find(|router| router.cluster.as_deref().is_none_or(|cluster| cluster == name));
         let options = SetWorkload::options(&info, &router.context("no router of this cluster")?.rw)?;
         SetWorkload::prepare(&options).await?;
         Ok(Self {
@@ -53,12 +53,12 @@ impl Cluster {
     }
 }
 
-/// Kills one primary, then both at once, `rounds` times each. The lab has the clusters `names`.
+/// Kills one primary, then both at once, `rounds` times each. Each cluster is given by its lab and its name there.
 ///
 /// # Errors
 /// If a cluster does not recover between two kills.
-pub async fn double_kills(lab: &Lab, names: [&str; 2], rounds: u64, first_run: u64) -> Result<DoubleRun> {
-    let mut clusters = [Cluster::of(lab, names[0]).await?, Cluster::of(lab, names[1]).await?];
+pub async fn double_kills([one, other]: [(&Lab, &str); 2], rounds: u64, first_run: u64) -> Result<DoubleRun> {
+    let mut clusters = [Cluster::of(one.0, one.1).await?, Cluster::of(other.0, other.1).await?];
     let mut run = DoubleRun {
         alone: Vec::new(),
         together: Vec::new(),

@@ -115,19 +115,26 @@ async fn doubles(binary: &Path, rounds: u64, report: &mut Report) -> Result<bool
     say(&format!(
         "killing one primary of two clusters, then both at once, {rounds} times …"
     ));
-    let names = ["main", "billing"];
-    let lab = Lab::up_with(binary, &["--cluster", names[0], "--cluster", names[1]])?;
-    let run = bench::double_kills(&lab, names, rounds, 5001).await?;
-    let lost: usize = run.losses.iter().map(|loss| loss.lost.len()).sum();
-    let written: usize = run.losses.iter().map(|loss| loss.acknowledged).sum();
-    say(&format!("  {written} acknowledged, {lost} lost"));
-    for (name, gaps) in [
-        ("write gap: one of two clusters loses its primary", &run.alone),
-        ("write gap: both lose theirs at once", &run.together),
-    ] {
-        report.figures.extend(Figure::of_gaps(name, gaps, &[]));
+    let lab = Lab::up_with(binary, &["--cluster", "main", "--cluster", "billing"])?;
+    let shared = bench::double_kills([(&lab, "main"), (&lab, "billing")], rounds, 5001).await?;
+    drop(lab);
+    // Two failovers share this machine's cores and disk, whoever decides them. This tells that cost from the quorum's.
+    say("the same with a quorum for each cluster …");
+    let labs = [Lab::up(binary)?, Lab::up(binary)?];
+    let apart = bench::double_kills([(&labs[0], "lab"), (&labs[1], "lab")], rounds, 5001).await?;
+    let mut clean = true;
+    for (quorums, run) in [("one quorum", shared), ("two quorums", apart)] {
+        let lost: usize = run.losses.iter().map(|loss| loss.lost.len()).sum();
+        let written: usize = run.losses.iter().map(|loss| loss.acknowledged).sum();
+        say(&format!("  {quorums}: {written} acknowledged, {lost} lost"));
+        for (killed, gaps) in [("one of two primaries", &run.alone), ("both primaries", &run.together)] {
+            report
+                .figures
+                .extend(Figure::of_gaps(&format!("write gap, {quorums}: {killed}"), gaps, &[]));
+        }
+        clean &= lost == 0;
     }
-    Ok(lost == 0)
+    Ok(clean)
 }
 
 async fn routers(binary: &Path, count: usize, rounds: u64, report: &mut Report) -> Result<bool> {

@@ -92,7 +92,10 @@ pub(crate) fn precheck<'a>(view: &View<'a>, target: Option<&NodeId>) -> Result<&
         }
         return match caught_up(view, primary, node) {
             Ok(_) => Ok(node),
-            Err(why) => Err(Refused::new(why, "wait until it has caught up and can be reached, or name another node")),
+            Err(why) => Err(Refused::new(
+                why,
+                "wait until it has caught up and can be reached, or name another node",
+            )),
         };
     }
     let mut whys = Vec::new();
