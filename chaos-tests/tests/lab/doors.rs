@@ -57,29 +57,35 @@ async fn a_node_with_an_unreachable_door_is_reported_and_does_not_stay_elected()
 
 /// It waited for as long as the replica was frozen.
 ///
-/// Scenario: Replicas freeze with their agents just before a read is sent to one. The primary answers it.
+/// Scenario: A replica freezes with its agent just before a read is sent to it. Another server answers.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_read_at_a_frozen_replica_is_answered_elsewhere() {
+    read_at_frozen_replica(&[]).await;
+    // Then no table says that it is gone.
+    read_at_frozen_replica(&["s1", "s2"]).await;
+}
+
+async fn read_at_frozen_replica(frozen_supervisors: &[&str]) {
     let alone = Alone::up(&[]);
-    let replicas = alone.lab.status().unwrap().ack_set;
     let mut conn = Conn::new(alone.options()).await.unwrap();
     let reading = async {
-        loop {
+        let replica = loop {
             conn.query_drop("SELECT 1").await.unwrap();
             let route: Vec<(String, String)> = conn.query("EXPLAIN ROUTE SELECT 1").await.unwrap();
-            if route
-                .iter()
-                .any(|(item, value)| item == "target" && value.starts_with("replica"))
-            {
-                break;
+            let (_, target) = route.iter().find(|(item, _)| item == "target").unwrap();
+            if let Some(replica) = target.strip_prefix("replica ") {
+                break replica.split([',', ' ']).next().unwrap().to_owned();
             }
             tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+        };
+        for supervisor in frozen_supervisors {
+            nemesis::freeze_supervisor(&alone.lab, supervisor).unwrap();
         }
-        conn.query_drop("SELECT 1").await.unwrap();
-        for replica in &replicas {
-            nemesis::freeze(&alone.lab, replica).unwrap();
+        nemesis::freeze(&alone.lab, &replica).unwrap();
+        // The router may choose the other replica for some of them.
+        for _ in 0..20 {
+            conn.query_drop("SELECT 1").await.unwrap();
         }
-        conn.query_first::<u8, _>("SELECT 1").await.unwrap()
     };
-    assert_eq!(tokio::time::timeout(RECOVERY, reading).await, Ok(Some(1)));
+    assert!(tokio::time::timeout(RECOVERY, reading).await.is_ok(), "a read hangs");
 }

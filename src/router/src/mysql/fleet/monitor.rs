@@ -143,7 +143,7 @@ impl Shared {
                 watching.cancel();
             }
             if !stays && watch.role == Role::Replica && watch.epoch == table.epoch {
-                let unlisted = self.clone().give_up_silent_replica(watch.clone());
+                let unlisted = self.clone().watch_unlisted(watch.clone());
                 watchers.tasks.spawn(stop.clone().run_until_cancelled_owned(unlisted));
             }
             stays
@@ -175,7 +175,7 @@ impl Shared {
             };
             drop(seat);
             if trouble.is_silence {
-                self.give_up_silent_primary(&watch, pause, &mut silent_since);
+                self.give_up_silent(&watch, pause, &mut silent_since);
             } else {
                 silent_since = None;
             }
@@ -202,13 +202,17 @@ impl Shared {
     }
 
     /// Where nobody can take over, the epoch of a primary that hangs goes on. Its statements are told then what new ones are told.
-    fn give_up_silent_primary(&self, watch: &Watch, pause: Duration, silent_since: &mut Option<Moment>) {
+    /// Without supervisors a replica that hangs stays in the table, and its reads must go elsewhere all the same.
+    fn give_up_silent(&self, watch: &Watch, pause: Duration, silent_since: &mut Option<Moment>) {
         let (monitor, now) = (&self.monitor, self.monitor.clock.now());
         // A good reading has reset the pause.
         let since = match *silent_since {
             Some(since) if pause != PAUSE.0 => since,
             _ => *silent_since.insert(now),
         };
+        if watch.role == Role::Replica && now.since(since) > ANSWER_MAX * 2 {
+            monitor.connections.end_at(watch.epoch, &watch.endpoint.node);
+        }
         if watch.role == Role::Primary && now.since(since) > monitor.config.load().limits.hold_wait() {
             let ended = monitor.connections.end_present(watch.epoch);
             tracing::warn!(node = %watch.endpoint.node, ended, "the primary has not answered for long: its statements are given up");
@@ -218,7 +222,7 @@ impl Shared {
 
     /// A replica that has left the table may only lag, and finishes its reads. One that hangs never would, and its kernel keeps their
     /// connections alive.
-    async fn give_up_silent_replica(self: Arc<Self>, Watch { endpoint, epoch, .. }: Watch) {
+    async fn watch_unlisted(self: Arc<Self>, Watch { endpoint, epoch, .. }: Watch) {
         let (monitor, node) = (&self.monitor, &endpoint.node);
         let mut was_silent = false;
         while self.server(node).is_none() && monitor.connections.any_at(epoch, node) {
