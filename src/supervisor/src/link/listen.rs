@@ -25,8 +25,8 @@ use super::outlet::End;
 use super::{Gate, LinkEvent, Live, session, thread};
 use crate::core::Input;
 
-/// Open links of agents and supervisors.
-const SERVERS_MAX: usize = 1024;
+/// Open links of agents and supervisors: room for a thousand clusters of three.
+const SERVERS_MAX: usize = 4096;
 /// Open links of routers: there is one beside each application. They take no place from the others.
 const ROUTERS_MAX: usize = 16_384;
 /// Connections that have not said who they are. After a restart all peers come at once, many perhaps from behind one address.
