@@ -92,14 +92,10 @@ async fn a_configuration_that_is_not_applied_is_reported() {
         .priority = 7;
     group.start();
     until(&group, "files that differ", |doctor| finds(doctor, "config.differs")).await;
-    group
-        .configs
-        .get_mut("s3")
-        .unwrap()
-        .clusters
-        .insert("test".to_owned(), cluster());
-    group.restart().await;
+    group.stop().await;
 
+    let mut group = Group::new(3);
+    group.start();
     let _agents = Agents::start(&group);
     let primary = group.until_open(1).await.clusters[0].primary.clone().unwrap();
     // Or a primary that is slow to dial again would be replaced, and could be left out then.

@@ -125,8 +125,13 @@ impl Group {
         self.stops.insert(id.to_owned(), stop.clone());
         self.tasks.spawn(async move {
             let id = config.id.clone();
-            if let Err(error) = quorate_supervisor::run(config, stop).await {
+            while let Err(error) = quorate_supervisor::run(config.clone(), stop.clone()).await {
                 eprintln!("supervisor {id} ended: {}", chain(&error));
+                // No process ends at a restart here, so the last run's log may be open for a moment longer.
+                if stop.is_cancelled() || !chain(&error).contains("already open") {
+                    break;
+                }
+                sleep(Duration::from_millis(100)).await;
             }
         });
     }
