@@ -23,6 +23,8 @@ pub struct Home {
     clustered: bool,
     /// Whether `address` takes encrypted connections.
     encrypted: bool,
+    /// The file of its certificate.
+    certificate: Option<String>,
     /// Of [`COPIES`].
     copies: [String; COPIES.len()],
 }
@@ -70,6 +72,7 @@ impl Home {
         // With both, the encrypted one is for everybody else.
         let port = last("tls-port").filter(|port| port != "0");
         Self {
+            certificate: last(CERTIFICATE),
             encrypted: port.is_some(),
             address: format!("{host}:{}", port.unwrap_or_else(|| text("port", "6379"))),
             dir: PathBuf::from(text("dir", ".")),
@@ -100,6 +103,13 @@ impl Home {
     pub fn with_copies(&self) -> Vec<(&'static str, String)> {
         let names = COPIES.iter().map(|(name, ..)| *name);
         names.zip(self.copies.iter().cloned()).collect()
+    }
+
+    /// Its certificate as the file has it now, and the setting that makes the running server take it up. None without TLS.
+    #[must_use]
+    pub fn certificate(&self) -> Option<(Vec<u8>, (&'static str, String))> {
+        let file = self.certificate.clone()?;
+        Some((fs::read(self.dir.join(&file)).ok()?, (CERTIFICATE, file)))
     }
 
     /// What it knew of the cluster when it stopped: its own name and role, and where the others are. None if it never was in one.
@@ -154,6 +164,8 @@ impl Home {
     }
 }
 
+/// Setting it, even to what it is, makes a server read all its TLS files again.
+const CERTIFICATE: &str = "tls-cert-file";
 /// A note beside the data.
 const AHEAD: &str = "quorate-ahead";
 /// Size of a snapshot without keys, in bytes.

@@ -30,6 +30,8 @@ const READ_PAUSE: Duration = Duration::from_millis(10);
 const BELIEVED_WITHIN: Duration = Duration::from_secs(15);
 /// How often the server's position is noted.
 const NOTE_EVERY: Duration = Duration::from_secs(1);
+/// How often the file of its certificate is looked at.
+const CERTIFICATE_EVERY: Duration = Duration::from_secs(5);
 
 /// Which server, and who looks at the cluster.
 #[derive(Debug, Args)]
@@ -66,6 +68,7 @@ pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Re
     if is_newcomer {
         command.extend(Home::without_copies());
     }
+    let certificate = home.certificate().map(|(content, _)| content);
     let mut server = start(&command)?;
     let pid = server.id();
     let offsets = Mutex::new(Offsets::default());
@@ -87,6 +90,7 @@ pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Re
         }
         () = told() => None,
         never = attended => match never {},
+        never = reload_certificate(console, &client, &home, certificate) => match never {},
         never = note(&client, &home, &offsets) => match never {},
         () = replaced_while_frozen(console, &client, &home, (pid, &offsets)) => {
             // It would wake up and confirm what nobody will ever see.
@@ -177,6 +181,27 @@ async fn note(client: &Client, home: &Home, offsets: &Mutex<Offsets>) -> Infalli
         let sight = client.look_at(&home.address).await;
         if matches!(sight, Sight::Answers(_)) {
             compare(offsets, &mut Sights::from([(home.address.clone(), sight)]));
+        }
+    }
+}
+
+/// A server reads its certificate only when it starts, and the others refuse it from the day that one ends.
+async fn reload_certificate(console: Console, client: &Client, home: &Home, mut loaded: Option<Vec<u8>>) -> Infallible {
+    loop {
+        sleep(CERTIFICATE_EVERY).await;
+        let changed = home
+            .certificate()
+            .filter(|(content, _)| Some(content) != loaded.as_ref());
+        let Some((content, setting)) = changed else { continue };
+        match async { client.peer(&home.address).await?.set(&[setting]).await }.await {
+            Ok(()) => {
+                console.remark("the server has its new certificate");
+                loaded = Some(content);
+            }
+            Err(error) => console.remark(format_args!(
+                "the server keeps its former certificate: {}",
+                chain(&error)
+            )),
         }
     }
 }
