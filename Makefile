@@ -110,6 +110,7 @@ fix: ## Mend what a machine can: formatting, simple lints, generated pages
 	@$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 	@$(CARGO) fmt --all
 	@$(CARGO) run --quiet --package quorate -- gen docs/reference
+	@$(CARGO) run --quiet --package quorate -- manifests manifests/overlays/three-node >/dev/null
 	@$(CARGO) xtask scenarios
 
 clean: ## Remove build output

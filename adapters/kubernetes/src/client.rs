@@ -3,10 +3,8 @@
 use std::fmt;
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::Pod;
-use kube::api::{Api, Patch, PatchParams};
+use http::StatusCode;
 use kube::{Client, Config};
-use serde_json::json;
 use tokio::time::timeout;
 
 use crate::error::KubernetesError;
@@ -55,16 +53,10 @@ impl Kubernetes {
         })
     }
 
-    /// Sets a label of a pod in this pod's own namespace.
-    ///
-    /// # Errors
-    /// If there is no such pod, the right to patch it is missing, or the API server does not answer.
-    pub async fn label(&self, pod: &str, label: &str, value: &str) -> Result<(), KubernetesError> {
-        let pods: Api<Pod> = Api::namespaced(self.client.clone(), &self.namespace);
-        let patch = Patch::Merge(json!({"metadata": {"labels": {label: value}}}));
-        let params = PatchParams::default();
-        within("label a pod", pods.patch_metadata(pod, &params, &patch)).await?;
-        Ok(())
+    /// The namespace that it works in.
+    #[must_use]
+    pub fn namespace(&self) -> &str {
+        &self.namespace
     }
 }
 
@@ -82,8 +74,24 @@ pub(crate) async fn within<T>(
 }
 
 fn refused(operation: &'static str, source: kube::Error) -> KubernetesError {
-    KubernetesError::Refused {
-        operation,
-        source: Box::new(source),
+    let is_away = match &source {
+        kube::Error::Api(answer) => answer.code >= 500,
+        kube::Error::HyperError(_) | kube::Error::Service(_) => true,
+        _ => false,
+    };
+    let source = Box::new(source);
+    if is_away {
+        KubernetesError::Unreachable { operation, source }
+    } else {
+        KubernetesError::Refused { operation, source }
+    }
+}
+
+/// Takes one HTTP status for success: what shall go is gone already, or what shall be made is there.
+pub(crate) fn done_if<T>(status: StatusCode, answer: Result<T, KubernetesError>) -> Result<(), KubernetesError> {
+    let is_it = |error: &kube::Error| matches!(error, kube::Error::Api(answer) if status == answer.code);
+    match answer {
+        Err(KubernetesError::Refused { source, .. }) if is_it(&source) => Ok(()),
+        other => other.map(drop),
     }
 }

@@ -22,6 +22,15 @@ pub enum KubernetesError {
         #[source]
         source: Box<kube::Error>,
     },
+    /// The API server is down, or its store is.
+    #[error("the Kubernetes API cannot be reached to {operation}")]
+    Unreachable {
+        /// What was asked.
+        operation: &'static str,
+        /// What happened instead.
+        #[source]
+        source: Box<kube::Error>,
+    },
     /// The API server did not answer.
     #[error("the Kubernetes API did not {operation} within {} s", after.as_secs())]
     Timeout {
@@ -33,4 +42,12 @@ pub enum KubernetesError {
     /// The token is not one of a pod that runs here.
     #[error("the service account token was rejected: {0}")]
     Token(String),
+}
+
+impl KubernetesError {
+    /// Whether the API server gave no verdict. One that says no is not away.
+    #[must_use]
+    pub const fn is_outage(&self) -> bool {
+        matches!(self, Self::Unreachable { .. } | Self::Timeout { .. })
+    }
 }

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use http::StatusCode;
 use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim, Pod};
 use kube::api::{Api, DeleteParams, ListParams};
 
 use crate::Kubernetes;
-use crate::client::within;
+use crate::client::{done_if, within};
 use crate::error::KubernetesError;
+use crate::pod::is_ready;
 
 /// The label by which the nodes of local volumes are named.
 const HOSTNAME: &str = "kubernetes.io/hostname";
@@ -100,18 +102,16 @@ impl Kubernetes {
     pub async fn free(&self, bound: &Bound) -> Result<(), KubernetesError> {
         let claims: Api<PersistentVolumeClaim> = Api::namespaced(self.client.clone(), &self.namespace);
         for claim in &bound.claims {
-            gone(
-                within("delete a claim", claims.delete(claim, &DeleteParams::default()))
-                    .await
-                    .map(drop),
+            done_if(
+                StatusCode::NOT_FOUND,
+                within("delete a claim", claims.delete(claim, &DeleteParams::default())).await,
             )?;
         }
         // Its kubelet will never confirm the end of it.
         let now = DeleteParams::default().grace_period(0);
-        gone(
-            within("delete a pod", self.pods().delete(&bound.pod, &now))
-                .await
-                .map(drop),
+        done_if(
+            StatusCode::NOT_FOUND,
+            within("delete a pod", self.pods().delete(&bound.pod, &now)).await,
         )
     }
 
@@ -130,20 +130,6 @@ impl Kubernetes {
             Some(machine) => Whereabouts::Starts(machine),
             None => Whereabouts::Waits(why(&pod)),
         })
-    }
-
-    fn pods(&self) -> Api<Pod> {
-        Api::namespaced(self.client.clone(), &self.namespace)
-    }
-}
-
-/// Whoever is gone already needs no end.
-fn gone(deleted: Result<(), KubernetesError>) -> Result<(), KubernetesError> {
-    match deleted {
-        Err(KubernetesError::Refused { source, .. }) if matches!(&*source, kube::Error::Api(answer) if answer.code == 404) => {
-            Ok(())
-        }
-        other => other,
     }
 }
 
@@ -185,13 +171,6 @@ fn bound(pod: &Pod, there: &BTreeMap<String, String>) -> Option<Bound> {
 
 fn is_well(node: &Node) -> bool {
     let conditions = node.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    conditions
-        .filter(|condition| condition.type_ == "Ready")
-        .any(|condition| condition.status == "True")
-}
-
-fn is_ready(pod: &Pod) -> bool {
-    let conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
     conditions
         .filter(|condition| condition.type_ == "Ready")
         .any(|condition| condition.status == "True")

@@ -26,12 +26,12 @@ use tracing::{info, warn};
 
 use crate::certificates::Certificates;
 use crate::config::{Config, ConfigError};
-use crate::core::{Core, INPUTS_MAX, Views};
+use crate::core::{Core, INPUTS_MAX, Input, Views};
 use crate::error::Error;
 use crate::lanes::Lanes;
 use crate::link::{Dialler, Fanout, Gate, Rules, dial, listen};
 use crate::machine::Settings;
-use crate::pods::{Signer, label_roles};
+use crate::pods::{Mirror, Signer};
 use crate::redis::{Board, Watcher};
 use crate::rest::{self, Api, Keys};
 use crate::seaweedfs::{Keeper, Shown};
@@ -81,7 +81,7 @@ pub async fn run(config: Config, shutdown: CancellationToken) -> Result<(), Erro
 
     tasks.spawn(disk::measure(config.data_dir.clone(), core.clone(), stop.clone()));
 
-    let signer = serve_pods(&config, &lanes, raft.node(), &tasks, &stop)?;
+    let signer = serve_pods(&config, &lanes, raft.node(), &core, &tasks, &stop)?;
     let known = (keys, certificates);
     let api = Api::new(
         &config,
@@ -158,11 +158,12 @@ fn dial_peers(
     }
 }
 
-/// Begins to label database pods, and returns who signs routers' certificates; neither without a `kubernetes` section.
+/// Begins to keep Kubernetes up to date, and returns who signs routers' certificates; neither without a `kubernetes` section.
 fn serve_pods(
     config: &Config,
     lanes: &Lanes,
     node: &Node,
+    core: &mpsc::Sender<Input>,
     tasks: &TaskTracker,
     stop: &CancellationToken,
 ) -> Result<Option<Signer>, Error> {
@@ -170,12 +171,22 @@ fn serve_pods(
         return Ok(None);
     };
     let kubernetes = Kubernetes::in_cluster()?;
-    if wanted.role_labels {
-        let labels = label_roles(kubernetes.clone(), node.clone(), lanes.directory(), stop.clone());
-        tasks.spawn(labels);
+    if wanted.role_labels || wanted.events || wanted.endpoints {
+        let mirror = Mirror {
+            kubernetes: kubernetes.clone(),
+            config: wanted.clone(),
+            node: node.clone(),
+            clusters: lanes.directory(),
+            core: core.clone(),
+        };
+        tasks.spawn(stop.clone().run_until_cancelled_owned(Box::pin(mirror.run())));
     }
-    let signer = wanted.routers.clone().map(|routers| Signer::new(kubernetes, routers));
-    Ok(signer.transpose()?)
+    let Some(routers) = &wanted.routers else {
+        return Ok(None);
+    };
+    let signer = Signer::new(kubernetes, routers.clone())?;
+    tasks.spawn(stop.clone().run_until_cancelled_owned(signer.keep_keys()));
+    Ok(Some(signer))
 }
 
 fn check_name(config: &Config, tls: &Tls) -> Result<(), Error> {

@@ -5,8 +5,9 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
+use quorate_kubernetes::Kubernetes;
 
-use crate::manifests;
+use crate::manifests::{self, Custody};
 use crate::output::{Console, Exit, Problem};
 
 #[derive(Debug, Clone, clap::Args)]
@@ -21,7 +22,7 @@ pub(super) struct ManifestsOptions {
 
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct InjectOptions {
-    /// Manifests with Deployments, StatefulSets, DaemonSets or Jobs; `-` for standard input
+    /// Manifests with Deployments, StatefulSets, DaemonSets, Jobs or CronJobs; `-` for standard input
     #[arg(short, long, value_name = "FILE")]
     filename: PathBuf,
     /// The folder that `quorate manifests` has written
@@ -63,9 +64,12 @@ pub(super) fn manifests(console: Console, options: &ManifestsOptions) -> anyhow:
         "ask: kubectl exec -n {} supervisor-0 -- quorate status",
         answers.namespace
     ));
-    console.remark(format_args!(
-        "{dir}/secrets holds passwords and keys: keep it, and secrets/pki/ca.key on no server"
-    ));
+    console.remark(match answers.secrets {
+        Custody::Folder => {
+            format!("{dir}/secrets holds passwords and keys: keep it, and secrets/pki/ca.key on no server")
+        }
+        Custody::Cluster => "the Secret quorate-root will hold passwords and keys: keep a copy of it".to_owned(),
+    });
     Ok(Exit::Ok)
 }
 
@@ -85,6 +89,12 @@ pub(super) fn inject(console: Console, options: &InjectOptions) -> anyhow::Resul
     };
     let injected = manifests::inject(&options.manifests, options.cluster.as_deref(), &text)?;
     console.line(injected.trim_end());
+    if manifests::written(&options.manifests)?.secrets == Custody::Cluster {
+        console.remark(format_args!(
+            "once for each namespace: quorate secrets share {} NAMESPACE",
+            options.manifests.display()
+        ));
+    }
     Ok(Exit::Ok)
 }
 
@@ -94,4 +104,15 @@ pub(super) fn copy_to(options: &CopyOptions) -> anyhow::Result<Exit> {
     let target = options.dir.join("quorate");
     fs::copy(&program, &target).with_context(|| format!("copying to `{}`", target.display()))?;
     Ok(Exit::Ok)
+}
+
+/// The API server, with the rights of `kubectl` or of this pod.
+pub(super) async fn kubernetes(namespace: &str) -> Result<Kubernetes, Problem> {
+    Kubernetes::of_user(namespace).await.map_err(|error| {
+        Problem::new(
+            "no Kubernetes API can be reached",
+            "`kubectl get nodes` must work here: see KUBECONFIG",
+        )
+        .because(error)
+    })
 }

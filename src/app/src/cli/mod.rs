@@ -20,6 +20,8 @@ pub(crate) mod redis;
 mod replace;
 mod role;
 mod route;
+mod secrets;
+mod sidecar;
 pub(crate) mod status;
 mod storage;
 mod switchover;
@@ -90,6 +92,11 @@ enum Verb {
     Manifests(manifests::ManifestsOptions),
     /// Put a router beside every application in some Kubernetes manifests
     Inject(manifests::InjectOptions),
+    /// Make and share passwords and keys that are kept in Kubernetes
+    Secrets(secrets::SecretsOptions),
+    /// The hooks of a router's container
+    #[command(hide = true, subcommand)]
+    Sidecar(sidecar::Hook),
     /// Take a changed folder of manifests over, part by part in the right order (Kubernetes)
     Upgrade(upgrade::UpgradeOptions),
     /// Free what has its disk on a machine that never returns, so that it starts on another one (Kubernetes)
@@ -142,6 +149,8 @@ fn dispatch(console: Console, cli: Cli) -> anyhow::Result<Exit> {
         Verb::Manifests(options) => manifests::manifests(console, &options),
         Verb::Inject(options) => manifests::inject(console, &options),
         Verb::CopyTo(options) => manifests::copy_to(&options),
+        Verb::Secrets(options) => block_on(secrets::run(console, options)),
+        Verb::Sidecar(hook) => block_on(sidecar::run(hook)),
         Verb::Upgrade(options) => block_on(upgrade::run(console, options)),
         Verb::ReplaceNode(options) => block_on(replace::run(console, options)),
         Verb::Lab(options) => block_on(lab::run(console, &global, options)),

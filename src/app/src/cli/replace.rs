@@ -8,6 +8,7 @@ use quorate_kubernetes::{Bound, Kubernetes, Machine, Whereabouts};
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
+use super::manifests::kubernetes;
 use crate::manifests::PART_OF;
 use crate::output::{Console, Exit, Problem, Progress};
 
@@ -42,13 +43,7 @@ struct Freed<'a> {
 }
 
 pub(super) async fn run(console: Console, options: ReplaceOptions) -> anyhow::Result<Exit> {
-    let kubernetes = Kubernetes::of_user(&options.namespace).await.map_err(|error| {
-        Problem::new(
-            "no Kubernetes API can be reached",
-            "`kubectl get nodes` must work here: see KUBECONFIG",
-        )
-        .because(error)
-    })?;
+    let kubernetes = kubernetes(&options.namespace).await?;
     let name = &options.machine;
     let machine = kubernetes.machine(name, &format!("{PART_OF}=quorate")).await?;
     refuse(name, &options.namespace, &machine)?;

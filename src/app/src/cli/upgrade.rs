@@ -61,7 +61,7 @@ fn turn(object: &Value) -> usize {
 }
 
 pub(super) async fn run(console: Console, options: UpgradeOptions) -> anyhow::Result<Exit> {
-    let answers = manifests::answers(&options.dir)?;
+    let answers = manifests::written(&options.dir)?;
     let kubectl = Kubectl::new(&answers.namespace);
     let (mut sets, others): (Vec<Value>, Vec<Value>) = kubectl
         .render(&options.dir)
@@ -108,7 +108,7 @@ pub(super) async fn run(console: Console, options: UpgradeOptions) -> anyhow::Re
         (0, _) => console.remark("every pod runs as the folder says"),
         (_, true) => console.remark("nothing was changed; the same command without --dry-run does it"),
         (_, false) => console.remark(
-            "applications get the new router beside them when they are started anew: `kubectl rollout restart`",
+            "applications get the new router beside them when they are installed again, through `quorate inject` or the component",
         ),
     }
     Ok(Exit::Ok)
@@ -138,9 +138,11 @@ async fn part(kubectl: &Kubectl, object: Value) -> anyhow::Result<Part> {
 
 /// Why pods must be started anew, by the templates that the API server has and would have.
 fn changes(present: &Value, next: &Value) -> Vec<String> {
+    let (had, has) = (replicas(present), replicas(next));
+    let scaled = (had != has).then(|| format!("{had} pods become {has}"));
     let (present, next) = (&present["spec"]["template"], &next["spec"]["template"]);
     if present == next {
-        return Vec::new();
+        return Vec::from_iter(scaled);
     }
     let (before, after) = (images(present), images(next));
     let mut changes: Vec<String> = after
@@ -154,6 +156,7 @@ fn changes(present: &Value, next: &Value) -> Vec<String> {
     if changes.is_empty() {
         changes.push("other settings".to_owned());
     }
+    changes.extend(scaled);
     changes
 }
 
@@ -257,6 +260,13 @@ mod tests {
         assert!(!is_new(&set("a", 2, 2)));
         assert!(!is_new(&set("a", 3, 3)), "Kubernetes has not looked at it yet");
         assert!(is_settled(&set("a", 2, 3)) && !is_settled(&set("a", 2, 2)));
+    }
+
+    #[test]
+    fn one_more_pod_is_a_change() {
+        let mut wider = set("a", 2, 3);
+        wider["spec"]["replicas"] = 4.into();
+        assert_eq!(changes(&set("a", 2, 3), &wider), ["3 pods become 4"]);
     }
 
     #[test]

@@ -1,8 +1,11 @@
 //! The short file that says what is wanted.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::path::Path;
 
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -15,6 +18,23 @@ pub(super) const FILE: &str = "quorate.yaml";
 const MEMORY_MIN_MIB: u32 = 384;
 /// Share of a database pod's memory that is its buffer pool, in percent.
 const POOL_PERCENT: u32 = 60;
+
+/// Names of other files and objects, which a cluster's would overwrite.
+const TAKEN: [&str; 13] = [
+    "answers",
+    "kustomization",
+    "namespace",
+    "pki",
+    "quorate",
+    "redis",
+    "root",
+    "s3",
+    "seaweedfs",
+    "supervisor",
+    "supervisors",
+    "token",
+    "values",
+];
 
 /// What is wanted in Kubernetes. Everything has a default.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -42,6 +62,43 @@ pub(crate) struct Answers {
     pub(crate) applications: Vec<String>,
     /// Supervisors and agents get their certificates renewed automatically. This puts the root's key into the supervisors' Secret.
     pub(crate) renew_certificates: bool,
+    /// Where passwords and keys are made and kept.
+    pub(crate) secrets: Custody,
+    /// Supervisors, agents and Redis servers get their certificates from cert-manager. From Quorate's own authority unless set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) cert_manager: Option<CertManager>,
+    /// How a router is put beside an application.
+    pub(crate) sidecar: Sidecar,
+}
+
+/// Where passwords and keys are made and kept.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Custody {
+    /// In the folder `secrets`. The root's key stays off the cluster.
+    Folder,
+    /// In the cluster, by a Job that also renews certificates. The folder holds nothing secret, and may go into Git.
+    Cluster,
+}
+
+/// How a router is put beside an application.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Sidecar {
+    /// As an init container that keeps running; from Kubernetes 1.29 on.
+    Native,
+    /// As the first container, for Kubernetes 1.28. Init containers and Jobs use the Services instead.
+    Classic,
+}
+
+/// Who signs certificates in cert-manager.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct CertManager {
+    /// `Issuer/NAME` or `ClusterIssuer/NAME`. Whoever may use it can pose as a supervisor, so give the tier one of its own.
+    pub(crate) issuer: String,
+    /// The issuer's root certificate, as PEM.
+    pub(crate) ca: String,
 }
 
 /// One MariaDB cluster.
@@ -86,6 +143,8 @@ pub(crate) struct Seaweedfs {
     pub(crate) volume_mib: u32,
     /// Memory of a pod in MiB.
     pub(crate) memory_mib: u32,
+    /// Buckets of which sidecars keep copies (up to 10 GiB on their node), so that models stay loaded while the store is away.
+    pub(crate) cached_buckets: Vec<String>,
     /// The disk of each volume server.
     pub(crate) disk: Disk,
 }
@@ -111,6 +170,9 @@ impl Default for Answers {
             redis: None,
             seaweedfs: None,
             renew_certificates: false,
+            secrets: Custody::Folder,
+            cert_manager: None,
+            sidecar: Sidecar::Native,
             supervisor_disk: Disk::default(),
             routers: 2,
             applications: vec!["default/*".to_owned()],
@@ -153,6 +215,7 @@ impl Default for Seaweedfs {
             image: "chrislusf/seaweedfs:4.18".to_owned(),
             volumes: 3,
             volume_mib: 1024,
+            cached_buckets: Vec::new(),
             memory_mib: 1024,
             disk: Disk {
                 size: "500Gi".to_owned(),
@@ -192,24 +255,35 @@ impl Answers {
             .collect()
     }
 
+    /// The cluster that is meant. It may be left out while there is one.
+    pub(crate) fn cluster(&self, wanted: Option<&str>) -> Result<&str, Problem> {
+        let names: Vec<&str> = self.clusters.keys().map(String::as_str).collect();
+        let meant = names
+            .iter()
+            .find(|name| wanted.map_or(names.len() == 1, |wanted| wanted == **name));
+        meant.copied().ok_or_else(|| {
+            Problem::usage(
+                "which cluster is meant is not clear",
+                format!("use --cluster with one of: {}", names.join(", ")),
+            )
+        })
+    }
+
     /// Checks what the types cannot say.
     pub(super) fn check(&self) -> Result<(), Problem> {
-        let wrong = |field: String, remedy: &str| Err(Problem::usage(format!("{FILE}: {field}"), remedy));
+        self.check_together()?;
         let label = |text: &str| {
             let letters = text.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-'));
             letters && text.starts_with(|first: char| first.is_ascii_lowercase()) && text.len() <= 40
         };
         if self.clusters.is_empty() {
-            return wrong(
-                "clusters is empty".to_owned(),
-                "name at least one, for example `mariadb: {}`",
-            );
+            return wrong("clusters is empty", "name at least one, for example `mariadb: {}`");
         }
         for name in self.clusters.keys().chain([&self.namespace]) {
-            if !label(name) || ["supervisor", "supervisors", "redis", "seaweedfs"].contains(&name.as_str()) {
+            if !label(name) || (self.clusters.contains_key(name) && TAKEN.contains(&name.as_str())) {
                 return wrong(
                     format!("`{name}` is no usable name"),
-                    "use up to 40 of a-z, 0-9 and hyphens, and none of `supervisor`, `redis` and `seaweedfs`",
+                    &format!("use up to 40 of a-z, 0-9 and hyphens, and none of {}", TAKEN.join(", ")),
                 );
             }
         }
@@ -258,6 +332,42 @@ impl Answers {
             None => Ok(()),
         }
     }
+
+    /// Checks answers that depend on each other.
+    fn check_together(&self) -> Result<(), Problem> {
+        if self.sidecar == Sidecar::Classic && self.seaweedfs.is_some() && self.routers == 0 {
+            return wrong(
+                "routers is 0",
+                "use 1 or more: with classic sidecars SeaweedFS prepares its database through them",
+            );
+        }
+        let Some(CertManager { issuer, ca }) = &self.cert_manager else {
+            return Ok(());
+        };
+        if self.renew_certificates {
+            return wrong(
+                "renew_certificates is set beside cert_manager",
+                "leave it out: cert-manager renews them",
+            );
+        }
+        if !matches!(issuer.split_once('/'), Some(("Issuer" | "ClusterIssuer", name)) if !name.is_empty()) {
+            return wrong(
+                format!("cert_manager.issuer is `{issuer}`"),
+                "write Issuer/NAME or ClusterIssuer/NAME",
+            );
+        }
+        if ca.contains("PRIVATE KEY") || CertificateDer::from_pem_slice(ca.as_bytes()).is_err() {
+            return wrong(
+                "cert_manager.ca is not a certificate",
+                "write `ca: |` and below it the issuer's root as PEM, without its key",
+            );
+        }
+        Ok(())
+    }
+}
+
+fn wrong(field: impl Display, remedy: &str) -> Result<(), Problem> {
+    Err(Problem::usage(format!("{FILE}: {field}"), remedy))
 }
 
 /// The answers in the folder; the usual ones if there are none.
@@ -270,4 +380,13 @@ pub(crate) fn answers(dir: &Path) -> anyhow::Result<Answers> {
     };
     answers.check()?;
     Ok(answers)
+}
+
+/// The answers in a folder that must have some: a mistyped path is not the usual tier.
+pub(crate) fn written(dir: &Path) -> anyhow::Result<Answers> {
+    if !dir.join(FILE).exists() {
+        let why = format!("there is no {FILE} in `{}`", dir.display());
+        return Err(Problem::usage(why, "name the folder that `quorate manifests` has written").into());
+    }
+    answers(dir)
 }

@@ -18,7 +18,7 @@ pub(super) fn description() -> Value {
     json!({
         "apiVersion": "v2", "name": "quorate", "type": "application",
         "description": "A MariaDB tier that stays open for writes, with its supervisors and routers",
-        "version": env!("CARGO_PKG_VERSION"), "appVersion": env!("CARGO_PKG_VERSION"), "kubeVersion": ">=1.29.0-0",
+        "version": env!("CARGO_PKG_VERSION"), "appVersion": env!("CARGO_PKG_VERSION"), "kubeVersion": ">=1.28.0-0",
     })
 }
 
@@ -45,9 +45,7 @@ pub(super) fn generated(configs: &[Generated], secrets: &[Generated]) -> String 
                 "---\napiVersion: v1\nkind: {kind}\nmetadata:\n  name: {name}\n  labels: {{{PART_OF}: quorate, {NAME}: quorate}}\ndata:\n"
             );
             for file in files {
-                let (key, path) = file
-                    .split_once('=')
-                    .unwrap_or_else(|| (file.rsplit('/').next().unwrap_or(file), file));
+                let (key, path) = entry(file);
                 let _written = writeln!(text, "  {key}: {{{{ .Files.Get \"{path}\" | {filter} }}}}");
             }
         }
@@ -69,4 +67,10 @@ impl Generated {
             files: files.into_iter().collect(),
         }
     }
+}
+
+/// Key and path of one of [`Generated::files`].
+pub(super) fn entry(file: &str) -> (&str, &str) {
+    file.split_once('=')
+        .unwrap_or_else(|| (file.rsplit('/').next().unwrap_or(file), file))
 }

@@ -94,6 +94,8 @@ pub(super) fn supervisor(answers: &Answers, name: &str) -> quorate_supervisor::C
         }),
         kubernetes: Some(KubernetesConfig {
             role_labels: true,
+            events: true,
+            endpoints: true,
             routers: Some(RouterCertificatesConfig {
                 cert: file(ROUTERS_CERT),
                 key: file(ROUTERS_KEY),
@@ -210,6 +212,7 @@ pub(super) fn router(answers: &Answers, cluster: &str, beside: bool) -> quorate_
             let [gateways, filers] = seaweedfs::gateways(answers);
             quorate_router::S3Side {
                 filers,
+                cache: routers::cache(answers, beside),
                 spool_dir: Some(PathBuf::from(routers::SPOOL)),
                 ..quorate_router::S3Side::usual(gateways, listen(8333))
             }

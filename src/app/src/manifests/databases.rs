@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 
 use super::answers::{Answers, Database};
 use super::objects::{
-    MYSQL, container_security, disruption_budget, network_policy, pod_host, pod_name, pod_security, probe, service,
-    stateful_set,
+    MYSQL, container_security, disruption_budget, network_policy, pod_host, pod_name, pod_security, probe,
+    secrets_volume, service, stateful_set,
 };
 
 /// Port of the agents' doors.
@@ -87,7 +87,7 @@ fn pod(answers: &Answers, name: &str, database: &Database) -> Value {
             {"name": "program", "emptyDir": {}},
             {"name": "tmp", "emptyDir": {}},
             {"name": "config", "configMap": {"name": format!("quorate-{name}")}},
-            {"name": "secrets", "secret": {"secretName": format!("quorate-{name}"), "defaultMode": 0o440}},
+            secrets_volume(answers, &format!("quorate-{name}"), names(name, database)),
         ],
     })
 }

@@ -9,12 +9,12 @@ use quorate_api::pki::{ROUTERS_CERT, ROUTERS_KEY};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::answers::{Answers, FILE, answers};
+use super::answers::{Answers, Custody, FILE, answers};
 use super::chart::Generated;
 use super::files::{ADMIN_TOKEN, ADMIN_TOKENS, CA, PASSWORDS, RENEWAL_KEY, ROUTER};
 use super::objects::{PART_OF, labels, started_with, yaml};
 use super::secrets::Secrets;
-use super::{chart, configs, databases, redis, routers, seaweedfs, sidecar, supervisors};
+use super::{certificates, chart, configs, custodian, databases, redis, routers, seaweedfs, sidecar, supervisors};
 use crate::lab::inventory::replace_private;
 
 #[cfg(test)]
@@ -32,32 +32,52 @@ const ANSWERS_NOTE: &str =
 /// Writes everything into `dir`, which is made if it is missing. Secrets and answers that are there are kept.
 pub(crate) fn write(dir: &Path) -> anyhow::Result<Answers> {
     let answers = answers(dir)?;
-    let folder = Folder { dir, answers: &answers };
-    folder.make("secrets")?;
+    fill(dir, &answers)?;
+    Ok(answers)
+}
+
+/// Writes the files of a tier's Secrets into `dir`, wherever it keeps them, and tells which Secret has which.
+pub(super) fn secrets(dir: &Path, answers: &Answers) -> anyhow::Result<Vec<Generated>> {
+    fill(
+        dir,
+        &Answers {
+            secrets: Custody::Folder,
+            ..answers.clone()
+        },
+    )?;
+    Ok(Folder { dir, answers }.secrets())
+}
+
+fn fill(dir: &Path, answers: &Answers) -> anyhow::Result<()> {
+    let folder = Folder { dir, answers };
     folder.make("config")?;
     if !dir.join(FILE).exists() {
-        let text = serde_saphyr::to_string(&answers).context("writing YAML")?;
+        let text = serde_saphyr::to_string(answers).context("writing YAML")?;
         folder.put(FILE, &format!("{ANSWERS_NOTE}{text}"))?;
     }
-    folder.put(".gitignore", "secrets/\nsidecar-*/\n")?;
-    Secrets::new(dir).ensure(&answers)?;
+    if answers.secrets == Custody::Folder {
+        folder.put(".gitignore", "secrets/\nsidecar-*/\n")?;
+        folder.make("secrets")?;
+        Secrets::new(dir).ensure(answers)?;
+    } else {
+        folder.put(".gitignore", "secrets/\n")?;
+    }
     folder.supervisors()?;
     for cluster in answers.clusters.keys() {
         folder.database(cluster)?;
         folder.sidecar(cluster)?;
     }
     if let Some(redis) = &answers.redis {
-        let (settings, mut objects) = (redis::settings(redis), redis::objects(&answers, redis));
+        let (settings, mut objects) = (redis::settings(redis), redis::objects(answers, redis));
         started_with(&mut objects, &settings);
         folder.put("config/redis.conf", &settings)?;
         folder.objects("redis", &objects)?;
     }
     if let Some(config) = &answers.seaweedfs {
-        folder.objects("seaweedfs", &seaweedfs::objects(&answers, config))?;
+        folder.objects("seaweedfs", &seaweedfs::objects(answers, config))?;
     }
     folder.kustomization()?;
-    folder.chart()?;
-    Ok(answers)
+    folder.chart()
 }
 
 struct Folder<'a> {
@@ -103,6 +123,11 @@ impl Folder<'_> {
         let mut objects = supervisors::objects(self.answers);
         started_with(&mut objects, &settings);
         objects.push(routers::account());
+        objects.extend(certificates::requests(self.answers));
+        if self.answers.secrets == Custody::Cluster {
+            let names = self.secrets().into_iter().map(|secret| secret.name);
+            objects.extend(custodian::objects(self.answers, names.collect()));
+        }
         self.objects("supervisors", &objects)
     }
 
@@ -129,7 +154,19 @@ impl Folder<'_> {
 
     fn sidecar(&self, cluster: &str) -> anyhow::Result<()> {
         let dir = sidecar::folder(cluster);
+        // What an earlier run has put there may be secret.
+        if self.dir.join(&dir).exists() {
+            fs::remove_dir_all(self.dir.join(&dir)).with_context(|| format!("emptying `{}`", dir.display()))?;
+        }
         self.make(&dir)?;
+        self.config(dir.join("patch.yaml"), &sidecar::patch(self.answers, cluster))?;
+        self.config(
+            dir.join("kustomization.yaml"),
+            &sidecar::component(self.answers, cluster),
+        )?;
+        if self.answers.secrets == Custody::Cluster {
+            return Ok(());
+        }
         self.config(dir.join("router.yaml"), &configs::router(self.answers, cluster, true))?;
         let redis = self
             .answers
@@ -142,33 +179,41 @@ impl Folder<'_> {
             let text = fs::read_to_string(&path).with_context(|| format!("reading `{}`", path.display()))?;
             self.put(dir.join(to), &text)?;
         }
-        self.config(dir.join("patch.yaml"), &sidecar::patch(self.answers, cluster))?;
-        self.config(
-            dir.join("kustomization.yaml"),
-            &sidecar::component(self.answers, cluster),
-        )?;
         Ok(())
     }
 
-    /// The Secrets of the servers, and of the routers beside the filers.
-    fn of_seaweedfs(&self) -> Vec<Generated> {
-        let (Some(_), Some(cluster)) = (&self.answers.seaweedfs, self.answers.clusters.keys().next()) else {
-            return Vec::new();
-        };
+    /// The Secret of SeaweedFS's servers.
+    fn of_seaweedfs(&self) -> Option<Generated> {
+        self.answers.seaweedfs.as_ref()?;
         let files = [
             seaweedfs::STORE,
             seaweedfs::DATABASE,
             seaweedfs::IDENTITIES,
             seaweedfs::PASSWORD,
+            seaweedfs::KEY,
         ];
+        Some(Generated::new(
+            "quorate-seaweedfs",
+            files.map(|name| format!("secrets/{name}")),
+        ))
+    }
+
+    /// The Secret of a cluster's sidecars: for those beside the filers, and to be shared.
+    fn of_sidecars(&self, cluster: &str) -> Generated {
         let dir = sidecar::folder(cluster);
-        let given = sidecar::files(self.answers)
-            .into_iter()
-            .map(|name| dir.join(name).display().to_string());
-        vec![
-            Generated::new("quorate-seaweedfs", files.map(|name| format!("secrets/{name}"))),
-            Generated::new(routers::secret(cluster, true), given),
-        ]
+        let files = sidecar::files(self.answers).into_iter();
+        Generated::new(
+            routers::secret(cluster, true),
+            files.map(|name| dir.join(name).display().to_string()),
+        )
+    }
+
+    /// The Secrets that are installed with the folder.
+    fn installed_secrets(&self) -> Vec<Generated> {
+        match self.answers.secrets {
+            Custody::Folder => self.secrets(),
+            Custody::Cluster => Vec::new(),
+        }
     }
 
     /// The ConfigMaps.
@@ -178,6 +223,9 @@ impl Folder<'_> {
             "quorate-supervisors",
             of(supervisors::names().collect()),
         )];
+        if self.answers.secrets == Custody::Cluster {
+            configs.push(Generated::new(custodian::ANSWERS, [FILE.to_owned()]));
+        }
         if self.answers.redis.is_some() {
             configs.push(Generated::new("quorate-redis", ["config/redis.conf".to_owned()]));
         }
@@ -190,7 +238,10 @@ impl Folder<'_> {
 
     /// The Secrets.
     fn secrets(&self) -> Vec<Generated> {
-        let pair = |name: &str| [format!("secrets/pki/{name}.crt"), format!("secrets/pki/{name}.key")];
+        let pair = |name: &str| {
+            let files = ["crt", "key"].map(|end| format!("secrets/pki/{name}.{end}"));
+            files.into_iter().filter(|_| self.answers.cert_manager.is_none())
+        };
         let mut files: Vec<String> = supervisors::names().flat_map(|name| pair(&name)).collect();
         files.extend([ROUTERS_CERT, ROUTERS_KEY].map(|name| format!("secrets/pki/{name}")));
         files.extend(
@@ -218,6 +269,7 @@ impl Folder<'_> {
             files.extend(PASSWORDS.map(|account| format!("secrets/{cluster}/{account}")));
             files.push(format!("secrets/{CA}"));
             secrets.push(Generated::new(format!("quorate-{cluster}"), files));
+            secrets.push(self.of_sidecars(cluster));
             if self.answers.routers > 0 {
                 let mut files = vec![
                     format!("router.yaml=config/{cluster}-router.yaml"),
@@ -257,7 +309,7 @@ impl Folder<'_> {
             "namespace": self.answers.namespace,
             "resources": resources,
             "configMapGenerator": generators(self.configs()),
-            "secretGenerator": generators(self.secrets()),
+            "secretGenerator": generators(self.installed_secrets()),
             // Certificates, tokens and router settings are taken up without a restart; a new name would force one.
             "generatorOptions": {"disableNameSuffixHash": true, "labels": labels("quorate")},
         });
@@ -272,7 +324,7 @@ impl Folder<'_> {
         self.put("values.yaml", chart::VALUES)?;
         let objects = chart::objects(&self.answers.namespace, &self.resources());
         self.put("templates/objects.yaml", &objects)?;
-        let generated = chart::generated(&self.configs(), &self.secrets());
+        let generated = chart::generated(&self.configs(), &self.installed_secrets());
         self.put("templates/generated.yaml", &generated)
     }
 }

@@ -199,6 +199,10 @@ fn a_mistake_in_the_answers_is_named() {
         ("seaweedfs: {volumes: 2}", "seaweedfs.volumes"),
         ("redis: {maxmemory_policy: 'a b'}", "maxmemory_policy"),
         ("clusters: {supervisor: {}}", "supervisor"),
+        ("clusters: {quorate: {}}", "no usable name"),
+        ("cert_manager: {issuer: site, ca: x}", "cert_manager.issuer"),
+        ("cert_manager: {issuer: Issuer/site, ca: x}", "cert_manager.ca"),
+        ("{sidecar: classic, seaweedfs: {}, routers: 0}", "routers"),
     ] {
         fs::write(dir.path().join(FILE), answers).unwrap();
         let error = format!("{:?}", write(dir.path()).unwrap_err());
@@ -240,7 +244,16 @@ metadata: {name: web}
         "before what may need the database"
     );
     assert_eq!(names("containers"), ["web"]);
-    assert!(inject(dir.path(), None, &once).is_err(), "it has one");
+    assert_eq!(inject(dir.path(), None, &once).unwrap(), once, "it has one");
+
+    fs::write(dir.path().join(FILE), "{sidecar: classic, secrets: cluster}").unwrap();
+    let again: Vec<Value> = serde_saphyr::from_multiple(&inject(dir.path(), None, &once).unwrap()).unwrap();
+    let pod = &again[0]["spec"]["template"]["spec"];
+    assert_eq!(pod["initContainers"], json!([{"name": "migrate"}]));
+    assert!(pod["containers"][0]["lifecycle"]["postStart"].is_object());
+    let refused = inject(dir.path(), None, &app.replace("Deployment", "Job")).unwrap_err();
+    assert!(refused.to_string().contains("would never end"), "{refused}");
+    inject(dir.path(), None, "{kind: Deployment, spec: odd}").unwrap_err();
 }
 
 #[test]
@@ -261,4 +274,37 @@ fn supervisors_have_the_roots_key_only_while_they_shall_renew_certificates() {
             );
         }
     }
+}
+
+/// Kubernetes 1.28 drops the field, and the pod would wait for the router's end.
+#[test]
+fn with_classic_sidecars_no_init_container_keeps_running() {
+    let home = tempfile::tempdir().unwrap();
+    for (sidecar, native) in [("native", true), ("classic", false)] {
+        fs::write(
+            home.path().join(FILE),
+            format!("{{sidecar: {sidecar}, seaweedfs: {{}}}}"),
+        )
+        .unwrap();
+        write(home.path()).unwrap();
+        assert_eq!(
+            files(home.path())
+                .values()
+                .any(|text| text.contains("restartPolicy: Always")),
+            native
+        );
+    }
+}
+
+#[test]
+fn the_overlay_in_the_repository_is_what_its_answers_give_and_holds_no_secret() {
+    let overlay = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../manifests/overlays/three-node");
+    let home = tempfile::tempdir().unwrap();
+    fs::copy(overlay.join(FILE), home.path().join(FILE)).unwrap();
+    write(home.path()).unwrap();
+    assert!(
+        files(home.path()).values().eq(files(&overlay).values()),
+        "run `make fix`"
+    );
+    assert!(!home.path().join("secrets").exists());
 }

@@ -6,13 +6,17 @@
 //!                          ─► objects   StatefulSets, Services, rights; one file per part
 //!                          ─► chart     templates that take the same files in, for Helm
 //!                          ─► sidecar   a kustomize component that puts a router beside an application
+//!                          ─► custodian with `secrets: cluster`, a Job that makes the secrets there instead (custody)
 //! ```
 //!
 //! Start reading at [`mod@answers`]; [`folder`] writes the files.
 
 mod answers;
+mod certificates;
 mod chart;
 mod configs;
+mod custodian;
+pub(crate) mod custody;
 mod databases;
 mod files;
 mod folder;
@@ -24,8 +28,9 @@ mod secrets;
 mod sidecar;
 mod supervisors;
 
-pub(crate) use answers::answers;
+pub(crate) use answers::{Custody, answers, written};
 pub(crate) use folder::write;
 pub(crate) use objects::PART_OF;
 pub(crate) use objects::yaml;
+pub(crate) use routers::ADMIN;
 pub(crate) use sidecar::inject;

@@ -41,6 +41,24 @@ pub(super) fn service(name: &str, pods: &str, headless: bool, ports: &[(&str, u1
     json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": name, "labels": labels(pods)}, "spec": spec})
 }
 
+/// A rule of a role.
+pub(super) fn rule(group: &str, resource: &str, verbs: &[&str]) -> Value {
+    json!({"apiGroups": [group], "resources": [resource], "verbs": verbs})
+}
+
+/// A `Role` or a `ClusterRole`, and what binds a service account to it.
+pub(super) fn granted(kind: &str, name: &str, (namespace, account): (&str, &str), rules: &[Value]) -> [Value; 2] {
+    let metadata = json!({"name": name, "labels": labels(account)});
+    [
+        json!({"apiVersion": "rbac.authorization.k8s.io/v1", "kind": kind, "metadata": metadata, "rules": rules}),
+        json!({
+            "apiVersion": "rbac.authorization.k8s.io/v1", "kind": format!("{kind}Binding"), "metadata": metadata,
+            "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": kind, "name": name},
+            "subjects": [{"kind": "ServiceAccount", "name": account, "namespace": namespace}],
+        }),
+    ]
+}
+
 /// Lets a drain take one pod at a time.
 pub(super) fn disruption_budget(name: &str) -> Value {
     json!({
@@ -74,7 +92,8 @@ pub(super) fn stateful_set(name: &str, service: &str, replicas: u16, disk: &Disk
     let stays = |key: &str| json!({"key": key, "operator": "Exists", "effect": "NoExecute"});
     pod["tolerations"] = json!([
         stays("node.kubernetes.io/not-ready"),
-        stays("node.kubernetes.io/unreachable")
+        stays("node.kubernetes.io/unreachable"),
+        on_gpu_nodes(),
     ]);
     pod["priorityClassName"] = PRIORITY_CLASS.into();
     // The Service `s3` would set S3_PORT in every pod, which SeaweedFS takes for a setting of its own.
@@ -98,6 +117,11 @@ pub(super) fn stateful_set(name: &str, service: &str, replicas: u16, disk: &Disk
     })
 }
 
+/// A toleration: small sites have no three machines without a GPU.
+pub(super) fn on_gpu_nodes() -> Value {
+    json!({"key": "nvidia.com/gpu", "operator": "Exists", "effect": "NoSchedule"})
+}
+
 /// Notes the settings that the pods of a set read only when they start, so that changed ones start them anew, one after the other.
 pub(super) fn started_with(objects: &mut [Value], settings: &str) {
     let sets = objects.iter_mut().filter(|object| object["kind"] == "StatefulSet");
@@ -106,6 +130,8 @@ pub(super) fn started_with(objects: &mut [Value], settings: &str) {
 
 /// A pod that does something once. Kubernetes lets nobody change a Job, so one that shall do something else has another name.
 pub(super) fn job(name: &str, pod: &Value) -> Value {
+    let mut pod = pod.clone();
+    pod["tolerations"] = json!([on_gpu_nodes()]);
     let unique = format!("{name}-{}", digest(&pod.to_string()));
     json!({
         "apiVersion": "batch/v1", "kind": "Job",
@@ -115,7 +141,7 @@ pub(super) fn job(name: &str, pod: &Value) -> Value {
 }
 
 /// Tells texts apart; eight digits.
-fn digest(text: &str) -> String {
+pub(super) fn digest(text: &str) -> String {
     let digest = Sha256::digest(text);
     digest.iter().take(4).map(|byte| format!("{byte:02x}")).collect()
 }
@@ -136,6 +162,24 @@ pub(super) fn container_security() -> Value {
 /// The pod's name, by which it finds its configuration.
 pub(super) fn pod_name() -> Value {
     json!({"name": "POD_NAME", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}})
+}
+
+/// The Secret in which cert-manager keeps a pod's certificate.
+pub(super) fn issued(pod: &str) -> String {
+    format!("quorate-tls-{pod}")
+}
+
+/// The volume `secrets` of these pods. Certificates from cert-manager appear in it under the names that they have without.
+pub(super) fn secrets_volume(answers: &Answers, secret: &str, pods: impl IntoIterator<Item = String>) -> Value {
+    if answers.cert_manager.is_none() {
+        return json!({"name": "secrets", "secret": {"secretName": secret, "defaultMode": 0o440}});
+    }
+    let mut sources = vec![json!({"secret": {"name": secret}})];
+    sources.extend(pods.into_iter().map(|pod| {
+        let items = ["crt", "key"].map(|end| json!({"key": format!("tls.{end}"), "path": format!("{pod}.{end}")}));
+        json!({"secret": {"name": issued(&pod), "items": items}})
+    }));
+    json!({"name": "secrets", "projected": {"sources": sources, "defaultMode": 0o440}})
 }
 
 /// An HTTP probe.

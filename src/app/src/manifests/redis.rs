@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 use super::answers::{Answers, Redis};
 use super::databases::{PROGRAM, program_container};
 use super::objects::{
-    MYSQL, container_security, disruption_budget, job, network_policy, pod_host, pod_name, pod_security, selector,
-    service, stateful_set,
+    MYSQL, container_security, disruption_budget, job, network_policy, pod_host, pod_name, pod_security,
+    secrets_volume, selector, service, stateful_set,
 };
 
 /// Name of the StatefulSet; its pods are `redis-0` and so on.
@@ -99,12 +99,12 @@ fn certificates(name: &str) -> [String; 6] {
     ]
 }
 
-fn volumes() -> Value {
+fn volumes(answers: &Answers, redis: &Redis) -> Value {
     json!([
         {"name": "program", "emptyDir": {}},
         {"name": "tmp", "emptyDir": {}},
         {"name": "config", "configMap": {"name": "quorate-redis"}},
-        {"name": "secrets", "secret": {"secretName": "quorate-redis", "defaultMode": 0o440}},
+        secrets_volume(answers, "quorate-redis", names(redis)),
     ])
 }
 
@@ -153,7 +153,7 @@ fn pod(answers: &Answers, redis: &Redis) -> Value {
                 {"name": "secrets", "mountPath": "/etc/quorate/secrets", "readOnly": true},
             ],
         }],
-        "volumes": volumes(),
+        "volumes": volumes(answers, redis),
     })
 }
 
@@ -176,7 +176,7 @@ fn create(answers: &Answers, redis: &Redis) -> Value {
                 "securityContext": container_security(),
                 "volumeMounts": [{"name": "secrets", "mountPath": "/etc/quorate/secrets", "readOnly": true}],
             }],
-            "volumes": [{"name": "secrets", "secret": {"secretName": "quorate-redis", "defaultMode": 0o440}}],
+            "volumes": [secrets_volume(answers, "quorate-redis", names(redis))],
         }),
     )
 }

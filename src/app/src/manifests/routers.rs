@@ -1,10 +1,12 @@
 //! Routers in pods: beside an application, or behind the Services `NAME-rw` and `NAME-ro`.
 
+use quorate_router::S3Cache;
 use serde_json::{Value, json};
 
 use super::answers::Answers;
 use super::objects::{
-    FILERS_ACCOUNT, container_security, disruption_budget, labels, pod_security, probe, selector, service,
+    FILERS_ACCOUNT, PRIORITY_CLASS, container_security, disruption_budget, labels, on_gpu_nodes, pod_security, probe,
+    selector, service,
 };
 
 /// The audience of the tokens by which routers get their certificates.
@@ -20,7 +22,7 @@ pub(super) const TUNNEL: u16 = 3308;
 /// Folder for uploads under way.
 pub(super) const SPOOL: &str = "/var/spool/quorate";
 /// Port of health and metrics.
-pub(super) const ADMIN: u16 = 9105;
+pub(crate) const ADMIN: u16 = 9105;
 /// Service account of the routers behind Services.
 const ACCOUNT: &str = "quorate-router";
 const USER: u32 = 65_532;
@@ -39,8 +41,18 @@ pub(super) fn secret(cluster: &str, beside: bool) -> String {
     format!("quorate-{kind}-{cluster}")
 }
 
+/// Copies of objects. Only sidecars keep any: nobody checks signatures while they are served.
+pub(super) fn cache(answers: &Answers, beside: bool) -> Option<S3Cache> {
+    let buckets = answers.seaweedfs.as_ref()?.cached_buckets.clone();
+    (beside && !buckets.is_empty()).then(|| S3Cache {
+        buckets,
+        dir: "/var/cache/quorate".into(),
+        size_mb: 10_240,
+    })
+}
+
 /// The router's container.
-pub(super) fn container(answers: &Answers) -> Value {
+pub(super) fn container(answers: &Answers, beside: bool) -> Value {
     let mut container = json!({
         "name": "quorate",
         "image": answers.image,
@@ -61,6 +73,7 @@ pub(super) fn container(answers: &Answers) -> Value {
     });
     if let (Some(_), Some(mounts)) = (&answers.seaweedfs, container["volumeMounts"].as_array_mut()) {
         mounts.push(json!({"name": "quorate-spool", "mountPath": SPOOL}));
+        mounts.extend(cache(answers, beside).map(|cache| json!({"name": "quorate-cache", "mountPath": cache.dir})));
     }
     container
 }
@@ -75,6 +88,7 @@ pub(super) fn volumes(answers: &Answers, cluster: &str, beside: bool) -> Value {
     ]);
     if let (Some(_), Some(all)) = (&answers.seaweedfs, volumes.as_array_mut()) {
         all.push(json!({"name": "quorate-spool", "emptyDir": {"sizeLimit": "2Gi"}}));
+        all.extend(cache(answers, beside).map(|_| json!({"name": "quorate-cache", "emptyDir": {}})));
     }
     volumes
 }
@@ -82,7 +96,7 @@ pub(super) fn volumes(answers: &Answers, cluster: &str, beside: bool) -> Value {
 /// The objects of a cluster's routers behind Services.
 pub(super) fn objects(answers: &Answers, cluster: &str) -> Vec<Value> {
     let name = format!("{cluster}-router");
-    let mut container = container(answers);
+    let mut container = container(answers, false);
     container["ports"] = json!([
         {"name": "rw", "containerPort": 3306}, {"name": "ro", "containerPort": 3307},
         {"name": "quorate-admin", "containerPort": ADMIN},
@@ -99,6 +113,7 @@ pub(super) fn objects(answers: &Answers, cluster: &str) -> Vec<Value> {
     }
     container["readinessProbe"] = probe("/readyz", "quorate-admin", "HTTP", (2, 2));
     container["securityContext"] = container_security();
+    container["lifecycle"] = json!({"preStop": {"exec": {"command": ["/quorate", "sidecar", "await-service"]}}});
     let apart = json!({"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{
         "weight": 100,
         "podAffinityTerm": {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": selector(&name)}},
@@ -108,6 +123,8 @@ pub(super) fn objects(answers: &Answers, cluster: &str) -> Vec<Value> {
         "automountServiceAccountToken": false,
         "securityContext": pod_security(USER),
         "affinity": apart,
+        "priorityClassName": PRIORITY_CLASS,
+        "tolerations": [on_gpu_nodes()],
         "containers": [container],
         "volumes": volumes(answers, cluster, false),
     });

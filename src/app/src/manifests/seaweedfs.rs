@@ -5,13 +5,13 @@
 use quorate_seaweedfs::store::SCHEMA;
 use serde_json::{Value, json};
 
-use super::answers::{Answers, Disk, Seaweedfs};
+use super::answers::{Answers, Disk, Seaweedfs, Sidecar};
 use super::databases::{PROGRAM, program_container};
 use super::objects::{
     FILERS_ACCOUNT, container_security, disruption_budget, job, labels, network_policy, pod_host, pod_name,
     pod_security, service, stateful_set,
 };
-use super::routers::{self, TUNNEL};
+use super::routers::TUNNEL;
 use super::sidecar;
 
 /// The cluster's name for the supervisors, and the beginning of its objects' names.
@@ -110,7 +110,6 @@ pub(super) fn objects(answers: &Answers, config: &Seaweedfs) -> Vec<Value> {
     filers["spec"]["podManagementPolicy"] = "OrderedReady".into();
     filers["spec"]["volumeClaimTemplates"] = json!([]);
     let spec = &mut filers["spec"]["template"]["spec"];
-    beside(answers, cluster, spec);
     if let Some(first) = spec["initContainers"].as_array_mut() {
         first.push(waits(answers, cluster));
     }
@@ -118,6 +117,7 @@ pub(super) fn objects(answers: &Answers, config: &Seaweedfs) -> Vec<Value> {
         .as_array_mut()
         .into_iter()
         .for_each(|ports| ports.push(json!({"name": "s3", "containerPort": S3})));
+    beside(answers, cluster, spec);
     let set = |kind: Kind, verb, count, disk, further| {
         stateful_set(
             kind.set,
@@ -153,18 +153,7 @@ pub(super) fn objects(answers: &Answers, config: &Seaweedfs) -> Vec<Value> {
 /// Puts a router beside the servers, for their database.
 fn beside(answers: &Answers, cluster: &str, pod: &mut Value) {
     pod["serviceAccountName"] = FILERS_ACCOUNT.into();
-    let router = sidecar::beside(answers);
-    if let Some(containers) = pod["initContainers"].as_array_mut() {
-        containers.push(router);
-    } else {
-        pod["initContainers"] = json!([router]);
-    }
-    if let (Some(all), Some(more)) = (
-        pod["volumes"].as_array_mut(),
-        routers::volumes(answers, cluster, true).as_array(),
-    ) {
-        all.extend(more.iter().cloned());
-    }
+    sidecar::add(pod, answers, cluster);
 }
 
 fn pod(answers: &Answers, config: &Seaweedfs, kind: Kind, verb: &str, further: Vec<String>) -> Value {
@@ -213,10 +202,14 @@ fn pod(answers: &Answers, config: &Seaweedfs, kind: Kind, verb: &str, further: V
     })
 }
 
-/// A container that runs a client of the database through the router beside it, until that succeeds.
+/// A container that runs a client of the database through a router, until that succeeds.
 fn client(answers: &Answers, cluster: &str, name: &str, (user, secret, key): (&str, &str, &str), end: &str) -> Value {
     let image = answers.clusters.get(cluster).map(|database| database.image.clone());
-    let run = format!("until mariadb --no-defaults -h 127.0.0.1 -P {TUNNEL} -u {user} {end}; do sleep 1; done");
+    let server = match answers.sidecar {
+        Sidecar::Native => format!("-h 127.0.0.1 -P {TUNNEL}"),
+        Sidecar::Classic => format!("-h {cluster}-rw"),
+    };
+    let run = format!("until mariadb --no-defaults {server} -u {user} {end}; do sleep 1; done");
     json!({
         "name": name, "image": image, "command": ["sh", "-c", run],
         "env": [{"name": "MYSQL_PWD", "valueFrom": {"secretKeyRef": {"name": secret, "key": key}}}],
@@ -255,6 +248,8 @@ fn prepare(answers: &Answers, cluster: &str) -> Value {
         "containers": [create],
         "volumes": [{"name": "secrets", "secret": {"secretName": "quorate-seaweedfs", "defaultMode": 0o440}}],
     });
-    beside(answers, cluster, &mut pod);
+    if answers.sidecar == Sidecar::Native {
+        beside(answers, cluster, &mut pod);
+    }
     job("seaweedfs-database", &pod)
 }

@@ -7,16 +7,16 @@ use anyhow::Context as _;
 use quorate_api::clock::Clock;
 use quorate_api::pki::{Authority, CA_CERT, CA_KEY, ROUTERS_CERT, ROUTERS_KEY, RouterAuthority};
 use quorate_api::rest::{AccessRole, TokenRecord, token_hash};
-use quorate_api::tls::{Age, Certificate, Role};
+use quorate_api::tls::{Age, Certificate};
 use quorate_seaweedfs::store;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
 use super::answers::Answers;
+use super::certificates::{Holder, holders};
 use super::files::{ADMIN_TOKEN, ADMIN_TOKENS, CA, PASSWORDS, RENEWAL_KEY};
-use super::objects::pod_host;
 use super::routers::TUNNEL;
-use super::{databases, redis, seaweedfs, supervisors};
+use super::{redis, seaweedfs};
 use crate::lab::{inventory::replace_private, random_secret};
 
 /// The folder `secrets`.
@@ -42,15 +42,18 @@ impl Secrets {
             RouterAuthority::create(&pki).context("making the routers' authority")?;
         }
         let read = |name: &str| fs::read(pki.join(name)).with_context(|| format!("reading `{name}`"));
-        let both = [read(CA_CERT)?, read(ROUTERS_CERT)?].concat();
-        replace_private(&self.dir.join(CA), &both)?;
+        let issuer = answers.cert_manager.as_ref().map(|it| it.ca.clone().into_bytes());
+        let roots = [read(CA_CERT)?, read(ROUTERS_CERT)?, issuer.unwrap_or_default()].concat();
+        replace_private(&self.dir.join(CA), &roots)?;
         let renewal = self.dir.join(RENEWAL_KEY);
         if answers.renew_certificates {
             replace_private(&renewal, &read(CA_KEY)?)?;
         } else if renewal.exists() {
             fs::remove_file(&renewal).with_context(|| format!("removing `{}`", renewal.display()))?;
         }
-        certificates(answers, &pki)?;
+        if answers.cert_manager.is_none() {
+            holders(answers).iter().try_for_each(|holder| issue(&pki, holder))?;
+        }
         for cluster in answers.clusters.keys() {
             let dir = self.dir.join(cluster);
             fs::create_dir_all(&dir).with_context(|| format!("making `{}`", dir.display()))?;
@@ -105,29 +108,6 @@ impl Secrets {
     }
 }
 
-/// A certificate for every pod, each for its own cluster; the supervisors' for all.
-fn certificates(answers: &Answers, pki: &Path) -> anyhow::Result<()> {
-    let all: Vec<&str> = answers.clusters.keys().map(String::as_str).collect();
-    let authority = Authority::load(pki)?.naming_all(all.iter().copied());
-    for name in supervisors::names() {
-        let hosts = [
-            pod_host(answers, &name, supervisors::PEERS),
-            format!("quorate-api.{}.svc", answers.namespace),
-        ];
-        issue(&authority, pki, (Role::Supervisor, &name), &hosts, &all)?;
-    }
-    for name in answers.redis.iter().flat_map(redis::names) {
-        issue(&authority, pki, (Role::Redis, &name), &[], &all)?;
-    }
-    for (cluster, database) in &answers.clusters {
-        let authority = Authority::load(pki)?.naming(cluster);
-        for node in databases::names(cluster, database) {
-            issue(&authority, pki, (Role::Agent, &node), &[], &[cluster])?;
-        }
-    }
-    Ok(())
-}
-
 fn ensure(path: &Path) -> anyhow::Result<()> {
     if path.exists() {
         return Ok(());
@@ -136,13 +116,13 @@ fn ensure(path: &Path) -> anyhow::Result<()> {
 }
 
 /// Issues a certificate unless there is one that will do for a while.
-fn issue(
-    authority: &Authority,
-    pki: &Path,
-    (role, name): (Role, &str),
-    hosts: &[String],
-    clusters: &[&str],
-) -> anyhow::Result<()> {
+fn issue(pki: &Path, holder: &Holder) -> anyhow::Result<()> {
+    let Holder {
+        role,
+        name,
+        hosts,
+        clusters,
+    } = holder;
     let present = CertificateDer::from_pem_file(pki.join(format!("{name}.crt"))).ok();
     let present = present.and_then(|it| Certificate::read(&[it]).ok());
     let good = present.is_some_and(|it| {
@@ -153,8 +133,9 @@ fn issue(
             && hosts.iter().all(|host| it.hosts.contains(host))
     });
     if !good {
-        authority
-            .issue(role, name, hosts)
+        Authority::load(pki)?
+            .naming_all(clusters)
+            .issue(*role, name, hosts)
             .with_context(|| format!("making the certificate of {name}"))?;
     }
     Ok(())

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use serde_json::{Value, json};
 
-use super::answers::{Answers, answers};
+use super::answers::{Answers, Custody, Sidecar, written};
 use super::files::{CA, ROUTER};
 use super::objects::yaml;
 use super::redis;
@@ -20,90 +20,135 @@ pub(super) fn files(answers: &Answers) -> Vec<&'static str> {
     let redis = answers.redis.as_ref().map(|_| redis::PASSWORD);
     ["router.yaml", CA, ROUTER].into_iter().chain(redis).collect()
 }
-/// Workloads with a pod template in the usual place.
-const KINDS: [&str; 4] = ["Deployment", "StatefulSet", "DaemonSet", "Job"];
+/// Workloads, and where they have their pod template. The last two end, which a pod with a classic sidecar never does.
+const KINDS: [(&str, &str); 5] = [
+    ("Deployment", TEMPLATE),
+    ("StatefulSet", TEMPLATE),
+    ("DaemonSet", TEMPLATE),
+    ("Job", TEMPLATE),
+    ("CronJob", "/spec/jobTemplate/spec/template"),
+];
+const TEMPLATE: &str = "/spec/template";
+/// Annotation that tells `kubectl logs` and `exec` which container is meant.
+const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
 
-/// The container as a native sidecar: it starts before the application's containers and ends after them.
-pub(super) fn beside(answers: &Answers) -> Value {
-    let mut container = container(answers);
-    container["restartPolicy"] = "Always".into();
-    container
+/// The workloads that can have a router.
+fn kinds(answers: &Answers) -> impl Iterator<Item = (&'static str, &'static str)> {
+    KINDS
+        .into_iter()
+        .filter(|(kind, _)| answers.sidecar == Sidecar::Native || !kind.ends_with("Job"))
+}
+
+/// Puts a router into a pod's specification, in place of one that is there. It starts before the application and ends after it.
+pub(super) fn add(pod: &mut Value, answers: &Answers, cluster: &str) {
+    let mut ours = container(answers, true);
+    for list in ["initContainers", "containers"] {
+        if let Some(Value::Array(present)) = pod.get_mut(list) {
+            present.retain(|it| it["name"] != ours["name"]);
+        }
+    }
+    let list = match answers.sidecar {
+        Sidecar::Native => {
+            ours["restartPolicy"] = "Always".into();
+            "initContainers"
+        }
+        Sidecar::Classic => {
+            // The kubelet starts the next container only when this one's hook has returned.
+            let hook = |verb| json!({"exec": {"command": ["/quorate", "sidecar", verb]}});
+            ours["lifecycle"] = json!({"postStart": hook("await-router"), "preStop": hook("await-application")});
+            "containers"
+        }
+    };
+    let present = |list: &Value| list.as_array().cloned().unwrap_or_default();
+    pod[list] = [vec![ours], present(&pod[list])].concat().into();
+    let (mut theirs, ours) = (present(&pod["volumes"]), present(&volumes(answers, cluster, true)));
+    theirs.retain(|volume| ours.iter().all(|it| it["name"] != volume["name"]));
+    pod["volumes"] = [theirs, ours].concat().into();
 }
 
 /// The component's kustomization.
 pub(super) fn component(answers: &Answers, cluster: &str) -> Value {
-    let patches = KINDS.map(
-        |kind| json!({"path": "patch.yaml", "target": {"kind": kind, "labelSelector": format!("{LABEL}={cluster}")}}),
-    );
-    json!({
-        "apiVersion": "kustomize.config.k8s.io/v1alpha1", "kind": "Component",
-        "secretGenerator": [{"name": secret(cluster, true), "files": files(answers), "options": {"disableNameSuffixHash": true}}],
-        "patches": patches,
-    })
+    let patches: Vec<Value> = kinds(answers)
+        .filter(|(_, template)| *template == TEMPLATE)
+        .map(|(kind, _)| json!({"path": "patch.yaml", "target": {"kind": kind, "labelSelector": format!("{LABEL}={cluster}")}}))
+        .collect();
+    let mut component =
+        json!({"apiVersion": "kustomize.config.k8s.io/v1alpha1", "kind": "Component", "patches": patches});
+    if answers.secrets == Custody::Folder {
+        component["secretGenerator"] = json!([{"name": secret(cluster, true), "files": files(answers), "options": {"disableNameSuffixHash": true}}]);
+    }
+    component
 }
 
 /// The component's patch. Kustomize takes kind and name from the target.
 pub(super) fn patch(answers: &Answers, cluster: &str) -> Value {
-    json!({
-        "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "any"},
-        "spec": {"template": {"spec": {"initContainers": [beside(answers)], "volumes": volumes(answers, cluster, true)}}},
-    })
+    let mut pod = json!({});
+    add(&mut pod, answers, cluster);
+    json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "any"}, "spec": {"template": {"spec": pod}}})
 }
 
-/// Puts a router into every workload of some manifests, and adds the Secret that it needs. `dir` is the folder that
+/// Puts a router into every workload of some manifests, and adds the Secret that it needs if the folder has it. `dir` is the folder that
 /// `quorate manifests` has written.
 pub(crate) fn inject(dir: &Path, cluster: Option<&str>, manifests: &str) -> anyhow::Result<String> {
-    let answers = answers(dir)?;
-    let cluster = match (cluster, answers.clusters.keys().next(), answers.clusters.len()) {
-        (Some(cluster), ..) if answers.clusters.contains_key(cluster) => cluster,
-        (None, Some(only), 1) => only,
-        _ => {
-            let names: Vec<&str> = answers.clusters.keys().map(String::as_str).collect();
-            let remedy = format!("use --cluster with one of: {}", names.join(", "));
-            return Err(Problem::usage("which cluster is meant is not clear", remedy).into());
-        }
-    };
+    let answers = written(dir)?;
+    let cluster = answers.cluster(cluster)?;
     let parsed: Vec<Value> = serde_saphyr::from_multiple(manifests)
         .map_err(|error| Problem::usage("the manifests are not YAML", "check the file").because(error))?;
-    let mut objects = Vec::new();
-    let mut namespaces = Vec::new();
-    for mut object in parsed {
-        if KINDS.iter().any(|kind| object["kind"] == *kind) && add(&mut object, &answers, cluster) {
-            let namespace = object["metadata"]["namespace"].clone();
-            if !namespaces.contains(&namespace) {
-                // Just before its first user: the namespace itself may stand further above.
+    // `kubectl get` prints several objects as one list.
+    let parsed = parsed.into_iter().flat_map(|object| match object["items"].as_array() {
+        Some(items) if object["kind"] == "List" => items.clone(),
+        _ => vec![object],
+    });
+    let is_ours = |object: &Value| object["kind"] == "Secret" && object["metadata"]["name"] == secret(cluster, true);
+    let (mut objects, mut namespaces) = (Vec::new(), Vec::new());
+    for mut object in parsed.filter(|object| !is_ours(object)) {
+        let namespace = object["metadata"]["namespace"].clone();
+        if equip(&mut object, &answers, cluster)? && !namespaces.contains(&namespace) {
+            // Just before its first user: the namespace itself may stand further above.
+            if answers.secrets == Custody::Folder {
                 objects.push(given(&answers, dir, cluster, &namespace)?);
-                namespaces.push(namespace);
             }
+            namespaces.push(namespace);
         }
         objects.push(object);
     }
     if namespaces.is_empty() {
-        let kinds = KINDS.join(", ");
-        return Err(Problem::usage(
-            "nothing in the manifests needs a router",
-            format!("it is added to: {kinds}"),
-        )
-        .into());
+        let kinds: Vec<&str> = kinds(&answers).map(|(kind, _)| kind).collect();
+        let remedy = format!("it is added to: {}", kinds.join(", "));
+        return Err(Problem::usage("nothing in the manifests needs a router", remedy).into());
     }
     yaml(&objects)
 }
 
-/// False if it has one already.
-fn add(object: &mut Value, answers: &Answers, cluster: &str) -> bool {
-    let pod = &mut object["spec"]["template"]["spec"];
-    let ours = beside(answers);
-    let present = |list: &Value| list.as_array().cloned().unwrap_or_default();
-    let mut init = present(&pod["initContainers"]);
-    if init.iter().any(|it| it["name"] == ours["name"]) {
-        return false;
+/// False if the object is no workload.
+fn equip(object: &mut Value, answers: &Answers, cluster: &str) -> Result<bool, Problem> {
+    let Some((kind, template)) = KINDS.into_iter().find(|(kind, _)| object["kind"] == *kind) else {
+        return Ok(false);
+    };
+    let name = format!("the {kind} {}", object["metadata"]["name"]);
+    if kinds(answers).all(|(fit, _)| fit != kind) {
+        let remedy = format!(
+            "leave it out, and let it use the Service {cluster}-rw.{}",
+            answers.namespace
+        );
+        return Err(Problem::usage(
+            format!("{name} would never end with a classic sidecar"),
+            remedy,
+        ));
     }
-    init.insert(0, ours);
-    pod["initContainers"] = init.into();
-    let mut all = present(&pod["volumes"]);
-    all.extend(present(&volumes(answers, cluster, true)));
-    pod["volumes"] = all.into();
-    true
+    let template = object
+        .pointer_mut(template)
+        .filter(|it| it["spec"]["containers"].is_array());
+    let template = template.ok_or_else(|| Problem::usage(format!("{name} has no containers"), "check the file"))?;
+    add(&mut template["spec"], answers, cluster);
+    let application = template["spec"]["containers"][1]["name"].clone();
+    if answers.sidecar == Sidecar::Classic
+        && let Some(Value::Object(metadata)) = template.get_mut("metadata")
+        && let Value::Object(annotations) = metadata.entry("annotations").or_insert_with(|| json!({}))
+    {
+        annotations.entry(DEFAULT_CONTAINER).or_insert(application);
+    }
+    Ok(true)
 }
 
 fn given(answers: &Answers, dir: &Path, cluster: &str, namespace: &Value) -> anyhow::Result<Value> {

@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 
 use super::answers::Answers;
 use super::objects::{
-    PRIORITY_CLASS, container_security, disruption_budget, labels, network_policy, pod_host, pod_name, pod_security,
-    probe, service, stateful_set,
+    PRIORITY_CLASS, container_security, disruption_budget, granted, labels, network_policy, pod_host, pod_name,
+    pod_security, probe, rule, secrets_volume, service, stateful_set,
 };
 
 /// Name of the StatefulSet; its pods are `supervisor-0` to `supervisor-2`.
@@ -54,34 +54,31 @@ pub(super) fn objects(answers: &Answers) -> Vec<Value> {
     objects
 }
 
-/// The least that role labels and routers' certificates need.
+/// The least that they need: `make test-kubernetes` takes each right away and sees something fail.
 fn rights(namespace: &str) -> Vec<Value> {
-    let metadata = json!({"name": ACCOUNT, "labels": labels(SET)});
-    let role = |kind: &str, group: &str, resource: &str, verb: &str| {
-        json!({
-            "apiVersion": "rbac.authorization.k8s.io/v1", "kind": kind, "metadata": metadata,
-            "rules": [{"apiGroups": [group], "resources": [resource], "verbs": [verb]}],
-        })
-    };
-    let binding = |kind: &str, to: &str| {
-        json!({
-            "apiVersion": "rbac.authorization.k8s.io/v1", "kind": kind, "metadata": metadata,
-            "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": to, "name": ACCOUNT},
-            "subjects": [{"kind": "ServiceAccount", "name": ACCOUNT, "namespace": namespace}],
-        })
-    };
-    vec![
+    let mut objects = vec![
         json!({
             "apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass",
             "metadata": {"name": PRIORITY_CLASS, "labels": labels(SET)},
             "value": 1_000_000, "description": "Supervisors and databases, which applications depend on",
         }),
-        json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata}),
-        role("Role", "", "pods", "patch"),
-        binding("RoleBinding", "Role"),
-        role("ClusterRole", "authentication.k8s.io", "tokenreviews", "create"),
-        binding("ClusterRoleBinding", "ClusterRole"),
-    ]
+        json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": ACCOUNT, "labels": labels(SET)}}),
+    ];
+    let here = [
+        rule("", "pods", &["list", "patch"]),
+        rule("", "pods/status", &["patch"]),
+        rule("", "events", &["create"]),
+    ];
+    objects.extend(granted("Role", ACCOUNT, (namespace, ACCOUNT), &here));
+    // Named after the namespace, or a second tier would take the right away from the first.
+    let everywhere = [rule("authentication.k8s.io", "tokenreviews", &["create"])];
+    objects.extend(granted(
+        "ClusterRole",
+        &format!("{ACCOUNT}-{namespace}"),
+        (namespace, ACCOUNT),
+        &everywhere,
+    ));
+    objects
 }
 
 fn pod(answers: &Answers) -> Value {
@@ -117,7 +114,7 @@ fn pod(answers: &Answers) -> Value {
         }],
         "volumes": [
             {"name": "config", "configMap": {"name": "quorate-supervisors"}},
-            {"name": "secrets", "secret": {"secretName": "quorate-supervisors", "defaultMode": 0o440}},
+            secrets_volume(answers, "quorate-supervisors", names()),
         ],
     })
 }

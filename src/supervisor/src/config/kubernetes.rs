@@ -10,9 +10,15 @@ use serde::{Deserialize, Serialize};
 #[serde(deny_unknown_fields)]
 pub struct KubernetesConfig {
     /// Keep the label `quorate.io/role` (`primary` or `replica`) on the pods of database nodes, which must be named as their nodes and
-    /// run in the supervisors' namespace.
+    /// run in the supervisors' namespace, with the label `app.kubernetes.io/part-of: quorate`.
     #[serde(default = "yes")]
     pub role_labels: bool,
+    /// Publish decisions as events on these pods and their StatefulSet.
+    #[serde(default = "yes")]
+    pub events: bool,
+    /// Take a router that is silent for five seconds out of the Services `NAME-rw` and `NAME-ro`.
+    #[serde(default = "yes")]
+    pub endpoints: bool,
     /// Sign certificates for routers in pods; none are signed unless set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routers: Option<RouterCertificatesConfig>,

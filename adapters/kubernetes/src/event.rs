@@ -1,0 +1,68 @@
+//! Events, as `kubectl describe` and `kubectl events` show them.
+
+use http::StatusCode;
+use k8s_openapi::api::core::v1::{self, EventSource, ObjectReference};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::jiff::Timestamp;
+use kube::api::{Api, ObjectMeta, PostParams};
+
+use crate::client::{Kubernetes, done_if, within};
+use crate::error::KubernetesError;
+use crate::pod::Object;
+
+/// Something that happened to an object.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Event {
+    /// To which.
+    pub about: Object,
+    /// Tells it from others of the same millisecond.
+    pub index: u64,
+    /// When, in milliseconds since 1970.
+    pub at_unix_ms: u64,
+    /// One word in `CamelCase`.
+    pub reason: String,
+    /// A sentence.
+    pub message: String,
+    /// Whether something went wrong.
+    pub warning: bool,
+}
+
+impl Kubernetes {
+    /// Publishes an event. The same one again, from whichever supervisor, changes nothing.
+    ///
+    /// # Errors
+    /// If the right to create events is missing, or the API server does not answer.
+    pub async fn publish(&self, event: Event) -> Result<(), KubernetesError> {
+        let at = Timestamp::from_millisecond(event.at_unix_ms.cast_signed())
+            .ok()
+            .map(Time);
+        let event = v1::Event {
+            metadata: ObjectMeta {
+                name: Some(format!("{}.{:x}.{}", event.about.name, event.at_unix_ms, event.index)),
+                ..ObjectMeta::default()
+            },
+            involved_object: ObjectReference {
+                api_version: Some(event.about.api_version),
+                kind: Some(event.about.kind),
+                namespace: Some(self.namespace.clone()),
+                name: Some(event.about.name),
+                uid: Some(event.about.uid),
+                ..ObjectReference::default()
+            },
+            source: Some(EventSource {
+                component: Some("quorate".to_owned()),
+                host: None,
+            }),
+            type_: Some(if event.warning { "Warning" } else { "Normal" }.to_owned()),
+            reason: Some(event.reason),
+            message: Some(event.message),
+            count: Some(1),
+            first_timestamp: at.clone(),
+            last_timestamp: at,
+            ..v1::Event::default()
+        };
+        let events: Api<v1::Event> = Api::namespaced(self.client.clone(), &self.namespace);
+        let answer = within("publish an event", events.create(&PostParams::default(), &event)).await;
+        done_if(StatusCode::CONFLICT, answer)
+    }
+}

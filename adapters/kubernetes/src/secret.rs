@@ -1,0 +1,71 @@
+//! Secrets of the own namespace.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use k8s_openapi::ByteString;
+use k8s_openapi::api::core::v1;
+use kube::api::{Api, ObjectMeta, PostParams};
+
+use crate::client::{Kubernetes, within};
+use crate::error::KubernetesError;
+
+/// A Secret as it was read.
+#[derive(Clone)]
+pub struct Secret {
+    /// Its files by name; none if it does not exist.
+    pub files: BTreeMap<String, Vec<u8>>,
+    metadata: ObjectMeta,
+}
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Secret")
+            .field("name", &self.metadata.name)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Kubernetes {
+    /// Reads a Secret. One that does not exist is empty.
+    ///
+    /// # Errors
+    /// If the right to read it is missing, or the API server does not answer.
+    pub async fn secret(&self, name: &str) -> Result<Secret, KubernetesError> {
+        let found = within("read a secret", self.secrets().get_opt(name)).await?;
+        let mut secret = found.unwrap_or_default();
+        secret.metadata.name = Some(name.to_owned());
+        let files = secret.data.into_iter().flatten();
+        Ok(Secret {
+            files: files.map(|(name, bytes)| (name, bytes.0)).collect(),
+            metadata: secret.metadata,
+        })
+    }
+
+    /// Gives a Secret other files.
+    ///
+    /// # Errors
+    /// If somebody else has made or changed it since it was read, a right is missing, or the API server does not answer.
+    pub async fn store(&self, read: Secret, files: BTreeMap<String, Vec<u8>>) -> Result<(), KubernetesError> {
+        let secret = v1::Secret {
+            metadata: read.metadata,
+            data: Some(
+                files
+                    .into_iter()
+                    .map(|(name, bytes)| (name, ByteString(bytes)))
+                    .collect(),
+            ),
+            ..v1::Secret::default()
+        };
+        let (secrets, params) = (self.secrets(), PostParams::default());
+        match (&secret.metadata.name, &secret.metadata.resource_version) {
+            (Some(name), Some(_)) => within("change a secret", secrets.replace(name, &params, &secret)).await?,
+            _ => within("make a secret", secrets.create(&params, &secret)).await?,
+        };
+        Ok(())
+    }
+
+    fn secrets(&self) -> Api<v1::Secret> {
+        Api::namespaced(self.client.clone(), &self.namespace)
+    }
+}

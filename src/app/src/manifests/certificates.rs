@@ -1,0 +1,75 @@
+//! Who needs a certificate, and how cert-manager is asked for it.
+
+use quorate_api::tls::{Role, cluster_name};
+use serde_json::{Value, json};
+
+use super::answers::Answers;
+use super::objects::{issued, labels, pod_host};
+use super::{databases, redis, supervisors};
+
+/// A pod with a certificate of its own.
+#[derive(Debug)]
+pub(super) struct Holder {
+    pub(super) role: Role,
+    pub(super) name: String,
+    /// Names under which people reach it.
+    pub(super) hosts: Vec<String>,
+    /// The clusters that it is for.
+    pub(super) clusters: Vec<String>,
+}
+
+/// All of them. An agent's certificate is for its own cluster, the others' for all.
+pub(super) fn holders(answers: &Answers) -> Vec<Holder> {
+    let holder = |role, name| Holder {
+        role,
+        name,
+        hosts: Vec::new(),
+        clusters: answers.clusters.keys().cloned().collect(),
+    };
+    let mut all = Vec::new();
+    all.extend(supervisors::names().map(|name| Holder {
+        hosts: vec![
+            pod_host(answers, &name, supervisors::PEERS),
+            format!("quorate-api.{}.svc", answers.namespace),
+        ],
+        ..holder(Role::Supervisor, name)
+    }));
+    let servers = answers.redis.iter().flat_map(redis::names);
+    all.extend(servers.map(|name| holder(Role::Redis, name)));
+    for (cluster, database) in &answers.clusters {
+        all.extend(databases::names(cluster, database).into_iter().map(|name| Holder {
+            clusters: vec![cluster.clone()],
+            ..holder(Role::Agent, name)
+        }));
+    }
+    all
+}
+
+/// cert-manager's `Certificate` of each; none without cert-manager.
+pub(super) fn requests(answers: &Answers) -> Vec<Value> {
+    let issuer = answers.cert_manager.as_ref().and_then(|it| it.issuer.split_once('/'));
+    let Some((kind, name)) = issuer else { return Vec::new() };
+    let request = |holder: &Holder| {
+        let subject = holder.role.dns_name(&holder.name);
+        let mut names = vec![
+            subject.clone(),
+            holder.role.dns_suffix().to_owned(),
+            "localhost".to_owned(),
+        ];
+        names.extend(holder.clusters.iter().map(|cluster| cluster_name(cluster)));
+        names.extend(holder.hosts.iter().cloned());
+        json!({
+            "apiVersion": "cert-manager.io/v1", "kind": "Certificate",
+            "metadata": {"name": holder.name, "labels": labels("quorate")},
+            "spec": {
+                "secretName": issued(&holder.name), "issuerRef": {"kind": kind, "name": name},
+                "commonName": subject, "dnsNames": names, "ipAddresses": ["127.0.0.1"],
+                "usages": ["digital signature", "server auth", "client auth"],
+                "privateKey": {"algorithm": "ECDSA", "encoding": "PKCS8", "rotationPolicy": "Always"},
+                // Ninety days, renewed after half: `doctor` warns after two thirds.
+                "duration": "2160h0m0s", "renewBefore": "1080h0m0s",
+            },
+        })
+    };
+    holders(answers).iter().map(request).collect()
+}

@@ -1,0 +1,54 @@
+//! With `secrets: cluster`: the Job that makes the Secrets at every installation, and the `CronJob` that renews their certificates.
+
+use serde_json::{Value, json};
+
+use super::answers::Answers;
+use super::objects::{container_security, digest, granted, job, labels, pod_security, rule};
+
+/// Name of both, and of their service account.
+const NAME: &str = "quorate-secrets";
+/// The ConfigMap with the answers.
+pub(super) const ANSWERS: &str = "quorate-answers";
+/// The Secret from which all others are made. No pod mounts it.
+pub(super) const ROOT: &str = "quorate-root";
+const USER: u32 = 65_532;
+
+/// Their objects. `secrets`: the names of those that they make; they can read no other.
+pub(super) fn objects(answers: &Answers, mut secrets: Vec<String>) -> Vec<Value> {
+    let pod = json!({
+        "serviceAccountName": NAME,
+        "restartPolicy": "OnFailure",
+        "securityContext": pod_security(USER),
+        "containers": [{
+            "name": "secrets", "image": answers.image, "args": ["secrets", "make", "/etc/quorate"],
+            // Other answers, another Job.
+            "env": [{"name": "ANSWERS", "value": format!("sha256-{}", digest(&json!(answers).to_string()))}],
+            "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}, "limits": {"memory": "128Mi"}},
+            "securityContext": container_security(),
+            "volumeMounts": [{"name": "answers", "mountPath": "/etc/quorate", "readOnly": true}, {"name": "tmp", "mountPath": "/tmp"}],
+        }],
+        "volumes": [{"name": "answers", "configMap": {"name": ANSWERS}}, {"name": "tmp", "emptyDir": {"medium": "Memory"}}],
+    });
+    let mut once = job(NAME, &pod);
+    let daily = json!({
+        "apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": NAME, "labels": labels(NAME)},
+        "spec": {"schedule": "17 3 * * *", "concurrencyPolicy": "Replace", "successfulJobsHistoryLimit": 1, "jobTemplate": {"spec": once["spec"]}},
+    });
+    // It goes when it is done, so that it runs again when former answers come back. Argo CD must not miss it then.
+    once["spec"]["ttlSecondsAfterFinished"] = 30.into();
+    once["metadata"]["annotations"] = json!({"argocd.argoproj.io/hook": "Sync"});
+    secrets.push(ROOT.to_owned());
+    let mut own = rule("", "secrets", &["get", "update"]);
+    own["resourceNames"] = secrets.into();
+    let mut objects =
+        vec![json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": NAME, "labels": labels(NAME)}})];
+    // Kubernetes cannot limit `create` by name.
+    objects.extend(granted(
+        "Role",
+        NAME,
+        (&answers.namespace, NAME),
+        &[own, rule("", "secrets", &["create"])],
+    ));
+    objects.extend([once, daily]);
+    objects
+}

@@ -1,0 +1,165 @@
+//! Secrets that are kept in the cluster.
+//!
+//! ```text
+//!   Secret quorate-root ─► a folder `secrets` for a moment ─► what is missing or due is made ─► quorate-root, then the pods' Secrets
+//! ```
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use anyhow::Context as _;
+use quorate_kubernetes::{Kubernetes, Secret};
+
+use super::answers::{Answers, Custody};
+use super::chart::entry;
+use super::custodian::ROOT;
+use super::{folder, routers};
+use crate::lab::inventory::replace_private;
+use crate::output::{Exit, Problem};
+
+/// Stands for `/` in the names of a Secret's files, and in no name of ours.
+const SEPARATOR: &str = "_";
+
+type Files = BTreeMap<String, Vec<u8>>;
+
+/// A Secret that is not as it shall be.
+pub(crate) struct Change {
+    /// `NAMESPACE/NAME`.
+    pub(crate) name: String,
+    kubernetes: Kubernetes,
+    present: Secret,
+    files: Files,
+}
+
+impl Change {
+    fn of(kubernetes: &Kubernetes, name: &str, present: Secret, files: Files) -> Option<Self> {
+        (present.files != files).then(|| Self {
+            name: format!("{}/{name}", kubernetes.namespace()),
+            kubernetes: kubernetes.clone(),
+            present,
+            files,
+        })
+    }
+
+    /// Fails if somebody else has changed it meanwhile.
+    pub(crate) async fn apply(self) -> anyhow::Result<()> {
+        let stored = self.kubernetes.store(self.present, self.files).await;
+        stored.with_context(|| format!("writing the Secret {}", self.name))
+    }
+}
+
+/// What must be written, the root first: no pod may get a password that is kept nowhere. A cluster without a root takes `dir/secrets` over.
+pub(crate) async fn make(kubernetes: &Kubernetes, dir: &Path, answers: &Answers) -> anyhow::Result<Vec<Change>> {
+    if answers.secrets == Custody::Folder {
+        let remedy = "`quorate manifests` makes them; or set `secrets: cluster` in quorate.yaml";
+        return Err(Problem::usage("this tier keeps its secrets in its folder", remedy).into());
+    }
+    let root = kubernetes.secret(ROOT).await?;
+    let known = if root.files.is_empty() {
+        pack(&dir.join("secrets"))?
+    } else {
+        root.files.clone()
+    };
+    let work = tempfile::tempdir().context("making a temporary folder")?;
+    unpack(&known, &work.path().join("secrets"))?;
+    let wanted = folder::secrets(work.path(), answers)?;
+    let mut changes = Vec::from_iter(Change::of(kubernetes, ROOT, root, pack(&work.path().join("secrets"))?));
+    for secret in wanted {
+        let present = kubernetes.secret(&secret.name).await?;
+        if known.is_empty() && !present.files.is_empty() {
+            let why = format!(
+                "the Secret {ROOT} is missing while {} is in use: new passwords would lock everybody out",
+                secret.name
+            );
+            let remedy =
+                "restore it from its backup, or run `quorate secrets make DIR` where DIR/secrets is this tier's";
+            return Err(Problem::new(why, remedy).exiting(Exit::Refused).into());
+        }
+        let mut files = Files::new();
+        for (key, path) in secret.files.iter().map(|file| entry(file)) {
+            files.insert(
+                key.to_owned(),
+                fs::read(work.path().join(path)).with_context(|| format!("reading `{path}`"))?,
+            );
+        }
+        changes.extend(Change::of(kubernetes, &secret.name, present, files));
+    }
+    Ok(changes)
+}
+
+/// What must be written so that the sidecars of a cluster can run in another namespace.
+pub(crate) async fn share(from: &Kubernetes, to: &Kubernetes, cluster: &str) -> anyhow::Result<Option<Change>> {
+    let name = routers::secret(cluster, true);
+    let original = from.secret(&name).await?;
+    if original.files.is_empty() {
+        let why = format!("there is no Secret {name} in the namespace {}", from.namespace());
+        let remedy = "install the tier first, and wait for its Job quorate-secrets";
+        return Err(Problem::new(why, remedy).into());
+    }
+    Ok(Change::of(to, &name, to.secret(&name).await?, original.files))
+}
+
+/// All files below a folder; none if it is missing.
+fn pack(dir: &Path) -> anyhow::Result<Files> {
+    let mut files = Files::new();
+    if !dir.exists() {
+        return Ok(files);
+    }
+    for found in fs::read_dir(dir).with_context(|| format!("reading `{}`", dir.display()))? {
+        let found = found?;
+        let (name, path) = (found.file_name().to_string_lossy().into_owned(), found.path());
+        if path.is_dir() {
+            files.extend(
+                pack(&path)?
+                    .into_iter()
+                    .map(|(inner, bytes)| (format!("{name}{SEPARATOR}{inner}"), bytes)),
+            );
+        } else {
+            files.insert(
+                name,
+                fs::read(&path).with_context(|| format!("reading `{}`", path.display()))?,
+            );
+        }
+    }
+    Ok(files)
+}
+
+fn unpack(files: &Files, dir: &Path) -> anyhow::Result<()> {
+    for (name, bytes) in files {
+        let stays_inside = name.split(SEPARATOR).all(|part| !matches!(part, "" | ".."));
+        anyhow::ensure!(
+            stays_inside,
+            "the Secret {ROOT} has a file `{name}` that is none of ours"
+        );
+        let path = dir.join(name.replace(SEPARATOR, "/"));
+        fs::create_dir_all(path.parent().unwrap_or(dir))?;
+        replace_private(&path, bytes)?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn secrets_that_went_through_the_cluster_stay_as_they_are() {
+        let [first, second] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let answers: Answers = serde_saphyr::from_str("{secrets: cluster, redis: {}, seaweedfs: {}}").unwrap();
+        folder::secrets(first.path(), &answers).unwrap();
+        let root = pack(&first.path().join("secrets")).unwrap();
+        assert!(root.contains_key("pki_ca.key") && root.contains_key("mariadb_app"));
+        unpack(&root, &second.path().join("secrets")).unwrap();
+        folder::secrets(second.path(), &answers).unwrap();
+        assert!(root == pack(&second.path().join("secrets")).unwrap());
+    }
+
+    #[test]
+    fn a_secret_cannot_name_a_file_outside_its_folder() {
+        let dir = tempfile::tempdir().unwrap();
+        for name in ["_tmp_x", "a_.._.._x"] {
+            unpack(&Files::from([(name.to_owned(), Vec::new())]), &dir.path().join("in")).unwrap_err();
+        }
+    }
+}

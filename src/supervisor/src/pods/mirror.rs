@@ -1,0 +1,201 @@
+//! Tells Kubernetes what the leading supervisor knows: roles, decisions, and which routers are lost. Nothing waits for it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use quorate_api::chain;
+use quorate_api::clock::Clock;
+use quorate_kubernetes::{Kubernetes, KubernetesError, PodView};
+use quorate_model::{ClusterId, Moment, RouterId, RouterReport};
+use quorate_raft::{Node, Role};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::sleep;
+use tracing::{info, warn};
+
+use super::news::{self, ROLE_LABEL};
+use super::sign::router_id;
+use crate::config::KubernetesConfig;
+use crate::core::Input;
+use crate::lanes::{Directory, Lanes, Listed};
+
+/// By this label our pods are found.
+const OURS: &str = "app.kubernetes.io/part-of=quorate";
+/// Label with the name of a part; `CLUSTER-router` for the routers behind a cluster's Services.
+const PART: &str = "app.kubernetes.io/name";
+const ROUND_EVERY: Duration = Duration::from_secs(1);
+/// How often pods are listed, and how long a failure is waited out.
+const LIST_EVERY: Duration = Duration::from_secs(5);
+/// A new leader publishes what is younger than this: its predecessor may not have. Kubernetes forgets events after an hour.
+const EVENT_AGE_MAX_MS: u64 = 30 * 60 * 1000;
+/// Decisions of a cluster that are published in one round.
+const EVENTS_MAX: usize = 16;
+
+/// What it needs.
+#[derive(Debug)]
+pub(crate) struct Mirror {
+    pub(crate) kubernetes: Kubernetes,
+    pub(crate) config: KubernetesConfig,
+    pub(crate) node: Node,
+    pub(crate) clusters: Arc<ArcSwap<Directory>>,
+    pub(crate) core: mpsc::Sender<Input>,
+}
+
+/// What was told of a cluster while this supervisor leads.
+#[derive(Debug, Default)]
+struct Told {
+    /// Labels that were written since the pods were listed.
+    roles: BTreeMap<String, &'static str>,
+    /// Log index of the last decision that was published.
+    published: Option<u64>,
+    /// Routers that were taken out and not heard since. If their kubelet takes them in again, it knows better.
+    silent: BTreeSet<String>,
+}
+
+impl Mirror {
+    /// Never ends.
+    pub(crate) async fn run(self) {
+        loop {
+            sleep(ROUND_EVERY).await;
+            self.while_leading().await;
+        }
+    }
+
+    fn leads(&self) -> bool {
+        self.node.leadership().borrow().role == Role::Leader
+    }
+
+    async fn while_leading(&self) {
+        let (begun, mut told, mut complaints) = (Clock.now(), BTreeMap::new(), BTreeSet::new());
+        while self.leads() {
+            let failures = match self.kubernetes.discover(OURS).await {
+                Ok(pods) => self.rounds(&pods, &mut told, begun).await,
+                Err(error) => vec![error],
+            };
+            for error in failures.iter().filter(|error| !complaints.contains(&error.to_string())) {
+                warn!(
+                    error = chain(error),
+                    "Kubernetes cannot be kept up to date; failover does not depend on it"
+                );
+            }
+            complaints = failures.iter().map(ToString::to_string).collect();
+            if !failures.is_empty() {
+                sleep(LIST_EVERY).await;
+            }
+        }
+    }
+
+    /// Until the pods must be listed again, or something fails. A right that is missing for one duty does not stop the others.
+    async fn rounds(
+        &self,
+        pods: &[PodView],
+        told: &mut BTreeMap<ClusterId, Told>,
+        begun: Moment,
+    ) -> Vec<KubernetesError> {
+        let (listed, clusters, mut failures) = (Clock.now(), self.clusters.load_full(), Vec::new());
+        told.retain(|id, _| clusters.contains_key(id));
+        told.values_mut().for_each(|told| told.roles.clear());
+        while failures.is_empty() && Clock.now().since(listed) < LIST_EVERY {
+            for (id, cluster) in clusters.iter() {
+                if !self.leads() || failures.iter().any(KubernetesError::is_outage) {
+                    return failures;
+                }
+                let told = told.entry(id.clone()).or_default();
+                let nodes: Vec<&PodView> = pods
+                    .iter()
+                    .filter(|pod| cluster.nodes.contains(&pod.object.name))
+                    .collect();
+                // One that has just begun may not have heard everybody.
+                if self.config.endpoints && Clock.now().since(begun) > RouterReport::AGE_MAX {
+                    failures.extend(self.take_out(id, cluster, pods, told).await.err());
+                }
+                if self.config.role_labels {
+                    failures.extend(self.label(cluster, &nodes, told).await.err());
+                }
+                if self.config.events && !nodes.is_empty() {
+                    failures.extend(self.publish(id, &nodes, told).await.err());
+                }
+            }
+            sleep(ROUND_EVERY).await;
+        }
+        failures
+    }
+
+    /// During a failover the old labels stay.
+    async fn label(&self, cluster: &Listed, nodes: &[&PodView], told: &mut Told) -> Result<(), KubernetesError> {
+        let primary = cluster
+            .routes
+            .borrow()
+            .as_ref()
+            .and_then(|it| it.table.writable.clone());
+        let Some(primary) = primary else { return Ok(()) };
+        for (pod, role) in news::roles(nodes, primary.node.as_str()) {
+            if told.roles.insert(pod.clone(), role) != Some(role) {
+                self.kubernetes.label(&pod, ROLE_LABEL, role).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The journal is the buffer while the API server is away.
+    async fn publish(&self, id: &ClusterId, nodes: &[&PodView], told: &mut Told) -> Result<(), KubernetesError> {
+        let state = self.node.state().mariadb(id).cloned().unwrap_or_default();
+        let (journal, oldest) = (&state.journal, Clock.unix().0.saturating_sub(EVENT_AGE_MAX_MS));
+        let from =
+            journal.partition_point(|entry| told.published.map_or(entry.at.0 < oldest, |last| entry.index <= last));
+        for entry in journal.range(from..).take(EVENTS_MAX) {
+            for event in news::events(nodes, entry) {
+                self.kubernetes.publish(event).await?;
+            }
+            told.published = Some(entry.index);
+        }
+        Ok(())
+    }
+
+    /// Kubernetes would lead connections to a router on a dead machine for forty seconds.
+    async fn take_out(
+        &self,
+        id: &ClusterId,
+        cluster: &Listed,
+        pods: &[PodView],
+        told: &mut Told,
+    ) -> Result<(), KubernetesError> {
+        let part = format!("{}-router", cluster.name);
+        let routers: Vec<&PodView> = pods.iter().filter(|pod| pod.labels.get(PART) == Some(&part)).collect();
+        let mut heard = self.heard(id.clone(), &routers).await.unwrap_or_default();
+        told.silent.retain(|pod| heard.get(pod) == Some(&false));
+        heard.retain(|name, _| routers.iter().any(|pod| pod.ready && pod.object.name == *name));
+        for pod in news::silent(&heard) {
+            if !told.silent.contains(pod) {
+                self.kubernetes
+                    .mark_unready(pod, "the supervisors do not hear this router")
+                    .await?;
+                info!(pod, "took a silent router out of its Services");
+                told.silent.insert(pod.clone());
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether the router in each of these pods reports. None while the supervisor stops.
+    async fn heard(&self, id: ClusterId, pods: &[&PodView]) -> Option<BTreeMap<String, bool>> {
+        let names: Vec<String> = pods.iter().map(|pod| pod.object.name.clone()).collect();
+        let namespace = self.kubernetes.namespace().to_owned();
+        let (answer, answered) = oneshot::channel();
+        let look = move |lanes: &mut Lanes, now: Moment| {
+            let Some(lane) = lanes.get(&id) else { return };
+            let heard = names.into_iter().map(|pod| {
+                let router = RouterId::from(router_id(&namespace, &pod).as_str());
+                let seen = lane.machine.observations().routers.get(&router);
+                (
+                    pod,
+                    seen.is_some_and(|seen| now.since(seen.at) <= RouterReport::AGE_MAX),
+                )
+            });
+            drop(answer.send(heard.collect()));
+        };
+        self.core.send(Input::Look(Box::new(look))).await.ok()?;
+        answered.await.ok()
+    }
+}
