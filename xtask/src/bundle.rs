@@ -25,7 +25,10 @@ use crate::image;
 /// The version that everything in the bundle has.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Taken over as they are, for people: from the repository to the bundle.
-const GUIDES: [(&str, &str); 5] = [
+const GUIDES: [(&str, &str); 8] = [
+    ("manifests/overlays", "overlays"),
+    ("manifests/examples", "examples"),
+    ("manifests/argocd", "argocd"),
     ("docs", "docs"),
     ("manifests/monitoring", "monitoring"),
     ("README.md", "docs/README.md"),
