@@ -7,6 +7,7 @@
 #   scripts/setup.sh --bench  for `make bench-router`, `bench-redis` and `bench-s3` as well: sysbench, HAProxy, nginx, nutcracker, Envoy
 #   scripts/setup.sh --valkey for `make test-valkey` as well: Valkey
 #   scripts/setup.sh --compat for `make compat` as well: MariaDB's own regression suite
+#   scripts/setup.sh --kubernetes  for `make test-kubernetes` as well: Kubernetes, Helm, etcd, containerd
 #
 # Safe to run again: with everything in place it changes nothing and needs no privilege.
 set -euo pipefail
@@ -66,6 +67,14 @@ missing_packages() { # missing_packages [--dev|--bench|--compat]
     # Of it only promtool is used, for the alert rules.
     have promtool || printf 'prometheus\n'
   fi
+  if [ "${1:-}" = --kubernetes ]; then
+    local pair
+    for pair in etcd:etcd-server containerd:containerd runc:runc nft:nftables iptables:iptables conntrack:conntrack ip:iproute2 \
+      sysctl:procps curl:curl openssl:openssl /usr/lib/cni/bridge:containernetworking-plugins; do
+      have "${pair%:*}" || printf '%s\n' "${pair#*:}"
+    done
+    dpkg -s python3-venv libpython3-dev >/dev/null 2>&1 || printf 'python3-venv libpython3-dev\n'
+  fi
   if [ "${1:-}" = --compat ]; then
     { have mariadb-test && [ -d /usr/share/mysql/mysql-test/main ]; } || printf 'mariadb-test\n'
   fi
@@ -89,12 +98,12 @@ envoy() {
 }
 
 # A folder of its own for a package of conda-forge.
-from_conda() { # from_conda FOLDER PACKAGE REMEDY
+from_conda() { # from_conda FOLDER PACKAGE REMEDY [PACKAGE...]
   local conda
   conda=$(command -v micromamba || command -v mamba || command -v conda) ||
     die "${2%%=*} is missing, and there is no micromamba to install it with. $3"
   say "installing ${2%%=*} in $1"
-  "$conda" create --yes --quiet --prefix "$1" --override-channels --channel conda-forge "$2" >/dev/null ||
+  "$conda" create --yes --quiet --prefix "$1" --override-channels --channel conda-forge "$2" "${@:4}" >/dev/null ||
     die "${2%%=*} cannot be installed (see above)"
 }
 
@@ -114,6 +123,15 @@ seaweedfs() {
   ln -sf "$folder/bin/weed" "$link"
 }
 
+# Building these from their sources takes twelve minutes.
+kubernetes() {
+  local folder=${K8S_HOME:-$HOME/.cache/kubernetes-lab} remedy="See https://mamba.readthedocs.io; mamba and conda do as well."
+  [ -x "$folder/programs/bin/coredns" ] || from_conda "$folder/programs" kubernetes-server=1.34.3 "$remedy" \
+    kubernetes-node=1.34.3 kubernetes-client=1.34.3 kubernetes-helm=3.18 coredns=1.8.4 argocd-cli=3.1.9 kustomize=5
+  # Another C library than Debian 12's, for the image that stands for MariaDB's.
+  [ -d "$folder/glibc/conda-meta" ] || from_conda "$folder/glibc" sysroot_linux-64=2.39 "$remedy"
+}
+
 install() {
   local root=()
   have apt-get || die "this is no Debian; install by hand: $* (MariaDB $MARIADB_MIN or later)"
@@ -129,6 +147,7 @@ install() {
   local policy=/usr/sbin/policy-rc.d fresh=no unused=()
   have mariadbd || fresh=yes
   have prometheus || unused+=(prometheus.service)
+  [[ " $* " != *" etcd-server "* ]] || unused+=(etcd.service)
   have redis-server || unused+=(redis-server.service)
   if [ "$fresh${#unused[@]}" != no0 ] && [ ! -e "$policy" ]; then
     # shellcheck disable=SC2064 # the values of now are meant
@@ -171,6 +190,7 @@ main() {
   [ "${1:-}" != --dev ] || seaweedfs
   [ "${1:-}" != --bench ] || envoy
   [ "${1:-}" != --valkey ] || valkey
+  [ "${1:-}" != --kubernetes ] || { seaweedfs && kubernetes; }
   mariadb_version
 }
 

@@ -20,7 +20,7 @@ mkdir -p /run/netns /run/containerd /run/lock
 for p in /var/lib/kubelet /var/lib/containerd /var/lib/cni /var/log /etc/cni /srv /mnt; do
   mkdir -p "$dir$p" "$p"; mount --bind "$dir$p" "$p"
 done
-mkdir -p /var/log/pods /var/log/containers; for slot in $SLOTS; do mkdir -p "/srv/$slot"; done
+mkdir -p /var/log/pods /var/log/containers
 # kubelet insists on three kernel settings that belong to the whole machine below: it is shown them, and nothing is changed.
 for kv in vm/overcommit_memory=1 vm/panic_on_oom=0 kernel/panic=10 kernel/panic_on_oops=1; do
   f=/run/sysctl-${kv%%=*}; mkdir -p "${f%/*}"; echo "${kv#*=}" > "$f"; mount --bind "$f" "/proc/sys/${kv%%=*}"
@@ -61,7 +61,8 @@ if [ "$name" = cp ]; then
     --root-ca-file $pki/ca.crt --use-service-account-credentials --leader-elect=false --allocate-node-cidrs=false \
     --node-monitor-grace-period "${K8S_GRACE:-40s}" --node-monitor-period 2s --bind-address 127.0.0.1
   run scheduler "$BIN/kube-scheduler" --kubeconfig $pki/scheduler.conf --leader-elect=false --bind-address 127.0.0.1
-  sed "s|KUBECONFIG|$pki/dns.conf|" "$here/conf/Corefile" > "$dir/Corefile"
+  : > "$dir/hosts"
+  sed "s|KUBECONFIG|$pki/dns.conf|; s|HOSTS|$dir/hosts|" "$here/conf/Corefile" > "$dir/Corefile"
   run dns "$BIN/coredns" -conf "$dir/Corefile"
 else
   n=${name#n}

@@ -1,0 +1,103 @@
+"""The application: runs in a pod on each node, writes through the sidecar, reads each write back, and notes the outcome on the node's disk.
+
+Each line of /ledger/ENGINE has "key", "begun", "ended", "stopping", and as far as it came "acknowledged", "read" or "error".
+"""
+import io
+import itertools
+import json
+import os
+import signal
+import threading
+import time
+import uuid
+
+import pymysql
+
+stopping = threading.Event()
+
+
+def connect(host, **limits):
+    return pymysql.connect(host=host, user="app", password=os.environ["MARIADB"], autocommit=True, **limits)
+
+
+class Mariadb:
+    pause = 0.05
+
+    def __init__(self):
+        self.cursor = connect("127.0.0.1").cursor()
+
+    def write(self, key):
+        self.cursor.execute("INSERT INTO app.ledger VALUES (%s, @@hostname)", [key])
+
+    def read(self, key):
+        return self.cursor.execute("SELECT id FROM app.ledger WHERE id = %s", [key]) and self.cursor.fetchone()[0]
+
+
+class Service:
+    """An application without a sidecar, with a connection for each statement."""
+    pause = 0.5
+
+    def write(self, key):
+        with connect("mariadb-rw.quorate", connect_timeout=3, read_timeout=20) as database:
+            database.query(f"INSERT INTO app.ledger VALUES ('{key}', @@hostname)")
+
+    def read(self, key):
+        with connect("mariadb-ro.quorate", connect_timeout=3, read_timeout=20) as database, database.cursor() as cursor:
+            # Replicas may lag behind another session's write.
+            return cursor.execute("SELECT %s", [key]) and cursor.fetchone()[0]
+
+
+class Redis:
+    pause = 0.1
+
+    def __init__(self):
+        import redis
+        self.redis = redis.Redis("127.0.0.1", password=os.environ["REDIS"], decode_responses=True, single_connection_client=True)
+
+    def write(self, key):
+        self.redis.set(key, key)
+        if self.redis.wait(1, 500) < 1:
+            raise TimeoutError("no replica has it")
+
+    def read(self, key):
+        return self.redis.get(key)
+
+
+class S3:
+    pause = 0.3
+
+    def __init__(self):
+        import minio
+        import urllib3
+        once = urllib3.PoolManager(retries=False, timeout=120)
+        self.s3 = minio.Minio("127.0.0.1:8333", "app", os.environ["S3"], secure=False, region="us-east-1", http_client=once)
+
+    def write(self, key):
+        self.s3.put_object("ledger", key, io.BytesIO(key.encode()), len(key))
+
+    def read(self, key):
+        return self.s3.get_object("ledger", key).data.decode()
+
+
+def keep(engine):
+    client, life = None, uuid.uuid4().hex[:8]
+    with open(f"/ledger/{engine.__name__.lower()}", "a", buffering=1) as ledger:
+        for count in itertools.count():
+            entry = {"key": f"{life}-{count}", "begun": time.time(), "stopping": stopping.is_set()}
+            try:
+                client = client or engine()
+                client.write(entry["key"])
+                entry["acknowledged"] = True
+                entry["read"] = client.read(entry["key"])
+            except Exception as error:
+                client, entry["error"] = None, repr(error)
+            print(json.dumps(entry | {"ended": time.time()}), file=ledger)
+            time.sleep(engine.pause)
+
+
+signal.signal(signal.SIGTERM, lambda *_: stopping.set())
+for kind in [Mariadb, Service] + [it for it in (Redis, S3) if it.__name__.upper() in os.environ]:
+    threading.Thread(target=keep, args=[kind], daemon=True).start()
+stopping.wait()
+# Applications finish their work when they are told to stop, and need the router for it.
+time.sleep(8)
