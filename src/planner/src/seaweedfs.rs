@@ -10,12 +10,16 @@ use quorate_model::Severity;
 use quorate_model::seaweedfs::{Examination, Policies, Step, Topology, Trouble, Volume, VolumeId, VolumeServer};
 
 mod compared;
+mod grace;
+mod irregular;
 mod lost;
 mod policy;
 mod servers;
 mod withheld;
 
 pub use compared::{Compared, differ};
+pub use grace::Grace;
+use irregular::Irregular;
 pub use lost::Memory;
 pub use policy::{rules, writable};
 pub use servers::{Unread, disks, filers, gateways, gone_servers, hangs, masters, unheard};
@@ -45,7 +49,12 @@ pub fn examine(topology: &Topology, policies: &Policies, compared: &Compared) ->
         ..Examination::default()
     };
     let (mut lacking, mut surplus) = (Vec::new(), Vec::new());
+    let mut irregular: BTreeMap<Irregular, Vec<VolumeId>> = BTreeMap::new();
     for id in volumes {
+        if let Some(kind) = Irregular::of(topology, id) {
+            irregular.entry(kind).or_default().push(id);
+            continue;
+        }
         let copies: Vec<_> = topology.copies(id).collect();
         let Some((_, _, volume)) = copies.first() else { continue };
         match copies.len().cmp(&volume.placement.copies()) {
@@ -54,10 +63,13 @@ pub fn examine(topology: &Topology, policies: &Policies, compared: &Compared) ->
             std::cmp::Ordering::Greater => surplus.push(id),
         }
     }
-    // The fewest copies first: one more loss would be the last.
-    lacking.sort_unstable();
+    // The fewest copies first: one more loss would be the last. Of these the smallest, which are safe soonest.
+    lacking.sort_by_cached_key(|(copies, id)| (*copies, topology.copies(*id).map(|(_, _, copy)| copy.size).max()));
     found.troubles.extend(missing(topology, &lacking));
     found.troubles.extend(too_many(topology, &surplus, compared));
+    found
+        .troubles
+        .extend(irregular.iter().map(|(kind, volumes)| kind.trouble(topology, volumes)));
     found.troubles.extend(policy::examine(topology, policies));
     let full = full(topology);
     let room = if full.is_none() { room(topology, policies) } else { None };

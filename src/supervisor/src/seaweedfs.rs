@@ -19,7 +19,7 @@ use quorate_api::clock::Clock;
 use quorate_api::rest::{RepairView, SeaweedfsStatus, SeverityView, TroubleView};
 use quorate_model::Moment;
 use quorate_model::seaweedfs::{Examination, Placement, Step, Topology, Trouble};
-use quorate_planner::seaweedfs::{Compared, Memory, disks, examine, gone_servers, hangs, masters, together};
+use quorate_planner::seaweedfs::{Compared, Grace, Memory, disks, examine, gone_servers, hangs, masters, together};
 use quorate_raft::{Node, Role};
 use quorate_seaweedfs::{Client, Error, Lines};
 use tokio::time::sleep;
@@ -114,7 +114,7 @@ impl Keeper {
             self.config.repair == RepairConfig::Automatic,
         );
         let (mut repairs, mut doors) = (Repairs::default(), Doors::default());
-        let (mut lacking, mut memory, mut compared) = (None, Memory::default(), Compared::default());
+        let (mut grace, mut memory, mut compared) = (Grace::default(), Memory::default(), Compared::default());
         let (mut heard, mut lines, mut last) = (Heard::default(), Lines::default(), Examination::default());
         loop {
             let hanging = guard.hanging();
@@ -155,7 +155,7 @@ impl Keeper {
                 repairs.note(repair);
             }
             repairs.give_up(&hanging);
-            let steps = self.due(&seen, &mut lacking, (now, keeping.settled(now)), &repairs);
+            let steps = self.due(&seen, &mut grace, (now, keeping.settled(now)), &repairs);
             if repairs.are_possible(now) && !steps.is_empty() && self.may_act().await {
                 let servers = steps.iter().flat_map(Step::servers).map(str::to_owned).collect();
                 let mending = self.mend(client.clone(), steps, seen.clone());
@@ -241,26 +241,18 @@ impl Keeper {
             doubtful,
             ..
         }: &Seen,
-        lacking: &mut Option<Moment>,
+        grace: &mut Grace,
         (now, settled): (Moment, bool),
         repairs: &Repairs<'_>,
     ) -> Vec<Step> {
-        let copies = |step: &Step| matches!(step, Step::Copy { .. });
-        let steps = || found.troubles.iter().flat_map(|trouble| &trouble.steps);
-        let since = steps().any(copies).then(|| lacking.unwrap_or(now));
-        *lacking = since;
-        let grace = Duration::from_secs(self.config.grace_s.into());
-        let may_copy = since.is_some_and(|since| now.since(since) >= grace);
+        grace.note(found, now);
+        let length = Duration::from_secs(self.config.grace_s.into());
         let due = unsure
             .iter()
-            .chain(steps())
+            .chain(found.troubles.iter().flat_map(|trouble| &trouble.steps))
             .chain(doubtful)
-            .filter(|step| repairs.may_try(step, now));
-        let due = due.filter(|step| match step {
-            Step::Copy { .. } => may_copy,
-            Step::Raise { .. } => settled,
-            Step::Reconcile { .. } | Step::PutAside { .. } => true,
-        });
+            .filter(|step| repairs.may_try(step, now) && grace.is_over(step, length, now))
+            .filter(|step| settled || !matches!(step, Step::Raise { .. }));
         together(due).into_iter().cloned().collect()
     }
 

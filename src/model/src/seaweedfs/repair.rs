@@ -110,6 +110,11 @@ impl fmt::Display for Step {
                 write!(f, "copy volume {volume} from {from} to {to} ({:.1} MiB)", mib(*size))
             }
             Self::Raise {
+                volume, placement, to, ..
+            } if to.is_empty() => {
+                write!(f, "give all copies of volume {volume} the replication {placement}")
+            }
+            Self::Raise {
                 volume,
                 holders,
                 to,

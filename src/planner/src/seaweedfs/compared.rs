@@ -13,6 +13,8 @@ use std::time::Duration;
 use quorate_model::seaweedfs::{Step, Topology, Trouble, Volume, VolumeId, VolumeServer, Written};
 use quorate_model::{Moment, Severity};
 
+use super::irregular::Irregular;
+
 /// For so long servers remember where copies were.
 const REMEMBERED: Duration = Duration::from_secs(610);
 /// Servers tell their numbers every five seconds, one after the other. While a volume is written to they always differ a little.
@@ -75,6 +77,7 @@ impl Compared {
         let mut found: Vec<_> = found.collect();
         // One of them may be away just now.
         found.retain(|(volume, group)| topology.copies(*volume).map(|(server, _, _)| server).eq(&group.servers));
+        found.retain(|(volume, _)| !is_duplicate(topology, *volume));
         found.sort_by_key(|(_, group)| group.unlike);
         let steps = found.into_iter().map(|(volume, group)| Step::Reconcile {
             volume,
@@ -87,7 +90,7 @@ impl Compared {
         let copies: Vec<_> = topology.copies(volume).collect();
         let (_, _, first) = copies.first()?;
         // Nothing is written to a volume with another number of copies. Of too many one is put aside, which compares them too.
-        if copies.len() != first.placement.copies() {
+        if copies.len() != first.placement.copies() || is_duplicate(topology, volume) {
             return None;
         }
         let servers: BTreeSet<String> = copies.iter().map(|(address, _, _)| (*address).clone()).collect();
@@ -200,4 +203,9 @@ pub fn differ(unlike: Vec<(Step, usize)>) -> Option<Trouble> {
         remedy: String::new(),
         steps: unlike.into_iter().map(|(step, _)| step).collect(),
     })
+}
+
+/// To give each what it lacks would put one bucket's objects into the other's volume.
+fn is_duplicate(topology: &Topology, volume: VolumeId) -> bool {
+    Irregular::of(topology, volume) == Some(Irregular::Duplicate)
 }

@@ -10,6 +10,8 @@ use quorate_model::seaweedfs::{
     Place, Placement, Policies, Policy, Step, Topology, Trouble, Volume, VolumeId, VolumeServer,
 };
 
+use super::irregular::Irregular;
+
 /// What new data of each bucket with a policy shall get now.
 #[must_use]
 pub fn rules(topology: &Topology, policies: &Policies) -> BTreeMap<String, Placement> {
@@ -97,7 +99,7 @@ pub(super) fn examine(topology: &Topology, policies: &Policies) -> Vec<Trouble> 
             continue;
         };
         // One that lacks copies by its own measure gets those first.
-        let whole = copies.len() == volume.placement.copies();
+        let whole = copies.len() == volume.placement.copies() && Irregular::of(topology, id).is_none();
         if whole && rule.copies() == policy.copies && volume.placement.copies() < rule.copies() {
             lacking.push((copies.len(), id, *rule));
         }

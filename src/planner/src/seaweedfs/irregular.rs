@@ -1,0 +1,118 @@
+//! Volumes whose copies cannot simply be counted: they belong to different buckets, disagree on where they belong, or stand too close.
+
+use std::collections::BTreeSet;
+
+use quorate_model::Severity;
+use quorate_model::seaweedfs::{Place, Step, Topology, Trouble, VolumeId};
+
+/// What is wrong with a volume, other than the number of its copies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Irregular {
+    /// Two volumes have one number: masters that had lost their state gave it out again, or a disk of another cluster was put in.
+    Duplicate,
+    /// A change of its replication was broken off between two servers.
+    Unsettled,
+    /// It has all its copies, but one failure would take more than one.
+    Misplaced,
+}
+
+impl Irregular {
+    pub(super) fn of(topology: &Topology, id: VolumeId) -> Option<Self> {
+        let copies: Vec<_> = topology.copies(id).collect();
+        let (_, _, first) = copies.first()?;
+        let places: Vec<&Place> = copies.iter().map(|(_, server, _)| &server.place).collect();
+        let (centers, racks, _) = first.placement.digits();
+        let in_centers: BTreeSet<_> = places.iter().map(|place| &place.center).collect();
+        let in_racks: BTreeSet<_> = places.iter().map(|place| (&place.center, &place.rack)).collect();
+        // Copies that are further apart than was asked for harm nobody.
+        let too_close = in_centers.len() <= centers || in_racks.len() <= centers + racks;
+        if copies.iter().any(|(_, _, copy)| copy.collection != first.collection) {
+            Some(Self::Duplicate)
+        } else if copies.iter().any(|(_, _, copy)| copy.placement != first.placement) {
+            Some(Self::Unsettled)
+        } else {
+            (copies.len() == first.placement.copies() && too_close).then_some(Self::Misplaced)
+        }
+    }
+
+    /// These volumes are so.
+    pub(super) fn trouble(self, topology: &Topology, volumes: &[VolumeId]) -> Trouble {
+        let (code, severity, what, remedy) = match self {
+            Self::Duplicate => (
+                "volumes.duplicate",
+                Severity::Critical,
+                "have the number of another bucket's volume",
+                "nothing is copied or put aside for them. Copy the objects of one of the buckets elsewhere, then `volume.unmount` its copies in `weed shell`",
+            ),
+            Self::Unsettled => (
+                "volumes.unsettled",
+                Severity::Warning,
+                "have copies that disagree on their replication",
+                "",
+            ),
+            Self::Misplaced => (
+                "volumes.misplaced",
+                Severity::Warning,
+                "have copies in one rack or data centre that shall be apart",
+                "see to room in another one, and to the servers' `-rack`; `volume.move` in `weed shell` moves a copy",
+            ),
+        };
+        let step = |id: &VolumeId| match self {
+            Self::Duplicate => None,
+            Self::Unsettled => settle(topology, *id),
+            Self::Misplaced => spread(topology, *id),
+        };
+        let steps: Vec<Step> = volumes.iter().filter_map(step).collect();
+        let example = volumes.first().copied().unwrap_or_default();
+        let holders: Vec<&str> = topology
+            .copies(example)
+            .map(|(address, _, _)| address.as_str())
+            .collect();
+        Trouble {
+            code,
+            severity,
+            problem: format!(
+                "{} volumes {what}, for example {example} at {}",
+                volumes.len(),
+                holders.join(", ")
+            ),
+            remedy: if steps.len() < volumes.len() { remedy } else { "" }.to_owned(),
+            steps,
+        }
+    }
+}
+
+/// The highest replication counts, since volumes are never lowered. The next look finds what copies are missing then.
+fn settle(topology: &Topology, id: VolumeId) -> Option<Step> {
+    let placements = topology.copies(id).map(|(_, _, copy)| copy.placement);
+    Some(Step::Raise {
+        volume: id,
+        placement: placements.max_by_key(|it| (it.copies(), it.digits()))?,
+        holders: topology.copies(id).map(|(address, _, _)| address.clone()).collect(),
+        to: Vec::new(),
+        size: 0,
+    })
+}
+
+/// A further copy, with which one of the others can be done without. The next look puts that one aside.
+fn spread(topology: &Topology, id: VolumeId) -> Option<Step> {
+    let (from, _, volume) = topology.copies(id).max_by_key(|(_, _, copy)| copy.size)?;
+    let mends = |new: &Place| {
+        topology.copies(id).any(|(without, _, _)| {
+            let others = topology.copies(id).filter(|(address, _, _)| *address != without);
+            let places: Vec<&Place> = others.map(|(_, server, _)| &server.place).chain([new]).collect();
+            volume.placement.allows(&places)
+        })
+    };
+    let fit = topology
+        .servers
+        .iter()
+        .filter(|(_, it)| it.free > 0 && !it.volumes.contains_key(&id) && mends(&it.place));
+    let (to, _) = fit.max_by_key(|(_, server)| server.free)?;
+    Some(Step::Copy {
+        volume: id,
+        from: from.clone(),
+        to: to.clone(),
+        size: volume.size,
+    })
+}
