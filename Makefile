@@ -22,10 +22,10 @@ ARGS ?=
 ROUNDS ?= 20
 SEED ?=
 ONLY ?=
-FAULTS ?=
+SUITES ?=
 FROM ?=
 
-.PHONY: help setup demo check debian13 test test-upgrade test-valkey test-kubernetes bundle verify bench bench-router bench-redis bench-s3 chaos compat fix clean
+.PHONY: help setup demo check debian13 test test-upgrade test-valkey test-kubernetes soak bundle verify bench bench-router bench-redis bench-s3 chaos compat fix clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -65,9 +65,12 @@ test-valkey: ## The Redis tests on Valkey 9.1 (ONLY=s55)
 verify: ## The same checks without the set-up; changes nothing (ARGS="--skip-tests", "--only fmt", "--json")
 	@$(CARGO) xtask verify $(ARGS)
 
-test-kubernetes: ## Install Quorate on a real three-node Kubernetes on this machine and take machines away (FAULTS="kill cut" KEEP=1); needs root and Go
-	@scripts/setup.sh
-	@PROFILE=release chaos-tests/kubernetes/test.sh $(FAULTS)
+test-kubernetes: ## Install the bundle on a real three-node Kubernetes on this machine and take machines away (SUITES="tier engines gitops" ONLY=drain KEEP=1); needs root
+	@CARGO="$(CARGO)" chaos-tests/kubernetes/test.sh $(SUITES)
+
+soak: ## Whatever is too long for CI, for some hours; the dated results go into docs/scenarios.md
+	@OUTAGE_S=4000 $(MAKE) --keep-going test-kubernetes test-upgrade test-valkey chaos SUITES="tier engines gitops" ROUNDS=$(ROUNDS) SEED=$(or $(SEED),$$RANDOM); \
+		status=$$?; $(CARGO) xtask scenarios; exit $$status
 
 bench: setup ## Measure write gaps and overheads on real servers; table, and JSON in target/bench (ARGS=...)
 	@$(CARGO) build --locked --release --package quorate

@@ -24,7 +24,8 @@ pub(crate) const PAGE: &str = "docs/scenarios.md";
 /// What the page should be, if `results` are news.
 pub(crate) fn render(context: &Context, results: &Results) -> anyhow::Result<String> {
     let files = source::rust_files(context.root())?;
-    let scenarios = find::all(&files)?;
+    let mut scenarios = find::all(&files)?;
+    scenarios.extend(source::files(context.root(), ".py")?.iter().flat_map(find::of_suite));
     let before = fs::read_to_string(context.root().join(PAGE)).unwrap_or_default();
     Ok(page::render(&scenarios, &before, results))
 }

@@ -64,7 +64,7 @@ class Image:
         digest = hashlib.sha256(layer.getbuffer()).hexdigest()
         config = {
             "architecture": "amd64", "os": "linux", "rootfs": {"type": "layers", "diff_ids": [f"sha256:{digest}"]},
-            "config": {"Entrypoint": [entrypoint], "Env": [f"PATH={PATH}", "PYTHONPATH=/opt/site"], "User": str(self.user)},
+            "config": {"Entrypoint": [entrypoint], "Env": [f"PATH={PATH}"], "User": str(self.user)},
         }
         manifest = [{"Config": "config.json", "RepoTags": [self.tag], "Layers": ["layer.tar"]}]
         with tarfile.open(archive.with_suffix(".part"), "w") as tar:
@@ -125,6 +125,7 @@ def seaweedfs():
 def interpreter(tag):
     image = Image(tag, 1000).add("/usr/bin/python3", f"/usr/lib/{PYTHON}", "/lib/x86_64-linux-gnu/libgcc_s.so.1")
     image.files = {path: source for path, source in image.files.items() if "/config-" not in path}
+    image.files["/usr/lib/python3/dist-packages/site.pth"] = b"/opt/site\n"
     return image
 
 

@@ -3,12 +3,24 @@
 They share the cluster, so what comes after a failure is not run.
 """
 import importlib
+import json
 import os
 import sys
 import time
 import traceback
+from pathlib import Path
 
 from .cluster import diagnose
+
+
+def keep(scenario, word):
+    """For docs/scenarios.md."""
+    file = Path(os.environ.get("CARGO_TARGET_DIR") or Path(__file__).parents[3] / "target") / "scenarios.json"
+    kept = json.loads(file.read_text()) if file.exists() else {}
+    kept[f"{sys.argv[1]}::{scenario.__name__}"] = f"{word} {time.strftime('%F')}, `make test-kubernetes SUITES={sys.argv[1]}`"
+    file.parent.mkdir(exist_ok=True)
+    file.write_text(json.dumps(kept))
+
 
 suite = importlib.import_module(f"proof.{sys.argv[1]}")
 install, *others = suite.SCENARIOS
@@ -22,7 +34,9 @@ for scenario in chosen:
     except Exception:
         diagnose()
         traceback.print_exc()
+        keep(scenario, "FAILED")
         break
+    keep(scenario, "passed")
     passed += 1
     print(f"    ok, {time.monotonic() - begun:.0f} s")
 failed = int(passed < len(chosen))

@@ -13,7 +13,11 @@ const MARK: &str = "Scenario:";
 /// Each test in here must say what it stands for.
 const LAB: &str = "chaos-tests/tests/lab";
 /// Cases whose names begin with a number are scenarios here.
-const ROUTERS: [&str; 2] = ["chaos-tests/tests/router", "chaos-tests/tests/redis"];
+const ROUTERS: [&str; 3] = [
+    "chaos-tests/tests/router",
+    "chaos-tests/tests/redis",
+    "chaos-tests/tests/s3",
+];
 
 /// One scenario.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,6 +52,18 @@ pub(super) fn all(files: &[Source]) -> anyhow::Result<Vec<Scenario>> {
         found.extend(cases);
     }
     Ok(found)
+}
+
+/// The scenarios of a suite for Kubernetes: its list `SCENARIOS`, whose names are sentences.
+pub(super) fn of_suite(file: &Source) -> impl Iterator<Item = Scenario> {
+    let suite = file.path.file_stem().unwrap_or_default().display();
+    let list = file.text.lines().skip_while(|line| *line != "SCENARIOS = [").skip(1);
+    let names = list.map_while(|line| line.trim().strip_suffix(',')?.rsplit('.').next());
+    names.map(move |name| Scenario {
+        what: name.replace('_', " "),
+        test: format!("{suite}::{name}"),
+        file: file.path.display().to_string(),
+    })
 }
 
 /// Tests on the lab that do not say what they stand for.

@@ -7,12 +7,16 @@ use super::find::Scenario;
 use super::results::Results;
 
 /// Where scenarios are shown, by the folder of their tests; the last one takes what is left.
-const SECTIONS: [(&str, &str); 6] = [
+const SECTIONS: [(&str, &str); 7] = [
     ("The whole tier", "chaos-tests/tests/lab"),
     ("One node: a server under its agent", "src/agent"),
     ("One server: MariaDB", "adapters/mariadb"),
     ("The supervisors", "raft"),
     ("Applications, through the router", "chaos-tests/tests/router"),
+    (
+        "On Kubernetes: `tier` in CI, all in `make soak`",
+        "chaos-tests/kubernetes",
+    ),
     ("Everything else", ""),
 ];
 
