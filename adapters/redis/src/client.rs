@@ -1,5 +1,7 @@
 //! Connections to single nodes.
 
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use std::{fmt, io};
 
@@ -42,6 +44,8 @@ pub struct Client {
     tls: Option<Tls>,
     /// Carry what goes over encrypted connections; each ends with its connection.
     drivers: TaskTracker,
+    /// Connections of the last looks, by address; none unless it is [persistent](Self::persistent).
+    kept: Option<Arc<Mutex<BTreeMap<String, MultiplexedConnection>>>>,
 }
 
 impl Client {
@@ -58,6 +62,19 @@ impl Client {
     #[must_use]
     pub fn encrypted(self, tls: Option<Tls>) -> Self {
         Self { tls, ..self }
+    }
+
+    /// The same, and it keeps the connections of its looks until it is dropped: a TLS handshake costs both sides more than a look.
+    #[must_use]
+    pub fn persistent(self) -> Self {
+        Self {
+            kept: Some(Arc::default()),
+            ..self
+        }
+    }
+
+    pub(crate) fn kept(&self) -> Option<MutexGuard<'_, BTreeMap<String, MultiplexedConnection>>> {
+        Some(self.kept.as_ref()?.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// A bare connection.

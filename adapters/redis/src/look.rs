@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
+use std::time::Duration;
 
 use quorate_model::redis::{NodeId, NodeLine, SLOTS, Sight, Sights, SlotSet, View};
 use redis::aio::MultiplexedConnection;
 use redis::{RedisError, RedisResult, cmd};
-use tokio::net::TcpStream;
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 
 use crate::Client;
 use crate::client::{ANSWER_MAX, CONNECT_MAX};
@@ -20,6 +21,8 @@ const ADDRESSES_MAX: usize = 4096;
 const INFO: [&str; 4] = ["server", "replication", "memory", "persistence"];
 /// Looked at together.
 const AT_ONCE: usize = 64;
+/// For a whole look over a kept connection; by so much a silent node is noticed later.
+const KEPT_MAX: Duration = Duration::from_millis(100);
 
 impl Client {
     /// What every node answers, found by way of these addresses. Takes about a second where nodes are silent.
@@ -56,6 +59,13 @@ impl Client {
 
     /// What one address answers.
     pub async fn look_at(&self, address: &str) -> Sight {
+        // Only good news count from a kept connection. A new one tells a dead machine from a dead or a frozen server.
+        let kept = self.kept().and_then(|mut kept| kept.remove(address));
+        if let Some(connection) = kept
+            && let Ok(Ok(sight)) = timeout(KEPT_MAX, self.ask(connection, address)).await
+        {
+            return sight;
+        }
         let stream = match self.dial(address).await {
             Ok(stream) => stream,
             Err(error) => {
@@ -68,14 +78,17 @@ impl Client {
                 };
             }
         };
-        match self.ask(stream, address).await {
+        let asked = async {
+            self.ask(self.open_on(stream, address, ANSWER_MAX).await?, address)
+                .await
+        };
+        match asked.await {
             Ok(sight) => sight,
             Err(error) => judged(&error),
         }
     }
 
-    async fn ask(&self, stream: TcpStream, address: &str) -> RedisResult<Sight> {
-        let mut connection = self.open_on(stream, address, ANSWER_MAX).await?;
+    async fn ask(&self, mut connection: MultiplexedConnection, address: &str) -> RedisResult<Sight> {
         let id: String = ask(&mut connection, "CLUSTER", &["MYID"]).await?;
         let listed: String = ask(&mut connection, "CLUSTER", &["NODES"]).await?;
         let cluster: String = ask(&mut connection, "CLUSTER", &["INFO"]).await?;
@@ -97,6 +110,9 @@ impl Client {
         } else {
             SlotSet::default()
         };
+        if let Some(mut kept) = self.kept() {
+            kept.insert(address.to_owned(), connection);
+        }
         Ok(Sight::Answers(Box::new(View {
             id: NodeId::new(id),
             run: info.text("run_id").unwrap_or_default().to_owned(),

@@ -28,6 +28,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(300);
 const LOOK_EVERY_MENDING: Duration = Duration::from_millis(160);
 /// Least time between two looks, when others have news.
 const LOOK_PAUSE: Duration = Duration::from_millis(20);
+/// Connections are made anew so often, which shows whether nodes still let anybody in.
+const LOG_IN_EVERY: Duration = Duration::from_secs(3);
 /// After a repair that failed: nodes and logs are not to be flooded with the same again.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 /// How often it is logged that there is no password.
@@ -70,8 +72,12 @@ impl Watcher {
         let mut mend_from = Moment::ZERO;
         let untold = LogLimit::new(TOLD_EVERY);
         let tls = self.tls().await;
+        let (mut client, mut log_in_at) = (Client::default(), Moment::ZERO);
         loop {
-            let client = self.client(&untold).await.encrypted(tls.clone());
+            if Clock.now() >= log_in_at {
+                client = self.client(&untold).await.encrypted(tls.clone()).persistent();
+                log_in_at = Clock.now().after(LOG_IN_EVERY);
+            }
             let mut sights = client.look(&seeds).await;
             let now = Clock.now();
             offsets.compare(&mut sights, now);
