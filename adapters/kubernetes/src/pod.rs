@@ -30,6 +30,8 @@ pub struct PodView {
     pub object: Object,
     /// What makes it anew.
     pub owner: Option<Object>,
+    /// Where it runs, once it has a place.
+    pub machine: Option<String>,
     /// Its labels.
     pub labels: BTreeMap<String, String>,
     /// Whether Services lead to it.
@@ -91,6 +93,7 @@ fn view(pod: Pod) -> PodView {
             name: owner.name,
             uid: owner.uid,
         }),
+        machine: pod.spec.and_then(|spec| spec.node_name),
         labels: pod.metadata.labels.unwrap_or_default(),
         ready,
     }

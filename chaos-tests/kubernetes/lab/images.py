@@ -118,12 +118,16 @@ def redis():
 def seaweedfs():
     image = Image("docker.io/chrislusf/seaweedfs:4.18", 1000)
     weed = shutil.which("weed", path=f"{os.environ['PATH']}:{Path.home()}/.local/bin")
-    image.add(weed).files["/usr/bin/weed"] = image.files.pop(weed)
+    image.add(weed)
+    image.files["/usr/bin/weed"] = image.files.pop(weed)
     return image
 
 
 def interpreter(tag):
-    image = Image(tag, 1000).add("/usr/bin/python3", f"/usr/lib/{PYTHON}", "/lib/x86_64-linux-gnu/libgcc_s.so.1")
+    image = Image(tag, 1000).add("/usr/bin/python3", f"/usr/lib/{PYTHON}")
+    # What packages expect of every Linux.
+    libraries = f"lib{PYTHON}.so.1.0 libgcc_s.so.1 libstdc++.so.6 libpthread.so.0 libdl.so.2 librt.so.1 libutil.so.1 libresolv.so.2".split()
+    image.add(*(f"/lib/x86_64-linux-gnu/{library}" for library in libraries))
     image.files = {path: source for path, source in image.files.items() if "/config-" not in path}
     image.files["/usr/lib/python3/dist-packages/site.pth"] = b"/opt/site\n"
     return image
@@ -137,8 +141,7 @@ def python():
 def triton():
     """NVIDIA's own build for CPUs, from their package."""
     image = interpreter("localhost/tritonserver:pymysql").pip("triton", "--no-deps", "nvidia-pytriton==0.7.0", "numpy<2", "PyMySQL==1.1.1")
-    libraries = f"lib{PYTHON}.so.1.0 libstdc++.so.6 libpthread.so.0 libdl.so.2 librt.so.1 libutil.so.1 libresolv.so.2".split()
-    image.add("/bin/bash", *(f"/lib/x86_64-linux-gnu/{library}" for library in libraries))
+    image.add("/bin/bash")
     server, stub = "/opt/site/pytriton/tritonserver", "triton_python_backend_stub"
     image.files[f"{server}/backends/python/{stub}"] = image.files[f"{server}/python_backend_stubs/{PYTHON[6:]}/{stub}"]
     image.files["/usr/bin/tritonserver"] = (

@@ -32,9 +32,8 @@ def a_machine_with_a_part_of_everything_loses_power():
     leader = http(f"http://{quorate.addresses('seaweedfs-master-')[0]}:9333/cluster/status")["Leader"].split(".")[0]
     with_filers = [quorate.machine(f"seaweedfs-filer-{nth}") for nth in range(2)]
     node = quorate.machine(leader) if quorate.machine(leader) in with_filers else with_filers[0]
-    if faults.machine_of_primary() != node:
-        kubectl("quorate switchover --why test --to", next(it for it in (f"mariadb-{nth}" for nth in range(3)) if quorate.machine(it) == node))
-        quorate.healthy()
+    faults.move_primary(node)
+    quorate.healthy()
     assert redis_roles(node) == {"master": 1, "slave": 1}, redis_roles(node)
     say(f"{node} has the primary, a Redis master, another's replica, a filer, a volume server and a master; {quorate.machine(leader)}'s leads")
     with ledger.watched(hit=[node]), faults.without(node, "kill"):

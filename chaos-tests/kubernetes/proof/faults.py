@@ -32,7 +32,27 @@ def machine_of_primary():
     return quorate.machine(quorate.primary())
 
 
+def machine_of_leader():
+    return quorate.machine(quorate.status()["answered_by"])
+
+
+def apart():
+    until("the leading supervisor is off the primary's machine", lambda: machine_of_leader() != machine_of_primary())
+
+
+def move_primary(node):
+    if machine_of_primary() != node:
+        kubectl("quorate switchover --why test --to", next(it for it in (f"mariadb-{nth}" for nth in range(3)) if quorate.machine(it) == node))
+
+
+def the_leading_supervisor_keeps_off_the_primarys_machine():
+    with ledger.watched():
+        move_primary(machine_of_leader())
+        apart()
+
+
 def lose_primary(fault):
+    apart()
     node = machine_of_primary()
     with ledger.watched(hit=[node]), without(node, fault):
         time.sleep(3)

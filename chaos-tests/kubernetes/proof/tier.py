@@ -99,6 +99,7 @@ SCENARIOS = [
     access.without_any_one_right_something_fails,
     access.secrets_are_never_made_anew_for_a_running_tier,
     access.a_router_on_a_lost_machine_leaves_its_services_before_kubernetes_notices,
+    faults.the_leading_supervisor_keeps_off_the_primarys_machine,
     triton_infers_while_the_primarys_machine_loses_power,
     faults.the_primarys_machine_is_cut_off,
     faults.the_primarys_machine_freezes,

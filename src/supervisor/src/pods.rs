@@ -1,5 +1,7 @@
 //! What supervisors do in Kubernetes: sign routers' certificates ([`sign`]), and tell Kubernetes what they know ([`mirror`], [`news`]).
+//! From it they learn who shares a machine ([`apart`]).
 
+mod apart;
 mod mirror;
 mod news;
 mod sign;

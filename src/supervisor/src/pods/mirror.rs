@@ -14,6 +14,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep;
 use tracing::{info, warn};
 
+use super::apart;
 use super::news::{self, ROLE_LABEL};
 use super::sign::router_id;
 use crate::config::KubernetesConfig;
@@ -27,6 +28,8 @@ const PART: &str = "app.kubernetes.io/name";
 const ROUND_EVERY: Duration = Duration::from_secs(1);
 /// How often pods are listed, and how long a failure is waited out.
 const LIST_EVERY: Duration = Duration::from_secs(5);
+/// After a handover of the leadership that failed.
+const HANDOVER_RETRY: Duration = Duration::from_secs(600);
 /// A new leader publishes what is younger than this: its predecessor may not have. Kubernetes forgets events after an hour.
 const EVENT_AGE_MAX_MS: u64 = 30 * 60 * 1000;
 /// Decisions of a cluster that are published in one round.
@@ -68,9 +71,15 @@ impl Mirror {
 
     async fn while_leading(&self) {
         let (begun, mut told, mut complaints) = (Clock.now(), BTreeMap::new(), BTreeSet::new());
+        let mut stay_until = begun.after(LIST_EVERY);
         while self.leads() {
             let failures = match self.kubernetes.discover(OURS).await {
-                Ok(pods) => self.rounds(&pods, &mut told, begun).await,
+                Ok(pods) => {
+                    if Clock.now() >= stay_until && self.give_way(&pods).await.is_some() {
+                        stay_until = Clock.now().after(HANDOVER_RETRY);
+                    }
+                    self.rounds(&pods, &mut told, begun).await
+                }
                 Err(error) => vec![error],
             };
             for error in failures.iter().filter(|error| !complaints.contains(&error.to_string())) {
@@ -182,9 +191,8 @@ impl Mirror {
     async fn heard(&self, id: ClusterId, pods: &[&PodView]) -> Option<BTreeMap<String, bool>> {
         let names: Vec<String> = pods.iter().map(|pod| pod.object.name.clone()).collect();
         let namespace = self.kubernetes.namespace().to_owned();
-        let (answer, answered) = oneshot::channel();
-        let look = move |lanes: &mut Lanes, now: Moment| {
-            let Some(lane) = lanes.get(&id) else { return };
+        self.look(move |lanes, now| {
+            let lane = lanes.get(&id)?;
             let heard = names.into_iter().map(|pod| {
                 let router = RouterId::from(router_id(&namespace, &pod).as_str());
                 let seen = lane.machine.observations().routers.get(&router);
@@ -193,9 +201,40 @@ impl Mirror {
                     seen.is_some_and(|seen| now.since(seen.at) <= RouterReport::AGE_MAX),
                 )
             });
-            drop(answer.send(heard.collect()));
-        };
-        self.core.send(Input::Look(Box::new(look))).await.ok()?;
-        answered.await.ok()
+            Some(heard.collect())
+        })
+        .await
+    }
+
+    /// Hands the leadership to a supervisor that is further from the primaries. None if there is none.
+    async fn give_way(&self, pods: &[PodView]) -> Option<()> {
+        let voters = self.node.members().into_iter().filter(|(_, _, votes)| *votes);
+        let voters: BTreeMap<String, _> = voters.map(|(id, member, _)| (member.name, id)).collect();
+        let (me, names, pods) = (
+            self.node.leader()?.1.name,
+            Vec::from_iter(voters.keys().cloned()),
+            pods.to_vec(),
+        );
+        let to = self
+            .look(move |lanes, now| apart::successor(lanes, now, &pods, (&me, &names)))
+            .await?;
+        info!(
+            to,
+            "handing over the leadership: one power cut would take this supervisor and a primary"
+        );
+        if let Err(error) = self.node.transfer_leadership(*voters.get(&to)?).await {
+            warn!(%error, "the leadership was not handed over");
+        }
+        Some(())
+    }
+
+    async fn look<T: Send + 'static>(
+        &self,
+        look: impl FnOnce(&mut Lanes, Moment) -> Option<T> + Send + 'static,
+    ) -> Option<T> {
+        let (answer, answered) = oneshot::channel();
+        let look = Box::new(move |lanes: &mut Lanes, now| drop(answer.send(look(lanes, now))));
+        self.core.send(Input::Look(look)).await.ok()?;
+        answered.await.ok()?
     }
 }
