@@ -1,5 +1,6 @@
 //! A server that is run as a child: it ends with its parent, and tells how it ended.
 
+mod relay;
 mod timeouts;
 
 use std::process::{ExitStatus, Stdio};
@@ -15,7 +16,8 @@ use tokio::time::timeout;
 use crate::lab::process::is_stopped;
 use crate::output::{Console, Exit, Problem};
 
-pub(super) use timeouts::keep as keep_timeouts;
+pub(super) use relay::Relay;
+pub(super) use timeouts::{can_borrow, keep as keep_timeouts};
 
 /// Shorter stops are harmless: no client has given up.
 const FROZEN_MIN: Duration = Duration::from_millis(500);
@@ -26,7 +28,7 @@ const END_MAX: Duration = Duration::from_secs(30);
 const INIT: u32 = 1;
 
 /// Starts a server. It ends with this process, however that ends.
-pub(super) fn start(command: &[String]) -> anyhow::Result<Child> {
+pub(super) fn start(command: &[String], environment: &[(&str, String)]) -> anyhow::Result<Child> {
     let (program, arguments) = command.split_first().context("no server is named")?;
     let mut child = if std::process::id() == INIT {
         // Images of servers often lack `setpriv`, and here it is not needed.
@@ -36,7 +38,7 @@ pub(super) fn start(command: &[String]) -> anyhow::Result<Child> {
         bound.args(["--pdeathsig", "KILL"]).arg(program);
         bound
     };
-    child.args(arguments);
+    child.args(arguments).envs(environment.iter().cloned());
     let started = child.stdin(Stdio::null()).kill_on_drop(true).spawn();
     started.with_context(|| format!("starting `{}`", command.join(" ")))
 }

@@ -203,7 +203,7 @@ fn is_settled(set: &Value) -> bool {
 /// Whether every pod is made from the newest template and ready.
 fn is_new(set: &Value) -> bool {
     is_settled(set)
-        && ["replicas", "readyReplicas"]
+        && ["replicas", "readyReplicas", "availableReplicas"]
             .into_iter()
             .all(|field| count(set, field) == replicas(set))
 }
@@ -250,7 +250,7 @@ mod tests {
         json!({
             "metadata": {"generation": generation},
             "spec": {"replicas": 3, "template": {"spec": {"containers": [{"name": "mariadb", "image": image}]}}},
-            "status": {"observedGeneration": 2, "replicas": 3, "updatedReplicas": new, "readyReplicas": 3},
+            "status": {"observedGeneration": 2, "replicas": 3, "updatedReplicas": new, "readyReplicas": 3, "availableReplicas": 3},
         })
     }
 

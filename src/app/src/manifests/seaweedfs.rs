@@ -133,7 +133,7 @@ pub(super) fn objects(answers: &Answers, config: &Seaweedfs) -> Vec<Value> {
             "metadata": {"name": FILERS_ACCOUNT, "labels": labels(FILERS_ACCOUNT)},
         }),
         prepare(answers, cluster),
-        set(MASTER, "master", MASTERS, &small, master),
+        slowly(set(MASTER, "master", MASTERS, &small, master)),
         set(VOLUME, "volume", config.volumes, &config.disk, volume),
         filers,
     ];
@@ -148,6 +148,12 @@ pub(super) fn objects(answers: &Answers, config: &Seaweedfs) -> Vec<Value> {
         objects.push(network_policy(kind.set, &names));
     }
     objects
+}
+
+/// Lets a rolling restart wait until writes go on after one election, before it causes the next.
+fn slowly(mut masters: Value) -> Value {
+    masters["spec"]["minReadySeconds"] = 30.into();
+    masters
 }
 
 /// Puts a router beside the servers, for their database.

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::os::fd::{AsFd as _, OwnedFd};
+use std::os::fd::{AsFd as _, AsRawFd as _, BorrowedFd, OwnedFd};
 use std::time::Duration;
 
 use quorate_api::clock::Clock;
@@ -17,7 +17,7 @@ use rustix::net::sockopt::{
     socket_acceptconn, socket_domain, socket_type,
 };
 use rustix::net::{AddressFamily, Shutdown, SocketType, getpeername, shutdown};
-use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
+use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, getpid, pidfd_getfd, pidfd_open};
 use tokio::time::sleep;
 
 /// Between looks for new sockets.
@@ -30,6 +30,13 @@ const QUESTIONS: u32 = 2;
 
 /// A socket's number, which no other one has while it is open.
 type Inode = String;
+
+/// Whether the kernel, and the container if there is one, let a process borrow sockets at all.
+pub(in crate::cli) fn can_borrow() -> bool {
+    let own = pidfd_open(getpid(), PidfdFlags::empty());
+    own.and_then(|own| pidfd_getfd(&own, own.as_raw_fd(), PidfdGetfdFlags::empty()))
+        .is_ok()
+}
 
 /// Sees to it until the server ends: a connection whose other end acknowledges nothing for `limit` is ended, and so is an attempt to
 /// connect.
@@ -86,13 +93,18 @@ fn look_after(socket: &OwnedFd, overdue: bool, limit: Duration) -> io::Result<bo
         shutdown(socket, Shutdown::Both)?;
         return Ok(false);
     }
+    set_timeout(socket, limit)?;
+    Ok(!connected)
+}
+
+/// Lets the kernel end a connection whose other end acknowledges nothing for `limit`.
+pub(super) fn set_timeout(socket: BorrowedFd<'_>, limit: Duration) -> io::Result<()> {
     let millis = u32::try_from(limit.as_millis()).unwrap_or(u32::MAX);
     set_tcp_user_timeout(socket, millis)?;
     set_socket_keepalive(socket, true)?;
     set_tcp_keepidle(socket, IDLE)?;
     set_tcp_keepintvl(socket, IDLE)?;
-    set_tcp_keepcnt(socket, QUESTIONS)?;
-    Ok(!connected)
+    set_tcp_keepcnt(socket, QUESTIONS)
 }
 
 #[cfg(test)]

@@ -69,7 +69,7 @@ pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Re
         command.extend(Home::without_copies());
     }
     let certificate = home.certificate().map(|(content, _)| content);
-    let mut server = start(&command)?;
+    let mut server = start(&command, &[])?;
     let pid = server.id();
     let offsets = Mutex::new(Offsets::default());
     let attended = async {

@@ -11,7 +11,7 @@ use clap::Args;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
-use crate::cli::child::{Stillness, ended, keep_timeouts, start, stop};
+use crate::cli::child::{Relay, Stillness, can_borrow, ended, keep_timeouts, start, stop};
 use crate::output::{Console, Exit};
 
 /// Between looks at the server.
@@ -30,12 +30,34 @@ pub(super) struct ServeOptions {
 
 /// Runs the server until it ends or is told to.
 pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Result<Exit> {
+    if options.peer_timeout == 0 || can_borrow() {
+        return attend(console, &options, &[]).await;
+    }
+    if [Relay::VARIABLE, "https_proxy"]
+        .into_iter()
+        .any(|name| std::env::var_os(name).is_some())
+    {
+        console.remark("a lost machine will hold this server up for a minute: allow the system call pidfd_getfd, or unset HTTPS_PROXY");
+        return attend(console, &options, &[]).await;
+    }
+    let relay = Relay::bind().await?;
+    let environment = [(Relay::VARIABLE, relay.url()?)];
+    console.remark("the server's sockets cannot be borrowed here, so its calls over gRPC go through this process");
+    tokio::select! {
+        never = relay.serve(Duration::from_secs(options.peer_timeout.into())) => match never {},
+        exit = attend(console, &options, &environment) => exit,
+    }
+}
+
+async fn attend(console: Console, options: &ServeOptions, environment: &[(&str, String)]) -> anyhow::Result<Exit> {
     let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
     loop {
-        let mut server = start(&options.command)?;
+        let mut server = start(&options.command, environment)?;
         let pid = server.id();
         let timeouts = async {
-            if let (Some(pid), 1..) = (pid, options.peer_timeout) {
+            if let (Some(pid), 1..) = (pid, options.peer_timeout)
+                && can_borrow()
+            {
                 keep_timeouts(pid, Duration::from_secs(options.peer_timeout.into())).await;
             }
             pending::<()>().await;

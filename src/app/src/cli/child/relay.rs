@@ -1,0 +1,132 @@
+//! Time-outs for a server whose sockets cannot be borrowed: the usual seccomp profile of containers forbids `pidfd_getfd`.
+//!
+//! gRPC obeys `HTTPS_PROXY`. So the parent is its child's proxy (`CONNECT`, RFC 9110, 9.3.6), and the connections to other machines are its own.
+
+use std::convert::Infallible;
+use std::io;
+use std::net::Ipv4Addr;
+use std::os::fd::AsFd as _;
+use std::time::Duration;
+
+use tokio::io::{
+    AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader, copy_bidirectional_with_sizes,
+};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use super::timeouts::set_timeout;
+
+/// gRPC keeps about one for each other server.
+const CONNECTIONS_MAX: usize = 4096;
+/// Of a request, in bytes.
+const HEAD_MAX: u64 = 4096;
+/// For each direction, in bytes: whole volumes are copied through it.
+const BUFFER: usize = 64 * 1024;
+/// After no connection could be taken, for want of files.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// A proxy on loopback.
+#[derive(Debug)]
+pub(in crate::cli) struct Relay(TcpListener);
+
+impl Relay {
+    /// The variable that tells a server of it.
+    pub(in crate::cli) const VARIABLE: &str = "HTTPS_PROXY";
+
+    pub(in crate::cli) async fn bind() -> io::Result<Self> {
+        Ok(Self(TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?))
+    }
+
+    pub(in crate::cli) fn url(&self) -> io::Result<String> {
+        Ok(format!("http://{}", self.0.local_addr()?))
+    }
+
+    /// A connection whose other end acknowledges nothing for `limit` is ended, and so is an attempt to connect.
+    pub(in crate::cli) async fn serve(&self, limit: Duration) -> Infallible {
+        let mut carried = JoinSet::new();
+        loop {
+            tokio::select! {
+                accepted = self.0.accept(), if carried.len() < CONNECTIONS_MAX => match accepted {
+                    Ok((near, _)) => drop(carried.spawn(carry(near, limit))),
+                    Err(_) => sleep(PAUSE).await,
+                },
+                // The server sees how it ended, and logs that.
+                Some(_) = carried.join_next() => {}
+            }
+        }
+    }
+}
+
+async fn carry(near: TcpStream, limit: Duration) -> io::Result<()> {
+    near.set_nodelay(true)?;
+    let mut near = BufReader::new(near);
+    let target = timeout(limit, target(&mut near)).await??;
+    let mut far = match async { timeout(limit, TcpStream::connect(target)).await? }.await {
+        Ok(far) => far,
+        Err(error) => {
+            return near
+                .write_all(format!("HTTP/1.1 502 {error}\r\nContent-Length: 0\r\n\r\n").as_bytes())
+                .await;
+        }
+    };
+    far.set_nodelay(true)?;
+    set_timeout(far.as_fd(), limit)?;
+    near.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?;
+    copy_bidirectional_with_sizes(&mut near, &mut far, BUFFER, BUFFER)
+        .await
+        .map(drop)
+}
+
+/// `host:port` of `CONNECT host:port HTTP/1.1`.
+async fn target(near: &mut BufReader<TcpStream>) -> io::Result<String> {
+    let (mut bounded, mut head) = (near.take(HEAD_MAX), String::new());
+    while !head.ends_with("\r\n\r\n") {
+        if bounded.read_line(&mut head).await? == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+    }
+    let (target, _) = head
+        .strip_prefix("CONNECT ")
+        .and_then(|rest| rest.split_once(' '))
+        .ok_or(io::ErrorKind::InvalidData)?;
+    Ok(target.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn bytes_pass_both_ways_and_a_failure_is_told() {
+        let (relay, Relay(far)) = (Relay::bind().await.unwrap(), Relay::bind().await.unwrap());
+        let ask = async |request: String| {
+            let (mut near, mut answer) = (
+                TcpStream::connect(relay.0.local_addr().unwrap()).await.unwrap(),
+                String::new(),
+            );
+            near.write_all(request.as_bytes()).await.unwrap();
+            near.read_to_string(&mut answer).await.unwrap();
+            answer
+        };
+        let echo = async {
+            let (mut stream, _) = far.accept().await.unwrap();
+            let byte = stream.read_u8().await.unwrap();
+            stream.write_u8(byte).await.unwrap();
+        };
+        let asked = async {
+            let request = format!("CONNECT {} HTTP/1.1\r\nHost: far\r\n\r\nx", far.local_addr().unwrap());
+            assert_eq!(tokio::join!(ask(request), echo).0, "HTTP/1.1 200 OK\r\n\r\nx");
+            assert!(
+                ask("CONNECT nowhere HTTP/1.1\r\n\r\n".to_owned())
+                    .await
+                    .starts_with("HTTP/1.1 502 ")
+            );
+            assert_eq!(ask("GET / HTTP/1.1\r\n\r\n".to_owned()).await, "");
+        };
+        tokio::select! {
+            never = relay.serve(Duration::from_secs(60)) => match never {},
+            () = asked => {}
+        }
+    }
+}
