@@ -16,6 +16,7 @@ pub struct Secret {
     /// Its files by name; none if it does not exist.
     pub files: BTreeMap<String, Vec<u8>>,
     metadata: ObjectMeta,
+    type_: Option<String>,
 }
 
 impl fmt::Debug for Secret {
@@ -39,6 +40,7 @@ impl Kubernetes {
         Ok(Secret {
             files: files.map(|(name, bytes)| (name, bytes.0)).collect(),
             metadata: secret.metadata,
+            type_: secret.type_,
         })
     }
 
@@ -49,6 +51,7 @@ impl Kubernetes {
     pub async fn store(&self, read: Secret, files: BTreeMap<String, Vec<u8>>) -> Result<(), KubernetesError> {
         let secret = v1::Secret {
             metadata: read.metadata,
+            type_: read.type_,
             data: Some(
                 files
                     .into_iter()

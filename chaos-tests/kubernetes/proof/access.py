@@ -163,3 +163,6 @@ def secrets_are_never_made_anew_for_a_running_tier():
     assert "would lock everybody out" in refusal(*custodian())
     apply(root | {"metadata": {"name": "quorate-root", "namespace": "quorate"}})
     assert json.loads(run(*custodian(), "--json")) == []
+    # A backup from before this password was made.
+    kubectl('patch secret -n quorate quorate-root -p {"data":{"mariadb_app":null}}')
+    assert json.loads(run(*custodian(), "--json")) == ["quorate/quorate-root"]

@@ -56,6 +56,7 @@ def lose_primary(fault):
     node = machine_of_primary()
     with ledger.watched(hit=[node]), without(node, fault):
         time.sleep(3)
+        assert "epoch" in kubectl("quorate epochs", limit=60)
 
 
 def the_primarys_machine_is_cut_off():

@@ -31,7 +31,8 @@ def tiers():
 def every_manifest_fits_the_api_server_and_the_schemas():
     found = [it for path in [*tiers(), BUNDLE / "examples"] for it in parse(kubectl("kustomize", path))]
     objects = list({str(it): it for it in found}.values())
-    apply(*objects, options="--dry-run=server")
+    # Not in place of the tier that runs, whose Secrets no other folder may replace.
+    apply(*(it | {"metadata": it["metadata"] | {"namespace": "default"}} if it["kind"] == "Secret" else it for it in objects), options="--dry-run=server")
     for version in VERSIONS:
         for it in objects:
             # It falls back on an older schema without a word.
@@ -45,7 +46,7 @@ def comparable(text):
         # `kubectl` names the namespace, Helm leaves it to the release.
         it["metadata"].pop("namespace", None)
         if it["kind"] == "Secret":
-            it.pop("type", None)
+            it.setdefault("type", "Opaque")
             it["data"] = {key: base64.b64decode(value) for key, value in it["data"].items()}
         if it["kind"] != "Namespace":
             found[it["kind"], it["metadata"]["name"]] = it
@@ -60,3 +61,10 @@ def helm_makes_the_same_objects_as_kubectl():
         helm, kustomize = comparable(run(*template, "quorate")), comparable(kubectl("kustomize", path))
         different = [key for key in helm.keys() | kustomize.keys() if helm.get(key) != kustomize.get(key)]
         assert not different, different
+
+
+def another_folder_cannot_replace_the_passwords():
+    other = folder("other", applications=["default/*", "apps/*"])
+    assert "are not those of the tier that runs" in refusal("quorate", "upgrade", other)
+    assert 'Secret "quorate-mariadb" is invalid' in refusal("kubectl", "apply", "--dry-run=server", "-k", other)
+    assert "is not in the folder" in refusal("quorate", "upgrade", folder("fewer", secrets="cluster", routers=0))

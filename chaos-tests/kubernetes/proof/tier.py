@@ -7,7 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from . import access, faults, ledger, manifests, quorate
-from .cluster import BUNDLE, apply, http, kubectl, parse, pods, prepare, rolled_out, run, say, until
+from .cluster import BUNDLE, api, apply, http, kubectl, parse, pods, prepare, rolled_out, run, say, until
 
 IDLE_S = 10
 
@@ -91,10 +91,30 @@ def triton_infers_while_the_primarys_machine_loses_power():
     kubectl("delete -k", BUNDLE / "examples")
 
 
+def a_deleted_tier_comes_back_with_its_data_through_helm():
+    root = kubectl("get secret -n quorate quorate-root -o yaml")
+    kubectl("delete -k", quorate.OVERLAY, "--ignore-not-found")
+    kubectl("create namespace quorate")
+    kubectl("replace --force -f -", stdin=root)
+    for volume in api("/api/v1/persistentvolumes")["items"]:
+        if "claimRef" in volume["spec"]:
+            kubectl('patch pv -p {"spec":{"claimRef":{"uid":null}}}', volume["metadata"]["name"])
+    helm = "helm", "upgrade", "--install", "--namespace", "quorate", "quorate"
+    run(*helm, quorate.OVERLAY)
+    quorate.healthy()
+    ledger.flowing()
+    with ledger.watched():
+        wider = manifests.folder("wider", secrets="cluster", applications=["default/*", "apps/*"], routers=3)
+        run("quorate", "upgrade", wider)
+        assert len(pods(prefix="mariadb-router-")) == 3
+        run(*helm, wider)
+
+
 SCENARIOS = [
     the_bundle_installs_on_bare_machines,
     manifests.every_manifest_fits_the_api_server_and_the_schemas,
     manifests.helm_makes_the_same_objects_as_kubectl,
+    manifests.another_folder_cannot_replace_the_passwords,
     access.only_living_pods_of_listed_accounts_get_a_certificate,
     access.without_any_one_right_something_fails,
     access.secrets_are_never_made_anew_for_a_running_tier,
@@ -109,5 +129,6 @@ SCENARIOS = [
     faults.each_machine_is_drained_in_turn,
     faults.machines_fail_one_right_after_the_other,
     access.without_the_api_server_failovers_and_certificates_go_on,
+    a_deleted_tier_comes_back_with_its_data_through_helm,
     ledger.nothing_was_lost_in_the_whole_run,
 ]

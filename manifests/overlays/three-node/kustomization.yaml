@@ -26,3 +26,4 @@ resources:
 - supervisors.yaml
 - mariadb.yaml
 secretGenerator: []
+# From the answers 859f7010.

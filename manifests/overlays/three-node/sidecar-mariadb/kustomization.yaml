@@ -17,3 +17,7 @@ patches:
   target:
     kind: Job
     labelSelector: quorate.io/sidecar=mariadb
+- path: patch-cronjob.yaml
+  target:
+    kind: CronJob
+    labelSelector: quorate.io/sidecar=mariadb

@@ -4,6 +4,7 @@
 //! other, and nobody stops when the first one does not come back.
 
 mod kubectl;
+mod preflight;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -63,9 +64,13 @@ fn turn(object: &Value) -> usize {
 pub(super) async fn run(console: Console, options: UpgradeOptions) -> anyhow::Result<Exit> {
     let answers = manifests::written(&options.dir)?;
     let kubectl = Kubectl::new(&answers.namespace);
-    let (mut sets, others): (Vec<Value>, Vec<Value>) = kubectl
-        .render(&options.dir)
-        .await?
+    if !manifests::is_current(&options.dir, &answers) {
+        let remedy = format!("run `quorate manifests {}` first", options.dir.display());
+        return Err(Problem::usage("the folder is not what its quorate.yaml says", remedy).into());
+    }
+    let mut objects = kubectl.render(&options.dir).await?;
+    preflight::prepare(&kubectl, &mut objects).await?;
+    let (mut sets, others): (Vec<Value>, Vec<Value>) = objects
         .into_iter()
         .partition(|object| matches!(object["kind"].as_str(), Some("StatefulSet" | "Deployment")));
     sets.sort_by_key(turn);
@@ -180,7 +185,7 @@ async fn whole(kubectl: &Kubectl, parts: &[Part]) -> anyhow::Result<()> {
         // What an earlier attempt has left half done goes on, or it could never be mended.
         if ready < all && is_settled(&present) {
             let why = format!("{}: {ready} of {all} pods are ready", part.name);
-            let hint = "bring the others back first; `quorate status` and `kubectl get pods` say what is missing";
+            let hint = "bring the others back first; `quorate status` and `kubectl get pods` say what is missing. If the folder itself is the cure: `kubectl apply -k`";
             return Err(Problem::new(why, hint).exiting(Exit::Refused).into());
         }
     }

@@ -4,4 +4,4 @@ mod check;
 mod read;
 
 pub(crate) use check::{RoleConfig, read_checked, read_with_certificates};
-pub(crate) use read::read as read_answers;
+pub(crate) use read::read_answers;

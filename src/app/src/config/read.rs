@@ -45,9 +45,10 @@ pub(super) fn parse_failed(path: &Path, mistake: &str) -> Problem {
     )
 }
 
-/// A typed file without further checks.
-pub(crate) fn read<T: DeserializeOwned>(path: &Path) -> Result<T, Problem> {
-    parse(&load(path)?).map_err(|mistake| parse_failed(path, &mistake))
+/// The answers for `quorate manifests`.
+pub(crate) fn read_answers<T: DeserializeOwned>(path: &Path) -> Result<T, Problem> {
+    let remedy = "correct that; docs/kubernetes.md has all fields";
+    parse(&load(path)?).map_err(|mistake| Problem::usage(format!("{}:{mistake}", path.display()), remedy))
 }
 
 /// Parses a configuration; the error is `LINE:COLUMN: field: what is wrong`.

@@ -272,6 +272,7 @@ impl Answers {
     /// Checks what the types cannot say.
     pub(super) fn check(&self) -> Result<(), Problem> {
         self.check_together()?;
+        self.check_disks()?;
         let label = |text: &str| {
             let letters = text.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-'));
             letters && text.starts_with(|first: char| first.is_ascii_lowercase()) && text.len() <= 40
@@ -328,6 +329,29 @@ impl Answers {
             Some(bad) => wrong(
                 format!("applications has `{bad}`"),
                 "write NAMESPACE/SERVICE_ACCOUNT, or NAMESPACE/* for all of a namespace",
+            ),
+            None => Ok(()),
+        }
+    }
+
+    fn check_disks(&self) -> Result<(), Problem> {
+        let mut disks = vec![&self.supervisor_disk];
+        disks.extend(self.clusters.values().map(|it| &it.disk));
+        disks.extend(self.redis.iter().map(|it| &it.disk));
+        disks.extend(self.seaweedfs.iter().map(|it| &it.disk));
+        let number = |size: &str| {
+            size.trim_end_matches('i')
+                .strip_suffix(['M', 'G', 'T', 'P'])?
+                .parse::<f64>()
+                .ok()
+        };
+        match disks
+            .into_iter()
+            .find(|disk| !number(&disk.size).is_some_and(|it| it > 0.0))
+        {
+            Some(disk) => wrong(
+                format!("a disk's size is `{}`", disk.size),
+                "write it as Kubernetes does: 500Mi, 200Gi, 2Ti",
             ),
             None => Ok(()),
         }

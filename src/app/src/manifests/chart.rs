@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::objects::{NAME, PART_OF};
@@ -39,10 +40,11 @@ pub(super) fn objects(namespace: &str, files: &[String]) -> String {
 pub(super) fn generated(configs: &[Generated], secrets: &[Generated]) -> String {
     let mut text = String::new();
     for (kind, filter, all) in [("ConfigMap", "toJson", configs), ("Secret", "b64enc", secrets)] {
-        for Generated { name, files } in all {
+        for Generated { seal, name, files } in all {
+            let seal = seal.as_ref().map(|seal| format!("type: {seal}\n")).unwrap_or_default();
             let _written = write!(
                 text,
-                "---\napiVersion: v1\nkind: {kind}\nmetadata:\n  name: {name}\n  labels: {{{PART_OF}: quorate, {NAME}: quorate}}\ndata:\n"
+                "---\napiVersion: v1\nkind: {kind}\nmetadata:\n  name: {name}\n  labels: {{{PART_OF}: quorate, {NAME}: quorate}}\n{seal}data:\n"
             );
             for file in files {
                 let (key, path) = entry(file);
@@ -54,7 +56,11 @@ pub(super) fn generated(configs: &[Generated], secrets: &[Generated]) -> String 
 }
 
 /// A ConfigMap or a Secret with the contents of files.
+#[derive(Serialize)]
 pub(super) struct Generated {
+    /// A Secret's type, if it is not `Opaque`.
+    #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
+    pub(super) seal: Option<String>,
     pub(super) name: String,
     /// Each `PATH`, whose last part is the key, or `KEY=PATH`.
     pub(super) files: Vec<String>,
@@ -63,6 +69,7 @@ pub(super) struct Generated {
 impl Generated {
     pub(super) fn new(name: impl Into<String>, files: impl IntoIterator<Item = String>) -> Self {
         Self {
+            seal: None,
             name: name.into(),
             files: files.into_iter().collect(),
         }

@@ -9,11 +9,13 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::Context as _;
+use quorate_api::pki::CA_CERT;
 use quorate_kubernetes::{Kubernetes, Secret};
 
 use super::answers::{Answers, Custody};
-use super::chart::entry;
+use super::chart::{Generated, entry};
 use super::custodian::ROOT;
+use super::files::CA;
 use super::{folder, routers};
 use crate::lab::inventory::replace_private;
 use crate::output::{Exit, Problem};
@@ -56,26 +58,22 @@ pub(crate) async fn make(kubernetes: &Kubernetes, dir: &Path, answers: &Answers)
         return Err(Problem::usage("this tier keeps its secrets in its folder", remedy).into());
     }
     let root = kubernetes.secret(ROOT).await?;
-    let known = if root.files.is_empty() {
+    let mut known = if root.files.is_empty() {
         pack(&dir.join("secrets"))?
     } else {
         root.files.clone()
     };
+    let mut wanted = Vec::new();
+    for secret in folder::secrets(answers) {
+        let present = kubernetes.secret(&secret.name).await?;
+        adopt(&mut known, &secret, &present.files)?;
+        wanted.push((secret, present));
+    }
     let work = tempfile::tempdir().context("making a temporary folder")?;
     unpack(&known, &work.path().join("secrets"))?;
-    let wanted = folder::secrets(work.path(), answers)?;
+    folder::write_secrets(work.path(), answers)?;
     let mut changes = Vec::from_iter(Change::of(kubernetes, ROOT, root, pack(&work.path().join("secrets"))?));
-    for secret in wanted {
-        let present = kubernetes.secret(&secret.name).await?;
-        if known.is_empty() && !present.files.is_empty() {
-            let why = format!(
-                "the Secret {ROOT} is missing while {} is in use: new passwords would lock everybody out",
-                secret.name
-            );
-            let remedy =
-                "restore it from its backup, or run `quorate secrets make DIR` where DIR/secrets is this tier's";
-            return Err(Problem::new(why, remedy).exiting(Exit::Refused).into());
-        }
+    for (secret, present) in wanted {
         let mut files = Files::new();
         for (key, path) in secret.files.iter().map(|file| entry(file)) {
             files.insert(
@@ -86,6 +84,29 @@ pub(crate) async fn make(kubernetes: &Kubernetes, dir: &Path, answers: &Answers)
         changes.extend(Change::of(kubernetes, &secret.name, present, files));
     }
     Ok(changes)
+}
+
+/// Takes over what a Secret in use has and the root lacks: that may be a backup from before a cluster was added.
+fn adopt(root: &mut Files, secret: &Generated, in_use: &Files) -> Result<(), Problem> {
+    let own = root.get(&format!("pki{SEPARATOR}{CA_CERT}"));
+    if in_use
+        .get(CA)
+        .is_some_and(|roots| own.is_none_or(|own| !roots.starts_with(own)))
+    {
+        let why = format!(
+            "the Secret {ROOT} is missing, or is not the one that {} was made from: new passwords would lock everybody out",
+            secret.name
+        );
+        let remedy = "restore it from its backup, or run `quorate secrets make DIR` where DIR/secrets is this tier's";
+        return Err(Problem::new(why, remedy).exiting(Exit::Refused));
+    }
+    for (key, path) in secret.files.iter().map(|file| entry(file)) {
+        if let (Some(path), Some(bytes)) = (path.strip_prefix("secrets/"), in_use.get(key)) {
+            root.entry(path.replace('/', SEPARATOR))
+                .or_insert_with(|| bytes.clone());
+        }
+    }
+    Ok(())
 }
 
 /// What must be written so that the sidecars of a cluster can run in another namespace.
@@ -147,11 +168,11 @@ mod tests {
     fn secrets_that_went_through_the_cluster_stay_as_they_are() {
         let [first, second] = [(); 2].map(|()| tempfile::tempdir().unwrap());
         let answers: Answers = serde_saphyr::from_str("{secrets: cluster, redis: {}, seaweedfs: {}}").unwrap();
-        folder::secrets(first.path(), &answers).unwrap();
+        folder::write_secrets(first.path(), &answers).unwrap();
         let root = pack(&first.path().join("secrets")).unwrap();
         assert!(root.contains_key("pki_ca.key") && root.contains_key("mariadb_app"));
         unpack(&root, &second.path().join("secrets")).unwrap();
-        folder::secrets(second.path(), &answers).unwrap();
+        folder::write_secrets(second.path(), &answers).unwrap();
         assert!(root == pack(&second.path().join("secrets")).unwrap());
     }
 

@@ -5,17 +5,18 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
 use anyhow::Context as _;
-use quorate_api::pki::{ROUTERS_CERT, ROUTERS_KEY};
+use quorate_api::pki::{CA_CERT, ROUTERS_CERT, ROUTERS_KEY};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::answers::{Answers, Custody, FILE, answers};
 use super::chart::Generated;
 use super::files::{ADMIN_TOKEN, ADMIN_TOKENS, CA, PASSWORDS, RENEWAL_KEY, ROUTER};
-use super::objects::{PART_OF, labels, started_with, yaml};
+use super::objects::{PART_OF, digest, labels, started_with, yaml};
 use super::secrets::Secrets;
 use super::{certificates, chart, configs, custodian, databases, redis, routers, seaweedfs, sidecar, supervisors};
 use crate::lab::inventory::replace_private;
+use crate::output::Problem;
 
 #[cfg(test)]
 #[path = "folder_test.rs"]
@@ -32,20 +33,53 @@ const ANSWERS_NOTE: &str =
 /// Writes everything into `dir`, which is made if it is missing. Secrets and answers that are there are kept.
 pub(crate) fn write(dir: &Path) -> anyhow::Result<Answers> {
     let answers = answers(dir)?;
+    keeps_clusters(dir, &answers)?;
     fill(dir, &answers)?;
     Ok(answers)
 }
 
-/// Writes the files of a tier's Secrets into `dir`, wherever it keeps them, and tells which Secret has which.
-pub(super) fn secrets(dir: &Path, answers: &Answers) -> anyhow::Result<Vec<Generated>> {
+/// Whoever adds `clusters: {second: {}}` rarely means to drop the default one, and the supervisors would not start without it.
+fn keeps_clusters(dir: &Path, answers: &Answers) -> Result<(), Problem> {
+    let files = fs::read_dir(dir).into_iter().flatten().flatten();
+    let mut names = files.filter_map(|file| Some(file.file_name().to_str()?.strip_suffix(".yaml")?.to_owned()));
+    match names.find(|name| dir.join(sidecar::folder(name)).is_dir() && !answers.clusters.contains_key(name)) {
+        None => Ok(()),
+        Some(name) => Err(Problem::usage(
+            format!("{FILE}: `clusters` no longer has `{name}`"),
+            format!(
+                "name it there too. If it was never installed, or was ended with `quorate cluster remove`, delete {name}.yaml"
+            ),
+        )),
+    }
+}
+
+/// Whether the folder was written from these answers.
+pub(crate) fn is_current(dir: &Path, answers: &Answers) -> bool {
+    fs::read_to_string(dir.join("kustomization.yaml")).is_ok_and(|text| text.ends_with(&written_from(answers)))
+}
+
+fn written_from(answers: &Answers) -> String {
+    format!("# From the answers {}.\n", digest(&json!(answers).to_string()))
+}
+
+/// Writes the files of a tier's Secrets into `dir`, wherever it keeps them.
+pub(super) fn write_secrets(dir: &Path, answers: &Answers) -> anyhow::Result<()> {
     fill(
         dir,
         &Answers {
             secrets: Custody::Folder,
             ..answers.clone()
         },
-    )?;
-    Ok(Folder { dir, answers }.secrets())
+    )
+}
+
+/// Which Secret has which of these files.
+pub(super) fn secrets(answers: &Answers) -> Vec<Generated> {
+    Folder {
+        dir: Path::new(""),
+        answers,
+    }
+    .secrets()
 }
 
 fn fill(dir: &Path, answers: &Answers) -> anyhow::Result<()> {
@@ -159,7 +193,9 @@ impl Folder<'_> {
             fs::remove_dir_all(self.dir.join(&dir)).with_context(|| format!("emptying `{}`", dir.display()))?;
         }
         self.make(&dir)?;
-        self.config(dir.join("patch.yaml"), &sidecar::patch(self.answers, cluster))?;
+        for (file, patch) in sidecar::patches(self.answers, cluster) {
+            self.config(dir.join(file), &patch)?;
+        }
         self.config(
             dir.join("kustomization.yaml"),
             &sidecar::component(self.answers, cluster),
@@ -208,12 +244,20 @@ impl Folder<'_> {
         )
     }
 
-    /// The Secrets that are installed with the folder.
-    fn installed_secrets(&self) -> Vec<Generated> {
-        match self.answers.secrets {
-            Custody::Folder => self.secrets(),
-            Custody::Cluster => Vec::new(),
+    /// The Secrets that are installed with the folder. Their type names this folder's root, and Kubernetes lets nobody change a type: so
+    /// another folder cannot replace the passwords of a tier that runs. The sidecars' have none, since applications bring them along too.
+    fn installed_secrets(&self) -> anyhow::Result<Vec<Generated>> {
+        if self.answers.secrets == Custody::Cluster {
+            return Ok(Vec::new());
         }
+        let root =
+            fs::read_to_string(self.dir.join("secrets/pki").join(CA_CERT)).context("reading the root certificate")?;
+        let of_sidecars = |name: &str| self.answers.clusters.keys().any(|it| routers::secret(it, true) == name);
+        let mut secrets = self.secrets();
+        for secret in secrets.iter_mut().filter(|secret| !of_sidecars(&secret.name)) {
+            secret.seal = Some(format!("quorate.io/from-folder-{}", digest(&root)));
+        }
+        Ok(secrets)
     }
 
     /// The ConfigMaps.
@@ -297,23 +341,21 @@ impl Folder<'_> {
     }
 
     fn kustomization(&self) -> anyhow::Result<()> {
-        let generators = |all: Vec<Generated>| -> Vec<Value> {
-            all.iter()
-                .map(|one| json!({"name": one.name, "files": one.files}))
-                .collect()
-        };
         let mut resources = vec![NAMESPACE.to_owned()];
         resources.extend(self.resources());
         let kustomization = json!({
             "apiVersion": "kustomize.config.k8s.io/v1beta1", "kind": "Kustomization",
             "namespace": self.answers.namespace,
             "resources": resources,
-            "configMapGenerator": generators(self.configs()),
-            "secretGenerator": generators(self.installed_secrets()),
+            "configMapGenerator": self.configs(),
+            "secretGenerator": self.installed_secrets()?,
             // Certificates, tokens and router settings are taken up without a restart; a new name would force one.
             "generatorOptions": {"disableNameSuffixHash": true, "labels": labels("quorate")},
         });
-        self.objects("kustomization", &[kustomization])
+        self.put(
+            "kustomization.yaml",
+            &format!("{NOTE}{}{}", yaml(&[kustomization])?, written_from(self.answers)),
+        )
     }
 
     /// The same folder is a chart.
@@ -324,7 +366,7 @@ impl Folder<'_> {
         self.put("values.yaml", chart::VALUES)?;
         let objects = chart::objects(&self.answers.namespace, &self.resources());
         self.put("templates/objects.yaml", &objects)?;
-        let generated = chart::generated(&self.configs(), &self.installed_secrets());
+        let generated = chart::generated(&self.configs(), &self.installed_secrets()?);
         self.put("templates/generated.yaml", &generated)
     }
 }

@@ -199,6 +199,7 @@ fn a_mistake_in_the_answers_is_named() {
         ("seaweedfs: {volumes: 2}", "seaweedfs.volumes"),
         ("redis: {maxmemory_policy: 'a b'}", "maxmemory_policy"),
         ("clusters: {supervisor: {}}", "supervisor"),
+        ("supervisor_disk: {size: 200GB}", "200GB"),
         ("clusters: {quorate: {}}", "no usable name"),
         ("cert_manager: {issuer: site, ca: x}", "cert_manager.issuer"),
         ("cert_manager: {issuer: Issuer/site, ca: x}", "cert_manager.ca"),
@@ -307,4 +308,16 @@ fn the_overlay_in_the_repository_is_what_its_answers_give_and_holds_no_secret() 
         "run `make fix`"
     );
     assert!(!home.path().join("secrets").exists());
+}
+
+#[test]
+fn a_second_cluster_does_not_take_the_place_of_the_first() {
+    let home = tempfile::tempdir().unwrap();
+    let dir = home.path();
+    assert!(is_current(dir, &write(dir).unwrap()));
+    fs::write(dir.join(FILE), "clusters: {second: {}}").unwrap();
+    assert!(!is_current(dir, &answers(dir).unwrap()));
+    assert!(write(dir).unwrap_err().to_string().contains("no longer has `mariadb`"));
+    fs::remove_file(dir.join("mariadb.yaml")).unwrap();
+    write(dir).unwrap();
 }

@@ -29,7 +29,7 @@ mod sidecar;
 mod supervisors;
 
 pub(crate) use answers::{Custody, answers, written};
-pub(crate) use folder::write;
+pub(crate) use folder::{is_current, write};
 pub(crate) use objects::PART_OF;
 pub(crate) use objects::yaml;
 pub(crate) use routers::ADMIN;

@@ -29,6 +29,8 @@ const KINDS: [(&str, &str); 5] = [
     ("CronJob", "/spec/jobTemplate/spec/template"),
 ];
 const TEMPLATE: &str = "/spec/template";
+/// Files of the patches for these two places.
+const PATCHES: [&str; 2] = ["patch.yaml", "patch-cronjob.yaml"];
 /// Annotation that tells `kubectl logs` and `exec` which container is meant.
 const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
 
@@ -69,8 +71,7 @@ pub(super) fn add(pod: &mut Value, answers: &Answers, cluster: &str) {
 /// The component's kustomization.
 pub(super) fn component(answers: &Answers, cluster: &str) -> Value {
     let patches: Vec<Value> = kinds(answers)
-        .filter(|(_, template)| *template == TEMPLATE)
-        .map(|(kind, _)| json!({"path": "patch.yaml", "target": {"kind": kind, "labelSelector": format!("{LABEL}={cluster}")}}))
+        .map(|(kind, _)| json!({"path": PATCHES[usize::from(kind == "CronJob")], "target": {"kind": kind, "labelSelector": format!("{LABEL}={cluster}")}}))
         .collect();
     let mut component =
         json!({"apiVersion": "kustomize.config.k8s.io/v1alpha1", "kind": "Component", "patches": patches});
@@ -80,11 +81,15 @@ pub(super) fn component(answers: &Answers, cluster: &str) -> Value {
     component
 }
 
-/// The component's patch. Kustomize takes kind and name from the target.
-pub(super) fn patch(answers: &Answers, cluster: &str) -> Value {
+/// The component's patches by their files. Kustomize takes kind and name from the target.
+pub(super) fn patches(answers: &Answers, cluster: &str) -> impl Iterator<Item = (&'static str, Value)> {
     let mut pod = json!({});
     add(&mut pod, answers, cluster);
-    json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "any"}, "spec": {"template": {"spec": pod}}})
+    let (metadata, spec) = (json!({"name": "any"}), json!({"template": {"spec": pod}}));
+    PATCHES.into_iter().zip([
+        json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata, "spec": spec}),
+        json!({"apiVersion": "batch/v1", "kind": "CronJob", "metadata": metadata, "spec": {"jobTemplate": {"spec": spec}}}),
+    ])
 }
 
 /// Puts a router into every workload of some manifests, and adds the Secret that it needs if the folder has it. `dir` is the folder that

@@ -60,6 +60,22 @@ impl Kubectl {
         Ok(Some(serde_json::from_str(&text)?))
     }
 
+    /// The objects of these kinds that carry a label.
+    pub(super) async fn list(&self, kinds: &str, label: &str) -> anyhow::Result<Vec<Value>> {
+        let args = [
+            "get",
+            kinds,
+            "--namespace",
+            &self.namespace,
+            "--selector",
+            label,
+            "--output",
+            "json",
+        ];
+        let mut list: Value = serde_json::from_str(&self.run(&args, &[]).await?)?;
+        Ok(serde_json::from_value(list["items"].take())?)
+    }
+
     /// An object as it would be, by the API server's own word.
     pub(super) async fn rehearse(&self, object: &Value) -> anyhow::Result<Value> {
         let args = ["apply", "--dry-run=server", "--output", "json", "--filename", "-"];
@@ -100,8 +116,20 @@ impl Kubectl {
             .await
             .with_context(|| format!("`{}` does not end", spoken()))??;
         if !ended.status.success() {
-            let said = String::from_utf8_lossy(&ended.stderr).trim().to_owned();
-            let hint = "`kubectl get nodes` must work here: see KUBECONFIG";
+            // It repeats a patch that was refused, and that may hold secrets.
+            let said = String::from_utf8_lossy(&ended.stderr);
+            let said: Vec<&str> = said
+                .lines()
+                .filter(|line| !line.contains("{\"") && !line.contains("{\\\""))
+                .collect();
+            let said = said.join("\n");
+            let hint = if said.contains("updates to statefulset spec") {
+                "Kubernetes cannot change the disks of a set; docs/kubernetes.md says how they grow"
+            } else if input.is_empty() {
+                "`kubectl get nodes` must work here: see KUBECONFIG"
+            } else {
+                "`kubectl diff -k DIR` shows what was to be changed"
+            };
             return Err(Problem::new(format!("`{}` failed: {said}", spoken()), hint).into());
         }
         Ok(String::from_utf8_lossy(&ended.stdout).into_owned())

@@ -1,0 +1,73 @@
+//! What is looked at before anything is changed.
+
+use serde_json::Value;
+
+use super::kubectl::Kubectl;
+use crate::manifests::PART_OF;
+use crate::output::{Exit, Problem};
+
+/// Refuses a folder that does not fit what runs. If Helm has installed the tier, the objects become its own, or it would refuse them later.
+pub(super) async fn prepare(kubectl: &Kubectl, objects: &mut [Value]) -> anyhow::Result<()> {
+    let present = kubectl
+        .list("statefulsets,deployments", &format!("{PART_OF}=quorate"))
+        .await?;
+    let secret = kubectl.get("secret", "quorate-supervisors").await?;
+    for present in secret.iter().chain(&present) {
+        if let Some((why, remedy)) = misfit(present, objects) {
+            return Err(Problem::new(why, remedy).exiting(Exit::Refused).into());
+        }
+    }
+    for name in ["meta.helm.sh/release-name", "meta.helm.sh/release-namespace"] {
+        let Some(value) = present.iter().find_map(|it| it["metadata"]["annotations"].get(name)) else {
+            continue;
+        };
+        for object in &mut *objects {
+            object["metadata"]["annotations"][name] = value.clone();
+            object["metadata"]["labels"]["app.kubernetes.io/managed-by"] = "Helm".into();
+        }
+    }
+    Ok(())
+}
+
+/// Why an object that is there cannot become what the folder says, and what to do.
+fn misfit(present: &Value, objects: &[Value]) -> Option<(String, String)> {
+    let (kind, name) = (present["kind"].as_str()?, present["metadata"]["name"].as_str()?);
+    let namespace = present["metadata"]["namespace"].as_str().unwrap_or_default();
+    let next = objects
+        .iter()
+        .find(|it| it["kind"] == kind && it["metadata"]["name"] == name);
+    if kind == "Secret" {
+        let remedy = "use the folder that it was installed from, or `secrets: cluster` if it was installed so";
+        return (next?["type"] != present["type"]).then(|| {
+            (
+                "this folder's passwords and keys are not those of the tier that runs".to_owned(),
+                remedy.to_owned(),
+            )
+        });
+    }
+    next.is_none().then(|| {
+        let part = format!("{}/{name}", kind.to_lowercase());
+        (
+            format!("{part} runs, and is not in the folder"),
+            format!("name it in quorate.yaml; or, if it shall end: kubectl delete -n {namespace} {part}"),
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_folder_must_have_every_part_that_runs_and_no_other_secrets() {
+        let object =
+            |kind: &str, name: &str, seal: &str| json!({"kind": kind, "type": seal, "metadata": {"name": name}});
+        let folder = [object("Secret", "keys", "a"), object("StatefulSet", "second", "")];
+        assert!(folder.iter().all(|it| misfit(it, &folder).is_none()));
+        assert!(misfit(&object("Secret", "keys", "b"), &folder).is_some());
+        assert!(misfit(&object("StatefulSet", "mariadb", ""), &folder).is_some());
+        assert!(misfit(&folder[0], &[]).is_none(), "they are made in the cluster");
+    }
+}
