@@ -241,9 +241,7 @@ mod tests {
         let address = frozen.local_addr().unwrap().to_string();
         let client = Client::default();
         let looked = client.look(std::slice::from_ref(&address));
-        let seen = timeout(Duration::from_secs(30), looked)
-            .await
-            .unwrap();
+        let seen = timeout(Duration::from_secs(30), looked).await.unwrap();
         assert_eq!(seen[&address], Sight::Silent);
     }
 }

@@ -28,18 +28,28 @@ def copies_are_complete():
     until("all volumes have all their copies", lambda: kubectl(f"quorate storage check --master {MASTERS}"), 400, pause=3)
 
 
-def a_machine_with_a_part_of_everything_loses_power():
-    leader = http(f"http://{quorate.addresses('seaweedfs-master-')[0]}:9333/cluster/status")["Leader"].split(".")[0]
-    with_filers = [quorate.machine(f"seaweedfs-filer-{nth}") for nth in range(2)]
-    node = quorate.machine(leader) if quorate.machine(leader) in with_filers else with_filers[0]
-    faults.move_primary(node)
-    quorate.healthy()
-    assert redis_roles(node) == {"master": 1, "slave": 1}, redis_roles(node)
-    say(f"{node} has the primary, a Redis master, another's replica, a filer, a volume server and a master; {quorate.machine(leader)}'s leads")
+def machine_of_leading_master():
+    return quorate.machine(http(f"http://{quorate.addresses('seaweedfs-master-')[0]}:9333/cluster/status")["Leader"].split(".")[0])
+
+
+def power_cut(node):
     with ledger.watched(hit=[node]), faults.without(node, "kill"):
         time.sleep(10)
         ledger.flowing([it for it in NODES if it != node])
     copies_are_complete()
+
+
+def a_machine_with_a_part_of_everything_loses_power():
+    node = min({quorate.machine(f"seaweedfs-filer-{nth}") for nth in range(2)} - {machine_of_leading_master()})
+    faults.move_primary(node)
+    quorate.healthy()
+    assert redis_roles(node) == {"master": 1, "slave": 1}, redis_roles(node)
+    say(f"{node} has the primary, a Redis master, another's replica, a filer, a volume server and a master")
+    power_cut(node)
+
+
+def the_machine_of_the_leading_master_loses_power():
+    power_cut(machine_of_leading_master())
 
 
 def quorate_and_mariadb_are_upgraded_part_by_part():
@@ -72,6 +82,7 @@ def a_machine_that_never_returns_is_replaced():
 SCENARIOS = [
     three_engines_install,
     a_machine_with_a_part_of_everything_loses_power,
+    the_machine_of_the_leading_master_loses_power,
     quorate_and_mariadb_are_upgraded_part_by_part,
     a_machine_that_never_returns_is_replaced,
     ledger.nothing_was_lost_in_the_whole_run,

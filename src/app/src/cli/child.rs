@@ -16,7 +16,7 @@ use tokio::time::timeout;
 use crate::lab::process::is_stopped;
 use crate::output::{Console, Exit, Problem};
 
-pub(super) use relay::Relay;
+pub(super) use relay::{Relay, front};
 pub(super) use timeouts::{can_borrow, keep as keep_timeouts};
 
 /// Shorter stops are harmless: no client has given up.

@@ -164,6 +164,16 @@ pub(super) fn pod_name() -> Value {
     json!({"name": "POD_NAME", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}})
 }
 
+/// The same with its address and its machine.
+pub(super) fn whereabouts() -> Value {
+    let field = |name: &str, path: &str| json!({"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}});
+    json!([
+        pod_name(),
+        field("POD_IP", "status.podIP"),
+        field("NODE_NAME", "spec.nodeName")
+    ])
+}
+
 /// The Secret in which cert-manager keeps a pod's certificate.
 pub(super) fn issued(pod: &str) -> String {
     format!("quorate-tls-{pod}")

@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 use super::answers::{Answers, Redis};
 use super::databases::{PROGRAM, program_container};
 use super::objects::{
-    MYSQL, container_security, disruption_budget, job, network_policy, pod_host, pod_name, pod_security,
-    secrets_volume, selector, service, stateful_set,
+    MYSQL, container_security, disruption_budget, job, network_policy, pod_host, pod_security, secrets_volume,
+    selector, service, stateful_set, whereabouts,
 };
 
 /// Name of the StatefulSet; its pods are `redis-0` and so on.
@@ -126,7 +126,6 @@ fn pod(answers: &Answers, redis: &Redis) -> Value {
     ] {
         command.extend([setting.to_owned(), value.to_owned()]);
     }
-    let field = |name: &str, path: &str| json!({"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}});
     let answers_ping = json!({
         "exec": {"command": ["sh", "-c", PING]}, "periodSeconds": 5, "failureThreshold": 3, "timeoutSeconds": 3,
     });
@@ -140,7 +139,7 @@ fn pod(answers: &Answers, redis: &Redis) -> Value {
             "name": "redis",
             "image": redis.image,
             "command": command,
-            "env": [pod_name(), field("POD_IP", "status.podIP"), field("NODE_NAME", "spec.nodeName")],
+            "env": whereabouts(),
             "ports": [{"name": "redis", "containerPort": PORT}, {"name": "bus", "containerPort": BUS}],
             "readinessProbe": answers_ping,
             "resources": {"requests": {"cpu": "100m", "memory": memory}, "limits": {"memory": memory}},

@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use super::answers::{Answers, Disk, Seaweedfs, Sidecar};
 use super::databases::{PROGRAM, program_container};
 use super::objects::{
-    FILERS_ACCOUNT, container_security, disruption_budget, job, labels, network_policy, pod_host, pod_name,
-    pod_security, service, stateful_set,
+    FILERS_ACCOUNT, container_security, disruption_budget, job, labels, network_policy, pod_host, pod_security,
+    service, stateful_set, whereabouts,
 };
 use super::routers::TUNNEL;
 use super::sidecar;
@@ -165,11 +165,20 @@ fn beside(answers: &Answers, cluster: &str, pod: &mut Value) {
 fn pod(answers: &Answers, config: &Seaweedfs, kind: Kind, verb: &str, further: Vec<String>) -> Value {
     let memory = format!("{}Mi", config.memory_mib);
     let serve = format!("{PROGRAM}/quorate");
-    let mut command: Vec<String> = [&serve, "storage", "serve", "--", "weed", "-logtostderr=true", verb]
-        .map(str::to_owned)
-        .to_vec();
+    let mut command = [&serve, "storage", "serve"].map(str::to_owned).to_vec();
+    // A master must miss a lost filer at once, or the other one asks it for locks for 80 s.
+    let bind = if kind.set == MASTER.set {
+        command.extend([
+            "--front=$(POD_IP)".to_owned(),
+            format!("--ports={},{}", kind.port, kind.port + 10_000),
+        ]);
+        "127.0.0.1"
+    } else {
+        "0.0.0.0"
+    };
+    command.extend(["--", "weed", "-logtostderr=true", verb].map(str::to_owned));
     command.push(format!("-ip={}", pod_host(answers, "$(POD_NAME)", kind.set)));
-    command.extend(["-ip.bind=0.0.0.0".to_owned(), format!("-port={}", kind.port)]);
+    command.extend([format!("-ip.bind={bind}"), format!("-port={}", kind.port)]);
     command.extend(further);
     let mut mounts = vec![
         json!({"name": "program", "mountPath": PROGRAM}),
@@ -194,7 +203,7 @@ fn pod(answers: &Answers, config: &Seaweedfs, kind: Kind, verb: &str, further: V
             "name": verb,
             "image": config.image,
             "command": command,
-            "env": [pod_name(), {"name": "NODE_NAME", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}}],
+            "env": whereabouts(),
             "ports": [
                 {"name": "http", "containerPort": kind.port},
                 {"name": "grpc", "containerPort": kind.port + 10_000},

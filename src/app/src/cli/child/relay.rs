@@ -1,10 +1,11 @@
 //! Time-outs for a server whose sockets cannot be borrowed: the usual seccomp profile of containers forbids `pidfd_getfd`.
 //!
 //! gRPC obeys `HTTPS_PROXY`. So the parent is its child's proxy (`CONNECT`, RFC 9110, 9.3.6), and the connections to other machines are its own.
+//! Those that come in become its own if the server listens on loopback only, and the parent in [`front`] of it.
 
 use std::convert::Infallible;
 use std::io;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::os::fd::AsFd as _;
 use std::time::Duration;
 
@@ -23,7 +24,7 @@ const CONNECTIONS_MAX: usize = 4096;
 const HEAD_MAX: u64 = 4096;
 /// For each direction, in bytes: whole volumes are copied through it.
 const BUFFER: usize = 64 * 1024;
-/// After no connection could be taken, for want of files.
+/// After no connection could be taken or made.
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// A proxy on loopback.
@@ -44,25 +45,45 @@ impl Relay {
 
     /// A connection whose other end acknowledges nothing for `limit` is ended, and so is an attempt to connect.
     pub(in crate::cli) async fn serve(&self, limit: Duration) -> Infallible {
-        let mut carried = JoinSet::new();
-        loop {
-            tokio::select! {
-                accepted = self.0.accept(), if carried.len() < CONNECTIONS_MAX => match accepted {
-                    Ok((near, _)) => drop(carried.spawn(carry(near, limit))),
-                    Err(_) => sleep(PAUSE).await,
-                },
-                // The server sees how it ended, and logs that.
-                Some(_) = carried.join_next() => {}
-            }
+        accept(&self.0, |near| carry(near, limit)).await
+    }
+}
+
+/// Takes connections at `address` for a server that has the same port on loopback, with the same time-out.
+///
+/// # Errors
+/// The address is taken, or not this machine's.
+pub(in crate::cli) async fn front(address: SocketAddr, limit: Duration) -> io::Result<Infallible> {
+    let server = (Ipv4Addr::LOCALHOST, address.port());
+    // An open port says that the server is ready.
+    while TcpStream::connect(server).await.is_err() {
+        sleep(PAUSE).await;
+    }
+    let pass = move |far| async move { join(BufReader::new(TcpStream::connect(server).await?), far, limit).await };
+    Ok(accept(&TcpListener::bind(address).await?, pass).await)
+}
+
+async fn accept<F>(listener: &TcpListener, carry: impl Fn(TcpStream) -> F) -> Infallible
+where
+    F: Future<Output = io::Result<()>> + Send + 'static,
+{
+    let mut carried = JoinSet::new();
+    loop {
+        tokio::select! {
+            accepted = listener.accept(), if carried.len() < CONNECTIONS_MAX => match accepted {
+                Ok((stream, _)) => drop(carried.spawn(carry(stream))),
+                Err(_) => sleep(PAUSE).await,
+            },
+            // The server sees how it ended, and logs that.
+            Some(_) = carried.join_next() => {}
         }
     }
 }
 
 async fn carry(near: TcpStream, limit: Duration) -> io::Result<()> {
-    near.set_nodelay(true)?;
     let mut near = BufReader::new(near);
     let target = timeout(limit, target(&mut near)).await??;
-    let mut far = match async { timeout(limit, TcpStream::connect(target)).await? }.await {
+    let far = match async { timeout(limit, TcpStream::connect(target)).await? }.await {
         Ok(far) => far,
         Err(error) => {
             return near
@@ -70,9 +91,17 @@ async fn carry(near: TcpStream, limit: Duration) -> io::Result<()> {
                 .await;
         }
     };
-    far.set_nodelay(true)?;
-    set_timeout(far.as_fd(), limit)?;
     near.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?;
+    join(near, far, limit).await
+}
+
+/// `near` is the server, `far` another machine.
+async fn join(mut near: BufReader<TcpStream>, mut far: TcpStream, limit: Duration) -> io::Result<()> {
+    near.get_ref().set_nodelay(true)?;
+    far.set_nodelay(true)?;
+    if !limit.is_zero() {
+        set_timeout(far.as_fd(), limit)?;
+    }
     copy_bidirectional_with_sizes(&mut near, &mut far, BUFFER, BUFFER)
         .await
         .map(drop)

@@ -5,13 +5,16 @@
 //! data: a killed process loses nothing that it had given to the kernel. For machines that are lost altogether see [`keep_timeouts`].
 
 use std::future::pending;
+use std::net::IpAddr;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use clap::Args;
+use futures_util::future::try_join_all;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
-use crate::cli::child::{Relay, Stillness, can_borrow, ended, keep_timeouts, start, stop};
+use crate::cli::child::{Relay, Stillness, can_borrow, ended, front, keep_timeouts, start, stop};
 use crate::output::{Console, Exit};
 
 /// Between looks at the server.
@@ -23,6 +26,12 @@ pub(super) struct ServeOptions {
     /// A machine that acknowledges nothing for so long is taken for lost, in seconds: connections to it are ended; 0: never
     #[arg(long, value_name = "SECONDS", default_value_t = 2)]
     peer_timeout: u32,
+    /// In a container: take connections at this address for a master with `-ip.bind=127.0.0.1`, so that it notices lost machines too
+    #[arg(long, value_name = "IP", requires = "ports")]
+    front: Option<IpAddr>,
+    /// The ports for --front, for example 9333,19333
+    #[arg(long, value_name = "PORTS", value_delimiter = ',', requires = "front")]
+    ports: Vec<u16>,
     /// The server's own command line, for example `weed volume -dir=/srv/volumes`
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<String>,
@@ -30,22 +39,35 @@ pub(super) struct ServeOptions {
 
 /// Runs the server until it ends or is told to.
 pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Result<Exit> {
+    let limit = Duration::from_secs(options.peer_timeout.into());
+    let fronts = options
+        .ports
+        .iter()
+        .filter_map(|port| Some(front((options.front?, *port).into(), limit)));
+    tokio::select! {
+        Err(error) = try_join_all(fronts) => Err(error).context("listening at --front; the server needs `-ip.bind=127.0.0.1`"),
+        exit = relayed(console, &options, limit) => exit,
+    }
+}
+
+/// Runs it behind a relay if its sockets cannot be borrowed.
+async fn relayed(console: Console, options: &ServeOptions, limit: Duration) -> anyhow::Result<Exit> {
     if options.peer_timeout == 0 || can_borrow() {
-        return attend(console, &options, &[]).await;
+        return attend(console, options, &[]).await;
     }
     if [Relay::VARIABLE, "https_proxy"]
         .into_iter()
         .any(|name| std::env::var_os(name).is_some())
     {
         console.remark("a lost machine will hold this server up for a minute: allow the system call pidfd_getfd, or unset HTTPS_PROXY");
-        return attend(console, &options, &[]).await;
+        return attend(console, options, &[]).await;
     }
     let relay = Relay::bind().await?;
     let environment = [(Relay::VARIABLE, relay.url()?)];
     console.remark("the server's sockets cannot be borrowed here, so its calls over gRPC go through this process");
     tokio::select! {
-        never = relay.serve(Duration::from_secs(options.peer_timeout.into())) => match never {},
-        exit = attend(console, &options, &environment) => exit,
+        never = relay.serve(limit) => match never {},
+        exit = attend(console, options, &environment) => exit,
     }
 }
 
