@@ -1,6 +1,7 @@
 """Starts the writers, and holds what they were told against what is there."""
 import json
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -10,7 +11,7 @@ import redis
 import yaml
 
 from . import quorate
-from .cluster import NODES, STATE, apply, parse, rolled_out, run, say, until
+from .cluster import NODES, STATE, apply, kubectl, parse, rolled_out, run, say, until
 
 engines = ["mariadb", "service"]
 
@@ -82,7 +83,9 @@ def present(engine, keys):
         return {key for key, value in zip(keys, values) if key == value}
     if engine == "s3":
         store = s3()
-        return {key for key in keys if store.get_object("ledger", key).data.decode() == key}
+        with ThreadPoolExecutor(8) as pool:
+            values = pool.map(lambda key: store.get_object("ledger", key).data.decode(), keys)
+        return {key for key, value in zip(keys, values) if key == value}
     return {key for key, in sql("BEGIN", "SELECT id FROM app.ledger")}
 
 
@@ -117,4 +120,5 @@ def watched(hit=(), may_fail=()):
 
 
 def nothing_was_lost_in_the_whole_run():
+    kubectl("delete daemonset -n apps writer")
     account(spared=[])
