@@ -12,7 +12,7 @@ proof=$(cd "$(dirname "$0")" && pwd)
 . "$proof/lab/lib.sh"
 [ $# -gt 0 ] || set -- tier
 if [ "$(id -u)" != 0 ] || [ ! -d /sys/fs/cgroup/freezer ] || ! unshare --net --mount --pid --fork true; then
-  echo "the cluster needs root, namespaces and cgroup v1 (boot with systemd.unified_cgroup_hierarchy=0)" >&2
+  echo "the cluster needs root, namespaces and cgroup v1 with one mount per controller" >&2
   exit 1
 fi
 "$here/setup.sh" "$@"
