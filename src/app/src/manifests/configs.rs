@@ -24,8 +24,6 @@ const FIRST_SERVER_ID: u32 = 11;
 const SECRETS: &str = "/etc/quorate/secrets";
 /// Days that a router's certificate lasts.
 const ROUTER_DAYS: u32 = 7;
-/// An election of SeaweedFS's masters and what follows takes up to 30 s here. Most clients give up after 60.
-const S3_WAIT_MS: u64 = 55_000;
 
 fn any(port: u16) -> std::net::SocketAddr {
     ([0, 0, 0, 0], port).into()
@@ -214,7 +212,6 @@ pub(super) fn router(answers: &Answers, cluster: &str, beside: bool) -> quorate_
             let [gateways, filers] = seaweedfs::gateways(answers);
             quorate_router::S3Side {
                 filers,
-                wait_ms: S3_WAIT_MS,
                 cache: routers::cache(answers, beside),
                 spool_dir: Some(PathBuf::from(routers::SPOOL)),
                 ..quorate_router::S3Side::usual(gateways, listen(8333))
