@@ -1,14 +1,75 @@
 //! Doors that cannot be reached, or do not answer.
 
 use std::fs;
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
 
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable as _;
-use quorate_chaos::lab::ClusterStatus;
+use quorate_chaos::lab::{ClusterStatus, Lab};
 use quorate_chaos::nemesis;
+use quorate_chaos::wire::{Login, Session};
 use quorate_model::RouterReport;
 
 use super::{Alone, RECOVERY};
+
+/// Tells the supervisors addresses of these nodes' doors at which nobody listens.
+fn misdeclare(lab: &Lab, nodes: &[String]) {
+    for id in ["s1", "s2", "s3"] {
+        let path = lab.dir().join(format!("conf/{id}.yaml"));
+        let mut text = fs::read_to_string(&path).unwrap();
+        let config: quorate_supervisor::Config = serde_saphyr::from_str(&text).unwrap();
+        for (nth, node) in (1..).zip(nodes) {
+            let door = &config.clusters.values().next().unwrap().nodes[node].door;
+            text = text.replace(door, &format!("127.0.0.{nth}:9"));
+        }
+        fs::write(&path, text).unwrap();
+        nemesis::kill_supervisor(lab, id).unwrap();
+    }
+}
+
+/// Scenario: The replicas cannot connect to each other. The forecast says before any failure that nobody could take over.
+#[test]
+fn replicas_that_cannot_reach_each_other_are_no_successors() {
+    let alone = Alone::up(&[]);
+    misdeclare(&alone.lab, &alone.lab.status().unwrap().ack_set);
+    alone
+        .lab
+        .must_say(
+            &["doctor"],
+            "nobody could acknowledge the next primary's writes",
+            RECOVERY,
+        )
+        .unwrap();
+}
+
+/// Scenario: Clients of `tunnel` and `ro` forge their address with a PROXY header, or log in with Quorate's own accounts.
+#[test]
+fn clients_can_neither_forge_their_address_nor_use_internal_accounts() {
+    let alone = Alone::up(&[]);
+    let router = alone.lab.info().unwrap().routers.swap_remove(0);
+    for address in [router.tunnel, router.ro] {
+        let mut forger = TcpStream::connect(&address).unwrap();
+        forger.set_read_timeout(Some(RECOVERY)).unwrap();
+        forger.write_all(b"PROXY TCP4 10.0.0.1 10.0.0.2 1 2\r\n").unwrap();
+        let mut said = Vec::new();
+        forger.read_to_end(&mut said).unwrap();
+        let said = String::from_utf8_lossy(&said);
+        assert!(said.contains("a PROXY header is accepted from"), "{said}");
+        for user in ["quorate_router", "quorate_agent", "'quorate_repl'"] {
+            let login = Login {
+                address: address.clone(),
+                user: user.to_owned(),
+                password: "any".to_owned(),
+                database: None,
+                caps: 0,
+                collation: None,
+            };
+            let refused = Session::open(&login).map(drop).unwrap_err().to_string();
+            assert!(refused.contains("Quorate's own"), "{refused}");
+        }
+    }
+}
 
 /// It looked healthy, was elected, and stayed elected for good while no replica could acknowledge.
 ///
@@ -18,14 +79,7 @@ async fn a_node_with_an_unreachable_door_is_reported_and_does_not_stay_elected()
     let alone = Alone::up(&[]);
     let lab = &alone.lab;
     let hidden = lab.status().unwrap().ack_set.swap_remove(0);
-    for id in ["s1", "s2", "s3"] {
-        let path = lab.dir().join(format!("conf/{id}.yaml"));
-        let text = fs::read_to_string(&path).unwrap();
-        let config: quorate_supervisor::Config = serde_saphyr::from_str(&text).unwrap();
-        let door = &config.clusters.values().next().unwrap().nodes[&hidden].door;
-        fs::write(&path, text.replace(door, "127.0.0.1:9")).unwrap();
-        nemesis::kill_supervisor(lab, id).unwrap();
-    }
+    misdeclare(lab, std::slice::from_ref(&hidden));
     lab.must_say(
         &["status"],
         &format!("cannot connect to {hidden} at 127.0.0.1:9"),
@@ -57,7 +111,7 @@ async fn a_node_with_an_unreachable_door_is_reported_and_does_not_stay_elected()
 
 /// It waited for as long as the replica was frozen.
 ///
-/// Scenario: A replica freezes with its agent just before a read is sent to it. Another server answers.
+/// Scenario: A replica freezes with its agent while it carries out a read. Another server answers.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_read_at_a_frozen_replica_is_answered_elsewhere() {
     read_at_frozen_replica(&[]).await;
@@ -68,24 +122,32 @@ async fn a_read_at_a_frozen_replica_is_answered_elsewhere() {
 async fn read_at_frozen_replica(frozen_supervisors: &[&str]) {
     let alone = Alone::up(&[]);
     let mut conn = Conn::new(alone.options()).await.unwrap();
+    let mut replicas = Vec::new();
+    for node in alone.lab.status().unwrap().ack_set {
+        replicas.push((alone.past_the_door(&node).await, node));
+    }
+    let is_frozen = std::cell::Cell::new(false);
     let reading = async {
-        let replica = loop {
-            conn.query_drop("SELECT 1").await.unwrap();
-            let route: Vec<(String, String)> = conn.query("EXPLAIN ROUTE SELECT 1").await.unwrap();
-            let (_, target) = route.iter().find(|(item, _)| item == "target").unwrap();
-            if let Some(replica) = target.strip_prefix("replica ") {
-                break replica.split([',', ' ']).next().unwrap().to_owned();
+        while !is_frozen.get() {
+            conn.query_drop("SELECT SLEEP(3)").await.unwrap();
+        }
+    };
+    let freezing = async {
+        let begun = "SELECT 1 FROM information_schema.processlist WHERE state = 'User sleep' AND time_ms < 1000";
+        let busy = 'search: loop {
+            for (direct, node) in &mut replicas {
+                if direct.query_first::<u8, _>(begun).await.unwrap().is_some() {
+                    break 'search node.clone();
+                }
             }
-            tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+            tokio::time::sleep(std::time::Duration::from_millis(50)).await;
         };
         for supervisor in frozen_supervisors {
             nemesis::freeze_supervisor(&alone.lab, supervisor).unwrap();
         }
-        nemesis::freeze(&alone.lab, &replica).unwrap();
-        // The router may choose the other replica for some of them.
-        for _ in 0..20 {
-            conn.query_drop("SELECT 1").await.unwrap();
-        }
+        nemesis::freeze(&alone.lab, &busy).unwrap();
+        is_frozen.set(true);
     };
-    assert!(tokio::time::timeout(RECOVERY, reading).await.is_ok(), "a read hangs");
+    let ended = tokio::time::timeout(RECOVERY, async { tokio::join!(reading, freezing) }).await;
+    assert!(ended.is_ok(), "a read hangs; a replica is frozen: {}", is_frozen.get());
 }

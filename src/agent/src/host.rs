@@ -3,4 +3,5 @@
 pub(crate) mod health;
 pub(crate) mod links;
 pub(crate) mod memory;
+pub(crate) mod peers;
 pub(crate) mod signals;

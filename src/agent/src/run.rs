@@ -22,6 +22,7 @@ use crate::error::Error;
 use crate::host::health;
 use crate::host::links::{Frame, Link};
 use crate::host::memory;
+use crate::host::peers::Peers;
 use crate::host::signals::Signals;
 use crate::mariadb::door::{Gate, Listener, Passwords, Searches, room_to_wait};
 use crate::mariadb::feed::{Answers, Caller, OwnServer, Relay, Stream};
@@ -68,6 +69,7 @@ pub async fn run(config: Config, shutdown: CancellationToken) -> Result<(), Erro
             node: NodeId::new(config.node.as_str()),
         },
         tls,
+        peers: Arc::default(),
         events,
         tasks: TaskTracker::new(),
         stop: CancellationToken::new(),
@@ -76,6 +78,7 @@ pub async fn run(config: Config, shutdown: CancellationToken) -> Result<(), Erro
     let _stop_at_the_end = agent.stop.clone().drop_guard();
     agent.spawn(agent.signals(signals, shutdown));
     agent.spawn(keep_fresh(agent.tls.clone(), agent.stop.clone()));
+    agent.spawn(agent.peers.clone().run(agent.stop.clone()));
     let (disk, asked) = mpsc::channel(1);
     watch_disk(agent.config.server.home.clone(), asked, agent.events.clone()).map_err(Error::DiskProbe)?;
     let shell = agent.assemble(server, secrets, listeners, disk);
@@ -93,6 +96,7 @@ struct Agent {
     config: Config,
     caller: Caller,
     tls: Arc<Tls>,
+    peers: Arc<Peers>,
     events: mpsc::Sender<Event>,
     tasks: TaskTracker,
     stop: CancellationToken,
@@ -166,6 +170,7 @@ impl Agent {
             reports,
             answers,
             said,
+            peers: self.peers.clone(),
             disk,
             boot: None,
             own: Vec::new(),
@@ -254,6 +259,7 @@ impl Agent {
                 caller: self.caller.clone(),
                 reports: frames.clone(),
                 events: self.events.clone(),
+                peers: self.peers.clone(),
                 renewed: self.tls.changes(),
             };
             self.spawn(link.run(self.stop.clone()));

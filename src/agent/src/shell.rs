@@ -11,6 +11,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
 use crate::host::links::Frame;
+use crate::host::peers::Peers;
 use crate::mariadb::door::Gate;
 use crate::mariadb::feed::Stream;
 use crate::mariadb::machine::{Durable, Effect, Event, Job, Machine, Probe, Step, StepResult, Target};
@@ -35,6 +36,7 @@ pub(crate) struct Shell {
     pub(crate) reports: watch::Sender<Option<Frame>>,
     pub(crate) answers: mpsc::Sender<FailsafeGrant>,
     pub(crate) said: watch::Sender<Option<AgentReport>>,
+    pub(crate) peers: Arc<Peers>,
     pub(crate) disk: mpsc::Sender<()>,
     pub(crate) boot: Option<Boot>,
     /// Events that effects caused here, taken before anything from outside.
@@ -156,7 +158,8 @@ impl Shell {
         }
     }
 
-    fn report(&mut self, report: AgentReport) {
+    fn report(&mut self, mut report: AgentReport) {
+        report.unreachable = self.peers.dials.unreachable(Clock.now());
         // Also while somebody has made it read-only by hand: that ends in a moment.
         let serves = matches!(report.progress, Progress::Serving { .. });
         let role = match (&report.door, &report.progress) {

@@ -17,6 +17,7 @@ pub mod binlog;
 mod chain;
 pub mod client;
 pub mod clock;
+pub mod dials;
 pub mod enrolment;
 pub mod files;
 pub mod link;

@@ -1,6 +1,7 @@
 //! Frames between the roles: a big-endian `u32` length and that many bytes of JSON.
 
 use std::any::type_name;
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -125,6 +126,8 @@ pub enum FromSupervisor {
     Routes(RouteTable),
     /// To an agent or a router: the renewal of its certificate, as PEM.
     Certificate(String),
+    /// To an agent: `host:port` of every node's door, so that it can tell which of them it cannot reach.
+    Doors(BTreeMap<NodeId, String>),
 }
 
 /// First frame of a connection to a door.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use quorate_api::link::{FromSupervisor, LinkError, encode};
-use quorate_model::{ClusterId, Moment, RouteTable, Seen, State, SupervisorId, Tier, VoterView};
+use quorate_model::{ClusterId, Moment, NodeId, RouteTable, Seen, State, SupervisorId, Tier, VoterView};
 use tokio::sync::watch;
 use tracing::{info, warn};
 
@@ -42,6 +42,8 @@ pub(crate) struct Listed {
     pub(crate) name: String,
     /// Declared nodes.
     pub(crate) nodes: BTreeSet<String>,
+    /// `host:port` of the agreed nodes' doors.
+    pub(crate) doors: BTreeMap<NodeId, String>,
     /// Routers, if they are declared.
     pub(crate) routers: Option<BTreeSet<String>>,
     /// What its routers follow.
@@ -197,6 +199,11 @@ impl Lanes {
             let listed = Listed {
                 name: spec.name.clone(),
                 nodes: nodes.map(ToString::to_string).collect(),
+                doors: spec
+                    .nodes
+                    .iter()
+                    .map(|(id, node)| (id.clone(), node.door.clone()))
+                    .collect(),
                 routers: lane.routers.clone(),
                 routes: lane.routes.subscribe(),
             };

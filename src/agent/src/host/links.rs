@@ -16,6 +16,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_util::sync::CancellationToken;
 
+use super::peers::Peers;
 use crate::mariadb::feed::Caller;
 use crate::mariadb::machine::Event;
 use quorate_api::chain;
@@ -33,6 +34,7 @@ pub(crate) struct Link {
     pub(crate) caller: Caller,
     pub(crate) reports: watch::Receiver<Option<Frame>>,
     pub(crate) events: mpsc::Sender<Event>,
+    pub(crate) peers: Arc<Peers>,
     /// Our certificate was replaced: supervisors shall see the new one.
     pub(crate) renewed: watch::Receiver<()>,
 }
@@ -105,6 +107,11 @@ impl Link {
                     FromSupervisor::Lease(grant) => Event::Lease(grant),
                     FromSupervisor::Certificate(pem) => {
                         tls.adopt(&pem);
+                        continue;
+                    }
+                    FromSupervisor::Doors(mut doors) => {
+                        doors.remove(&self.caller.node);
+                        self.peers.doors.send_replace(doors);
                         continue;
                     }
                     FromSupervisor::Routes(_) => continue,

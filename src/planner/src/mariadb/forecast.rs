@@ -5,6 +5,7 @@ use std::time::Duration;
 use quorate_model::{Forecast, NodeId, Phase, ServerFacts};
 
 use super::elect::rank;
+use super::reach::cut;
 use super::readiness::{Readiness, applying, is_sound, obstacle, readiness};
 use super::safe::grounds;
 use super::view::{View, facts, ms};
@@ -14,7 +15,7 @@ const COMES_BACK_WITHIN: Duration = Duration::from_secs(10);
 
 /// Who would take over, or why nobody would. In a pause nobody does, whoever could.
 pub(crate) fn forecast(view: &View<'_>) -> Forecast {
-    let able = able(view);
+    let able = despite_cuts(view, able(view));
     let Some(pause) = &view.state.paused else {
         return able;
     };
@@ -29,6 +30,31 @@ pub(crate) fn forecast(view: &View<'_>) -> Forecast {
             "paused by {}: nobody takes over until {end}; then: {}",
             pause.by, able.note
         ),
+        ..able
+    }
+}
+
+/// A successor that no other node can connect to is elected all the same, and given up since nobody acknowledges.
+fn despite_cuts(view: &View<'_>, able: Forecast) -> Forecast {
+    let isolation = |node: &NodeId| {
+        let witnesses = view
+            .others()
+            .filter(|other| *other != node && there(view, other).is_some());
+        let cuts: Option<Vec<String>> = witnesses.map(|witness| cut(view, witness, node)).collect();
+        cuts?.pop().filter(|_| !view.degrades())
+    };
+    let Some(why) = able.successor.as_ref().and_then(isolation) else {
+        return able;
+    };
+    let mut others = alternatives(view).into_iter().map(|(node, _)| node);
+    let successor = others.find(|node| isolation(node).is_none()).cloned();
+    let note = match &successor {
+        Some(node) => format!("{node} would take over, some seconds late: {why}"),
+        None => format!("nobody could acknowledge the next primary's writes: {why}; check the firewalls between them"),
+    };
+    Forecast {
+        successor,
+        note,
         ..able
     }
 }

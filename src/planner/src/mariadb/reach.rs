@@ -1,6 +1,8 @@
 //! Whether others can reach a node's door. Its agent dials the supervisors, so it looks healthy behind a firewall or under a wrong address.
 //!
-//! This only orders candidates that are safe anyway.
+//! This only orders candidates that are safe anyway, and tells people.
+
+use std::time::Duration;
 
 use quorate_model::{EpochRecord, NodeId, RouterReport};
 
@@ -10,6 +12,15 @@ use super::view::View;
 pub(crate) const NO_STREAM: &str = "no stream from the candidate";
 /// Routers whose word is taken; there may be thousands.
 const ROUTERS_ASKED: usize = 16;
+/// Within this time every agent has tried the door of a node that came back.
+const TRIED_WITHIN: Duration = Duration::from_secs(8);
+
+/// That one node cannot connect to another although both are there, in words.
+pub(crate) fn cut(view: &View<'_>, from: &NodeId, to: &NodeId) -> Option<String> {
+    let why = view.fresh(from)?.unreachable.get(to)?;
+    let link = view.fresh(to).and_then(|_| view.seen.links.get(to))?;
+    (view.now.since(link.since) > TRIED_WITHIN).then(|| format!("{from} cannot connect to {to} at {why}"))
+}
 
 /// Why most routers cannot reach the node, if so.
 pub(crate) fn unreachable<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a str> {

@@ -64,3 +64,23 @@ fn candidates_that_no_replica_reaches_are_tried_once_each_and_then_rarely() {
     unreached(&mut scene, "m3", "m2", 60_000);
     assert!(scene.plan().begins().is_some());
 }
+
+/// The forecast named a successor whom nobody could have acknowledged.
+#[test]
+fn the_forecast_knows_of_a_cut_between_replicas() {
+    let mut scene = Scene::open();
+    scene.pass(10_000);
+    scene.refresh();
+    assert_eq!(scene.plan().forecast.successor, Some(node("m2")));
+    for (from, to, successor) in [("m3", "m2", Some("m3")), ("m2", "m3", None)] {
+        scene.again(from, |report| {
+            report.unreachable = [(node(to), "timed out".to_owned())].into()
+        });
+        let forecast = scene.plan().forecast;
+        assert_eq!(forecast.successor, successor.map(node));
+        assert!(forecast.note.contains("m3 cannot connect to m2"), "{}", forecast.note);
+    }
+    // It has only just come back.
+    scene.seen.links.get_mut(&node("m2")).unwrap().since = scene.now;
+    assert_eq!(scene.plan().forecast.successor, Some(node("m2")));
+}

@@ -10,6 +10,7 @@ use std::time::Duration;
 use quorate_api::backoff::Backoff;
 use quorate_api::chain;
 use quorate_api::clock::Clock;
+use quorate_api::dials::Dials;
 use quorate_api::link::{self, FromSupervisor, Hello, LinkError, PROTOCOL, Peer, ToSupervisor, Welcome};
 use quorate_api::tls::{Role, Tls, TlsError, server_name};
 use quorate_model::{ClusterId, RouteTable, RouterId, RouterReport, SupervisorId};
@@ -25,7 +26,6 @@ use tokio_util::task::TaskTracker;
 
 use crate::Config;
 use crate::config::Live;
-use crate::core::dials::Dials;
 use crate::core::metrics::Metrics;
 use crate::core::socket;
 
@@ -56,9 +56,9 @@ struct Link {
     tables: mpsc::Sender<RouteTable>,
     reports: watch::Receiver<Option<RouterReport>>,
     metrics: Arc<Metrics>,
-    /// Our certificate was replaced.
     dials: Arc<Dials>,
     identity: Arc<Tls>,
+    /// Our certificate was replaced.
     renewed: watch::Receiver<()>,
 }
 
@@ -232,7 +232,9 @@ async fn receive(
             }
             Ok(FromSupervisor::Routes(table)) => return Broken::ForeignTable(table.cluster),
             Ok(FromSupervisor::Certificate(pem)) => identity.adopt(&pem),
-            Ok(FromSupervisor::Order(_) | FromSupervisor::Lease(_)) => return Broken::NotForUs,
+            Ok(FromSupervisor::Order(_) | FromSupervisor::Lease(_) | FromSupervisor::Doors(_)) => {
+                return Broken::NotForUs;
+            }
             Err(error) => return Broken::Talk(error),
         }
     }

@@ -6,7 +6,6 @@ pub(crate) mod admin;
 pub(crate) mod balance;
 pub(crate) mod client_tls;
 pub(crate) mod connections;
-pub(crate) mod dials;
 pub(crate) mod driver;
 pub(crate) mod fleet_metrics;
 pub(crate) mod handover;

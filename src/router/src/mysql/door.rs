@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::clock::Clock;
+use quorate_api::dials::Dials;
 use quorate_api::link::{self, DoorHello, DoorWelcome, LinkError, LoginAs, PROTOCOL, Purpose, RefusalCode};
 use quorate_api::tls::{Role, TlsError, server_name};
 use quorate_model::{ClusterId, Endpoint, Epoch, RouterId};
@@ -14,7 +15,6 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::config::Live;
-use crate::core::dials::Dials;
 use crate::core::metrics::DoorFailure;
 use crate::core::route::Access;
 use crate::core::sealed::{self, Sealed};

@@ -108,6 +108,7 @@ mod tests {
         Listed {
             name: "test".to_owned(),
             nodes: [node.to_owned()].into(),
+            doors: [].into(),
             routers: Some(["r1".to_owned()].into()),
             routes: watch::channel(None).1,
         }

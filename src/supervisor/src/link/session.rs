@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use arc_swap::ArcSwap;
 use bytes::Bytes;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
@@ -11,17 +12,20 @@ use quorate_api::tls::{PeerName, Role};
 use quorate_model::{ClusterId, LeaseGrant, Order};
 use tokio::io::{AsyncRead, AsyncWrite, split};
 use tokio::sync::{mpsc, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, interval_at, sleep, timeout};
 
 use super::fanout::Subscribers;
 use super::outlet::{End, Outlet};
 use super::{Gate, LinkEvent, Outbox};
 use crate::core::Input;
+use crate::lanes::Directory;
 
 /// A peer that says nothing for so long is gone; agents, routers and supervisors all speak several times a second.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 /// How often a link that stands is checked for a certificate that is due.
 const RENEW_EVERY: Duration = Duration::from_hours(1);
+/// How often an agent is told where the other nodes are.
+const DOORS_EVERY: Duration = Duration::from_secs(10);
 
 /// What is to be sent to a peer. The newest wins.
 #[derive(Debug)]
@@ -32,6 +36,8 @@ pub(super) enum Sources {
         orders: watch::Receiver<Option<Order>>,
         /// How long its primary may write.
         leases: watch::Receiver<Option<LeaseGrant>>,
+        /// Where the other nodes are.
+        directory: Arc<ArcSwap<Directory>>,
     },
     /// To the router on the connection with this number.
     Routes(Arc<Subscribers>, u64),
@@ -48,6 +54,7 @@ pub(super) fn queues(role: Role, id: u64, cluster: &ClusterId, gate: &Gate) -> (
             let sources = Sources::Orders {
                 orders: ordered,
                 leases: leased,
+                directory: gate.rules.clusters.clone(),
             };
             (Some(Outbox { orders, leases }), sources)
         }
@@ -78,7 +85,7 @@ pub(super) async fn run(
     // Neither direction survives the other, so a frame cut in half by the end of the race harms nothing.
     let mut race = FuturesUnordered::from_iter([
         read((cluster, peer), from, core).boxed(),
-        write(&to, sources).boxed(),
+        write(&to, cluster, sources).boxed(),
         renew(&to, renewal).boxed(),
         to.failed().boxed(),
         ended.boxed(),
@@ -129,19 +136,29 @@ fn speaks_for(peer: &PeerName, frame: &ToSupervisor) -> bool {
     role == peer.role && name == peer.name
 }
 
-async fn write(to: &Arc<Outlet>, sources: Sources) -> End {
+async fn write(to: &Arc<Outlet>, cluster: &ClusterId, sources: Sources) -> End {
     match sources {
-        Sources::Orders { mut orders, mut leases } => loop {
-            let news = tokio::select! {
-                biased;
-                Ok(()) = orders.changed() => orders.borrow_and_update().clone().map(FromSupervisor::Order),
-                Ok(()) = leases.changed() => leases.borrow_and_update().clone().map(FromSupervisor::Lease),
-                else => break,
-            };
-            if let Err(error) = send(to, news).await {
-                return error.into();
+        Sources::Orders {
+            mut orders,
+            mut leases,
+            directory,
+        } => {
+            let mut due = interval_at(Instant::now() + DOORS_EVERY, DOORS_EVERY);
+            loop {
+                let news = tokio::select! {
+                    biased;
+                    ordered = orders.changed() => match ordered {
+                        Ok(()) => orders.borrow_and_update().clone().map(FromSupervisor::Order),
+                        Err(_) => break,
+                    },
+                    Ok(()) = leases.changed() => leases.borrow_and_update().clone().map(FromSupervisor::Lease),
+                    _ = due.tick() => directory.load().get(cluster).map(|listed| FromSupervisor::Doors(listed.doors.clone())),
+                };
+                if let Err(error) = send(to, news).await {
+                    return error.into();
+                }
             }
-        },
+        }
         Sources::Routes(subscribers, id) => subscribers.serve(id, to.clone()).await,
         Sources::Nothing => std::future::pending().await,
     }

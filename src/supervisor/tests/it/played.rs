@@ -124,6 +124,7 @@ fn pristine(node: &str, server_id: u32) -> AgentReport {
         alike: BTreeMap::new(),
         version: None,
         data_bytes: 0,
+        unreachable: [].into(),
         rebuild: None,
     }
 }
@@ -156,7 +157,7 @@ impl Agent {
                         match frame {
                             FromSupervisor::Order(order) => self.obey(&order),
                             FromSupervisor::Lease(_) => *self.leases.lock().unwrap() += 1,
-                            FromSupervisor::Routes(_) | FromSupervisor::Certificate(_) => {}
+                            FromSupervisor::Routes(_) | FromSupervisor::Certificate(_) | FromSupervisor::Doors(_) => {}
                         }
                     }
                 };

@@ -1,4 +1,4 @@
-//! Which doors this router cannot reach. Agents dial the supervisors, so only routers and replicas notice a wrong address or a firewall.
+//! Which doors this router or agent cannot reach. Agents dial the supervisors, so those do not notice a wrong address or a firewall.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -8,12 +8,12 @@ use quorate_model::{Moment, NodeId};
 
 /// Dials must fail for so long. A node that is lost leaves the route table sooner.
 const FAILING_MIN: Duration = Duration::from_secs(3);
-/// A door that was not dialled for longer is not in the route table any more.
+/// A door that was not dialled for longer is of no interest any more.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(8);
 
 /// Dials that failed in a row, by node.
 #[derive(Debug, Default)]
-pub(crate) struct Dials(Mutex<BTreeMap<NodeId, Failing>>);
+pub struct Dials(Mutex<BTreeMap<NodeId, Failing>>);
 
 #[derive(Debug)]
 struct Failing {
@@ -24,7 +24,7 @@ struct Failing {
 
 impl Dials {
     /// Notes a dial; `failure` is none if the door answered, even with a refusal.
-    pub(crate) fn note(&self, node: &NodeId, failure: Option<String>, now: Moment) {
+    pub fn note(&self, node: &NodeId, failure: Option<String>, now: Moment) {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let before = all.remove(node);
         if let Some(why) = failure {
@@ -34,7 +34,7 @@ impl Dials {
     }
 
     /// The nodes that cannot be reached, with the last error.
-    pub(crate) fn unreachable(&self, now: Moment) -> BTreeMap<NodeId, String> {
+    pub fn unreachable(&self, now: Moment) -> BTreeMap<NodeId, String> {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|_, failing| now.since(failing.last) < FORGOTTEN_AFTER);
         let lasting = all

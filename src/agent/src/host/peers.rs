@@ -1,0 +1,48 @@
+//! Tries the other nodes' doors. Replicas do not talk to each other, so a firewall between them would first show in a failover.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_api::clock::Clock;
+use quorate_api::dials::Dials;
+use quorate_model::NodeId;
+use tokio::net::TcpStream;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+/// Between two rounds.
+const EVERY: Duration = Duration::from_secs(3);
+/// For one connection, the name's lookup included.
+const CONNECT_MAX: Duration = Duration::from_secs(2);
+
+/// The other nodes.
+#[derive(Debug, Default)]
+pub(crate) struct Peers {
+    /// `host:port` of their doors, as a supervisor has told them last.
+    pub(crate) doors: watch::Sender<BTreeMap<NodeId, String>>,
+    pub(crate) dials: Dials,
+}
+
+impl Peers {
+    /// Until `stop`.
+    pub(crate) async fn run(self: Arc<Self>, stop: CancellationToken) {
+        while stop.run_until_cancelled(self.round()).await.is_some() {}
+    }
+
+    async fn round(&self) {
+        sleep(EVERY).await;
+        let doors = self.doors.borrow().clone();
+        let tries = doors.into_iter().map(|(node, door)| async move {
+            let connected = timeout(CONNECT_MAX, TcpStream::connect(&door)).await;
+            let error = connected.map_or_else(|late| Some(io::Error::from(late)), Result::err);
+            (node, error.map(|error| format!("{door}: {error}")))
+        });
+        for (node, failure) in JoinSet::from_iter(tries).join_all().await {
+            self.dials.note(&node, failure, Clock.now());
+        }
+    }
+}
