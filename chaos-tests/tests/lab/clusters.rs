@@ -105,6 +105,7 @@ async fn a_cluster_is_removed_once_its_agents_are_stopped_and_the_other_goes_on(
         .must_say(&remove, "not supervised any more", RECOVERY)
         .unwrap();
     assert!(alone.lab.of_cluster("billing").must(&["status"]).is_err(), "it is gone");
+    main.must_say(&["doctor"], "config.removed", RECOVERY).unwrap();
     main.wait_healthy(RECOVERY).unwrap();
     main.must(&["switchover"]).unwrap();
 }

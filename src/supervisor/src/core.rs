@@ -13,7 +13,7 @@ use std::time::Duration;
 use quorate_api::clock::Clock;
 use quorate_api::link::ToSupervisor;
 use quorate_api::tls::{PeerName, Role};
-use quorate_model::{ClusterId, DiskSpace, Moment, NodeId, OperationId, VoterView};
+use quorate_model::{ClusterId, DiskSpace, Moment, NodeId, OperationId, RouterId, VoterView};
 use quorate_raft::Node;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{MissedTickBehavior, interval};
@@ -298,6 +298,8 @@ impl Core {
                 metric::links(self.live.len());
                 if let Some(node) = agent(&peer) {
                     self.feed(&cluster, Event::AgentDisconnected { node, reset });
+                } else if peer.role == Role::Router && reset {
+                    self.feed(&cluster, Event::RouterLeft(RouterId::new(&peer.name)));
                 }
             }
             LinkEvent::Frame { cluster, frame } => match frame {

@@ -69,6 +69,8 @@ pub(crate) struct Lanes {
     directory: Arc<ArcSwap<Directory>>,
     /// Clusters that another supervisor has in its file and that have no lane here: who said so last.
     undeclared: BTreeMap<ClusterId, Seen<SupervisorId>>,
+    /// Clusters of this supervisor's file that an operator has removed.
+    removed: Vec<ClusterId>,
     redis: Arc<Board>,
     seaweedfs: Arc<Shown>,
 }
@@ -88,6 +90,7 @@ impl Lanes {
             template,
             directory: Arc::default(),
             undeclared: BTreeMap::new(),
+            removed: Vec::new(),
             redis: Board::new(),
             seaweedfs: Arc::default(),
         };
@@ -113,9 +116,10 @@ impl Lanes {
     /// Begins and ends lanes as agreed, and says whose state has changed.
     pub(crate) fn adopt(&mut self, tier: &Tier, now: Moment) -> Vec<(ClusterId, Arc<State>)> {
         let before = self.all.len();
-        self.all.retain(|id, _| {
+        self.all.retain(|id, lane| {
             let removed = tier.removed.contains_key(id);
-            if removed {
+            if removed && lane.machine.settings().declares.is_some() {
+                self.removed.push(id.clone());
                 warn!(cluster = %id, "removed by an operator; take it out of `clusters`, or give a new one an id of its own");
             }
             !removed
@@ -176,6 +180,11 @@ impl Lanes {
             .iter()
             .filter(move |(_, seen)| now.since(seen.at) < SILENT_AFTER);
         lately.map(|(cluster, seen)| (cluster, &seen.value))
+    }
+
+    /// Clusters that were removed, and are still in this supervisor's file.
+    pub(crate) fn removed(&self) -> impl Iterator<Item = &ClusterId> {
+        self.removed.iter()
     }
 
     /// The clusters.

@@ -28,12 +28,13 @@ mod routes;
 mod understood;
 mod vantage;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_model::{
-    ClusterSpec, DiskSpace, FORMAT, Moment, NodeId, Observations, Plan, Policy, State, SupervisorId, UnixMillis,
+    ClusterSpec, DiskSpace, FORMAT, Moment, NodeId, Observations, Plan, Policy, RouterId, State, SupervisorId,
+    UnixMillis,
 };
 use quorate_planner::Violation;
 
@@ -102,6 +103,8 @@ pub struct Machine {
     sent: BTreeMap<NodeId, Sent>,
     published: Option<Published>,
     rivalry: Rivalry,
+    /// Routers that have closed their link since their last report.
+    left: BTreeSet<RouterId>,
     disk: Option<DiskSpace>,
     disk_hangs: bool,
     outdated: Option<String>,
@@ -135,6 +138,7 @@ impl Machine {
             sent: BTreeMap::new(),
             published: None,
             rivalry: Rivalry::default(),
+            left: BTreeSet::new(),
             disk: None,
             disk_hangs: false,
             outdated: None,
@@ -154,6 +158,7 @@ impl Machine {
             Event::Replaced { peer } => self.rivalry.replaced(now, peer),
             Event::Report(report) => self.report(now, *report, &mut effects),
             Event::RouterReport(report) => self.router_report(now, report, &mut effects),
+            Event::RouterLeft(router) => drop(self.left.insert(router)),
             Event::VoterView(view) => self.voter_view(now, view, &mut effects),
             Event::Disk(space) => (self.disk, self.disk_hangs) = (Some(space), false),
             Event::DiskHangs => self.disk_hangs = true,
@@ -237,6 +242,12 @@ impl Machine {
     #[must_use]
     pub fn rivals(&self, now: Moment) -> Vec<&str> {
         self.rivalry.names(now)
+    }
+
+    /// Whether a router has ended: see [`Event::RouterLeft`].
+    #[must_use]
+    pub fn has_left(&self, router: &RouterId) -> bool {
+        self.left.contains(router)
     }
 
     /// Whether this supervisor leads; see [`Machine::may_act`].

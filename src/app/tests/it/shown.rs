@@ -19,6 +19,7 @@ fn what_does_not_answer_is_not_shown_as_it_was() {
     let replica = before["ack_set"][0].as_str().unwrap();
     a_server_that_hangs(&lab, replica);
     a_heartbeat_that_is_locked(&lab, replica);
+    a_router_that_misses_an_epoch(&lab);
     a_router_that_is_there_twice(&lab);
     // The words of the README, without a reason.
     for verb in [&["pause"][..], &["resume"], &["switchover"]] {
@@ -93,6 +94,18 @@ fn a_heartbeat_that_is_locked(lab: &Lab, replica: &str) {
     });
     assert!(reader.wait().unwrap().success());
     lab.wait("a replica that has caught up", is_whole);
+}
+
+/// `status` ended with 0 while the router's clients could do nothing.
+fn a_router_that_misses_an_epoch(lab: &Lab) {
+    let inventory = lab.inventory();
+    signal(&inventory, "routers", "r1", "-STOP");
+    assert_eq!(ask(lab, &["switchover"]).0, 0);
+    lab.wait("an alarm about r1", |cluster| {
+        cluster["alarms"].to_string().contains("has missed epoch")
+    });
+    signal(&inventory, "routers", "r1", "-CONT");
+    lab.wait("its end", |cluster| is_whole(cluster) && cluster["alarms"][0].is_null());
 }
 
 /// Somebody copied the configuration of a router to another host.

@@ -83,6 +83,7 @@ fn condition(view: &View<'_>, node: &NodeId, report: &AgentReport) -> (NodeState
             let note = exit.clone().unwrap_or_else(|| "server not running".to_owned());
             return (NodeState::Down, note);
         }
+        (_, None) if report.wants_handover => return (NodeState::Down, "its agent was told to stop".to_owned()),
         (_, None) => return (NodeState::Joining, "server starting".to_owned()),
         (_, Some(facts)) => facts,
     };

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_model::{
-    AgentReport, Command, DiskSpace, LeaseGrant, NodeId, OperationId, Order, Reply, RouteTable, RouterReport, State,
-    UnixMillis, VoterView,
+    AgentReport, Command, DiskSpace, LeaseGrant, NodeId, OperationId, Order, Reply, RouteTable, RouterId, RouterReport,
+    State, UnixMillis, VoterView,
 };
 use quorate_planner::Violation;
 
@@ -41,6 +41,8 @@ pub enum Event {
         /// By a reset or an end of file rather than by silence.
         reset: bool,
     },
+    /// A router closed its link: it has ended, and is not cut off.
+    RouterLeft(RouterId),
     /// A new connection took the place of one that was still open. Seen again and again, two processes run under one id.
     Replaced {
         /// The peer's full name, as in its certificate.

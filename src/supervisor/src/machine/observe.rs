@@ -118,6 +118,7 @@ impl Machine {
 
     pub(super) fn router_report(&mut self, now: Moment, report: RouterReport, effects: &mut Vec<Effect>) {
         let router = report.router.clone();
+        self.left.remove(&router);
         let confirmed = report.confirmed;
         // A router that doors do not admit yet waits for that, and an epoch that is about to open waits for those that have a name. Everything
         // else can wait for the next tick: ten thousand routers confirm at the same moment.
@@ -151,6 +152,7 @@ impl Machine {
     fn forget_routers(&mut self, now: Moment) {
         let patience = self.policy().router_patience;
         self.seen.routers.retain(|_, seen| now.since(seen.at) <= patience);
+        self.left.retain(|router| self.seen.routers.contains_key(router));
     }
 
     pub(super) fn view_if_due(&mut self, now: Moment, effects: &mut Vec<Effect>) {

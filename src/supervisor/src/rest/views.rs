@@ -16,7 +16,7 @@ use crate::machine::Machine;
 mod doctor;
 mod status;
 
-pub(super) use doctor::{add_redis, add_seaweedfs, add_undeclared, doctor};
+pub(super) use doctor::{add_redis, add_removed, add_seaweedfs, add_undeclared, doctor};
 pub(super) use status::status;
 
 pub(super) fn epoch(record: &EpochRecord) -> EpochView {

@@ -156,7 +156,7 @@ async fn a_supervisor_whose_disk_hangs_is_reported() {
             let _ = std::fs::remove_file(&self.0);
         }
     }
-    let mut group = Group::new(1);
+    let mut group = Group::new(3);
     group.start();
     group.until("a leader", |_| true).await;
     let (made, pipe) = (
@@ -174,6 +174,12 @@ async fn a_supervisor_whose_disk_hangs_is_reported() {
     let says =
         |doctor: &quorate_api::rest::DoctorView| doctor.cluster.iter().any(|it| it.problem.ends_with("s1 hangs"));
     crate::certificates::until(&group, "the disk hangs", says).await;
+    group
+        .until("an alarm while the others still decide", |status| {
+            let cluster = &status.clusters[0];
+            cluster.quorum && cluster.alarms.iter().any(|it| it.ends_with("s1 hangs"))
+        })
+        .await;
     drop(pipe);
     crate::certificates::until(&group, "it works again", |doctor| !says(doctor)).await;
     group.stop().await;

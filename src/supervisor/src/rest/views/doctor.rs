@@ -69,6 +69,20 @@ pub(in crate::rest) fn add_undeclared<'a>(
     extend(doctor, findings);
 }
 
+/// Clusters that were removed and are still in this supervisor's file.
+pub(in crate::rest) fn add_removed<'a>(doctor: &mut DoctorView, clusters: impl Iterator<Item = &'a ClusterId>) {
+    let findings = clusters.map(|cluster| {
+        found(
+            "config.removed",
+            SeverityView::Notice,
+            format!("cluster `{cluster}` was removed, and is still configured"),
+            "none, unless it is meant to run: it is not supervised",
+            "take it out of the supervisors' `clusters`, or give a new one an id of its own",
+        )
+    });
+    extend(doctor, findings);
+}
+
 /// What is wrong with Redis Clusters.
 pub(in crate::rest) fn add_redis(doctor: &mut DoctorView, clusters: &[RedisStatus]) {
     for cluster in clusters {

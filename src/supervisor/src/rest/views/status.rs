@@ -44,6 +44,8 @@ pub(super) fn cluster(machine: &Machine, plan: &Plan, now: Moment, group: &Group
         api: member.api.clone(),
     });
     let routers = routers(machine, now);
+    let mut running = routers.iter().filter(|it| !machine.has_left(&RouterId::new(&it.id)));
+    let cut_off = running.find_map(|it| stale(it, state.epoch.0));
     ClusterStatus {
         name: spec.name.clone(),
         cluster: spec.cluster.to_string(),
@@ -71,6 +73,7 @@ pub(super) fn cluster(machine: &Machine, plan: &Plan, now: Moment, group: &Group
         held_back: plan.held_back.iter().map(|held| held_back(held, now)).collect(),
         alarms: service(plan.blocked.as_ref(), group, state.paused.is_some())
             .chain(alarms(machine, now))
+            .chain(cut_off)
             .collect(),
     }
 }
@@ -195,6 +198,20 @@ fn worth_a_look(mut routers: Vec<RouterStatus>) -> Vec<RouterStatus> {
     routers
 }
 
+/// A router that was not heard of for longer than this is not there: one of very many speaks every three seconds.
+pub(super) const ROUTER_SILENT_AFTER_MS: u64 = 5_000;
+
+/// A router that does not know the present primary and cannot learn of it, in words.
+pub(super) fn stale(router: &RouterStatus, epoch: u64) -> Option<String> {
+    let (id, ms) = (&router.id, router.silent_ms?);
+    (ms > ROUTER_SILENT_AFTER_MS && router.confirmed? < epoch).then(|| {
+        format!(
+            "router {id} was not heard of for {} s, and has missed epoch {epoch}",
+            ms / 1000
+        )
+    })
+}
+
 /// Two processes under one id, in words.
 pub(super) fn twice(peer: &str) -> String {
     format!("two processes run as {peer}: each ends the other's link, again and again")
@@ -220,7 +237,9 @@ fn service(blocked: Option<&Blocked>, group: &Group, paused: bool) -> impl Itera
         }
         None => why.clone(),
     });
-    powerless.into_iter().chain(blocked)
+    // Without a quorum they are named as its cause.
+    let disks = group.bad_disks.iter().filter(|_| group.view.quorum).cloned();
+    powerless.into_iter().chain(blocked).chain(disks)
 }
 
 /// A supervisor that stands still, in words.

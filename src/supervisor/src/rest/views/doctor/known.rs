@@ -9,9 +9,7 @@ use quorate_api::rest::{
 use quorate_model::{Epoch, GtidSet, HISTORY_DOMAIN};
 
 use super::found;
-
-/// A router that was not heard of for longer than this is not there: one of very many speaks every three seconds.
-const ROUTER_SILENT_AFTER_MS: u64 = 5_000;
+use crate::rest::views::status::{ROUTER_SILENT_AFTER_MS, stale};
 
 /// About the cluster as a whole; its nodes have findings of their own.
 pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
@@ -118,6 +116,10 @@ pub(super) fn of_node(node: &NodeStatus) -> Option<FindingView> {
             "let it catch up; see docs/runbooks/reads-on-primary.md for the usual reasons",
         ),
         NodeStateView::Diverged => ("diverged", "see docs/runbooks/node-diverged.md"),
+        NodeStateView::Rebuilding if trouble.is_some() => (
+            "rebuilding",
+            "mend what ended the last attempt; the next one begins by itself",
+        ),
         NodeStateView::Rebuilding => ("rebuilding", "wait; `quorate status` shows how far it is"),
         NodeStateView::Joining | NodeStateView::Unknown => (
             "joining",
@@ -214,19 +216,16 @@ fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView) -> Option<Find
         held,
         silent_ms,
     } = router;
+    if let Some(problem) = stale(router, epoch) {
+        return Some(found(
+            "router.stale",
+            SeverityView::Warning,
+            problem,
+            "availability: if it still runs, its clients can neither read nor write",
+            "see its log and the network between it and the supervisors; one that is gone for good is forgotten by itself",
+        ));
+    }
     let problem = match (silent_ms, confirmed, held) {
-        (Some(ms), Some(confirmed), _) if *ms > ROUTER_SILENT_AFTER_MS && *confirmed < epoch => {
-            return Some(found(
-                "router.stale",
-                SeverityView::Warning,
-                format!(
-                    "router {id} was not heard of for {} s, and has missed epoch {epoch}",
-                    ms / 1000
-                ),
-                "availability: if it still runs, its clients can neither read nor write",
-                "see its log and the network between it and the supervisors; one that is gone for good is forgotten by itself",
-            ));
-        }
         (None, _, _) => format!("router {id} was not heard of here"),
         (Some(ms), _, _) if *ms > ROUTER_SILENT_AFTER_MS => format!("router {id} was not heard of for {} s", ms / 1000),
         (_, Some(confirmed), _) if phase == PhaseView::Open && *confirmed < epoch => {
