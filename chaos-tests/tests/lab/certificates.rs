@@ -73,6 +73,10 @@ async fn a_primary_whose_certificate_is_revoked_is_replaced() {
         })
         .unwrap();
     alone.goes_on_without_loss(workload).await;
+    for verb in ["status", "doctor"] {
+        let why = format!("{name}.agent.quorate dials with a revoked certificate");
+        alone.lab.must_say(&[verb], &why, RECOVERY).unwrap();
+    }
 }
 
 /// Scenario: Somebody tries API tokens. The log has their address, and not a line for each try.

@@ -221,6 +221,20 @@ impl Tls {
         }
     }
 
+    /// Whether this process's own certificate is on the list of revoked ones.
+    #[must_use]
+    pub fn is_revoked(&self) -> bool {
+        self.chain()
+            .first()
+            .is_some_and(|own| self.current.load().trust.is_revoked(own))
+    }
+
+    /// Revoked certificates with which somebody has dialled this process in the last seconds.
+    #[must_use]
+    pub fn revoked_callers(&self) -> Vec<Certificate> {
+        self.current.load().trust.revoked_callers()
+    }
+
     /// For dialling peers: shows our certificate, verifies theirs. No ALPN; clone and set it for HTTP/2.
     #[must_use]
     pub fn client(&self) -> Arc<ClientConfig> {

@@ -200,8 +200,9 @@ impl Parts {
     }
 
     /// Health, readiness and metrics.
-    pub(crate) fn start_admin(&self, socket: TcpListener) {
+    pub(crate) fn start_admin(&self, socket: TcpListener, tls: Arc<Tls>) {
         let admin = Admin {
+            tls,
             routes: self.route.clone(),
             metrics: self.metrics.clone(),
             clock: self.clock,

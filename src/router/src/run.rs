@@ -167,7 +167,7 @@ impl Router {
             parts.start_s3(side, socket);
         }
         if let Some(socket) = further.admin {
-            parts.start_admin(socket);
+            parts.start_admin(socket, tls.clone());
         }
         parts.start_certificates(tls);
         let successor = tokio::select! {

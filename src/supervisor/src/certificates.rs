@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use quorate_api::clock::Clock;
 use quorate_api::pki::Renewer;
-use quorate_api::rest::{DoctorView, FindingView, SeverityView};
+use quorate_api::rest::{DoctorView, FindingView, SeverityView, StatusView};
 use quorate_api::tls::{Age, Certificate, Life, Role, Tls};
 use quorate_model::UnixMillis;
 use rustls::pki_types::CertificateDer;
@@ -73,10 +73,21 @@ impl Certificates {
 
     /// Adds what is wrong with them to what the doctor says.
     pub(crate) fn complete(&self, mut doctor: DoctorView) -> DoctorView {
-        let found = findings(&self.all(), &self.tls.authorities(), Clock.unix());
+        let mut found = findings(&self.all(), &self.tls.authorities(), Clock.unix());
+        found.extend(self.tls.revoked_callers().iter().map(revoked));
         doctor.worst = found.iter().map(|finding| finding.severity).chain(doctor.worst).max();
         doctor.cluster.extend(found);
         doctor
+    }
+
+    /// Adds the peers that are refused, which would otherwise only read "silent".
+    pub(crate) fn with_alarms(&self, mut status: StatusView) -> StatusView {
+        let refused = self.tls.revoked_callers();
+        for cluster in &mut status.clusters {
+            let ours = refused.iter().filter(|it| it.is_for(&cluster.cluster));
+            cluster.alarms.extend(ours.map(|it| revoked(it).problem));
+        }
+        status
     }
 
     /// Sets the gauges. There may be any number of routers, so of these only the one is told that ends first.
@@ -108,6 +119,21 @@ impl Drop for Shown {
         if shown.get(&self.holder).is_some_and(|(id, _)| *id == self.id) {
             shown.remove(&self.holder);
         }
+    }
+}
+
+fn revoked(certificate: &Certificate) -> FindingView {
+    FindingView {
+        code: "certificate.revoked".to_owned(),
+        severity: SeverityView::Critical,
+        problem: format!(
+            "{} dials with a revoked certificate, and is refused",
+            certificate.holder
+        ),
+        lost_guarantee: "availability: it takes no part".to_owned(),
+        remedy:
+            "if it is yours, stop it or give it a new key with `quorate pki issue`; otherwise a stolen key is in use"
+                .to_owned(),
     }
 }
 

@@ -2,12 +2,12 @@
 //! forgiven: between peers that know each other a date is no attack, and a site that nobody reaches must not stop at night because of one,
 //! or of a clock that a power cut has set back (docs/decisions/0027).
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use quorate_model::UnixMillis;
+use quorate_model::{Moment, UnixMillis};
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::CryptoProvider;
@@ -26,6 +26,8 @@ use crate::log_limit::LogLimit;
 const WRONG_DATES_MAX: usize = 4;
 /// How often the log says that the dates of one peer's certificate are wrong.
 const SAY_EVERY: Duration = Duration::from_secs(3600);
+/// Peers that run dial every second.
+const CALLER_GONE_AFTER: Duration = Duration::from_secs(10);
 
 /// What peers' certificates are judged by.
 pub(super) struct Trust {
@@ -37,6 +39,8 @@ pub(super) struct Trust {
     strict: bool,
     /// Issuer and number of every certificate that was revoked.
     revoked: HashSet<(Vec<u8>, String)>,
+    /// Who has dialled with one of them, and when last; by the holder's name.
+    callers: Mutex<BTreeMap<String, (Moment, Certificate)>>,
     said: LogLimit<String>,
 }
 
@@ -86,6 +90,7 @@ impl Trust {
             clusters,
             strict,
             revoked,
+            callers: Mutex::default(),
             said: LogLimit::new(SAY_EVERY),
         })
     }
@@ -113,9 +118,23 @@ impl Trust {
     ) -> Result<ClientCertVerified, Error> {
         let (first, others) = chain;
         let verify = |at| self.clients.verify_client_cert(first, others, at);
-        let (verified, fits) = forgiving(now, verify)?;
-        self.judge(first, now, fits)?;
-        Ok(verified)
+        let judged =
+            forgiving(now, verify).and_then(|(verified, fits)| self.judge(first, now, fits).map(|()| verified));
+        // Its signature was checked before, so a stranger cannot fill the list.
+        if matches!(judged, Err(Error::InvalidCertificate(CertificateError::Revoked)))
+            && let Ok(certificate) = Certificate::read(std::slice::from_ref(first))
+        {
+            let mut callers = self.callers.lock().unwrap_or_else(PoisonError::into_inner);
+            callers.insert(certificate.holder.to_string(), (Clock.now(), certificate));
+        }
+        judged
+    }
+
+    /// Revoked certificates with which somebody has dialled lately.
+    pub(super) fn revoked_callers(&self) -> Vec<Certificate> {
+        let mut callers = self.callers.lock().unwrap_or_else(PoisonError::into_inner);
+        callers.retain(|_, (at, _)| Clock.now().since(*at) < CALLER_GONE_AFTER);
+        callers.values().map(|(_, certificate)| certificate.clone()).collect()
     }
 
     /// Whether a certificate that was accepted has been revoked since.

@@ -4,6 +4,8 @@ use std::io::Write as _;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use quorate_api::pki::{Authority, Which};
+use quorate_api::tls::{PeerName, Role};
 use serde_json::Value;
 
 use crate::lab::{Lab, is_healthy};
@@ -21,28 +23,31 @@ fn promtool_finds_nothing_to_say_of_any_parts_metrics() {
     for (url, words) in [
         (
             first("supervisors", "api") + "/metrics",
-            [
+            vec![
+                "quorate_voters_reachable 3",
+                "quorate_writes_blocked{cluster=\"lab\"} 0",
+                "quorate_certificate_expiry_timestamp_seconds{holder=\"m1.agent.quorate\"}",
                 "quorate_writable{cluster=\"lab\"} 1",
                 "quorate_node_disk_free_bytes{cluster=\"lab\",node=\"m1\"}",
             ],
         ),
         (
             first("mariadb", "metrics"),
-            ["quorate_agent_disk_free_bytes ", "quorate_agent_promised_epoch 1"],
+            vec!["quorate_agent_disk_free_bytes ", "quorate_agent_promised_epoch 1"],
         ),
         (
             first("routers", "metrics"),
-            ["quorate_router_epoch 1", "quorate_router_replicas{state=\"fit\"}"],
+            vec!["quorate_router_epoch 1", "quorate_router_replicas{state=\"fit\"}"],
         ),
     ] {
         // They follow what they tell of within a second.
-        let mut text = read(&url, &ca);
+        let mut text = read(&url, &ca).unwrap();
         for _ in 0..50 {
             if words.iter().all(|word| text.contains(word)) {
                 break;
             }
             std::thread::sleep(Duration::from_millis(200));
-            text = read(&url, &ca);
+            text = read(&url, &ca).unwrap();
         }
         for word in words {
             assert!(text.contains(word), "{url} has no {word}:\n{text}");
@@ -50,14 +55,29 @@ fn promtool_finds_nothing_to_say_of_any_parts_metrics() {
         assert_eq!(complaints(&text), "", "{url}");
     }
     assert_ne!(inventory["mariadb"][0]["metrics"], Value::Null);
+    a_revoked_router_is_not_ready(&lab, &first("routers", "metrics").replace("metrics", "readyz"), &ca);
 }
 
-fn read(url: &str, ca: &[u8]) -> String {
+fn a_revoked_router_is_not_ready(lab: &Lab, url: &str, ca: &[u8]) {
+    read(url, ca).unwrap();
+    let router = Which::Name(PeerName {
+        role: Role::Router,
+        name: "r1".to_owned(),
+    });
+    Authority::load(&lab.path().join("pki"))
+        .unwrap()
+        .revoke(&router)
+        .unwrap();
+    lab.wait("a router that is not ready", |_| {
+        read(url, ca).is_err_and(|error| error.is_status())
+    });
+}
+
+fn read(url: &str, ca: &[u8]) -> reqwest::Result<String> {
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let client = reqwest::Client::builder().tls_certs_only([reqwest::Certificate::from_pem(ca).unwrap()]);
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let answer = runtime.block_on(async { client.build()?.get(url).send().await?.error_for_status()?.text().await });
-    answer.unwrap()
+    runtime.block_on(async { client.build()?.get(url).send().await?.error_for_status()?.text().await })
 }
 
 fn complaints(metrics: &str) -> String {

@@ -9,6 +9,7 @@ use axum::response::{IntoResponse, Json};
 use axum::routing::get;
 use quorate_api::clock::Clock;
 use quorate_api::open_port::OpenPort;
+use quorate_api::tls::Tls;
 use serde::Serialize;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -22,6 +23,7 @@ use crate::core::route::Route;
 pub(crate) struct Admin {
     pub(crate) routes: watch::Receiver<Route>,
     pub(crate) metrics: Arc<Metrics>,
+    pub(crate) tls: Arc<Tls>,
     pub(crate) clock: Clock,
 }
 
@@ -52,7 +54,11 @@ impl Admin {
 /// the body only: applications that are taken out of service all at once because of a failover would be worse off.
 async fn ready(State(admin): State<Admin>) -> impl IntoResponse {
     let route = admin.routes.borrow().clone();
-    let (ready, open) = (route.is_known(), route.is_open());
+    let revoked = admin
+        .tls
+        .is_revoked()
+        .then(|| "this router's certificate was revoked".to_owned());
+    let (ready, open) = (route.is_known() && revoked.is_none(), route.is_open());
     let status = if ready {
         StatusCode::OK
     } else {
@@ -62,7 +68,7 @@ async fn ready(State(admin): State<Admin>) -> impl IntoResponse {
         ready,
         epoch: route.epoch().0,
         primary: route.writable().map(|primary| primary.node.to_string()),
-        why: (!open).then(|| route.why_closed(admin.clock.now())),
+        why: revoked.or_else(|| (!open).then(|| route.why_closed(admin.clock.now()))),
     };
     (status, Json(body))
 }
