@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
-use quorate_chaos::wire::{Login, ServerError, Session};
+use quorate_chaos::wire::{Login, ServerError, Session, command};
 
 use crate::Case;
 use crate::world::World;
@@ -11,6 +11,7 @@ use crate::world::World;
 pub(super) const CASES: &[Case] = &[
     ("s71_a_changed_password_counts_at_once", s71_password),
     ("s71_agents_check_every_kind_of_password", s71_kinds),
+    ("s71_names_are_read_in_the_clients_character_set", s71_names),
     ("s71_granted_and_revoked_rights_count_at_once", s71_rights),
     ("s71_rights_of_a_moment_are_left_in_no_connection", s71_passing),
     (
@@ -86,6 +87,39 @@ fn s71_kinds(world: &World) -> Result<()> {
     Session::open(&someone(world, "zwölf", "")?)?;
     ensure!(shut_out(&someone(world, "zwölf", "one")?)?.code == 1045);
     admin.run("DROP USER `zwölf`@'%'").map(drop)
+}
+
+/// The client says latin1, so the bytes of `ö` in UTF-8 are `Ã¶` to a server.
+fn s71_names(world: &World) -> Result<()> {
+    const LATIN1: u8 = 8;
+    let mut admin = world.admin()?;
+    admin.run("CREATE OR REPLACE DATABASE `Ã¶l`")?;
+    admin.run("GRANT SELECT ON `Ã¶l`.* TO `jÃ¶rg`@'%' IDENTIFIED BY 'p'")?;
+    world.applied(&admin.value("SELECT @@gtid_binlog_pos")?)?;
+    for (user, database) in [("jörg", Some("öl")), ("'jörg'", Some("öl")), ("jörg", None)] {
+        for address in [world.around()?.address, world.through()?.address] {
+            let database = database.map(str::to_owned);
+            let login = Login {
+                address,
+                database,
+                collation: Some(LATIN1),
+                ..someone(world, user, "p")?
+            };
+            let mut session = Session::open(&login)?;
+            if login.database.is_none() {
+                session.ask(command::INIT_DB, "öl".as_bytes())?;
+            }
+            // On a replica, then on the primary.
+            for _ in 0..2 {
+                let seen =
+                    session.value("SELECT CONCAT_WS(' ', CURRENT_USER(), DATABASE(), @@character_set_client)")?;
+                ensure!(seen == "jörg@% öl latin1", "{login:?}: {seen}");
+                session.run("BEGIN")?;
+            }
+        }
+    }
+    admin.run("DROP USER `jÃ¶rg`@'%'")?;
+    admin.run("DROP DATABASE `Ã¶l`").map(drop)
 }
 
 fn s71_rights(world: &World) -> Result<()> {

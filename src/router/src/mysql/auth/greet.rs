@@ -14,6 +14,7 @@ use super::front::Front;
 use super::hello::Hello;
 use super::identify::{Claim, Verdict, identify, scramble};
 use super::login::Login;
+use super::names;
 use super::packet::{PHASE_MAX, PacketError, Packets};
 use super::patience::{GreetError, Patience};
 use super::pattern::Origin;
@@ -138,7 +139,7 @@ async fn receive<S: AsyncRead + AsyncWrite + Unpin>(
     if response.capabilities & SECURE_CONNECTION == 0 {
         return Err(refuse(too_old()));
     }
-    let user = text(response.user);
+    let user = names::user(response.user, response.collation);
     let claim = Claim {
         user: &user,
         plugin: response.plugin,
@@ -153,7 +154,7 @@ async fn receive<S: AsyncRead + AsyncWrite + Unpin>(
     let secret = settle(verdict, sequence)?;
     let login = Login {
         user,
-        database: response.database.map(text),
+        database: response.database.map(|name| names::decode(name, response.collation)),
         capabilities: response.capabilities & hello.capabilities,
         collation: response.collation,
         attributes: response.attributes.to_vec(),
@@ -181,7 +182,11 @@ pub(crate) async fn change<S: AsyncRead + AsyncWrite + Unpin>(
         patience.spend(packets.write(&refusal.packet())).await?;
         return Err(GreetError::Refused(refusal));
     };
-    let user = text(change.user);
+    let collation = change
+        .collation
+        .and_then(|it| u8::try_from(it).ok())
+        .unwrap_or(before.collation);
+    let user = names::decode(change.user, collation);
     let claim = Claim {
         user: &user,
         plugin: change.plugin,
@@ -206,12 +211,11 @@ pub(crate) async fn change<S: AsyncRead + AsyncWrite + Unpin>(
             return Err(error);
         }
     };
-    let collation = change.collation.and_then(|it| u8::try_from(it).ok());
     let login = Login {
         user,
-        database: change.database.map(text),
+        database: change.database.map(|name| names::decode(name, collation)),
         capabilities: before.capabilities,
-        collation: collation.unwrap_or(before.collation),
+        collation,
         attributes: change.attributes.to_vec(),
         max_packet: before.max_packet,
         secret,
@@ -230,10 +234,6 @@ fn settle(verdict: Result<Verdict, GreetError>, sequence: u8) -> Result<super::s
 fn offered(front: &Front) -> u64 {
     let tls = if front.tls.is_some() { SSL } else { 0 };
     front.offered & !SSL | tls | PHASE | PLUGIN_AUTH_LENENC | CONNECT_ATTRS | CONNECT_WITH_DB
-}
-
-fn text(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).into_owned()
 }
 
 /// Tells the client why and says goodbye. It may have gone; then nobody needs the answer.

@@ -10,6 +10,7 @@ use super::change::Change;
 use super::fields::Fields;
 use super::flags::{CONNECT_ATTRS, CONNECT_WITH_DB, LONG_PASSWORD, PHASE, PLUGIN_AUTH_LENENC, SSL};
 use super::hello::Hello;
+use super::names::encode;
 use super::packet::{PHASE_MAX, PacketError, Packets};
 use super::response::Response;
 use super::secret::{Secret, Unanswerable};
@@ -80,13 +81,14 @@ pub(crate) async fn login<S: AsyncRead + AsyncWrite + Unpin>(
     let capabilities = agreed(login, wanted, hello.capabilities);
     let plugin = login.secret.plugin();
     let answer = first_answer(&login.secret, &hello.scramble)?;
+    let database = login.database.as_deref().map(|name| encode(name, login.collation));
     let response = Response {
         capabilities,
         max_packet: login.max_packet,
         collation: login.collation,
-        user: login.user.as_bytes(),
+        user: &encode(&login.user, login.collation),
         answer: &answer,
-        database: login.database.as_deref().map(str::as_bytes),
+        database: database.as_deref(),
         plugin: Some(plugin.as_bytes()),
         attributes: &login.attributes,
     };
@@ -104,10 +106,11 @@ pub(crate) async fn change_user<S: AsyncRead + AsyncWrite + Unpin>(
 ) -> Result<Accepted, LoginError> {
     let mut packets = Packets::new(stream, 0);
     let answer = first_answer(&login.secret, &before.scramble)?;
+    let database = login.database.as_deref().map(|name| encode(name, login.collation));
     let change = Change {
-        user: login.user.as_bytes(),
+        user: &encode(&login.user, login.collation),
         answer: &answer,
-        database: login.database.as_deref().map(str::as_bytes),
+        database: database.as_deref(),
         collation: Some(u16::from(login.collation)),
         plugin: Some(login.secret.plugin().as_bytes()),
         attributes: &login.attributes,

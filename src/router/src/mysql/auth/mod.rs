@@ -25,6 +25,7 @@ pub(crate) mod greet;
 pub(crate) mod hello;
 mod identify;
 pub(crate) mod login;
+mod names;
 pub(crate) mod packet;
 pub(crate) mod patience;
 pub(crate) mod pattern;

@@ -288,12 +288,7 @@ pub(super) fn bring_up(backend: &mut Backend, state: &State) -> bool {
     {
         is_sure &= backend.database.as_ref() == Some(database);
         // Also if it is chosen already: a reset forgets its character set, in which files are read.
-        put_command(
-            &mut backend.outbound,
-            0,
-            &[&[Command::InitDb.byte()], database.as_bytes()],
-        );
-        backend.silent.push_back(Silent::Setup);
+        choose_database(backend, database);
         backend.database = Some(database.clone());
     }
     let is_primary = backend.is_primary;
@@ -317,11 +312,24 @@ pub(super) fn bring_up(backend: &mut Backend, state: &State) -> bool {
 /// Makes a connection read texts as another time, or as now again.
 fn change_context(backend: &mut Backend, from: &Context, to: &Context) {
     if let Some(database) = to.database.as_ref().filter(|_| from.database != to.database) {
-        let name = database.as_bytes();
-        put_command(&mut backend.outbound, 0, &[&[Command::InitDb.byte()], name]);
-        backend.silent.push_back(Silent::Setup);
+        choose_database(backend, database);
     }
     from.settings_for(to).for_each(|sql| put_setup(backend, sql));
+}
+
+/// A server reads the name in the connection's character set, whichever that is at the moment.
+fn choose_database(backend: &mut Backend, name: &str) {
+    if !name.is_ascii() {
+        put_setup(
+            backend,
+            "SET @quorate_charset=@@character_set_client, character_set_client=utf8mb4",
+        );
+    }
+    put_command(&mut backend.outbound, 0, &[&[Command::InitDb.byte()], name.as_bytes()]);
+    backend.silent.push_back(Silent::Setup);
+    if !name.is_ascii() {
+        put_setup(backend, "SET character_set_client=@quorate_charset");
+    }
 }
 
 /// Makes a server report everything of a connection.

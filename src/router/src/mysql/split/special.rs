@@ -69,6 +69,8 @@ impl Session {
             && whole
             && let Some((side, outcome)) = done
             && outcome.end == ReplyEnd::Ok
+            // Of other names the server's report counts, which is UTF-8 whatever the client sent.
+            && self.payload(len).is_ascii()
         {
             let name: Box<str> = String::from_utf8_lossy(self.payload(len)).into();
             self.card.set_database(&name);
