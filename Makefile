@@ -28,7 +28,7 @@ FROM ?=
 .PHONY: help setup demo check debian13 test test-upgrade test-valkey test-kubernetes soak bundle verify bench bench-router bench-redis bench-s3 chaos compat fix clean
 
 help: ## Show this list
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 setup: ## Install what is missing: compiler, MariaDB and mariadb-backup
 	@scripts/setup.sh
@@ -69,7 +69,7 @@ test-kubernetes: ## Install the bundle on a real three-node Kubernetes on this m
 	@CARGO="$(CARGO)" chaos-tests/kubernetes/test.sh $(SUITES)
 
 soak: ## Whatever is too long for CI, for some hours; the dated results go into docs/scenarios.md
-	@OUTAGE_S=4000 $(MAKE) --keep-going test-kubernetes test-upgrade test-valkey chaos SUITES="tier engines gitops" ROUNDS=$(ROUNDS) SEED=$(or $(SEED),$$RANDOM); \
+	@OUTAGE_S=4000 $(MAKE) --keep-going test-kubernetes test-upgrade test-valkey debian13 compat chaos SUITES="tier engines gitops" ROUNDS=$(ROUNDS) SEED=$(or $(SEED),$$RANDOM); \
 		status=$$?; $(CARGO) xtask scenarios; exit $$status
 
 bench: setup ## Measure write gaps and overheads on real servers; table, and JSON in target/bench (ARGS=...)

@@ -60,6 +60,7 @@ fn a_full_disk_costs_neither_writes_nor_epochs() {
         Clock.now().since(since)
     );
     lab.must_say(&["status"], "disk full: ", RECOVERY).unwrap();
+    lab.must_say(&["doctor"], "disk.full", RECOVERY).unwrap();
     let info = lab.info().unwrap();
     session(&info, &info.routers[0].rw)
         .run("CREATE DATABASE disks")

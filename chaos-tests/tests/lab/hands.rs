@@ -236,3 +236,17 @@ async fn what_somebody_changed_on_the_primary_is_given_back() {
     let after = alone.lab.wait_healthy(RECOVERY).unwrap();
     assert_eq!((after.epoch, after.primary), (before.epoch, before.primary));
 }
+
+/// It ended replication without a word.
+///
+/// Scenario: Somebody switches `slave_compressed_protocol` on at both replicas. Writes go on.
+#[tokio::test(flavor = "multi_thread")]
+async fn replicas_that_ask_for_compression_go_on_acknowledging() {
+    let alone = Alone::up(&[]);
+    let workload = alone.load().await;
+    for replica in alone.lab.status().unwrap().ack_set {
+        let set = "SET GLOBAL slave_compressed_protocol=ON; STOP SLAVE IO_THREAD; START SLAVE IO_THREAD";
+        alone.past_the_door(&replica).await.query_drop(set).await.unwrap();
+    }
+    alone.goes_on_without_loss(workload).await;
+}

@@ -14,6 +14,7 @@ use crate::sidecar::Sidecar;
 use crate::world::{Helper, World};
 
 pub(super) const CASES: &[Case] = &[
+    ("what_depends_on_the_server_is_the_primarys", of_the_server),
     ("s50_read_your_writes", s50_read_your_writes),
     ("s50_every_kind_of_write_is_read", s50_kinds),
     (
@@ -371,4 +372,14 @@ fn s59_elsewhere(world: &World) -> Result<()> {
     }
     drop(held);
     Ok(())
+}
+
+/// A dump through the router had every event disabled.
+fn of_the_server(world: &World) -> Result<()> {
+    world.make(&["CREATE OR REPLACE EVENT yearly ON SCHEDULE EVERY 1 YEAR DO DO 1"])?;
+    let (mut through, mut direct) = (world.session()?, world.direct()?);
+    for sql in ["SHOW CREATE EVENT yearly", "SHOW GLOBAL VARIABLES LIKE 'server_id'"] {
+        ensure!(through.rows(sql)? == direct.rows(sql)?, "{sql}");
+    }
+    world.make(&["DROP EVENT yearly"])
 }

@@ -67,4 +67,13 @@ fn the_page_outlives_its_supervisor_and_acts_for_who_may() {
     let page = browser.until("Token");
     assert!(!page.contains("Nodes") && !page.contains("admin"), "{page}");
     assert_eq!(browser.run("return sessionStorage.length", ""), 0);
+
+    let viewer = std::path::Path::new(inventory["token_file"].as_str().unwrap()).with_file_name("token-viewer");
+    browser.run(enter, fs::read_to_string(viewer).unwrap().trim());
+    browser.click("Log in");
+    let page = browser.until("Open for writes");
+    assert!(
+        page.contains("viewer") && !page.contains("Switch over") && !page.contains("Pause"),
+        "{page}"
+    );
 }
