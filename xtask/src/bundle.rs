@@ -26,7 +26,7 @@ use crate::image;
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Taken over as they are, for people: from the repository to the bundle.
 const GUIDES: [(&str, &str); 8] = [
-    ("manifests/overlays", "overlays"),
+    ("manifests/overlays/three-node", "overlays/three-node"),
     ("manifests/examples", "examples"),
     ("manifests/argocd", "argocd"),
     ("docs", "docs"),
@@ -44,6 +44,9 @@ pub(crate) struct BundleOptions {
     /// Cargo profile; `demo` builds in a third of the time
     #[arg(long, default_value = "release")]
     profile: String,
+    /// Also fetch the third-party images, and list their digests in images/DIGESTS; needs a way to their registries
+    #[arg(long)]
+    with_images: bool,
 }
 
 /// Builds the program and writes the bundle.
@@ -54,7 +57,7 @@ pub(crate) fn bundle(context: &Context, options: &BundleOptions) -> anyhow::Resu
     let work = tempfile::tempdir().context("making a folder for the bundle")?;
     let name = format!("quorate-{VERSION}");
     let dir = work.path().join(&name);
-    fill(context, &dir, &program)?;
+    fill(context, &dir, &program, options.with_images)?;
     let output = options.output.clone();
     let output = output.unwrap_or_else(|| target.join(format!("{name}-{}.tar.gz", std::env::consts::ARCH)));
     let mut tar = Command::new("tar");
@@ -77,7 +80,7 @@ pub(crate) fn bundle(context: &Context, options: &BundleOptions) -> anyhow::Resu
 }
 
 /// Everything that goes into the archive.
-fn fill(context: &Context, dir: &Path, program: &[u8]) -> anyhow::Result<()> {
+fn fill(context: &Context, dir: &Path, program: &[u8], with_images: bool) -> anyhow::Result<()> {
     let root = context.root();
     put(&dir.join("quorate"), program, 0o755)?;
     let tag = format!("localhost/quorate:{VERSION}");
@@ -87,6 +90,13 @@ fn fill(context: &Context, dir: &Path, program: &[u8]) -> anyhow::Result<()> {
     copy(&root.join("manifests/offline"), dir)?;
     for (from, to) in GUIDES {
         copy(&root.join(from), &dir.join(to))?;
+    }
+    let overlay = dir.join("overlays/three-node");
+    if overlay.join("secrets").exists() {
+        bail!("manifests/overlays/three-node has a folder `secrets`, which would be given away; move it elsewhere");
+    }
+    if with_images {
+        succeed(Command::new(dir.join("fetch-images")).arg(&overlay))?;
     }
     let parts = serde_json::to_vec_pretty(&parts::list(context)?)?;
     put(&dir.join("sbom.cdx.json"), &parts, 0o644)?;

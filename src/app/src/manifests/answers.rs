@@ -1,11 +1,10 @@
 //! The short file that says what is wanted.
 
+mod check;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Display;
 use std::path::Path;
 
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -14,27 +13,8 @@ use crate::output::Problem;
 
 /// Name of the answer file in the folder.
 pub(super) const FILE: &str = "quorate.yaml";
-/// Servers need room beside the buffer pool: connections, the copy of a rebuild, the agent.
-const MEMORY_MIN_MIB: u32 = 384;
 /// Share of a database pod's memory that is its buffer pool, in percent.
 const POOL_PERCENT: u32 = 60;
-
-/// Names of other files and objects, which a cluster's would overwrite.
-const TAKEN: [&str; 13] = [
-    "answers",
-    "kustomization",
-    "namespace",
-    "pki",
-    "quorate",
-    "redis",
-    "root",
-    "s3",
-    "seaweedfs",
-    "supervisor",
-    "supervisors",
-    "token",
-    "values",
-];
 
 /// What is wanted in Kubernetes. Everything has a default.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -268,130 +248,6 @@ impl Answers {
             )
         })
     }
-
-    /// Checks what the types cannot say.
-    pub(super) fn check(&self) -> Result<(), Problem> {
-        self.check_together()?;
-        self.check_disks()?;
-        let label = |text: &str| {
-            let letters = text.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-'));
-            letters && text.starts_with(|first: char| first.is_ascii_lowercase()) && text.len() <= 40
-        };
-        if self.clusters.is_empty() {
-            return wrong("clusters is empty", "name at least one, for example `mariadb: {}`");
-        }
-        for name in self.clusters.keys().chain([&self.namespace]) {
-            if !label(name) || (self.clusters.contains_key(name) && TAKEN.contains(&name.as_str())) {
-                return wrong(
-                    format!("`{name}` is no usable name"),
-                    &format!("use up to 40 of a-z, 0-9 and hyphens, and none of {}", TAKEN.join(", ")),
-                );
-            }
-        }
-        for (name, database) in &self.clusters {
-            if !(1..=9).contains(&database.nodes) {
-                return wrong(
-                    format!("clusters.{name}.nodes is {}", database.nodes),
-                    "use 1 to 9; 3 is usual",
-                );
-            }
-            if database.memory_mib < MEMORY_MIN_MIB {
-                return wrong(
-                    format!("clusters.{name}.memory_mib is {}", database.memory_mib),
-                    "use at least 384, or the server cannot start",
-                );
-            }
-        }
-        if let Some(redis) = &self.redis {
-            if !(6..=90).contains(&redis.nodes) || !redis.nodes.is_multiple_of(2) {
-                return wrong(
-                    format!("redis.nodes is {}", redis.nodes),
-                    "use an even number of 6 or more: three masters can replace one that is lost",
-                );
-            }
-            let word = |byte: u8| byte.is_ascii_lowercase() || byte == b'-';
-            if !redis.maxmemory_policy.bytes().all(word) || redis.maxmemory_policy.is_empty() {
-                return wrong(
-                    format!("redis.maxmemory_policy is `{}`", redis.maxmemory_policy),
-                    "use one of Redis's own, for example `noeviction` or `allkeys-lru`",
-                );
-            }
-        }
-        if let Some(seaweedfs) = &self.seaweedfs
-            && !(3..=100).contains(&seaweedfs.volumes)
-        {
-            return wrong(
-                format!("seaweedfs.volumes is {}", seaweedfs.volumes),
-                "use 3 or more: with two nothing can be written once one is lost",
-            );
-        }
-        match self.applications.iter().find(|it| !it.contains('/')) {
-            Some(bad) => wrong(
-                format!("applications has `{bad}`"),
-                "write NAMESPACE/SERVICE_ACCOUNT, or NAMESPACE/* for all of a namespace",
-            ),
-            None => Ok(()),
-        }
-    }
-
-    fn check_disks(&self) -> Result<(), Problem> {
-        let mut disks = vec![&self.supervisor_disk];
-        disks.extend(self.clusters.values().map(|it| &it.disk));
-        disks.extend(self.redis.iter().map(|it| &it.disk));
-        disks.extend(self.seaweedfs.iter().map(|it| &it.disk));
-        let number = |size: &str| {
-            size.trim_end_matches('i')
-                .strip_suffix(['M', 'G', 'T', 'P'])?
-                .parse::<f64>()
-                .ok()
-        };
-        match disks
-            .into_iter()
-            .find(|disk| !number(&disk.size).is_some_and(|it| it > 0.0))
-        {
-            Some(disk) => wrong(
-                format!("a disk's size is `{}`", disk.size),
-                "write it as Kubernetes does: 500Mi, 200Gi, 2Ti",
-            ),
-            None => Ok(()),
-        }
-    }
-
-    /// Checks answers that depend on each other.
-    fn check_together(&self) -> Result<(), Problem> {
-        if self.sidecar == Sidecar::Classic && self.seaweedfs.is_some() && self.routers == 0 {
-            return wrong(
-                "routers is 0",
-                "use 1 or more: with classic sidecars SeaweedFS prepares its database through them",
-            );
-        }
-        let Some(CertManager { issuer, ca }) = &self.cert_manager else {
-            return Ok(());
-        };
-        if self.renew_certificates {
-            return wrong(
-                "renew_certificates is set beside cert_manager",
-                "leave it out: cert-manager renews them",
-            );
-        }
-        if !matches!(issuer.split_once('/'), Some(("Issuer" | "ClusterIssuer", name)) if !name.is_empty()) {
-            return wrong(
-                format!("cert_manager.issuer is `{issuer}`"),
-                "write Issuer/NAME or ClusterIssuer/NAME",
-            );
-        }
-        if ca.contains("PRIVATE KEY") || CertificateDer::from_pem_slice(ca.as_bytes()).is_err() {
-            return wrong(
-                "cert_manager.ca is not a certificate",
-                "write `ca: |` and below it the issuer's root as PEM, without its key",
-            );
-        }
-        Ok(())
-    }
-}
-
-fn wrong(field: impl Display, remedy: &str) -> Result<(), Problem> {
-    Err(Problem::usage(format!("{FILE}: {field}"), remedy))
 }
 
 /// The answers in the folder; the usual ones if there are none.

@@ -13,6 +13,8 @@ pub(super) const IGNORED: &str =
 /// Certificates carry the pods' names, so everything is computed from the answers.
 pub(super) const VALUES: &str =
     "# Nothing is set here: change quorate.yaml, run `quorate manifests` again, then `helm upgrade`.\n";
+/// Disks outlive a release, and are of no use without their passwords.
+const KEEP: &str = "  annotations: {helm.sh/resource-policy: keep}\n";
 
 /// `Chart.yaml`.
 pub(super) fn description() -> Value {
@@ -39,12 +41,15 @@ pub(super) fn objects(namespace: &str, files: &[String]) -> String {
 /// The template of ConfigMaps and Secrets.
 pub(super) fn generated(configs: &[Generated], secrets: &[Generated]) -> String {
     let mut text = String::new();
-    for (kind, filter, all) in [("ConfigMap", "toJson", configs), ("Secret", "b64enc", secrets)] {
+    for (kind, filter, keep, all) in [
+        ("ConfigMap", "toJson", "", configs),
+        ("Secret", "b64enc", KEEP, secrets),
+    ] {
         for Generated { seal, name, files } in all {
             let seal = seal.as_ref().map(|seal| format!("type: {seal}\n")).unwrap_or_default();
             let _written = write!(
                 text,
-                "---\napiVersion: v1\nkind: {kind}\nmetadata:\n  name: {name}\n  labels: {{{PART_OF}: quorate, {NAME}: quorate}}\n{seal}data:\n"
+                "---\napiVersion: v1\nkind: {kind}\nmetadata:\n  name: {name}\n  labels: {{{PART_OF}: quorate, {NAME}: quorate}}\n{keep}{seal}data:\n"
             );
             for file in files {
                 let (key, path) = entry(file);

@@ -94,7 +94,11 @@ fn fill(dir: &Path, answers: &Answers) -> anyhow::Result<()> {
         folder.make("secrets")?;
         Secrets::new(dir).ensure(answers)?;
     } else {
-        folder.put(".gitignore", "secrets/\n")?;
+        // The folder of a cluster that was removed may still have its passwords.
+        folder.put(
+            ".gitignore",
+            &format!("secrets/\nsidecar-*/{ROUTER}\nsidecar-*/{}\n", redis::PASSWORD),
+        )?;
     }
     folder.supervisors()?;
     for cluster in answers.clusters.keys() {
