@@ -161,6 +161,7 @@ def secrets_are_never_made_anew_for_a_running_tier():
     root = api("/api/v1/namespaces/quorate/secrets/quorate-root")
     kubectl("delete secret -n quorate quorate-root")
     assert "would lock everybody out" in refusal(*custodian())
+    assert "would lock everybody out" in refusal("quorate", "upgrade", quorate.OVERLAY)
     apply(root | {"metadata": {"name": "quorate-root", "namespace": "quorate"}})
     assert json.loads(run(*custodian(), "--json")) == []
     # A backup from before this password was made.

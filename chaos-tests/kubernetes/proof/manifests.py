@@ -59,6 +59,7 @@ def helm_makes_the_same_objects_as_kubectl():
         template = "helm", "template", "quorate", path, "--kube-version", "1.28.0", "--namespace"
         assert "the certificates are for the namespace" in refusal(*template, "elsewhere")
         helm, kustomize = comparable(run(*template, "quorate")), comparable(kubectl("kustomize", path))
+        assert all(it["metadata"].pop("annotations") == {"helm.sh/resource-policy": "keep"} for it in helm.values() if it["kind"] == "Secret")
         different = [key for key in helm.keys() | kustomize.keys() if helm.get(key) != kustomize.get(key)]
         assert not different, different
 

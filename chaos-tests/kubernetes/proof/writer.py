@@ -33,18 +33,24 @@ class Mariadb:
         return self.cursor.execute("SELECT id FROM app.ledger WHERE id = %s", [key]) and self.cursor.fetchone()[0]
 
 
-class Service:
-    """An application without a sidecar, with a connection for each statement."""
+class Service(Mariadb):
+    """An application without a sidecar, with new connections for each row."""
     pause = 0.5
 
+    def __init__(self):
+        self.cursor = None
+
     def write(self, key):
-        with connect("mariadb-rw.quorate", connect_timeout=3, read_timeout=20) as database:
-            database.query(f"INSERT INTO app.ledger VALUES ('{key}', @@hostname)")
+        self.cursor = connect("mariadb-rw.quorate", connect_timeout=3, read_timeout=20).cursor()
+        super().write(key)
 
     def read(self, key):
-        with connect("mariadb-ro.quorate", connect_timeout=3, read_timeout=20) as database, database.cursor() as cursor:
-            # Replicas may lag behind another session's write.
-            return cursor.execute("SELECT %s", [key]) and cursor.fetchone()[0]
+        with self.cursor.connection:
+            found = super().read(key)
+        # This one may lag behind another session's write, and must only answer.
+        with connect("mariadb-ro.quorate", connect_timeout=3, read_timeout=20) as database:
+            database.query("SELECT 1")
+        return found
 
 
 class Redis:

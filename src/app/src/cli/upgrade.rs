@@ -15,7 +15,7 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use self::kubectl::Kubectl;
-use crate::manifests;
+use crate::manifests::{self, Answers};
 use crate::output::{Console, Exit, Problem, Progress};
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -42,6 +42,8 @@ struct Part {
     pods: Vec<String>,
     /// What changes; nothing if it goes on as it is.
     changes: Vec<String>,
+    /// Of a database the last of them. It is made the primary beforehand: Kubernetes goes by number, and replicas shall come first.
+    primary: Option<String>,
     #[serde(skip)]
     object: Value,
 }
@@ -70,33 +72,23 @@ pub(super) async fn run(console: Console, options: UpgradeOptions) -> anyhow::Re
     }
     let mut objects = kubectl.render(&options.dir).await?;
     preflight::prepare(&kubectl, &mut objects).await?;
+    let secrets = preflight::secrets(&kubectl, &options.dir, &answers).await?;
     let (mut sets, others): (Vec<Value>, Vec<Value>) = objects
         .into_iter()
         .partition(|object| matches!(object["kind"].as_str(), Some("StatefulSet" | "Deployment")));
     sets.sort_by_key(turn);
     let mut parts = Vec::new();
     for object in sets {
-        parts.push(part(&kubectl, object).await?);
+        parts.push(part(&kubectl, &answers, object).await?);
     }
     let changed = parts.iter().filter(|part| !part.changes.is_empty()).count();
     if !options.dry_run {
-        let mut progress = Progress::new(console);
         whole(&kubectl, &parts).await?;
-        kubectl.apply(&others).await?;
-        for part in &parts {
-            let is_changed = !part.changes.is_empty();
-            if is_changed {
-                kubectl.apply(std::slice::from_ref(&part.object)).await?;
-            }
-            // Also for one that an earlier attempt has changed and not waited for.
-            let patience = Duration::from_secs(options.patience * 60);
-            until_new(&kubectl, part, patience, &mut progress).await?;
-            if !is_changed {
-                continue;
-            }
-            progress.milestone(format!("{}: all pods are new and ready", part.name));
+        for secret in secrets {
+            secret.apply().await?;
         }
-        progress.done();
+        kubectl.apply(&others).await?;
+        roll(console, &kubectl, &parts, Duration::from_secs(options.patience * 60)).await?;
     }
     if console.json {
         console.document(&parts)?;
@@ -105,6 +97,11 @@ pub(super) async fn run(console: Console, options: UpgradeOptions) -> anyhow::Re
     if options.dry_run {
         for part in parts.iter().filter(|part| !part.changes.is_empty()) {
             console.line(format_args!("{}: {}", part.name, part.changes.join(", ")));
+            if let Some(primary) = &part.primary {
+                console.line(format_args!(
+                    "  replicas first: {primary} is the primary until its turn"
+                ));
+            }
             console.line(format_args!("  one after the other: {}", part.pods.join(", ")));
         }
         console.remark("a pod that is primary or master hands over before it stops, and the next one waits until the last replicates again");
@@ -119,13 +116,43 @@ pub(super) async fn run(console: Console, options: UpgradeOptions) -> anyhow::Re
     Ok(Exit::Ok)
 }
 
+async fn roll(console: Console, kubectl: &Kubectl, parts: &[Part], patience: Duration) -> anyhow::Result<()> {
+    let mut progress = Progress::new(console);
+    for part in parts {
+        let is_changed = !part.changes.is_empty();
+        if let Some(primary) = &part.primary {
+            // It may be refused, in a pause for instance. That only costs switchovers.
+            progress.milestone(match kubectl.switch_over(primary).await {
+                Ok(()) => format!("{primary} is the primary, so the replicas come first"),
+                Err(error) => format!("the primary hands over when its turn comes, since {error}"),
+            });
+        }
+        if is_changed {
+            kubectl.apply(std::slice::from_ref(&part.object)).await?;
+        }
+        // Also for one that an earlier attempt has changed and not waited for.
+        until_new(kubectl, part, patience, &mut progress).await?;
+        if is_changed {
+            progress.milestone(format!("{}: all pods are new and ready", part.name));
+        }
+    }
+    progress.done();
+    Ok(())
+}
+
 /// What would become of a part.
-async fn part(kubectl: &Kubectl, object: Value) -> anyhow::Result<Part> {
+async fn part(kubectl: &Kubectl, answers: &Answers, object: Value) -> anyhow::Result<Part> {
     let kind = object["kind"].as_str().unwrap_or_default().to_lowercase();
     let name = object["metadata"]["name"].as_str().unwrap_or_default().to_owned();
-    let changes = match kubectl.get(&kind, &name).await? {
-        None => vec!["is new".to_owned()],
-        Some(present) => changes(&present, &kubectl.rehearse(&object).await?),
+    let (changes, restarts) = match kubectl.get(&kind, &name).await? {
+        None => (vec!["is new".to_owned()], false),
+        Some(present) => {
+            let next = kubectl.rehearse(&object).await?;
+            (
+                changes(&present, &next),
+                present["spec"]["template"] != next["spec"]["template"],
+            )
+        }
     };
     let count = object["spec"]["replicas"].as_u64().unwrap_or(1);
     let pods = if kind == "statefulset" {
@@ -136,6 +163,7 @@ async fn part(kubectl: &Kubectl, object: Value) -> anyhow::Result<Part> {
     Ok(Part {
         name: format!("{kind}/{name}"),
         pods,
+        primary: (restarts && answers.clusters.contains_key(&name)).then(|| format!("{name}-0")),
         changes,
         object,
     })

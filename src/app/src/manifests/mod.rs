@@ -28,7 +28,7 @@ mod secrets;
 mod sidecar;
 mod supervisors;
 
-pub(crate) use answers::{Custody, answers, written};
+pub(crate) use answers::{Answers, Custody, answers, written};
 pub(crate) use folder::{is_current, write};
 pub(crate) use objects::PART_OF;
 pub(crate) use objects::yaml;

@@ -88,6 +88,24 @@ impl Kubectl {
         Ok(())
     }
 
+    /// Makes a database pod the primary of its cluster.
+    pub(super) async fn switch_over(&self, pod: &str) -> anyhow::Result<()> {
+        let (cluster, _) = pod.rsplit_once('-').unwrap_or_default();
+        let exec = [
+            "exec",
+            "--namespace",
+            &self.namespace,
+            "statefulset/supervisor",
+            "--",
+            "quorate",
+        ];
+        let verb = ["switchover", "--cluster", cluster, "--to", pod, "--why", "upgrade"];
+        match self.run(&[&exec[..], &verb].concat(), &[]).await {
+            Err(error) if !error.to_string().contains("is the primary already") => Err(error),
+            _ => Ok(()),
+        }
+    }
+
     async fn run(&self, args: &[&str], input: &[Value]) -> anyhow::Result<String> {
         let spoken = || format!("kubectl {}", args.join(" "));
         let mut child = Command::new("kubectl")

@@ -1,9 +1,12 @@
 //! What is looked at before anything is changed.
 
+use std::path::Path;
+
 use serde_json::Value;
 
 use super::kubectl::Kubectl;
-use crate::manifests::PART_OF;
+use crate::cli::manifests::kubernetes;
+use crate::manifests::{Answers, Custody, PART_OF, custody};
 use crate::output::{Exit, Problem};
 
 /// Refuses a folder that does not fit what runs. If Helm has installed the tier, the objects become its own, or it would refuse them later.
@@ -27,6 +30,15 @@ pub(super) async fn prepare(kubectl: &Kubectl, objects: &mut [Value]) -> anyhow:
         }
     }
     Ok(())
+}
+
+/// With `secrets: cluster`, what the tier's Job would write. It is written here, so that no new pod starts with the former Secrets. A tier
+/// whose root is neither in the cluster nor in the folder is refused.
+pub(super) async fn secrets(kubectl: &Kubectl, dir: &Path, answers: &Answers) -> anyhow::Result<Vec<custody::Change>> {
+    if answers.secrets == Custody::Folder || kubectl.get("secret", "quorate-supervisors").await?.is_none() {
+        return Ok(Vec::new());
+    }
+    custody::make(&kubernetes(&answers.namespace).await?, dir, answers).await
 }
 
 /// Why an object that is there cannot become what the folder says, and what to do.
