@@ -4,7 +4,7 @@
 #   test.sh [SUITE...]     tier (the default), engines, gitops: the modules of proof/
 #   ONLY=cut,drain         only the scenarios with one of these in their names
 #   SEED=7 ROUNDS=20       for the random faults
-#   PROFILE=release        Cargo profile; `demo` unless set
+#   PROFILE=release        Cargo profile; `quick` unless set
 #   BUNDLE=FILE            a bundle that is there, instead of building one
 #   KEEP=1                 leaves the last cluster running: lab/cluster.sh k get pods -A
 set -euo pipefail
@@ -18,7 +18,7 @@ fi
 "$here/setup.sh" "$@"
 if [ -z "${BUNDLE:-}" ]; then
   BUNDLE=$OUT/bundle.tar.gz
-  (cd "$proof/../.." && "${CARGO:-cargo}" xtask bundle --profile "${PROFILE:-demo}" --output "$BUNDLE")
+  (cd "$proof/../.." && "${CARGO:-cargo}" xtask bundle --profile "${PROFILE:-quick}" --output "$BUNDLE")
 fi
 [ -n "${KEEP:-}" ] || trap '"$here/cluster.sh" destroy' EXIT
 status=0

@@ -25,7 +25,7 @@ pub(crate) struct ImageOptions {
     /// Where to write the archive [default: quorate-VERSION.tar in the target directory]
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
-    /// Cargo profile; `demo` builds in a third of the time
+    /// Cargo profile; `quick` builds in half the time
     #[arg(long, default_value = "release")]
     profile: String,
 }
