@@ -1,5 +1,7 @@
 //! What a server that does not run has on its disk.
 
+mod damage;
+
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -133,10 +135,15 @@ impl Home {
         let Some(text) = following(&text, leader) else {
             return Ok(());
         };
-        let new = self.dir.join(format!("{}.new", self.state));
+        self.replace(&self.state, &text)
+    }
+
+    /// Replaces a file whole, or not at all.
+    fn replace(&self, name: &str, text: &str) -> io::Result<()> {
+        let new = self.dir.join(format!("{name}.new"));
         fs::write(&new, text)?;
         fs::File::open(&new)?.sync_all()?;
-        fs::rename(new, file)
+        fs::rename(new, self.dir.join(name))
     }
 
     /// Notes for the next start that its replicas lacked something when it ended: it goes on itself then.

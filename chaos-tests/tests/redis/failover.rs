@@ -19,16 +19,13 @@ pub(crate) const CASES: &[Case] = &[
     ("s02_a_frozen_server_is_replaced_by_its_parent", stopped),
     ("s09_a_master_comes_back_on_an_empty_disk", disk),
     ("s09_a_replica_wakes_up_at_a_master_without_a_disk", asleep),
-    ("s10_a_node_loses_its_memory_of_the_cluster", memory),
+    ("s11_a_node_loses_its_memory_of_the_cluster", memory),
     ("s23_slots_that_nobody_owns_find_their_keys", unowned),
-    ("s41_a_master_that_is_full_is_found", full),
+    ("a_master_that_is_full_is_found", full),
     ("s59_what_no_replica_has_is_confirmed_to_nobody", vouched),
     ("s30_a_busy_master_is_waited_for", busy),
     ("s06_a_master_and_its_replica_hang", both_hang),
-    (
-        "s33_a_replica_that_stood_still_wakes_up_as_its_master_dies",
-        stood_still,
-    ),
+    ("a_replica_that_stood_still_wakes_up_as_its_master_dies", stood_still),
     ("s50_a_master_dies_amid_a_transaction", transaction),
     ("s51_channels_outlive_their_server", channels),
     ("s52_a_queue_is_waited_for_at_the_next_master", queue),
@@ -187,12 +184,12 @@ pub(crate) fn another(world: &World, key: &str) -> Result<Server> {
         .context("one master has every key")
 }
 
-/// Scenario: A Redis server loses its `nodes.conf` and keeps its data: the others are mended as ever, and an operator takes it in again.
+/// Scenario: A Redis server loses its `nodes.conf` with the copy of it, and keeps its data: the others are mended as ever, and an operator takes it in again.
 fn memory(world: &World) -> Result<()> {
     let load = Load::start(world, Writes::Set, 4)?;
     sleep(MEANWHILE);
     let lost = world.master("a")?;
-    world.lose(&lost, |name| name == "nodes.conf")?;
+    world.lose(&lost, |name| name.starts_with("nodes.conf"))?;
     world.until("another master", || {
         Ok(world.master("a").is_ok_and(|now| now.id != lost.id))
     })?;

@@ -7,6 +7,7 @@
 //!   members    servers join and leave, and slots change hands, under load
 //!   tls        the same encrypted, in a lab of its own
 //!   failover   the same while masters are killed and frozen
+//!   healing    several failures at once, restarts, and damaged files
 //! ```
 //! One lab serves all tests, one after the other; those that kill come last. Nothing here asserts a time.
 
@@ -15,6 +16,7 @@ mod cases;
 mod clients;
 mod differ;
 mod failover;
+mod healing;
 mod libraries;
 mod load;
 mod members;
@@ -37,6 +39,7 @@ fn main() -> ExitCode {
         libraries::CASES,
         members::CASES,
         failover::CASES,
+        healing::CASES,
         tls::CASES,
     ]
     .into_iter()

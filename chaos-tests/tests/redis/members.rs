@@ -13,9 +13,9 @@ use crate::load::{Load, Writes};
 use crate::world::{Alone, Wire, World, port};
 
 pub(crate) const CASES: &[Case] = &[
-    ("s23_a_new_master_gets_slots_and_leaves_again", master),
-    ("s24_a_new_replica_follows_and_leaves_again", replica),
-    ("s25_two_operators_move_the_same_slots", rivals),
+    ("a_new_master_gets_slots_and_leaves_again", master),
+    ("a_new_replica_follows_and_leaves_again", replica),
+    ("two_operators_move_the_same_slots", rivals),
     ("s49_slots_change_hands_under_load", slots),
     ("s49_a_master_dies_while_its_slots_leave", torn),
     ("s49_a_master_is_restarted_while_its_slots_leave", restarted),

@@ -10,7 +10,7 @@ use rustix::process::Signal;
 use crate::Case;
 use crate::world::{ANSWER_MAX, Wire, World};
 
-pub(crate) const CASES: &[Case] = &[("s61_everything_is_encrypted", encrypted)];
+pub(crate) const CASES: &[Case] = &[("everything_is_encrypted", encrypted)];
 
 /// As somebody who has a certificate.
 fn ask(lab: &Lab, address: &str, words: &[&str]) -> Result<String> {

@@ -1,6 +1,7 @@
 //! A Redis Cluster behind a router, and one server alone beside it.
 
 use std::net::{TcpListener, TcpStream};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
 use std::time::Duration;
@@ -74,7 +75,7 @@ impl Hanging {
         hanging
     }
 
-    fn signal(&self, signal: Signal) {
+    pub(crate) fn signal(&self, signal: Signal) {
         for pid in &self.0 {
             // It may have been killed meanwhile.
             let _ = kill_process(*pid, signal);
@@ -283,12 +284,22 @@ impl World {
         ))
     }
 
-    /// Kills a server and deletes files of its folder before it is started again; its settings stay.
-    pub(crate) fn lose(&self, server: &Server, which: fn(&str) -> bool) -> Result<()> {
-        let folder = self.lab.dir().join("data").join(&server.id);
+    /// Where a server has its files.
+    pub(crate) fn folder(&self, server: &Server) -> PathBuf {
+        self.lab.dir().join("data").join(&server.id)
+    }
+
+    /// Kills a server. Its parent neither notices nor starts it again until the result is dropped.
+    pub(crate) fn keep_down(&self, server: &Server) -> Result<Hanging> {
         let parent = Hanging::stop(server.agent_pid);
         self.kill(server)?;
-        for entry in std::fs::read_dir(folder)? {
+        Ok(parent)
+    }
+
+    /// Kills a server and deletes files of its folder before it is started again; its settings stay.
+    pub(crate) fn lose(&self, server: &Server, which: fn(&str) -> bool) -> Result<()> {
+        let parent = self.keep_down(server)?;
+        for entry in std::fs::read_dir(self.folder(server))? {
             let entry = entry?;
             let name = entry.file_name();
             if name == "redis.conf" || !which(&name.to_string_lossy()) {

@@ -27,7 +27,7 @@ mod trouble;
 pub use agreement::{agree, due};
 pub use creation::create;
 pub use examine::{examine, examine_declared};
-pub use gate::{Gate, Standstill, believe, deserted, gate, standstill, successor, successor_of};
+pub use gate::{Gate, Standstill, believe, deserted, gate, is_expendable, standstill, successor, successor_of};
 pub use joining::{dismiss, follow, invite, outsider};
 pub use layout::{Wanted, find, rebalance, reshard, vacate};
 pub use offsets::Offsets;

@@ -1,5 +1,6 @@
 //! `redis`: a Redis Cluster or Valkey, examined through all its nodes and mended.
 
+mod damage;
 mod members;
 mod newcomer;
 mod serve;

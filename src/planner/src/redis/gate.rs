@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_model::redis::{NodeId, NodeLine, Repair, Role, Sights, Step};
+use quorate_model::redis::{NodeId, NodeLine, Repair, Role, Sight, Sights, Step};
 
 use super::candidate;
 use super::examine::examine;
@@ -96,6 +96,18 @@ pub fn successor_of(own: &NodeLine, sights: &Sights) -> Option<NodeId> {
     let first = owners.next()??;
     let leads = *first != own.id && picture.views.get(first).is_some_and(|view| view.master().is_none());
     (leads && owners.all(|owner| owner == Some(first))).then(|| first.clone())
+}
+
+/// Whether a server that does not run can do without its data: it would copy all of it anew from a master that serves. `sights` are those of
+/// the whole cluster.
+#[must_use]
+pub fn is_expendable(own: &NodeLine, sights: &Sights) -> bool {
+    let picture = Picture::new(sights);
+    let master = own.master().and_then(|master| picture.views.get(master));
+    let is_down = own.address.as_ref().and_then(|address| sights.get(address)) == Some(&Sight::Refuses);
+    is_down
+        && picture.slots_of(Some(&own.id)).is_empty()
+        && master.is_some_and(|view| view.ok && view.master().is_none())
 }
 
 /// Masters with slots that are nowhere any more, and were at `address` if anywhere. `sights` are those of the whole cluster.

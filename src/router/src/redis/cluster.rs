@@ -171,7 +171,7 @@ impl Watcher {
         let map = before.merge(&said);
         if !map.is_like(&before) {
             let (slots, masters) = (map.covered(), map.masters().len());
-            tracing::info!(slots, masters, "the Redis Cluster's masters changed");
+            tracing::info!(slots, masters, "the Redis Cluster's masters or replicas changed");
             self.cluster
                 .metrics
                 .slots

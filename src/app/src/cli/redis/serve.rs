@@ -16,8 +16,8 @@ use tokio::process::Child;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
-use super::Login;
 use super::newcomer::{self, LOOK_EVERY, SAY_EVERY};
+use super::{Login, damage};
 use crate::cli::child::{self, Stillness, ended, start};
 use crate::output::{Console, Exit};
 
@@ -58,6 +58,7 @@ pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Re
     let client = options.login.client()?;
     let home = Home::of(&options.command);
     if !options.start_empty {
+        damage::restore_state(console, &home);
         tokio::select! {
             () = wait(console, &client, &home) => {}
             () = told() => return Ok(Exit::Ok),
@@ -86,11 +87,15 @@ pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Re
             if !status.success() {
                 replace(console, &client, &home, &offsets).await;
             }
+            if let (Some(1), Some(program)) = (status.code(), command.first()) {
+                damage::quarantine_log(console, &client, &home, program).await;
+            }
             Some(status)
         }
         () = told() => None,
         never = attended => match never {},
         never = reload_certificate(console, &client, &home, certificate) => match never {},
+        never = damage::back_up_state(console, &home) => match never {},
         never = note(&client, &home, &offsets) => match never {},
         () = replaced_while_frozen(console, &client, &home, (pid, &offsets)) => {
             // It would wake up and confirm what nobody will ever see.

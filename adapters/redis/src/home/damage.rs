@@ -1,0 +1,91 @@
+//! Files with which a server cannot start, as a power cut leaves them.
+
+use std::path::PathBuf;
+use std::{fs, io};
+
+use quorate_model::UnixMillis;
+
+use super::Home;
+use crate::parse::stored;
+
+impl Home {
+    /// Keeps a copy of `nodes.conf` beside it, if that is whole and has changed. Redis 7.0 rewrites it in place.
+    ///
+    /// # Errors
+    /// The copy cannot be written.
+    pub fn back_up_state(&self) -> io::Result<()> {
+        match self.whole(&self.state) {
+            Some(text) if self.whole(&self.backup()).as_ref() != Some(&text) => self.replace(&self.backup(), &text),
+            _ => Ok(()),
+        }
+    }
+
+    /// Puts that copy in place of a `nodes.conf` that is damaged or missing, and tells whether it did. Whoever deletes the data too wants a
+    /// new node.
+    ///
+    /// # Errors
+    /// The file cannot be replaced.
+    pub fn restore_state(&self) -> io::Result<bool> {
+        let is_reset = !self.dir.join(&self.state).exists() && !self.has_data();
+        match self.whole(&self.backup()) {
+            Some(text) if !is_reset && self.whole(&self.state).is_none() => {
+                self.replace(&self.state, &text).map(|()| true)
+            }
+            _ => Ok(false),
+        }
+    }
+
+    /// The list of the append-only log's files, which `redis-check-aof` takes; none without a log.
+    #[must_use]
+    pub fn log_manifest(&self) -> Option<PathBuf> {
+        let mut files = fs::read_dir(self.dir.join(&self.log))
+            .ok()?
+            .flatten()
+            .map(|file| file.path());
+        files.find(|path| path.extension().is_some_and(|it| it == "manifest"))
+    }
+
+    /// Renames the append-only log's folder, and tells its new name.
+    ///
+    /// # Errors
+    /// It cannot be renamed.
+    pub fn quarantine_log(&self, now: UnixMillis) -> io::Result<PathBuf> {
+        let kept = self.dir.join(format!("{}.damaged-{}", self.log, now.0 / 1000));
+        fs::rename(self.dir.join(&self.log), &kept)?;
+        Ok(kept)
+    }
+
+    fn backup(&self) -> String {
+        format!("{}.backup", self.state)
+    }
+
+    /// The text of a `nodes.conf` that names the server itself and has its last line.
+    fn whole(&self, name: &str) -> Option<String> {
+        let text = fs::read_to_string(self.dir.join(name)).ok()?;
+        let nodes = stored(&text, &self.address, self.encrypted).ok()?;
+        let ends = text.ends_with('\n') && text.trim_end().lines().last()?.starts_with("vars ");
+        (ends && nodes.values().any(|line| line.myself)).then_some(text)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_that_is_cut_anywhere_is_restored_and_a_reset_is_not_undone() {
+        let text = "aa 10.0.0.1:7000@17000 myself,master - 0 1 3 connected 0-99\n\
+                    bb 10.0.0.2:7000@17000 slave aa 0 1 3 connected\nvars currentEpoch 13 lastVoteEpoch 12\n";
+        let dir = tempfile::tempdir().unwrap();
+        let home = Home::of(&["redis-server", "--dir", dir.path().to_str().unwrap()].map(str::to_owned));
+        let file = dir.path().join("nodes.conf");
+        for length in (0..=text.len()).rev() {
+            fs::write(&file, &text[..length]).unwrap();
+            home.back_up_state().unwrap();
+            assert_eq!(home.restore_state().unwrap(), length < text.len());
+            assert_eq!(fs::read_to_string(&file).unwrap(), text);
+        }
+        fs::remove_file(&file).unwrap();
+        assert!(!home.restore_state().unwrap());
+    }
+}

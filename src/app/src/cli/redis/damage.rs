@@ -1,0 +1,75 @@
+//! What `redis serve` does about files with which its server cannot start.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use quorate_api::clock::Clock;
+use quorate_planner::redis::is_expendable;
+use quorate_redis::{Client, Home};
+use tokio::process::Command;
+use tokio::time::{sleep, timeout};
+
+use crate::output::Console;
+
+/// How far the copy of `nodes.conf` may be behind.
+const BACK_UP_EVERY: Duration = Duration::from_millis(250);
+/// For reading the whole log once.
+const CHECK_MAX: Duration = Duration::from_secs(600);
+
+/// Before the start: without its `nodes.conf` the server would be a stranger, and with half of it it would end at once.
+pub(super) fn restore_state(console: Console, home: &Home) {
+    match home.restore_state() {
+        Ok(true) => console.remark("`nodes.conf` was damaged or missing, and is restored from its copy"),
+        Ok(false) => {}
+        Err(error) => console.remark(format_args!("`nodes.conf` is damaged, and cannot be restored: {error}")),
+    }
+}
+
+/// While the server runs.
+pub(super) async fn back_up_state(console: Console, home: &Home) -> Infallible {
+    let mut worked = true;
+    loop {
+        sleep(BACK_UP_EVERY).await;
+        let home = home.clone();
+        // A slow disk must not keep this process from seeing the server's end.
+        let failure = tokio::task::spawn_blocking(move || home.back_up_state())
+            .await
+            .ok()
+            .and_then(Result::err);
+        if let Some(error) = failure.as_ref().filter(|_| worked) {
+            console.remark(format_args!("no copy of `nodes.conf` can be kept: {error}"));
+        }
+        worked = failure.is_none();
+    }
+}
+
+/// After the server has ended with an error: if that is for its log, and a master has the data, the next start is without the log.
+pub(super) async fn quarantine_log(console: Console, client: &Client, home: &Home, program: &str) {
+    let (Some(manifest), Some((own, mut all))) = (home.log_manifest(), home.cluster()) else {
+        return;
+    };
+    // The checker is the server's own program under another name. Behind a wrapper it is not, and then nothing is concluded.
+    if !program.ends_with("redis-server") && !program.ends_with("valkey-server") {
+        return;
+    }
+    let mut checker = Command::new(program);
+    checker.arg0("redis-check-aof").arg(&manifest).kill_on_drop(true);
+    if !matches!(timeout(CHECK_MAX, checker.output()).await, Ok(Ok(said)) if !said.status.success()) {
+        return;
+    }
+    all.push(home.address.clone());
+    if !is_expendable(&own, &client.look(&all).await) {
+        return console.remark(format_args!(
+            "the log is damaged, and no master is known to have its data. Start the shard's other nodes; or copy the folder and run \
+             `redis-check-aof --fix {}`, which drops everything after the damage",
+            manifest.display()
+        ));
+    }
+    match home.quarantine_log(Clock.unix()) {
+        Ok(kept) => console.remark(format_args!(
+            "the log is damaged, and is kept as {}; the next start copies from the master",
+            kept.display()
+        )),
+        Err(error) => console.remark(format_args!("the log is damaged, and cannot be put aside: {error}")),
+    }
+}
