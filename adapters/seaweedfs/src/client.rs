@@ -116,8 +116,10 @@ impl Client {
         let mut all = std::pin::pin!(all);
         loop {
             tokio::select! {
-                done = &mut all => return Ok(done),
+                // After this process stood still the lock may be somebody else's: that is found out before any further call.
+                biased;
                 () = sleep(LOCK_EVERY) => lock.renew().await?,
+                done = &mut all => return Ok(done),
             }
         }
     }

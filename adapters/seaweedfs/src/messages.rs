@@ -339,3 +339,9 @@ pub(crate) struct MarkReadOnly {
     #[prost(bool, tag = "10")]
     pub(crate) read_only: bool,
 }
+
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct VolumeStatus {
+    #[prost(bool, tag = "1")]
+    pub(crate) read_only: bool,
+}

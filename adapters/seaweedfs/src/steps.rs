@@ -13,7 +13,7 @@ use crate::call::Server;
 use crate::index;
 use crate::messages::{
     ConfigureVolume, Copied, CopyFile, Created, FilePiece, FileStatus, Nothing, ObjectRead, OneVolume, ReadObject,
-    VolumeCopy, VolumeInfo, WriteObject,
+    VolumeCopy, VolumeInfo, VolumeStatus, WriteObject,
 };
 
 /// For a sign of progress of a copy; it comes every 128 MiB.
@@ -108,6 +108,8 @@ async fn put_aside(step: &Step, seen: &Topology, bytes_per_second: u64) -> Resul
     };
     complete(seen, *volume, &chosen.first, bytes_per_second).await?;
     let server = volume_server(seen, chosen.at).await?;
+    let call = "/volume_server_pb.VolumeServer/VolumeStatus";
+    let before: VolumeStatus = server.ask(call, OneVolume { volume: *volume }, LIMIT).await?;
     // Servers that remember old places may still write to it. Nothing that they confirm may go out of use.
     tell(&server, "/volume_server_pb.VolumeServer/VolumeMarkReadonly", *volume).await?;
     let found = copies(seen, *volume, holders).await;
@@ -122,7 +124,10 @@ async fn put_aside(step: &Step, seen: &Topology, bytes_per_second: u64) -> Resul
         },
         Err(error) => error,
     };
-    tell(&server, "/volume_server_pb.VolumeServer/VolumeMarkWritable", *volume).await?;
+    // An operator's own mark stays.
+    if !before.read_only {
+        tell(&server, "/volume_server_pb.VolumeServer/VolumeMarkWritable", *volume).await?;
+    }
     Err(whole)
 }
 
