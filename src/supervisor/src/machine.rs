@@ -81,8 +81,8 @@ pub struct Machine {
     started: Moment,
     /// When silence-caused epochs began, newest last.
     suspicions: VecDeque<Moment>,
-    /// When this supervisor last told the others what it sees.
-    viewed: Option<Moment>,
+    /// When this supervisor last told the others what it sees, and whether all was calm then.
+    viewed: Option<(Moment, bool)>,
     /// A reading of both clocks at the last tick, so that commands carry wall time without reading a clock.
     wall: (Moment, UnixMillis),
     /// The term in which this supervisor leads.

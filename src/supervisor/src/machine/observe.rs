@@ -13,6 +13,8 @@ use super::{Effect, Machine};
 
 /// How often the other voters are told what is seen here: a little less than two ticks, lest a late tick cost a third one.
 const VIEW_EVERY: Duration = Duration::from_millis(90);
+/// The same while every agent is heard: such a view is evidence against nobody.
+const VIEW_EVERY_CALM: Duration = Duration::from_millis(390);
 /// Over how long silence-caused failovers are counted.
 const SUSPICION_WINDOW: Duration = Duration::from_secs(600);
 
@@ -156,10 +158,28 @@ impl Machine {
     }
 
     pub(super) fn view_if_due(&mut self, now: Moment, effects: &mut Vec<Effect>) {
-        if self.viewed.is_none_or(|viewed| now.since(viewed) >= VIEW_EVERY) {
+        let every = |was_calm| {
+            if was_calm && self.is_calm(now) {
+                VIEW_EVERY_CALM
+            } else {
+                VIEW_EVERY
+            }
+        };
+        if self
+            .viewed
+            .is_none_or(|(at, was_calm)| now.since(at) >= every(was_calm))
+        {
             self.forget_routers(now);
             self.view(now, effects);
         }
+    }
+
+    /// Whether no agent is even half-way to being suspected.
+    fn is_calm(&self, now: Moment) -> bool {
+        let heard = |seen: &Seen<AgentReport>| now.since(seen.at) < self.policy().silence_floor / 2;
+        self.seen.agents.values().all(heard)
+            && self.seen.links.values().all(|link| link.connected)
+            && self.unheard(now).is_empty()
     }
 
     /// Declared nodes that were never heard of here, and for how long they could have been.
@@ -176,7 +196,7 @@ impl Machine {
     }
 
     fn view(&mut self, now: Moment, effects: &mut Vec<Effect>) {
-        self.viewed = Some(now);
+        self.viewed = Some((now, self.is_calm(now)));
         let unheard = self.unheard(now);
         let links = self.seen.links.iter();
         effects.push(Effect::View(VoterView {

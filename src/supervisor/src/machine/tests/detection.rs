@@ -87,6 +87,9 @@ fn a_follower_tells_what_it_sees_and_at_once_when_a_link_breaks() {
             .filter(|effect| matches!(effect, Effect::View(_)))
             .count()
     };
+    assert_eq!(views(&rig.run(Duration::from_secs(2), &["m1", "m2", "m3"])), 5);
+    // Before a silence could count.
+    rig.run(Duration::from_millis(300), &["m1"]);
     assert_eq!(views(&rig.run(Duration::from_secs(1), &["m1"])), 10);
     let effects = rig.feed(Event::AgentDisconnected {
         node: "m1".into(),
