@@ -74,7 +74,7 @@ fn the_forecast_knows_of_a_cut_between_replicas() {
     assert_eq!(scene.plan().forecast.successor, Some(node("m2")));
     for (from, to, successor) in [("m3", "m2", Some("m3")), ("m2", "m3", None)] {
         scene.again(from, |report| {
-            report.unreachable = [(node(to), "timed out".to_owned())].into()
+            report.unreachable = [(node(to), "timed out".to_owned())].into();
         });
         let forecast = scene.plan().forecast;
         assert_eq!(forecast.successor, successor.map(node));

@@ -134,7 +134,10 @@ pub(super) async fn doctor(
             &mut doctor,
             lanes.undeclared(now).filter(|(id, _)| caller.may_see(id.as_str())),
         );
-        views::add_removed(&mut doctor, lanes.removed().filter(|id| caller.may_see(id.as_str())));
+        views::add_removed(
+            &mut doctor,
+            lanes.removed().filter(|id| caller.may_see(id.as_str())).cloned(),
+        );
         views::add_redis(&mut doctor, &lanes.redis().status(|name| caller.may_see(name)));
         views::add_seaweedfs(&mut doctor, &lanes.seaweedfs().status(|name| caller.may_see(name)));
         doctor

@@ -70,7 +70,7 @@ pub(in crate::rest) fn add_undeclared<'a>(
 }
 
 /// Clusters that were removed and are still in this supervisor's file.
-pub(in crate::rest) fn add_removed<'a>(doctor: &mut DoctorView, clusters: impl Iterator<Item = &'a ClusterId>) {
+pub(in crate::rest) fn add_removed(doctor: &mut DoctorView, clusters: impl Iterator<Item = ClusterId>) {
     let findings = clusters.map(|cluster| {
         found(
             "config.removed",
