@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::Progress;
+use quorate_model::{Link, Progress};
 
 use super::scene::{Ask, Scene, following, node, revoked};
 
@@ -69,6 +69,14 @@ fn candidates_that_no_replica_reaches_are_tried_once_each_and_then_rarely() {
 #[test]
 fn the_forecast_knows_of_a_cut_between_replicas() {
     let mut scene = Scene::open();
+    for name in ["m2", "m3"] {
+        let link = Link {
+            connected: true,
+            since: scene.now,
+            reset: false,
+        };
+        scene.seen.links.insert(node(name), link);
+    }
     scene.pass(10_000);
     scene.refresh();
     assert_eq!(scene.plan().forecast.successor, Some(node("m2")));
