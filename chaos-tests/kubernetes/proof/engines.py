@@ -59,7 +59,7 @@ def quorate_and_mariadb_are_upgraded_part_by_part():
         lab("sh", node, "ctr", "--namespace", "k8s.io", "images", "tag", "--force", old, new)
     folder = manifests.folder("tier", **ANSWERS | {"image": new, "clusters": {"mariadb": {"memory_mib": 768, "image": "mariadb:11.8"}}})
     assert "mariadb:10.11 becomes mariadb:11.8" in run("quorate", "upgrade", folder, "--dry-run")
-    faults.move_primary(quorate.machine("mariadb-2"))
+    faults.move_primary(quorate.machine("mariadb-1"))
     quorate.healthy()
     with ledger.watched(may_fail=["redis"]):
         said = run("sh", "-c", f"quorate upgrade {folder} --patience 6 2>&1", limit=1800)

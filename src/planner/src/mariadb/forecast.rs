@@ -46,14 +46,17 @@ fn despite_cuts(view: &View<'_>, able: Forecast) -> Forecast {
     let Some(why) = able.successor.as_ref().and_then(isolation) else {
         return able;
     };
-    let mut others = alternatives(view).into_iter().map(|(node, _)| node);
-    let successor = others.find(|node| isolation(node).is_none()).cloned();
-    let note = match &successor {
-        Some(node) => format!("{node} would take over, some seconds late: {why}"),
+    let next = alternatives(view)
+        .into_iter()
+        .find(|(node, _)| isolation(node).is_none());
+    let note = match next {
+        Some((node, _)) => format!("{node} would take over, some seconds late: {why}"),
         None => format!("nobody could acknowledge the next primary's writes: {why}; check the firewalls between them"),
     };
     Forecast {
-        successor,
+        successor: next.map(|(node, _)| node.clone()),
+        backlog: next.map_or(0, |(_, facts)| facts.applied.missing(&facts.received)),
+        applying: next.map_or(Duration::ZERO, |(node, facts)| applying(view, node, facts)),
         note,
         ..able
     }

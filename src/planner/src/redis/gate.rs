@@ -107,7 +107,7 @@ pub fn is_expendable(own: &NodeLine, sights: &Sights) -> bool {
     let is_down = own.address.as_ref().and_then(|address| sights.get(address)) == Some(&Sight::Refuses);
     is_down
         && picture.slots_of(Some(&own.id)).is_empty()
-        && master.is_some_and(|view| view.ok && view.master().is_none())
+        && master.is_some_and(|view| view.ok && view.master().is_none() && view.keys > 0)
 }
 
 /// Masters with slots that are nowhere any more, and were at `address` if anywhere. `sights` are those of the whole cluster.

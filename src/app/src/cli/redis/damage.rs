@@ -1,6 +1,7 @@
 //! What `redis serve` does about files with which its server cannot start.
 
 use std::convert::Infallible;
+use std::process::Output;
 use std::time::Duration;
 
 use quorate_api::clock::Clock;
@@ -54,13 +55,14 @@ pub(super) async fn quarantine_log(console: Console, client: &Client, home: &Hom
     }
     let mut checker = Command::new(program);
     checker.arg0("redis-check-aof").arg(&manifest).kill_on_drop(true);
-    if !matches!(timeout(CHECK_MAX, checker.output()).await, Ok(Ok(said)) if !said.status.success()) {
+    if !matches!(timeout(CHECK_MAX, checker.output()).await, Ok(Ok(said)) if finds_damage(&said)) {
         return;
     }
     all.push(home.address.clone());
     if !is_expendable(&own, &client.look(&all).await) {
         return console.remark(format_args!(
-            "the log is damaged, and no master is known to have its data. Start the shard's other nodes; or copy the folder and run \
+            "the log is damaged, and no master is known to have its data. Start the shard's other nodes. If only a replica has \
+             keys, let it lead: `redis-cli -h HOST -p PORT cluster failover takeover`. Only if nobody has any, copy the folder and run \
              `redis-check-aof --fix {}`, which drops everything after the damage",
             manifest.display()
         ));
@@ -72,4 +74,13 @@ pub(super) async fn quarantine_log(console: Console, client: &Client, home: &Hom
         )),
         Err(error) => console.remark(format_args!("the log is damaged, and cannot be put aside: {error}")),
     }
+}
+
+/// A log that only ends too early is none: the server loads that by itself.
+fn finds_damage(checker: &Output) -> bool {
+    let said = String::from_utf8_lossy(&checker.stdout);
+    checker.status.code() == Some(1)
+        && !["Expected to read", "Reached EOF", "Cannot open"]
+            .iter()
+            .any(|it| said.contains(it))
 }

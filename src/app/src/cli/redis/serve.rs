@@ -88,7 +88,10 @@ pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Re
                 replace(console, &client, &home, &offsets).await;
             }
             if let (Some(1), Some(program)) = (status.code(), command.first()) {
-                damage::quarantine_log(console, &client, &home, program).await;
+                tokio::select! {
+                    () = damage::quarantine_log(console, &client, &home, program) => {}
+                    () = told() => {}
+                }
             }
             Some(status)
         }

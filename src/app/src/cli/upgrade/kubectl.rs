@@ -8,13 +8,16 @@ use anyhow::Context as _;
 use serde_json::Value;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::manifests;
 use crate::output::Problem;
 
 /// For one command.
 const LIMIT: Duration = Duration::from_secs(120);
+/// For a former primary to be a replica, and between two looks at that.
+const REJOIN_MAX: Duration = Duration::from_secs(60);
+const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// Commands in one namespace.
 #[derive(Debug)]
@@ -88,9 +91,28 @@ impl Kubectl {
         Ok(())
     }
 
-    /// Makes a database pod the primary of its cluster.
+    /// Makes a database pod the primary of its cluster, and gives the former one time to acknowledge again: its pod looks ready meanwhile.
     pub(super) async fn switch_over(&self, pod: &str) -> anyhow::Result<()> {
         let (cluster, _) = pod.rsplit_once('-').unwrap_or_default();
+        match self
+            .quorate(&["switchover", "--cluster", cluster, "--to", pod, "--why", "upgrade"])
+            .await
+        {
+            Err(error) if error.to_string().contains("is the primary already") => return Ok(()),
+            done => done?,
+        };
+        let whole = async {
+            while self.quorate(&["status"]).await.is_err() {
+                sleep(LOOK_EVERY).await;
+            }
+        };
+        // `status` may have another complaint. By then readiness tells Kubernetes the truth.
+        let _either_way = timeout(REJOIN_MAX, whole).await;
+        Ok(())
+    }
+
+    /// An operator's verb, in a supervisor's pod.
+    async fn quorate(&self, verb: &[&str]) -> anyhow::Result<String> {
         let exec = [
             "exec",
             "--namespace",
@@ -99,11 +121,7 @@ impl Kubectl {
             "--",
             "quorate",
         ];
-        let verb = ["switchover", "--cluster", cluster, "--to", pod, "--why", "upgrade"];
-        match self.run(&[&exec[..], &verb].concat(), &[]).await {
-            Err(error) if !error.to_string().contains("is the primary already") => Err(error),
-            _ => Ok(()),
-        }
+        self.run(&[&exec[..], verb].concat(), &[]).await
     }
 
     async fn run(&self, args: &[&str], input: &[Value]) -> anyhow::Result<String> {
