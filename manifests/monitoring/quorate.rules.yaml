@@ -31,6 +31,13 @@ groups:
         annotations:
           summary: "A replica of cluster {{ $labels.cluster }} does not acknowledge writes"
           description: "The next failure may block writes. `quorate explain` says what the replica waits for."
+      - alert: QuorateNoSuccessor
+        expr: max by (cluster) (quorate_successor) == 0 and max by (cluster) (quorate_ack_set) >= 2
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Nobody would take over in cluster {{ $labels.cluster }}, although its replicas acknowledge"
+          description: "`quorate status` says why: a pause, or a firewall between the replicas."
       - alert: QuorateNodeUnhealthy
         expr: max by (cluster, node) (quorate_node_healthy) == 0
         for: 1m

@@ -111,3 +111,14 @@ tests:
       - expr: count(ALERTS{alertname="QuorateSeaweedfsVolumesIncomplete",alertstate="firing"})
         eval_time: 15m
         exp_samples: [{ value: 1 }]
+  - name: a missing successor is told where no other alert tells it
+    interval: 1m
+    input_series:
+      - { series: 'quorate_successor{cluster="three"}', values: "1 0x10" }
+      - { series: 'quorate_ack_set{cluster="three"}', values: "2x11" }
+      - { series: 'quorate_successor{cluster="two"}', values: "0x11" }
+      - { series: 'quorate_ack_set{cluster="two"}', values: "1x11" }
+    promql_expr_test:
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples: [{ labels: '{alertname="QuorateNoSuccessor",cluster="three"}', value: 1 }]

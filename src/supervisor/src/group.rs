@@ -112,7 +112,7 @@ impl Group {
             .collect();
         Some(if !self.bad_disks.is_empty() {
             format!(
-                "no majority of the supervisors is sure to write its next log entry: {}",
+                "no majority of the supervisors is sure to write its next log entry (a full disk may take a few more): {}",
                 self.bad_disks.join(", ")
             )
         } else if missing.is_empty() {

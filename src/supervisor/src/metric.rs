@@ -53,6 +53,7 @@ fn describe() {
         "quorate_writable",
         "1 while the epoch is open and its primary takes writes, as seen here"
     );
+    describe_gauge!("quorate_successor", "1 if a node could take over from the primary now");
     describe_gauge!("quorate_voters", "Supervisors that vote");
     describe_gauge!(
         "quorate_voters_reachable",
@@ -167,6 +168,7 @@ pub(crate) fn observe(machine: &mut Machine, group: Group, now: Moment) {
     gauge!("quorate_acting").set(flag(machine.may_act(now)));
     of_cluster("quorate_paused", cluster).set(flag(state.paused.is_some()));
     of_cluster("quorate_writes_blocked", cluster).set(flag(plan.blocked.is_some()));
+    of_cluster("quorate_successor", cluster).set(flag(plan.forecast.successor.is_some()));
     of_cluster("quorate_ack_set", cluster).set(count(state.ack_set.len()));
     of_cluster("quorate_held_back", cluster).set(count(machine.plan().map_or(0, |plan| plan.held_back.len())));
     let seen = machine.observations();

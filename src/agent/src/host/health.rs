@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
 use axum::http::StatusCode;
@@ -17,6 +18,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::mariadb::door::Gate;
 use crate::mariadb::rebuild::Donor;
+
+/// As for `quorate status`: what a server said before tells nothing any more.
+const STUCK_AFTER: Duration = Duration::from_secs(2);
 
 type Heard = watch::Receiver<Option<AgentReport>>;
 
@@ -51,6 +55,14 @@ pub(crate) async fn serve(
 /// restart would stop the writes.
 fn readiness(report: Option<&AgentReport>) -> (StatusCode, String) {
     match report {
+        Some(AgentReport {
+            server: ServerState::Running { age, .. },
+            probes,
+            ..
+        }) if probes.disk_stalled.max(*age) > STUCK_AFTER => {
+            let text = "the server does not answer, or its disk takes no writes\n";
+            (StatusCode::SERVICE_UNAVAILABLE, text.to_owned())
+        }
         Some(AgentReport {
             server: ServerState::Running { facts, .. },
             door,
@@ -104,7 +116,7 @@ fn metrics(report: Option<&AgentReport>, gate: &Gate, donor: &Donor, tls: &Tls) 
         "Guarantees that the doctor found broken.",
         count(report.findings.len()),
     );
-    if let ServerState::Running { facts, .. } = &report.server {
+    if let ServerState::Running { facts, age } = &report.server {
         let unprotected = facts.unprotected_commits;
         gauge(
             "quorate_agent_unprotected_commits",
@@ -116,7 +128,7 @@ fn metrics(report: Option<&AgentReport>, gate: &Gate, donor: &Donor, tls: &Tls) 
             "Commits that wait for an acknowledgement.",
             facts.waiting_commits,
         );
-        if let Some(lag_ms) = facts.lag_ms {
+        if let Some(lag_ms) = facts.lag_ms.filter(|_| *age <= STUCK_AFTER) {
             let name = "quorate_agent_lag_seconds";
             let (seconds, millis) = (lag_ms / 1000, lag_ms % 1000);
             let _infallible = writeln!(

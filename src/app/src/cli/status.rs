@@ -53,6 +53,8 @@ fn health(view: &StatusView) -> Exit {
             && cluster.alarms.is_empty()
             // Nobody takes over from a primary that dies now.
             && cluster.paused.is_none()
+            // Of fewer than three nodes that is never expected.
+            && (cluster.forecast.successor.is_some() || cluster.nodes.len() < 3)
             && cluster.nodes.iter().all(|node| node.state == NodeStateView::Healthy)
             && cluster
                 .supervisors

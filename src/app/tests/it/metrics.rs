@@ -8,7 +8,7 @@ use quorate_api::pki::{Authority, Which};
 use quorate_api::tls::{PeerName, Role};
 use serde_json::Value;
 
-use crate::lab::{Lab, is_healthy};
+use crate::lab::{Lab, is_healthy, signal};
 
 /// Units other than seconds and bytes, missing help texts and misleading suffixes: what `promtool` complains of.
 #[test]
@@ -25,6 +25,7 @@ fn promtool_finds_nothing_to_say_of_any_parts_metrics() {
             first("supervisors", "api") + "/metrics",
             vec![
                 "quorate_voters_reachable 3",
+                "quorate_successor{cluster=\"lab\"} 1",
                 "quorate_writes_blocked{cluster=\"lab\"} 0",
                 "quorate_certificate_expiry_timestamp_seconds{holder=\"m1.agent.quorate\"}",
                 "quorate_writable{cluster=\"lab\"} 1",
@@ -55,7 +56,24 @@ fn promtool_finds_nothing_to_say_of_any_parts_metrics() {
         assert_eq!(complaints(&text), "", "{url}");
     }
     assert_ne!(inventory["mariadb"][0]["metrics"], Value::Null);
+    a_frozen_server_is_not_ready(&lab, &ca);
     a_revoked_router_is_not_ready(&lab, &first("routers", "metrics").replace("metrics", "readyz"), &ca);
+}
+
+fn a_frozen_server_is_not_ready(lab: &Lab, ca: &[u8]) {
+    let (inventory, cluster) = (lab.inventory(), lab.wait("a healthy tier", is_healthy));
+    let mut nodes = inventory["mariadb"].as_array().unwrap().iter();
+    let replica = nodes.find(|node| node["id"] != cluster["primary"]).unwrap();
+    let (id, url) = (
+        replica["id"].as_str().unwrap(),
+        replica["metrics"].as_str().unwrap().replace("metrics", "readyz"),
+    );
+    signal(&inventory, "mariadb", id, "-STOP");
+    lab.wait("an agent that is not ready", |_| {
+        read(&url, ca).is_err_and(|error| error.is_status())
+    });
+    signal(&inventory, "mariadb", id, "-CONT");
+    lab.wait("an agent that is ready again", |_| read(&url, ca).is_ok());
 }
 
 fn a_revoked_router_is_not_ready(lab: &Lab, url: &str, ca: &[u8]) {

@@ -107,6 +107,15 @@ fn open(view: &View<'_>) -> Option<Blocked> {
     if stuck < SETTLED_AFTER {
         return None;
     }
+    // Then the replicas only look as if they were missing.
+    if let Some(why) = view.bad_disk(primary).or_else(|| view.hangs(primary)) {
+        return Some(Blocked {
+            remedy: Some(format!(
+                "see the server and the disk of {primary}; the forecast says whether another node can take over"
+            )),
+            ..passing(&format!("the primary {primary} is stuck ({why})"))
+        });
+    }
     let sound = view.state.ack_set.keys().any(|node| streams(view, node));
     if sound {
         return Some(Blocked {

@@ -135,7 +135,7 @@ fn condition(view: &View<'_>, node: &NodeId, report: &AgentReport) -> (NodeState
 /// Whether there is nobody to replicate from: no fault of the replicas.
 fn is_leaderless(view: &View<'_>) -> bool {
     let primary = view.state.primary.as_ref();
-    primary.is_none_or(|primary| view.fresh(primary).and_then(facts).is_none())
+    primary.is_none_or(|primary| view.fresh(primary).and_then(facts).is_none() || view.hangs(primary).is_some())
 }
 
 /// Whether there is more than it has applied. Its lag is the age of the newest heartbeat, and grows as well while the primary writes none.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::{Change, EmptyAckSet};
+use quorate_model::{Change, EmptyAckSet, ServerState};
 
 use super::scene::{Scene, set};
 
@@ -95,4 +95,27 @@ fn replicas_that_stop_at_a_transaction_may_pass_over_it_once_the_primary_is_lost
         assert!(remedy.contains(words), "{words}: {remedy}");
     }
     assert!(!remedy.contains("--unprotected"), "{remedy}");
+}
+
+/// The alarm said that every replica is missing.
+#[test]
+fn a_primary_that_hangs_is_blamed_and_not_its_replicas() {
+    let mut scene = Scene::open();
+    scene.pass(9_000);
+    scene.refresh();
+    scene.streams_end(&["m2", "m3"]);
+    hangs(&mut scene, 9_000);
+    scene.again("m1", |report| {
+        if let ServerState::Running { age, .. } = &mut report.server {
+            *age = Duration::from_secs(9);
+        }
+    });
+    let plan = scene.plan();
+    assert_eq!(plan.nodes[&"m2".into()].note, "waits for a primary");
+    assert!(
+        plan.blocked
+            .unwrap()
+            .why
+            .contains("m1 is stuck (its server has not answered")
+    );
 }

@@ -90,7 +90,10 @@ impl Session {
                     Held::Killed(kill) => return self.interrupted(kill).await.map(|()| false),
                     Held::Expired => {
                         self.split.metrics.refused(Refused::HoldExpired);
-                        let why = trouble.unwrap_or_else(|| self.why_no_primary());
+                        let why = self
+                            .why_unreachable()
+                            .or(trouble)
+                            .unwrap_or_else(|| self.why_no_primary());
                         return self
                             .no_server(&format!("{why}; gave up after {}", seconds(ticket.waited())))
                             .await;
@@ -136,6 +139,22 @@ impl Session {
             }
             sleep(RETRY).await;
         }
+    }
+
+    /// That the primary's door cannot be reached, if so. It is the cause then, whichever wait ran out first.
+    fn why_unreachable(&self) -> Option<String> {
+        let view = self.split.fleet.view();
+        let node = view.primary.as_ref()?.node();
+        let why = self
+            .split
+            .visitor
+            .dials
+            .unreachable(self.split.clock.now())
+            .remove(node)?;
+        Some(format!(
+            "{node} leads epoch {}, but this router cannot connect to it at {why}",
+            view.epoch
+        ))
     }
 
     /// Why a session has no connection to a primary, for people, if no attempt has failed.

@@ -45,7 +45,9 @@ pub(super) fn cluster(machine: &Machine, plan: &Plan, now: Moment, group: &Group
     });
     let routers = routers(machine, now);
     let mut running = routers.iter().filter(|it| !machine.has_left(&RouterId::new(&it.id)));
-    let cut_off = running.find_map(|it| stale(it, state.epoch.0));
+    let cut_off = running
+        .find_map(|it| stale(it, state.epoch.0))
+        .or_else(|| all_silent(&routers));
     ClusterStatus {
         name: spec.name.clone(),
         cluster: spec.cluster.to_string(),
@@ -207,6 +209,17 @@ pub(super) fn stale(router: &RouterStatus, epoch: u64) -> Option<String> {
     (ms > ROUTER_SILENT_AFTER_MS && router.confirmed? < epoch).then(|| {
         format!(
             "router {id} was not heard of for {} s, and has missed epoch {epoch}",
+            ms / 1000
+        )
+    })
+}
+
+/// Single routers come and go with their applications. That none is left, in words.
+fn all_silent(routers: &[RouterStatus]) -> Option<String> {
+    let ms = routers.iter().filter_map(|it| it.silent_ms).min()?;
+    (ms > ROUTER_SILENT_AFTER_MS).then(|| {
+        format!(
+            "no router was heard of for {} s: start one, or check its network",
             ms / 1000
         )
     })

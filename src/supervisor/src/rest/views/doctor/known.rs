@@ -50,7 +50,7 @@ pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
             SeverityView::Warning,
             forecast.note.clone(),
             "availability: if the primary's machine were lost now, nobody could take over; a server that merely crashes comes back and goes on",
-            "bring the replicas back; `quorate status` shows their condition",
+            "mend what the problem names; `quorate status` shows the replicas' condition",
         ));
     }
     findings.extend(foreign_numbers(status));
