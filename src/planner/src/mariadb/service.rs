@@ -136,11 +136,21 @@ fn open(view: &View<'_>) -> Option<Blocked> {
             ms(stuck),
             missing.join(", ")
         ),
-        remedy: Some(format!(
-            "writes wait, and go on as soon as one is back: start its machine or its agent{}",
-            view.others()
-                .next()
-                .map_or_else(String::new, |first| alone(stuck, primary, first))
-        )),
+        remedy: Some(bring_back(view, primary, stuck)),
     })
+}
+
+/// What to do while every replica is missing.
+fn bring_back(view: &View<'_>, primary: &NodeId, missed: Duration) -> String {
+    let how = match view.others().find(|node| view.bad_disk(node).is_some()) {
+        Some(node) => format!("make room on the disk of {node}, or mend it"),
+        None if view.others().all(|node| view.fresh(node).is_some()) => {
+            format!("see its server, and its network to {primary}")
+        }
+        None => "start its machine or its agent".to_owned(),
+    };
+    // A rebuild needs room.
+    let first = view.others().find(|node| view.bad_disk(node).is_none());
+    let alone = first.map_or_else(String::new, |first| alone(missed, primary, first));
+    format!("writes wait, and go on as soon as one is back: {how}{alone}")
 }

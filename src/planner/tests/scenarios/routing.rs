@@ -1,6 +1,6 @@
 //! Routers: admitted, confirmed, forgotten; and the table that they follow.
 
-use quorate_model::{Admission, Change, Plan, RouterId, Task};
+use quorate_model::{Admission, Change, Plan, RouterId, ServerState, Task};
 
 use super::scene::{Ask, Scene, node, serving};
 
@@ -97,4 +97,17 @@ fn a_lagging_replica_serves_no_reads() {
     scene.facts("m2", |facts| facts.lag_ms = Some(60_000));
     scene.facts("m3", |facts| facts.applier = false);
     assert!(scene.plan().routes.unwrap().readable.is_empty());
+}
+
+/// Every other client of `ro` was sent there for as long as it hung.
+#[test]
+fn a_replica_whose_server_hangs_is_not_read_from() {
+    let mut scene = Scene::open();
+    scene.again("m2", |report| {
+        if let ServerState::Running { age, .. } = &mut report.server {
+            *age = std::time::Duration::from_secs(3);
+        }
+    });
+    let readable = scene.plan().routes.unwrap().readable;
+    assert_eq!(Vec::from_iter(readable.into_iter().map(|it| it.node)), [node("m3")]);
 }

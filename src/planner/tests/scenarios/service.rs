@@ -119,3 +119,18 @@ fn a_primary_that_hangs_is_blamed_and_not_its_replicas() {
             .contains("m1 is stuck (its server has not answered")
     );
 }
+
+/// The advice was to start their machines, or a rebuild that is refused for want of room.
+#[test]
+fn replicas_with_full_disks_need_room() {
+    let mut scene = Scene::open();
+    scene.pass(12_000);
+    scene.refresh();
+    scene.streams_end(&["m2", "m3"]);
+    hangs(&mut scene, 12_000);
+    for name in ["m2", "m3"] {
+        scene.again(name, |report| report.probes.disk_stalled = Duration::from_secs(12));
+    }
+    let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
+    assert!(remedy.contains("make room") && !remedy.contains("rebuild"), "{remedy}");
+}
