@@ -6,17 +6,14 @@
 use std::fmt;
 use std::time::Duration;
 
-use reqwest::{Method, StatusCode};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
-use tokio::time::{Instant, sleep};
+use reqwest::Method;
 
 use crate::rest::{
-    ActionReply, DoctorView, EpochList, EpochView, ErrorBody, ErrorCode, EventPage, ExplainView, PauseRequest,
-    RaftView, ReasonRequest, RebuildRequest, RouteView, RouterCertificate, RouterCertificateRequest, SwitchoverRequest,
-    TransferRequest,
+    ActionReply, DoctorView, EpochList, EpochView, EventPage, ExplainView, PauseRequest, RaftView, ReasonRequest,
+    RebuildRequest, RouteView, RouterCertificate, RouterCertificateRequest, SwitchoverRequest, TransferRequest,
 };
 
+mod call;
 mod error;
 mod status;
 mod stream;
@@ -26,12 +23,6 @@ pub use stream::EventStream;
 
 /// How long a connection may take. Supervisors are near, and there are others.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(1500);
-/// How long an answer may take.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long to wait for a leader to be elected.
-const ELECTION_PATIENCE: Duration = Duration::from_secs(10);
-/// Pause between two rounds over all supervisors.
-const ROUND_PAUSE: Duration = Duration::from_millis(100);
 
 /// Talks to the supervisors of one deployment.
 #[derive(Clone)]
@@ -260,86 +251,6 @@ impl Client {
             format!("{path}?{}", given.join("&"))
         }
     }
-
-    async fn read<T: DeserializeOwned>(&self, path: &str) -> Result<T, ClientError> {
-        self.call(&Method::GET, path, None::<&()>).await
-    }
-
-    /// Goes round the supervisors until one answers for good.
-    async fn call<T: DeserializeOwned>(
-        &self,
-        method: &Method,
-        path: &str,
-        body: Option<&impl Serialize>,
-    ) -> Result<T, ClientError> {
-        let deadline = Instant::now() + ELECTION_PATIENCE;
-        let mut hint: Option<String> = None;
-        loop {
-            let mut tried = Vec::new();
-            let mut electing = None;
-            let first = hint.take();
-            let bases = first
-                .iter()
-                .chain(self.bases.iter().filter(|base| Some(*base) != first.as_ref()));
-            for base in bases {
-                match self.once(base, method, path, body).await {
-                    Ok(answer) => return Ok(answer),
-                    Err(ClientError::Unreachable { tried: mut failed }) => tried.append(&mut failed),
-                    Err(ClientError::Refused(body)) if is_passing(&body) => {
-                        let leader = body.leader_api.clone().filter(|leader| leader != base);
-                        electing = Some(body);
-                        if leader.is_some() && leader != first {
-                            hint = leader;
-                            break;
-                        }
-                    }
-                    Err(error) => return Err(error),
-                }
-            }
-            if Instant::now() >= deadline || (electing.is_none() && hint.is_none()) {
-                return Err(electing.map_or(ClientError::Unreachable { tried }, ClientError::Refused));
-            }
-            if hint.is_none() {
-                sleep(ROUND_PAUSE).await;
-            }
-        }
-    }
-
-    async fn once<T: DeserializeOwned>(
-        &self,
-        base: &str,
-        method: &Method,
-        path: &str,
-        body: Option<&impl Serialize>,
-    ) -> Result<T, ClientError> {
-        let mut request = self.http.request(method.clone(), format!("{base}{path}"));
-        request = request.bearer_auth(&self.token).timeout(REQUEST_TIMEOUT);
-        if let Some(body) = body {
-            request = request.json(body);
-        }
-        let answer = match request.send().await {
-            Ok(answer) => answer,
-            // What changes nothing may be asked again elsewhere; what changes something only if it never arrived.
-            Err(error) if *method == Method::GET || error.is_connect() || error.is_builder() => {
-                return Err(ClientError::Unreachable {
-                    tried: vec![(base.to_owned(), error::chain(&error))],
-                });
-            }
-            Err(error) => {
-                return Err(ClientError::Uncertain {
-                    base: base.to_owned(),
-                    source: error,
-                });
-            }
-        };
-        if answer.status() != StatusCode::OK && answer.status() != StatusCode::ACCEPTED {
-            return Err(error::refused(answer).await);
-        }
-        answer.json().await.map_err(|source| ClientError::Answer {
-            base: base.to_owned(),
-            source,
-        })
-    }
 }
 
 /// As it may stand in a query.
@@ -355,9 +266,4 @@ fn escape(text: &str) -> String {
             }
         })
         .collect()
-}
-
-/// Whether another supervisor, or this one after an election, would answer otherwise.
-fn is_passing(body: &ErrorBody) -> bool {
-    matches!(body.code, ErrorCode::NotLeader | ErrorCode::NoQuorum)
 }

@@ -28,7 +28,7 @@ pub use epoch::{EpochList, EpochView, EvidenceView};
 pub use error::{ErrorBody, ErrorCode};
 pub use event::{EventPage, EventQuery, EventView};
 pub use explain::{ExplainView, ReasonView, ViolationView};
-pub use raft::{MemberRole, MemberView, RaftView};
+pub use raft::{LEADERLESS, MemberRole, MemberView, RaftView};
 pub use redis::{RedisShardView, RedisStatus, RepairView, TroubleView};
 pub use route::{EndpointView, RouteView};
 pub use router::{RouterCertificate, RouterCertificateRequest};

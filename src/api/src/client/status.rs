@@ -38,13 +38,17 @@ impl Client {
         }
         if first.clusters.iter().any(|cluster| !cluster.quorum) {
             // Perhaps only this one is cut off, and the others have a leader.
-            for base in &self.bases {
-                let other = self.once(base, &Method::GET, "/v1/status", None::<&()>).await;
-                if let Some(other) = other.ok().filter(decides) {
-                    return Ok(other);
-                }
-            }
-            return Ok(first);
+            let asked: Vec<_> = self
+                .bases
+                .iter()
+                .map(|base| self.once(base, &Method::GET, "/v1/status", None::<&()>))
+                .collect();
+            return Ok(join_all(asked)
+                .await
+                .into_iter()
+                .flatten()
+                .find(decides)
+                .unwrap_or(first));
         }
         // The leader sees more; without one, a follower's view is what there is.
         let leader = first.clusters.iter().flat_map(|cluster| &cluster.supervisors);

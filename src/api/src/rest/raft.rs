@@ -54,3 +54,6 @@ pub enum MemberRole {
     /// A member that was not heard of for two seconds by who answers.
     Unreachable,
 }
+
+/// Header of every answer of a supervisor that is not in touch with a majority: another one may know more.
+pub const LEADERLESS: &str = "quorate-leaderless";

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use axum::extract::{DefaultBodyLimit, Request as HttpRequest};
-use axum::http::Uri;
+use axum::extract::{DefaultBodyLimit, Request as HttpRequest, State};
+use axum::http::{HeaderValue, Uri};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum_server::tls_rustls::RustlsConfig;
 use axum_server::{Handle, from_tcp};
-use quorate_api::rest::ErrorCode;
+use quorate_api::rest::{ErrorCode, LEADERLESS};
 use quorate_api::tls::Tls;
 use tokio::time::{Instant, timeout};
 
@@ -21,6 +21,7 @@ use super::api::Api;
 use super::error::ApiError;
 use super::{document, page};
 use crate::error::Error;
+use crate::group::SILENT_AFTER;
 use crate::metric;
 
 /// Largest body. The largest honest one holds a reason of 500 bytes.
@@ -52,8 +53,19 @@ fn router(api: Arc<Api>) -> Router {
         })
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
         .layer(middleware::from_fn(within_limits))
+        .layer(middleware::map_response_with_state(api.clone(), mark_leaderless))
         .layer(pages)
         .with_state(api)
+}
+
+async fn mark_leaderless(State(api): State<Arc<Api>>, mut response: Response) -> Response {
+    let has_none = api.node.leadership().borrow().leader.is_none();
+    if has_none || api.node.quorum_acked_age().is_some_and(|age| age > SILENT_AFTER) {
+        response
+            .headers_mut()
+            .insert(LEADERLESS, HeaderValue::from_static("true"));
+    }
+    response
 }
 
 async fn within_limits(request: HttpRequest, next: Next) -> Response {

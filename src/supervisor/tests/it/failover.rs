@@ -199,3 +199,44 @@ async fn a_leader_that_hears_no_agent_gives_way() {
     group.until_open(cluster.epoch + 1).await;
     group.stop().await;
 }
+
+/// Its old view was the answer to every verb but `status`: a switchover that had worked ended with "there is no epoch".
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_supervisor_that_is_cut_off_does_not_answer_for_the_others() {
+    let mut group = Group::new(3);
+    group.start();
+    let agents = Agents::start(&group);
+    let whole = group.until("both replicas and all voters", |status| {
+        let cluster = &status.clusters[0];
+        cluster.ack_set.len() == 2
+            && cluster
+                .supervisors
+                .iter()
+                .filter(|it| it.role == quorate_api::rest::MemberRole::Follower)
+                .count()
+                == 2
+    });
+    let before = whole.await.clusters.swap_remove(0);
+    group.stop_one("s1").await;
+    // The one that clients ask first, where no leader finds it.
+    group
+        .configs
+        .get_mut("s1")
+        .unwrap()
+        .listen
+        .raft
+        .set_ip([127, 0, 0, 2].into());
+    group.start_one("s1");
+    agents.kill(before.primary.as_deref().unwrap());
+    let epoch = group.until_open(before.epoch + 1).await.clusters[0].epoch;
+    let (first, ca) = (
+        &group.configs["s1"].peers[0].api,
+        std::fs::read(&group.configs["s1"].tls.ca).unwrap(),
+    );
+    let alone = quorate_api::client::Client::new(vec![first.clone()], crate::group::VIEWER, &ca).unwrap();
+    alone.epoch(epoch).await.unwrap_err();
+    let client = group.client(crate::group::VIEWER);
+    client.epoch(epoch).await.unwrap();
+    assert!(client.explain().await.unwrap().epoch >= epoch);
+    group.stop().await;
+}

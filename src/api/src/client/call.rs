@@ -1,0 +1,145 @@
+//! Which supervisor is asked, and whose answer counts.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use reqwest::{Method, Response, StatusCode};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{CONNECT_TIMEOUT, Client, ClientError, error};
+use crate::rest::{ErrorBody, ErrorCode, LEADERLESS};
+
+/// How long an answer may take.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long to wait for a leader to be elected.
+const ELECTION_PATIENCE: Duration = Duration::from_secs(10);
+/// Pause between two rounds over all supervisors.
+const ROUND_PAUSE: Duration = Duration::from_millis(100);
+
+impl Client {
+    pub(super) async fn read<T: DeserializeOwned>(&self, path: &str) -> Result<T, ClientError> {
+        self.call(&Method::GET, path, None::<&()>).await
+    }
+
+    /// Goes round the supervisors until one answers for good.
+    pub(super) async fn call<T: DeserializeOwned>(
+        &self,
+        method: &Method,
+        path: &str,
+        body: Option<&impl Serialize>,
+    ) -> Result<T, ClientError> {
+        let deadline = Instant::now() + ELECTION_PATIENCE;
+        let mut hint: Option<String> = None;
+        loop {
+            let mut tried = Vec::new();
+            let mut electing = None;
+            let first = hint.take();
+            let bases = first
+                .iter()
+                .chain(self.bases.iter().filter(|base| Some(*base) != first.as_ref()));
+            for base in bases {
+                match self.informed(base, method, path, body).await {
+                    Ok(answer) => return Ok(answer),
+                    Err(ClientError::Unreachable { tried: mut failed }) => tried.append(&mut failed),
+                    Err(ClientError::Refused(body)) if is_passing(&body) => {
+                        let leader = body.leader_api.clone().filter(|leader| leader != base);
+                        electing = Some(body);
+                        if leader.is_some() && leader != first {
+                            hint = leader;
+                            break;
+                        }
+                    }
+                    Err(error) => return Err(error),
+                }
+            }
+            if Instant::now() >= deadline || (electing.is_none() && hint.is_none()) {
+                return Err(electing.map_or(ClientError::Unreachable { tried }, ClientError::Refused));
+            }
+            if hint.is_none() {
+                sleep(ROUND_PAUSE).await;
+            }
+        }
+    }
+
+    pub(super) async fn once<T: DeserializeOwned>(
+        &self,
+        base: &str,
+        method: &Method,
+        path: &str,
+        body: Option<&impl Serialize>,
+    ) -> Result<T, ClientError> {
+        decode(base, self.send(base, method, path, body).await?).await
+    }
+
+    /// As [`Client::once`], but what a supervisor without a leader knows may be old: it counts only if no other one has a leader.
+    async fn informed<T: DeserializeOwned>(
+        &self,
+        base: &str,
+        method: &Method,
+        path: &str,
+        body: Option<&impl Serialize>,
+    ) -> Result<T, ClientError> {
+        let is_leaderless = |answer: &Response| answer.headers().contains_key(LEADERLESS);
+        let answer = self.send(base, method, path, body).await?;
+        if *method == Method::GET && is_leaderless(&answer) {
+            let others: Vec<&String> = self.bases.iter().filter(|other| *other != base).collect();
+            let asked: Vec<_> = others
+                .iter()
+                .map(|other| timeout(CONNECT_TIMEOUT, self.send(other, method, path, body)))
+                .collect();
+            for (other, better) in others.into_iter().zip(join_all(asked).await) {
+                if let Ok(Ok(better)) = better
+                    && !is_leaderless(&better)
+                    && better.status().is_success()
+                {
+                    return decode(other, better).await;
+                }
+            }
+        }
+        decode(base, answer).await
+    }
+
+    async fn send(
+        &self,
+        base: &str,
+        method: &Method,
+        path: &str,
+        body: Option<&impl Serialize>,
+    ) -> Result<Response, ClientError> {
+        let mut request = self.http.request(method.clone(), format!("{base}{path}"));
+        request = request.bearer_auth(&self.token).timeout(REQUEST_TIMEOUT);
+        if let Some(body) = body {
+            request = request.json(body);
+        }
+        request.send().await.map_err(|error| {
+            // What changes nothing may be asked again elsewhere; what changes something only if it never arrived.
+            if *method == Method::GET || error.is_connect() || error.is_builder() {
+                ClientError::Unreachable {
+                    tried: vec![(base.to_owned(), error::chain(&error))],
+                }
+            } else {
+                ClientError::Uncertain {
+                    base: base.to_owned(),
+                    source: error,
+                }
+            }
+        })
+    }
+}
+
+async fn decode<T: DeserializeOwned>(base: &str, answer: Response) -> Result<T, ClientError> {
+    if answer.status() != StatusCode::OK && answer.status() != StatusCode::ACCEPTED {
+        return Err(error::refused(answer).await);
+    }
+    answer.json().await.map_err(|source| ClientError::Answer {
+        base: base.to_owned(),
+        source,
+    })
+}
+
+/// Whether another supervisor, or this one after an election, would answer otherwise.
+fn is_passing(body: &ErrorBody) -> bool {
+    matches!(body.code, ErrorCode::NotLeader | ErrorCode::NoQuorum)
+}
