@@ -11,9 +11,9 @@ const FAILING_MIN: Duration = Duration::from_secs(3);
 /// A door that was not dialled for longer is of no interest any more.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(8);
 
-/// Dials that failed in a row, by node.
-#[derive(Debug, Default)]
-pub struct Dials(Mutex<BTreeMap<NodeId, Failing>>);
+/// Dials that failed in a row, by peer.
+#[derive(Debug)]
+pub struct Dials<P = NodeId>(Mutex<BTreeMap<P, Failing>>);
 
 #[derive(Debug)]
 struct Failing {
@@ -22,19 +22,27 @@ struct Failing {
     why: String,
 }
 
-impl Dials {
-    /// Notes a dial; `failure` is none if the door answered, even with a refusal.
-    pub fn note(&self, node: &NodeId, failure: Option<String>, now: Moment) {
+impl<P> Default for Dials<P> {
+    fn default() -> Self {
+        Self(Mutex::default())
+    }
+}
+
+impl<P: Ord + Clone> Dials<P> {
+    /// Notes a dial; `failure` is none if it succeeded.
+    pub fn note(&self, node: &P, failure: Option<String>, now: Moment) {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let before = all.remove(node);
+        let before = all
+            .remove(node)
+            .filter(|before| now.since(before.last) < FORGOTTEN_AFTER);
         if let Some(why) = failure {
             let first = before.map_or(now, |before| before.first);
             all.insert(node.clone(), Failing { first, last: now, why });
         }
     }
 
-    /// The nodes that cannot be reached, with the last error.
-    pub fn unreachable(&self, now: Moment) -> BTreeMap<NodeId, String> {
+    /// The peers whose dials keep failing, with the last error.
+    pub fn unreachable(&self, now: Moment) -> BTreeMap<P, String> {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|_, failing| now.since(failing.last) < FORGOTTEN_AFTER);
         let lasting = all

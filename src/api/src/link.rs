@@ -130,6 +130,14 @@ pub enum FromSupervisor {
     Doors(BTreeMap<NodeId, String>),
 }
 
+impl RefusalCode {
+    /// Whether a router is refused for lack of contact with the supervisors: it has missed an epoch, or they do not know it.
+    #[must_use]
+    pub const fn needs_supervisors(self) -> bool {
+        matches!(self, Self::StaleEpoch | Self::NotAdmitted)
+    }
+}
+
 /// First frame of a connection to a door.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DoorHello {

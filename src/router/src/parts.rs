@@ -114,6 +114,7 @@ impl Parts {
                 tls: sealed::unlocked(&tls.client()),
                 config: live.clone(),
                 dials: Arc::default(),
+                refusals: Arc::default(),
             }),
             identity: tls.clone(),
             tasks: TaskTracker::new(),
@@ -202,6 +203,7 @@ impl Parts {
     /// Health, readiness and metrics.
     pub(crate) fn start_admin(&self, socket: TcpListener, tls: Arc<Tls>) {
         let admin = Admin {
+            refusals: self.visitor.refusals.clone(),
             tls,
             routes: self.route.clone(),
             metrics: self.metrics.clone(),

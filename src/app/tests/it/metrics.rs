@@ -57,6 +57,7 @@ fn promtool_finds_nothing_to_say_of_any_parts_metrics() {
     }
     assert_ne!(inventory["mariadb"][0]["metrics"], Value::Null);
     a_frozen_server_is_not_ready(&lab, &ca);
+    a_router_without_supervisors_is_not_ready(&lab, &first("routers", "metrics").replace("metrics", "readyz"), &ca);
     a_revoked_router_is_not_ready(&lab, &first("routers", "metrics").replace("metrics", "readyz"), &ca);
 }
 
@@ -74,6 +75,33 @@ fn a_frozen_server_is_not_ready(lab: &Lab, ca: &[u8]) {
     });
     signal(&inventory, "mariadb", id, "-CONT");
     lab.wait("an agent that is ready again", |_| read(&url, ca).is_ok());
+}
+
+/// The supervisors forgot it after a minute. Then everything looked well while none of its clients got through.
+fn a_router_without_supervisors_is_not_ready(lab: &Lab, url: &str, ca: &[u8]) {
+    let (dir, file) = (lab.path(), lab.path().join("conf/r1.yaml"));
+    let right = std::fs::read_to_string(&file).unwrap();
+    let config: quorate_router::Config = serde_saphyr::from_str(&right).unwrap();
+    let wrong = config
+        .supervisors
+        .values()
+        .fold(right.clone(), |text, at| text.replace(at, &at.replace(".1:", ".2:")));
+    std::fs::write(&file, wrong).unwrap();
+    let says = |words: &'static str| {
+        lab.wait(words, move |cluster| {
+            is_healthy(cluster) && cluster["alarms"].to_string().contains(words)
+        })
+    };
+    says("no router was heard");
+    assert_eq!(crate::run(&["--lab", crate::text(&dir), "switchover"]).0, 0);
+    says("router r1 keeps dialling and is refused");
+    lab.wait("a router that is not ready", |_| {
+        read(url, ca).is_err_and(|error| error.is_status())
+    });
+    std::fs::write(&file, right).unwrap();
+    lab.wait("no alarm", |cluster| {
+        cluster["alarms"][0].is_null() && read(url, ca).is_ok()
+    });
 }
 
 fn a_revoked_router_is_not_ready(lab: &Lab, url: &str, ca: &[u8]) {

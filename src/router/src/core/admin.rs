@@ -8,6 +8,7 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Json};
 use axum::routing::get;
 use quorate_api::clock::Clock;
+use quorate_api::dials::Dials;
 use quorate_api::open_port::OpenPort;
 use quorate_api::tls::Tls;
 use serde::Serialize;
@@ -23,6 +24,7 @@ use crate::core::route::Route;
 pub(crate) struct Admin {
     pub(crate) routes: watch::Receiver<Route>,
     pub(crate) metrics: Arc<Metrics>,
+    pub(crate) refusals: Arc<Dials>,
     pub(crate) tls: Arc<Tls>,
     pub(crate) clock: Clock,
 }
@@ -36,6 +38,17 @@ struct Readiness {
 }
 
 impl Admin {
+    /// Why doors refuse this router while they serve others, if so.
+    fn why_shut_out(&self) -> Option<String> {
+        if self.tls.is_revoked() {
+            return Some("this router's certificate was revoked".to_owned());
+        }
+        let (node, why) = self.refusals.unreachable(self.clock.now()).pop_first()?;
+        Some(format!(
+            "{node} refuses this router ({why}); does it reach the supervisors?"
+        ))
+    }
+
     /// Answers until `stop`.
     pub(crate) async fn run(self, socket: TcpListener, stop: CancellationToken) {
         let app = Router::new()
@@ -54,11 +67,8 @@ impl Admin {
 /// the body only: applications that are taken out of service all at once because of a failover would be worse off.
 async fn ready(State(admin): State<Admin>) -> impl IntoResponse {
     let route = admin.routes.borrow().clone();
-    let revoked = admin
-        .tls
-        .is_revoked()
-        .then(|| "this router's certificate was revoked".to_owned());
-    let (ready, open) = (route.is_known() && revoked.is_none(), route.is_open());
+    let shut_out = admin.why_shut_out();
+    let (ready, open) = (route.is_known() && shut_out.is_none(), route.is_open());
     let status = if ready {
         StatusCode::OK
     } else {
@@ -68,7 +78,7 @@ async fn ready(State(admin): State<Admin>) -> impl IntoResponse {
         ready,
         epoch: route.epoch().0,
         primary: route.writable().map(|primary| primary.node.to_string()),
-        why: revoked.or_else(|| (!open).then(|| route.why_closed(admin.clock.now()))),
+        why: shut_out.or_else(|| (!open).then(|| route.why_closed(admin.clock.now()))),
     };
     (status, Json(body))
 }

@@ -31,6 +31,8 @@ pub(crate) struct Visitor {
     pub(crate) tls: Arc<ClientConfig>,
     pub(crate) config: Live,
     pub(crate) dials: Arc<Dials>,
+    /// Doors that know more than the supervisors have told this router.
+    pub(crate) refusals: Arc<Dials>,
 }
 
 /// What a connection is for.
@@ -146,6 +148,11 @@ impl Visitor {
             failure.map(|error| format!("{}: {error}", door.door)),
             Clock.now(),
         );
+        let refusal = match &passed {
+            Err(DoorError::Refused { code, why, .. }) if code.needs_supervisors() => Some(why.clone()),
+            _ => None,
+        };
+        self.refusals.note(&door.node, refusal, Clock.now());
         passed
     }
 

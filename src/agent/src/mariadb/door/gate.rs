@@ -7,9 +7,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use quorate_api::clock::Clock;
+use quorate_api::dials::Dials;
 use quorate_api::link::{FailsafeAsk, RefusalCode};
 use quorate_api::log_limit::LogLimit;
-use quorate_model::{DoorState, Epoch, Moment, NodeId, RouterId};
+use quorate_model::{DoorState, Epoch, Finding, Moment, NodeId, RouterId, Severity};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -64,6 +65,8 @@ pub(crate) struct Gate {
     binlog: Arc<BinlogWatch>,
     /// By reason, of which there are few.
     denials: LogLimit<String>,
+    /// Routers that are out of touch with the supervisors. Those forget them, so only doors know that they still run.
+    refused: Dials<RouterId>,
 }
 
 #[derive(Debug)]
@@ -96,6 +99,7 @@ impl Gate {
             clients_max,
             binlog,
             changes: watch::channel(()).0,
+            refused: Dials::default(),
             denials: LogLimit::new(DENIALS_EVERY),
         })
     }
@@ -139,7 +143,16 @@ impl Gate {
     ) -> Result<Pass, Refusal> {
         let mut inner = self.lock();
         let epoch = epoch_of(&inner.door);
-        admits(&inner.door, &guest).map_err(|(code, why)| Refusal { code, epoch, why })?;
+        let verdict = admits(&inner.door, &guest);
+        if let Guest::Client {
+            router: Some(router), ..
+        } = &guest
+        {
+            let refusal = verdict.as_ref().err().filter(|(code, _)| code.needs_supervisors());
+            self.refused
+                .note(router, refusal.map(|(_, why)| why.clone()), Clock.now());
+        }
+        verdict.map_err(|(code, why)| Refusal { code, epoch, why })?;
         let client = matches!(guest, Guest::Client { .. });
         if client && inner.clients >= self.clients_max {
             let why = format!(
@@ -204,6 +217,18 @@ impl Gate {
                 let _slow = asks.try_send(ask.clone());
             }
         }
+    }
+
+    /// One of the routers that have been refused for some seconds.
+    pub(crate) fn refused_router(&self) -> Option<Finding> {
+        let (router, why) = self.refused.unreachable(Clock.now()).pop_first()?;
+        Some(Finding {
+            code: "router.refused".to_owned(),
+            severity: Severity::Critical,
+            problem: format!("router {router} keeps dialling and is refused ({why})"),
+            lost_guarantee: "its clients cannot use this node".to_owned(),
+            remedy: "see its log, and the network between it and the supervisors".to_owned(),
+        })
     }
 
     /// How many clients and replicas are inside.

@@ -64,6 +64,7 @@ impl Door {
             cluster: "lab".into(),
             router: "r1".into(),
             dials: Arc::default(),
+            refusals: Arc::default(),
             tls: crate::core::sealed::unlocked(&tls.client()),
             config: Arc::new(ArcSwap::from_pointee(settings())),
         }
