@@ -261,7 +261,7 @@ fn fault(view: &View<'_>, node: &NodeId) -> Option<String> {
             ServerState::Down { .. } | ServerState::Starting => "its server is down".to_owned(),
         });
     }
-    if let Some(why) = view.bad_disk(node).or_else(|| view.hangs(node)) {
+    if let Some(why) = view.stuck(node) {
         return Some(why);
     }
     let streamless = view.seen.streamless.get(node).copied().unwrap_or(view.seen.phase_since);

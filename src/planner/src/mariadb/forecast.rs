@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_model::{Forecast, NodeId, Phase, ServerFacts};
 
 use super::elect::rank;
-use super::reach::cut;
+use super::reach::{cut, unreachable};
 use super::readiness::{Readiness, applying, is_sound, obstacle, readiness};
 use super::safe::grounds;
 use super::view::{View, facts, ms};
@@ -70,6 +70,9 @@ pub(crate) fn able(view: &View<'_>) -> Forecast {
             let mut note = format!("{node} holds {} and would take over", facts.received);
             if let Some(obstacle) = obstacle(view, node, facts) {
                 note.push_str(&format!(", but not soon: that waits for {obstacle}"));
+            }
+            if let Some(why) = unreachable(view, node) {
+                note.push_str(&format!(", but most routers cannot connect to it at {why}"));
             }
             if let Some(strayed) = &facts.strayed {
                 note.push_str(&format!(", as the last resort after half a minute: it alone {strayed}"));
@@ -178,7 +181,7 @@ fn nobody(bad_disk: Option<String>) -> String {
 /// A node that could take part now: one whose disk takes no writes, or whose server hangs, can neither lead nor acknowledge.
 fn there<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a ServerFacts> {
     let report = view.fresh(node).filter(|report| view.known_directory(report))?;
-    if view.bad_disk(node).or_else(|| view.hangs(node)).is_some() {
+    if view.stuck(node).is_some() {
         return None;
     }
     facts(report).filter(|facts| view.errant(facts).is_empty())

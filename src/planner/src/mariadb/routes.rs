@@ -42,7 +42,7 @@ fn readable(view: &View<'_>, node: &NodeId) -> bool {
         if *epoch == view.epoch() && Some(source) == view.state.primary.as_ref());
     follows
         // Its last facts stay as good as they were.
-        && view.hangs(node).is_none()
+        && view.stuck(node).is_none()
         && facts(report).is_some_and(|facts| {
             facts.io == IoThread::Yes && facts.applier && facts.lag_ms.is_none_or(|lag| lag <= READ_LAG_MAX_MS)
         })

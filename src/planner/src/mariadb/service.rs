@@ -108,7 +108,7 @@ fn open(view: &View<'_>) -> Option<Blocked> {
         return None;
     }
     // Then the replicas only look as if they were missing.
-    if let Some(why) = view.bad_disk(primary).or_else(|| view.hangs(primary)) {
+    if let Some(why) = view.stuck(primary) {
         return Some(Blocked {
             remedy: Some(format!(
                 "see the server and the disk of {primary}; the forecast says whether another node can take over"

@@ -124,6 +124,9 @@ fn caught_up<'a>(view: &View<'a>, primary: &NodeId, node: &NodeId) -> Result<&'a
     let Some(facts) = facts(report) else {
         return Err(format!("the server of {node} does not run"));
     };
+    if let Some(why) = view.stuck(node) {
+        return Err(format!("{node} is stuck: {why}"));
+    }
     if let Some(why) = unreachable(view, node).filter(|_| unreachable(view, primary).is_none()) {
         return Err(format!("routers cannot reach the door of {node} ({why})"));
     }

@@ -87,7 +87,7 @@ fn condition(view: &View<'_>, node: &NodeId, report: &AgentReport) -> (NodeState
         (_, None) => return (NodeState::Joining, "server starting".to_owned()),
         (_, Some(facts)) => facts,
     };
-    if let Some(why) = view.bad_disk(node).or_else(|| view.hangs(node)) {
+    if let Some(why) = view.stuck(node) {
         return (NodeState::Stuck, why);
     }
     if view.state.primary.as_ref() == Some(node) {

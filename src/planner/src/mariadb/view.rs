@@ -148,6 +148,11 @@ impl<'a> View<'a> {
         Some(format!("its server has not answered for {}", ms(age)))
     }
 
+    /// Why a running server can do nothing now, whatever it has said last.
+    pub(crate) fn stuck(&self, node: &NodeId) -> Option<String> {
+        self.bad_disk(node).or_else(|| self.hangs(node))
+    }
+
     /// Transactions that nobody was entitled to write, applied or only received.
     pub(crate) fn errant(&self, facts: &ServerFacts) -> Vec<Gtid> {
         let mut errant = self.state.timeline.errant(&facts.binlog_state);
