@@ -13,24 +13,29 @@ IDLE_S = 10
 
 
 def processes():
-    """Quorate's own in pods: role, CPU seconds so far, and proportional set size in MiB."""
+    """Quorate's own in pods: role, CPU seconds and wake-ups so far, and proportional set size in MiB."""
     found = {}
     for process in Path("/proc").glob("[0-9]*"):
         with suppress(OSError):
             if (process / "comm").read_text() == "quorate\n" and "kubepods" in (process / "cgroup").read_text():
                 ticks = sum(map(int, (process / "stat").read_text().split()[13:15]))
                 kib = int((process / "smaps_rollup").read_text().partition("\nPss:")[2].split()[0])
-                found[process] = (process / "cmdline").read_text().split("\0")[1], ticks / os.sysconf("SC_CLK_TCK"), kib / 1024
+                wakes = sum(int(it.read_text().split()[2]) for it in process.glob("task/*/schedstat"))
+                found[process] = (process / "cmdline").read_text().split("\0")[1], ticks / os.sysconf("SC_CLK_TCK"), wakes, kib / 1024
     return found
 
 
 def idle_cost():
-    before = processes()
-    time.sleep(IDLE_S)
-    used = [(role, (cpu - before[it][1]) * 100 / IDLE_S, mib) for it, (role, cpu, mib) in processes().items() if it in before]
+    before, begun, own, naps = processes(), time.monotonic(), time.thread_time(), IDLE_S * 50
+    for _ in range(naps):
+        time.sleep(IDLE_S / naps)
+    say(f"a wake-up that does nothing: {(time.thread_time() - own) / naps * 1e6:.0f} us")
+    after, span = processes(), time.monotonic() - begun
+    used = [(role, cpu - before[it][1], wakes - before[it][2], mib) for it, (role, cpu, wakes, mib) in after.items() if it in before]
     for role in ["supervise", "agent", "route", ""]:
-        some = [it for it in used if it[0].startswith(role)]
-        say(f"idle, {len(some)} x {role or 'all'}: {sum(it[1] for it in some):.1f} % of a core, {sum(it[2] for it in some):.0f} MiB")
+        some = [it[1:] for it in used if it[0].startswith(role)]
+        cpu, wakes, mib = map(sum, zip(*some))
+        say(f"idle, {len(some)} x {role or 'all'}: {cpu * 100 / span:.1f} % of a core, {wakes / span:.0f} wake-ups/s, {mib:.0f} MiB")
 
 
 def the_bundle_installs_on_bare_machines():

@@ -111,7 +111,7 @@ fn a_replica_whose_server_hangs_is_not_read_from() {
     let readable = scene.plan().routes.unwrap().readable;
     assert_eq!(Vec::from_iter(readable.into_iter().map(|it| it.node)), [node("m3")]);
     scene.again("m3", |report| {
-        report.probes.disk_stalled = std::time::Duration::from_secs(3)
+        report.probes.disk_stalled = std::time::Duration::from_secs(3);
     });
     assert_eq!(scene.plan().routes.unwrap().readable, []);
 }

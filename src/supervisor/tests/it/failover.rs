@@ -233,9 +233,9 @@ async fn a_supervisor_that_is_cut_off_does_not_answer_for_the_others() {
         &group.configs["s1"].peers[0].api,
         std::fs::read(&group.configs["s1"].tls.ca).unwrap(),
     );
-    let alone = quorate_api::client::Client::new(vec![first.clone()], crate::group::VIEWER, &ca).unwrap();
+    let alone = quorate_api::client::Client::new(vec![first.clone()], "viewer", &ca).unwrap();
     alone.epoch(epoch).await.unwrap_err();
-    let client = group.client(crate::group::VIEWER);
+    let client = group.client("viewer");
     client.epoch(epoch).await.unwrap();
     assert!(client.explain().await.unwrap().epoch >= epoch);
     group.stop().await;
