@@ -37,6 +37,7 @@ use crate::mysql::fleet::positions::Fleet;
 use crate::mysql::fleet::registry::Registry;
 use crate::mysql::split::Split;
 use crate::mysql::split::start::{Around, ClientFiles, start};
+use crate::mysql::stranded::watch_doors;
 use crate::mysql::tunnel::{Tunnel, dials};
 use crate::{Config, certificates, reload};
 
@@ -184,6 +185,8 @@ impl Parts {
             identity: self.identity.clone(),
         };
         self.outward.spawn(links.run(self.yielded.clone()));
+        let watching = watch_doors(self.visitor.clone(), self.route.clone());
+        self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(watching));
     }
 
     /// Below which epoch no connection is left, here and at a router that was taken over.

@@ -10,5 +10,6 @@ pub(crate) mod session;
 pub(crate) mod split;
 pub(crate) mod sql;
 pub(crate) mod stats;
+pub(crate) mod stranded;
 pub(crate) mod tunnel;
 pub(crate) mod wire;

@@ -163,6 +163,11 @@ impl Porter {
             Admits::Readers(epoch) if hello.epoch == Epoch(epoch) && !write => {
                 DoorWelcome::Admitted { epoch: hello.epoch }
             }
+            Admits::Everyone(epoch) if hello.epoch < Epoch(epoch) => DoorWelcome::Refused {
+                code: RefusalCode::StaleEpoch,
+                epoch: Epoch(epoch),
+                why: format!("{admits:?}"),
+            },
             Admits::Nobody | Admits::Readers(_) | Admits::Everyone(_) => DoorWelcome::Refused {
                 code: RefusalCode::NotOpen,
                 epoch: Epoch::ZERO,

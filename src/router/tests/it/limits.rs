@@ -126,3 +126,29 @@ async fn health_readiness_and_metrics_are_told() {
     );
     assert!(answer.contains("quorate_router_epoch 1"), "{answer}");
 }
+
+/// It stayed ready for good, and told its clients that no primary is open.
+#[tokio::test]
+async fn a_router_that_hears_only_the_beginning_of_a_failover_finds_that_out() {
+    let world = World::new();
+    let supervisor = Supervisor::start(&world, "s1").await;
+    let m1 = Door::echo(&world, "m1", Admits::Everyone(1)).await;
+    let router = world.router(&[&supervisor]).await;
+    supervisor.push(table(1, 4, Some(&m1), &[]));
+    assert_eq!(greeting(&mut connect(router.rw).await).await, "m1");
+    supervisor.push(table(2, 5, None, &[]));
+    supervisor.confirmed(2).await;
+    m1.admit(Admits::Everyone(2));
+    for _ in 0..4 {
+        m1.knocked(m1.knocks() + 1).await;
+    }
+    let answer = get(&router, "/readyz").await;
+    assert!(
+        answer.starts_with("HTTP/1.1 503") && answer.contains("m1 refuses this router"),
+        "{answer}"
+    );
+    supervisor.push(table(2, 6, Some(&m1), &[]));
+    assert_eq!(greeting(&mut connect(router.rw).await).await, "m1");
+    assert!(get(&router, "/readyz").await.starts_with("HTTP/1.1 200"));
+    router.stop().await;
+}

@@ -1,0 +1,51 @@
+//! A router that loses the supervisors in the middle of a failover has a table without a primary, and would dial nobody ever again. Then no
+//! one could tell that it still runs. So it asks the doors that it knew whether they have gone on.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use quorate_model::{Endpoint, Epoch};
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use super::door::{DoorError, Visitor};
+use crate::core::route::{Access, Route};
+
+/// Far longer than a failover takes.
+const ASK_EVERY: Duration = Duration::from_secs(3);
+
+/// Until no more tables can come.
+pub(crate) async fn watch_doors(visitor: Arc<Visitor>, mut routes: watch::Receiver<Route>) {
+    let mut doors = Vec::new();
+    loop {
+        let route = routes.borrow_and_update().clone();
+        if let Some(primary) = route.writable() {
+            doors = route.readable().iter().chain([primary]).cloned().collect();
+        }
+        let asking = doors.iter().filter(|_| !route.is_open());
+        let asking: Vec<_> = asking.map(|door| ask(&visitor, door, route.epoch())).collect();
+        let any = !asking.is_empty();
+        tokio::select! {
+            changed = routes.changed() => if changed.is_err() { return },
+            _never = join_all(asking), if any => {}
+        }
+    }
+}
+
+/// Once the door knows more than the table, it is dialled under an epoch that is over. Its agent reports the refusals, and they make this
+/// router unready, as with a table that names a former primary.
+async fn ask(visitor: &Visitor, door: &Endpoint, closed: Epoch) {
+    let mut epoch = closed;
+    loop {
+        sleep(ASK_EVERY).await;
+        let has_gone_on = match visitor.knock(door, epoch, Access::Write).await {
+            Ok(_) => true,
+            Err(DoorError::Refused { code, .. }) => code.needs_supervisors(),
+            Err(_) => false,
+        };
+        if has_gone_on {
+            epoch = Epoch(closed.0.saturating_sub(1));
+        }
+    }
+}
