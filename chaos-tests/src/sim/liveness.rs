@@ -86,6 +86,9 @@ impl World {
             if !state.ack_set.contains_key(&self.nodes[at].id) {
                 return Some(self.words(&format!("m{} is not in the ack set", at + 1)));
             }
+            if !self.nodes[primary].agent.door.ackable.contains(&self.nodes[at].id) {
+                return Some(self.words(&format!("the acknowledgements of m{} do not pass", at + 1)));
+            }
             let old = self.now.saturating_sub(1_000_000);
             let promised = self.oracle.promised.iter().filter(|promise| promise.at < old);
             let missing = promised.rev().take(200).find(|promise| {

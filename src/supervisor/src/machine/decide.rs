@@ -27,7 +27,7 @@ impl Machine {
             self.violations = violations;
         }
         if self.violations.is_empty() {
-            self.propose_next(now, &plan.changes, effects);
+            self.propose_next(now, &plan, effects);
             self.send_orders(now, &plan.orders, effects);
             if let Some(table) = &plan.routes {
                 self.publish(now, table.clone(), effects);

@@ -76,6 +76,23 @@ impl Machine {
         order
     }
 
+    /// A member that was shut out, and has recovered before its removal was committed, is let in again only under a new index. A quiet log
+    /// has none for months, so this makes one.
+    pub(super) fn readmission(&self, orders: &BTreeMap<NodeId, Order>) -> Option<Change> {
+        let primary = self.state.primary.as_ref()?;
+        let planned = orders.get(primary)?;
+        let (Task::Serve { ack_set: wanted, .. }, Task::Serve { ack_set: allowed, .. }) =
+            (&planned.task, self.never_back(primary, planned.clone()).task)
+        else {
+            return None;
+        };
+        let node = wanted.difference(&allowed).next()?;
+        Some(Change::Noted {
+            what: format!("{node} acknowledges again"),
+            why: "its removal from the ack set was called off".to_owned(),
+        })
+    }
+
     /// Whether the primary has taken the last order that it was sent, and that order shuts out everyone whom this ack set leaves out.
     pub(super) fn cut_is_taken(&self, coming: &BTreeMap<NodeId, Incarnation>) -> bool {
         let primary = self.state.primary.as_ref();

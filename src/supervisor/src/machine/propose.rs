@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use quorate_model::{Change, Command, Moment, OperationId, PLANNER, Reply, UnixMillis};
+use quorate_model::{Change, Command, Moment, OperationId, PLANNER, Plan, Reply, UnixMillis};
 
 use super::requests::millis;
 use super::{Asked, Denied, Done, Effect, Machine, ProposalOutcome};
@@ -28,7 +28,8 @@ pub(super) struct InFlight {
 
 impl Machine {
     /// Proposes the first of the planner's changes, unless an operator's request or another proposal comes first.
-    pub(super) fn propose_next(&mut self, now: Moment, changes: &[Change], effects: &mut Vec<Effect>) {
+    pub(super) fn propose_next(&mut self, now: Moment, plan: &Plan, effects: &mut Vec<Effect>) {
+        let changes = &plan.changes;
         if self.in_flight.is_some() || now < self.cooling {
             return;
         }
@@ -49,6 +50,8 @@ impl Machine {
         }
         if let Some(change) = changes.first().filter(|change| self.is_due(change)) {
             self.propose(now, PLANNER, change.clone(), None, effects);
+        } else if let Some(change) = self.readmission(&plan.orders) {
+            self.propose(now, PLANNER, change, None, effects);
         } else if changes.is_empty()
             && let Some(format) = self.understood.common(now, &self.state, &self.seen, &self.settings)
         {

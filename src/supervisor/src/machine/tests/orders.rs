@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_model::{Change, Endpoint, Progress, RouteTable, Task};
 
-use super::rig::Rig;
+use super::rig::{Rig, proposed};
 use crate::machine::{Effect, Event};
 
 fn sent(effects: &[Effect], to: &str) -> Vec<Task> {
@@ -208,4 +208,19 @@ fn any_number_of_status_requests_cost_one_plan_per_tick() {
     assert!(std::sync::Arc::ptr_eq(&first, &rig.machine.look(rig.now)));
     rig.wait(Duration::from_millis(50));
     assert!(!std::sync::Arc::ptr_eq(&first, &rig.machine.look(rig.now)));
+}
+
+/// It stayed shut out while `status` said "acknowledges". Without a quorum the other replica's failure then stopped all writes.
+#[test]
+fn a_member_whose_removal_is_called_off_acknowledges_again() {
+    let lets_in = |effects: &[Effect]| match sent(effects, "m1").pop() {
+        Some(Task::Serve { ack_set, .. }) => ack_set.contains(&"m2".into()),
+        other => panic!("{other:?}"),
+    };
+    let mut rig = Rig::leading();
+    assert!(!lets_in(&rig.run(Duration::from_secs(2), &["m1", "m3"])));
+    let effects = rig.run(Duration::from_secs(2), &["m1", "m2", "m3"]);
+    assert!(!lets_in(&effects), "never under the same index");
+    assert!(lets_in(&rig.commit(proposed(&effects)[0])));
+    assert!(proposed(&rig.run(Duration::from_secs(2), &["m1", "m2", "m3"])).is_empty());
 }
