@@ -30,7 +30,7 @@ pub(crate) enum NoPlace {
     #[error("{0} sessions wait for a connection already (`pool.waiters_max`)")]
     Full(usize),
     /// `wait_ms`.
-    #[error("no connection became free within {} ms (`pool.wait_ms`)", .0.as_millis())]
+    #[error("no connection became free or was accepted within {} ms (`pool.wait_ms`)", .0.as_millis())]
     TooLong(Duration),
     /// The epoch ended in the meantime.
     #[error("epoch {0} has ended")]

@@ -169,7 +169,7 @@ fn of_supervisors(machine: &Machine, group: &Group) -> Vec<FindingView> {
                 SeverityView::Warning
             },
             format!(
-                "the disk with the log of supervisor {id} is {} % full",
+                "the disk with the log of supervisor {id} is {} % full, as it last reported",
                 disk.used_percent()
             ),
             "failover: a supervisor that cannot write its log has no vote",
