@@ -145,8 +145,6 @@ impl ServerConfig {
             // Names who holds up the commits. A server without it starts all the same.
             ("plugin_load_add", text("metadata_lock_info")),
             ("character_set_server", text("utf8mb4")),
-            // The door encrypts. From 11.4 on a server would else make an RSA key at every start, which takes seconds.
-            ("ssl", text("0")),
             ("feedback", text("OFF")),
         ]
     }
