@@ -168,7 +168,7 @@ pub(crate) fn observe(machine: &mut Machine, group: Group, now: Moment) {
     gauge!("quorate_acting").set(flag(machine.may_act(now)));
     of_cluster("quorate_paused", cluster).set(flag(state.paused.is_some()));
     of_cluster("quorate_writes_blocked", cluster).set(flag(plan.blocked.is_some()));
-    of_cluster("quorate_successor", cluster).set(flag(plan.forecast.successor.is_some()));
+    of_cluster("quorate_successor", cluster).set(flag(group.view.quorum && plan.forecast.successor.is_some()));
     of_cluster("quorate_ack_set", cluster).set(count(state.ack_set.len()));
     of_cluster("quorate_held_back", cluster).set(count(machine.plan().map_or(0, |plan| plan.held_back.len())));
     let seen = machine.observations();

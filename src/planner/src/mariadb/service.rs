@@ -116,8 +116,16 @@ fn open(view: &View<'_>) -> Option<Blocked> {
             ..passing(&format!("the primary {primary} is stuck ({why})"))
         });
     }
-    let sound = view.state.ack_set.keys().any(|node| streams(view, node));
-    if sound {
+    let sound = view.state.ack_set.keys().filter(|node| streams(view, node));
+    if let Some(node) = sound.max_by_key(|node| report.ackable.contains(*node)) {
+        if !report.ackable.contains(node) {
+            return Some(Blocked {
+                remedy: Some(
+                    "a majority of the supervisors lets it in again; or bring another replica back".to_owned(),
+                ),
+                ..passing(&format!("only {node} receives, and it was about to leave the ack set"))
+            });
+        }
         return Some(Blocked {
             why: format!(
                 "no write is acknowledged for {}, although a replica receives from {primary}",

@@ -134,3 +134,15 @@ fn replicas_with_full_disks_need_room() {
     let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
     assert!(remedy.contains("make room") && !remedy.contains("rebuild"), "{remedy}");
 }
+
+/// The quorum was lost in the middle of a removal, and the alarm blamed a lock.
+#[test]
+fn a_member_that_is_shut_out_is_named() {
+    let mut scene = Scene::open();
+    scene.pass(5_000);
+    scene.refresh();
+    scene.streams_end(&["m3"]);
+    hangs(&mut scene, 3_000);
+    scene.again("m1", |report| report.ackable = ["m3".into()].into());
+    assert!(scene.plan().blocked.unwrap().why.contains("only m2 receives"));
+}

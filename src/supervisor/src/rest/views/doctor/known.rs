@@ -137,7 +137,7 @@ pub(super) fn of_node(node: &NodeStatus) -> Option<FindingView> {
             }
             // What it has received counts, applied or not.
             NodeStateView::Stuck => {
-                "availability: it serves old rows, and could take over only once it has applied what it received"
+                "availability: it serves nobody; a replica could take over only once it has applied what it received"
             }
             NodeStateView::Joining | NodeStateView::Unknown => "availability: it does not acknowledge writes yet",
             _ => "availability: the node neither takes over nor acknowledges writes meanwhile",
