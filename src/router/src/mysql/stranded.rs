@@ -1,6 +1,7 @@
 //! A router that loses the supervisors in the middle of a failover has a table without a primary, and would dial nobody ever again. Then no
 //! one could tell that it still runs. So it asks the doors that it knew whether they have gone on.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,13 +18,13 @@ const ASK_EVERY: Duration = Duration::from_secs(3);
 
 /// Until no more tables can come.
 pub(crate) async fn watch_doors(visitor: Arc<Visitor>, mut routes: watch::Receiver<Route>) {
-    let mut doors = Vec::new();
+    let mut doors = BTreeMap::new();
     loop {
         let route = routes.borrow_and_update().clone();
-        if let Some(primary) = route.writable() {
-            doors = route.readable().iter().chain([primary]).cloned().collect();
-        }
-        let asking = doors.iter().filter(|_| !route.is_open());
+        // Of every table: the last open one may name only the primary that has died.
+        let named = route.readable().iter().chain(route.leader());
+        doors.extend(named.map(|door| (door.node.clone(), door.clone())));
+        let asking = doors.values().filter(|_| !route.is_open());
         let asking: Vec<_> = asking.map(|door| ask(&visitor, door, route.epoch())).collect();
         let any = !asking.is_empty();
         tokio::select! {

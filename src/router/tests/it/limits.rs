@@ -136,6 +136,9 @@ async fn a_router_that_hears_only_the_beginning_of_a_failover_finds_that_out() {
     let router = world.router(&[&supervisor]).await;
     supervisor.push(table(1, 4, Some(&m1), &[]));
     assert_eq!(greeting(&mut connect(router.rw).await).await, "m1");
+    let other = Door::echo(&world, "m2", Admits::Everyone(1)).await;
+    supervisor.push(table(1, 5, Some(&other), &[]));
+    supervisor.report(|report| report.index == 5).await;
     supervisor.push(table(2, 5, None, &[]));
     supervisor.confirmed(2).await;
     m1.admit(Admits::Everyone(2));
