@@ -21,6 +21,7 @@
 mod clusters;
 mod command;
 mod mariadb;
+mod opinion;
 pub mod redis;
 pub mod seaweedfs;
 #[cfg(feature = "next")]
@@ -48,6 +49,7 @@ pub use mariadb::state::{
 };
 pub use mariadb::timeline::{Term, Timeline};
 pub use mariadb::version::{Series, ServerVersion};
+pub use opinion::Opinion;
 pub use tier::disk::DiskSpace;
 pub use tier::epoch::Epoch;
 pub use tier::finding::{Finding, Severity};

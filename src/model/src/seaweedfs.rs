@@ -2,14 +2,18 @@
 //!
 //! The truth about copies is what the masters' leader says ([`Topology`]); it hears it from the volume servers themselves.
 
+mod busy;
 mod objects;
+mod path;
 mod placement;
 mod policy;
 mod repair;
 mod topology;
 
-pub use objects::{Copies, Missing, ObjectId, Objects, Spare, Stored, missing, spare};
+pub use busy::Busy;
+pub use objects::{Access, Copies, Missing, ObjectId, Objects, Spare, Stored, missing, spare, undeleted};
+pub use path::{collection_of, label, path_of};
 pub use placement::{Place, Placement};
 pub use policy::{Apart, COPIES_MAX, Policies, Policy};
-pub use repair::{Examination, Step, Trouble};
-pub use topology::{Topology, Volume, VolumeId, VolumeServer, Written};
+pub use repair::{Examination, Fence, Growth, Step, Trouble};
+pub use topology::{Damage, Topology, Volume, VolumeId, VolumeServer, Written};

@@ -112,6 +112,9 @@ pub struct Observations {
     /// When a node's reports last showed an open stream that was quiet; kept by [`Observations::hear`].
     #[serde(default)]
     pub wavered: BTreeMap<NodeId, Moment>,
+    /// When a node's reports last showed a server that hangs or cannot write; kept by [`Observations::hear`].
+    #[serde(default)]
+    pub stuck: BTreeMap<NodeId, Moment>,
     /// What keeps a node from going on by itself; kept by [`Observations::hear`].
     #[serde(default)]
     pub ailing: BTreeMap<NodeId, Ailment>,
@@ -161,6 +164,7 @@ impl Observations {
             unfed: BTreeMap::new(),
             quiet: BTreeMap::new(),
             wavered: BTreeMap::new(),
+            stuck: BTreeMap::new(),
             ailing: BTreeMap::new(),
             renewed: BTreeMap::new(),
             repeats: BTreeMap::new(),
@@ -174,6 +178,9 @@ impl Observations {
     pub fn hear(&mut self, at: Moment, mut report: AgentReport) {
         part_local(&mut report);
         let node = report.node.clone();
+        if report.is_stuck() {
+            self.stuck.insert(node.clone(), at);
+        }
         if report.source_silence.is_some() {
             self.streamless.remove(&node);
         } else {

@@ -37,6 +37,8 @@ pub struct Blocked {
     pub why: String,
     /// What a person can do; none where the supervisors act by themselves.
     pub remedy: Option<String>,
+    /// Too few agents report to tell: writes may go on all the same.
+    pub unknown: bool,
 }
 
 /// One justification: an observation and what follows from it.

@@ -75,6 +75,17 @@ pub struct AgentReport {
     pub rebuild: Option<RebuildProgress>,
 }
 
+impl AgentReport {
+    /// What a server said longer ago tells nothing any more.
+    pub const STUCK_AFTER: Duration = Duration::from_secs(2);
+
+    /// Whether the server runs, and has not answered or has not been able to write for two seconds.
+    #[must_use]
+    pub fn is_stuck(&self) -> bool {
+        matches!(self.server, ServerState::Running { age, .. } if self.probes.disk_stalled.max(age) > Self::STUCK_AFTER)
+    }
+}
+
 /// What the door admits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "state")]

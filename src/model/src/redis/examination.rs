@@ -19,6 +19,9 @@ pub struct Shard {
     pub slots: SlotSet,
     /// Its replicas that answer, with their addresses.
     pub replicas: Vec<(NodeId, String)>,
+    /// The replica that would take over if the master died now.
+    #[serde(default)]
+    pub successor: Option<NodeId>,
 }
 
 /// What an examination found.

@@ -1,20 +1,10 @@
 //! What supervisors tell each other about a Redis Cluster: nothing is mended that only one of them sees.
 
-use serde::{Deserialize, Serialize};
-
 use super::{Examination, Step, Trouble};
-use crate::{Moment, SupervisorId};
+use crate::Moment;
 
-/// What one supervisor would do now.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Opinion {
-    /// Who says so.
-    pub voter: SupervisorId,
-    /// The cluster's name in the supervisors' configuration.
-    pub cluster: String,
-    /// The steps of every repair that has been due there for long enough.
-    pub steps: Vec<Step>,
-}
+/// The steps of every repair that one supervisor has found due for long enough.
+pub type Opinion = crate::Opinion<Step>;
 
 /// The repairs that were found necessary again and again, and since when without a break.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -33,6 +23,12 @@ impl Due {
         self.0 = repairs
             .map(|steps| (steps.to_vec(), since(steps).unwrap_or(now)))
             .collect();
+    }
+
+    /// These steps were tried. If they stay necessary, that counts from `from`.
+    pub fn postpone(&mut self, steps: &[Step], from: Moment) {
+        let tried = self.0.iter_mut().filter(|(known, _)| known == steps);
+        tried.for_each(|(_, since)| *since = from);
     }
 
     /// Since when these very steps have been necessary; none if they are not.

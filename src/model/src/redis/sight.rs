@@ -50,6 +50,7 @@ impl fmt::Display for Sight {
 
 /// What one node says of itself and of all others.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "facts that do not depend on each other")]
 pub struct View {
     /// Who speaks.
     pub id: NodeId,
@@ -57,6 +58,9 @@ pub struct View {
     pub run: String,
     /// All nodes that it knows, itself included.
     pub nodes: BTreeMap<NodeId, NodeLine>,
+    /// In a large cluster: it was not asked for its list of nodes. `nodes` has only its own line and its master's, as others agree on them.
+    #[serde(default)]
+    pub brief: bool,
     /// Whether it serves (`cluster_state`).
     pub ok: bool,
     /// The highest epoch that it has heard of.
@@ -75,6 +79,12 @@ pub struct View {
     /// Why it refuses writes, although it serves.
     #[serde(default)]
     pub refuses: Option<String>,
+    /// Whether the last write to its append-only log failed.
+    #[serde(default)]
+    pub disk_fails: bool,
+    /// Whether it is known to run without `quorate redis serve` as its parent.
+    #[serde(default)]
+    pub unattended: bool,
     /// Slots that it knows no owner of, and has keys of.
     #[serde(default)]
     pub orphans: SlotSet,
@@ -114,4 +124,21 @@ pub struct Replication {
     /// Of a replica whose master does not answer: how long before that was seen last its data ends, in milliseconds, if anybody knows.
     #[serde(default)]
     pub behind_ms: Option<u64>,
+    /// The same in bytes of the replication stream.
+    #[serde(default)]
+    pub behind_bytes: Option<u64>,
+    /// Whether Quorate has barred it from Redis's own elections.
+    #[serde(default)]
+    pub barred: bool,
+    /// The history that it had before the last takeover in its shard, and the offset at which that one ends.
+    #[serde(default)]
+    pub inherited: Option<(String, u64)>,
+}
+
+impl Replication {
+    /// Whether a replica has a whole copy, and receives.
+    #[must_use]
+    pub const fn is_in_sync(&self) -> bool {
+        self.link_up && !self.syncing
+    }
 }

@@ -81,12 +81,44 @@ pub enum Step {
         /// The dead master.
         from: NodeId,
     },
+    /// The same although the replica lacks data. Only under the policy `cache`.
+    TakeOverLossy {
+        /// The replica.
+        node: NodeId,
+        /// The dead master.
+        from: NodeId,
+    },
+    /// A master takes the slots of a dead shard, without their keys. Only under the policy `cache`.
+    Reassign {
+        /// Who takes them.
+        node: NodeId,
+        /// The dead master.
+        from: NodeId,
+        /// Which.
+        slots: SlotSet,
+    },
+    /// A master gives up its claim on slots whose keys another master has.
+    Withdraw {
+        /// Who claims them.
+        node: NodeId,
+        /// Who has the keys.
+        owner: NodeId,
+        /// Which.
+        slots: SlotSet,
+    },
     /// A replica takes over from a master that answers and agrees: nothing is lost, and clients wait for a moment.
     HandOver {
         /// The replica.
         node: NodeId,
         /// The master.
         from: NodeId,
+    },
+    /// A replica is barred from Redis's own elections, or may stand again.
+    Bar {
+        /// The replica.
+        node: NodeId,
+        /// Which of the two.
+        barred: bool,
     },
     /// Two nodes get to know each other.
     Meet {
@@ -173,7 +205,14 @@ impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::TakeOver { node, from } => write!(f, "{node} takes over from {from}"),
+            Self::TakeOverLossy { node, from } => write!(f, "{node} takes over from {from}, although it lacks data"),
+            Self::Reassign { node, from, slots } => {
+                write!(f, "{node} takes slots {slots} of {from}, without their keys")
+            }
+            Self::Withdraw { node, owner, slots } => write!(f, "{node} leaves slots {slots} to {owner}"),
             Self::HandOver { node, from } => write!(f, "{from} hands over to {node}"),
+            Self::Bar { node, barred: true } => write!(f, "{node} is barred from Redis's own elections"),
+            Self::Bar { node, barred: false } => write!(f, "{node} may be elected again"),
             Self::Meet { on, node, address } => write!(f, "{on} meets {node} at {address}"),
             Self::Forget { on, node } => write!(f, "{on} forgets {node}"),
             Self::Replicate { node, master } => write!(f, "{node} follows {master}"),

@@ -13,7 +13,7 @@ pub struct Place {
 }
 
 /// Further copies in other data centres, in other racks, and on other servers of the same rack: three digits, as in `010`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Placement {
     centers: usize,
     racks: usize,

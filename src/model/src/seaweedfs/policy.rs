@@ -10,7 +10,7 @@ use super::Placement;
 /// Most copies of a volume that a policy can ask for.
 pub const COPIES_MAX: usize = 5;
 
-/// What a bucket's owner wants, bucket by bucket.
+/// What owners want, by collection: that of a bucket, or [of a path](super::collection_of).
 pub type Policies = BTreeMap<String, Policy>;
 
 /// What a bucket's owner wants.
@@ -23,6 +23,12 @@ pub struct Policy {
     /// What no two copies share.
     #[serde(default)]
     pub apart: Apart,
+    /// How long a server may be away before its volumes are copied, in seconds; none: as for the whole cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub grace_s: Option<u32>,
+    /// Most that one copy takes, in MiB a second; 0: no limit; none: as for the whole cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rate_mib: Option<u32>,
 }
 
 /// What no two copies share.
@@ -82,6 +88,8 @@ mod tests {
                 copies,
                 minimum: 1,
                 apart,
+                grace_s: None,
+                rate_mib: None,
             };
             policy.placements(copies).map(|it| it.to_string()).collect::<Vec<_>>()
         };

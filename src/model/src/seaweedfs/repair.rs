@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{Placement, VolumeId};
+use super::{ObjectId, Placement, VolumeId};
 use crate::Severity;
 
 /// One change at one volume server.
@@ -50,6 +50,43 @@ pub enum Step {
         /// Those whose objects count even if no other copy has them: servers that have them may be away.
         valued: Vec<String>,
     },
+    /// A torn copy is made anew on its own server, since no other one can take a copy. The others first get what only it has.
+    Replace {
+        /// Which.
+        volume: VolumeId,
+        /// `host:port` of the server with the torn copy.
+        at: String,
+        /// `host:port` of one with a sound copy.
+        from: String,
+        /// `host:port` of all servers that have it.
+        holders: Vec<String>,
+        /// In bytes.
+        size: u64,
+    },
+    /// Corrupt objects of a copy are written again, from copies where they match their checksums.
+    Restore {
+        /// Which.
+        volume: VolumeId,
+        /// `host:port` of the server where they are corrupt.
+        at: String,
+        /// Those objects.
+        objects: Vec<ObjectId>,
+        /// `host:port` of all servers that have the volume.
+        holders: Vec<String>,
+    },
+}
+
+/// A further, empty volume for a bucket whose writable volumes all have a copy on one server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Growth {
+    /// The bucket.
+    pub collection: String,
+    /// Where its copies belong.
+    pub placement: Placement,
+    /// `host:port` of the server that all writes depend on.
+    pub without: String,
+    /// `host:port` of the server for the first copy. The masters choose the others.
+    pub at: String,
 }
 
 /// Something that is wrong.
@@ -86,7 +123,19 @@ impl Step {
             Self::Copy { volume, .. }
             | Self::Raise { volume, .. }
             | Self::Reconcile { volume, .. }
-            | Self::PutAside { volume, .. } => *volume,
+            | Self::PutAside { volume, .. }
+            | Self::Replace { volume, .. }
+            | Self::Restore { volume, .. } => *volume,
+        }
+    }
+
+    /// The bytes that it is known to copy.
+    #[must_use]
+    pub const fn bytes(&self) -> u64 {
+        match self {
+            Self::Copy { size, .. } | Self::Replace { size, .. } => *size,
+            Self::Raise { size, to, .. } => size.saturating_mul(to.len() as u64),
+            Self::Reconcile { .. } | Self::PutAside { .. } | Self::Restore { .. } => 0,
         }
     }
 
@@ -96,9 +145,10 @@ impl Step {
         match self {
             Self::Copy { from, to, .. } => vec![from, to],
             Self::Raise { holders, to, .. } => holders.iter().chain(to).map(String::as_str).collect(),
-            Self::Reconcile { holders, .. } | Self::PutAside { holders, .. } => {
-                holders.iter().map(String::as_str).collect()
-            }
+            Self::Reconcile { holders, .. }
+            | Self::PutAside { holders, .. }
+            | Self::Replace { holders, .. }
+            | Self::Restore { holders, .. } => holders.iter().map(String::as_str).collect(),
         }
     }
 }
@@ -135,6 +185,13 @@ impl fmt::Display for Step {
                     holders.join(", ")
                 )
             }
+            Self::PutAside { volume, any_of, .. } if any_of.len() == 1 => {
+                write!(
+                    f,
+                    "take the copy of volume {volume} at {} out of use; its files stay",
+                    any_of.concat()
+                )
+            }
             Self::PutAside { volume, holders, .. } => {
                 write!(
                     f,
@@ -142,10 +199,45 @@ impl fmt::Display for Step {
                     holders.len()
                 )
             }
+            Self::Replace {
+                volume, at, from, size, ..
+            } => {
+                write!(
+                    f,
+                    "replace the torn copy of volume {volume} at {at} with one from {from} ({:.1} MiB)",
+                    mib(*size)
+                )
+            }
+            Self::Restore {
+                volume, at, objects, ..
+            } => {
+                write!(
+                    f,
+                    "restore {} objects of volume {volume} at {at} from other copies",
+                    objects.len()
+                )
+            }
         }
+    }
+}
+
+impl fmt::Display for Growth {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "add a volume ({}) to `{}` at {}",
+            self.placement, self.collection, self.at
+        )
     }
 }
 
 fn mib(bytes: u64) -> f64 {
     bytes as f64 / 1_048_576.0
+}
+
+/// A volume server that does not answer shall get no new data.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct Fence {
+    /// `host:port`.
+    pub server: String,
 }

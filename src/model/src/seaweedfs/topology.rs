@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Place, Placement};
+use super::{ObjectId, Place, Placement};
 
 /// Number of a volume.
 pub type VolumeId = u32;
 
 /// One copy of a volume, as its server reports it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Volume {
     /// The bucket, or empty.
     pub collection: String,
@@ -20,6 +20,27 @@ pub struct Volume {
     pub read_only: bool,
     /// How much was written.
     pub written: Written,
+    /// Whether it has a time to live or a disk type. Only data that asks for the same goes there.
+    pub is_special: bool,
+    /// What was found wrong with its files. The masters do not know that.
+    pub damage: Option<Damage>,
+}
+
+/// What is wrong with the files of a copy.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Damage {
+    /// Its data does not end where its index does: the server died during a write. SeaweedFS reads such a copy, and never writes to it again.
+    Torn,
+    /// These objects do not match their checksums.
+    Corrupt(Vec<ObjectId>),
+}
+
+impl Volume {
+    /// Whether it is known to be [`Damage::Torn`].
+    #[must_use]
+    pub const fn is_torn(&self) -> bool {
+        matches!(self.damage, Some(Damage::Torn))
+    }
 }
 
 /// How much was written to a copy. Copies of the same volume that agree in this and their size have the same objects.
@@ -44,6 +65,8 @@ pub struct VolumeServer {
     pub free: u64,
     /// Its copies.
     pub volumes: BTreeMap<VolumeId, Volume>,
+    /// Its shards of erasure-coded volumes, one bit for each.
+    pub shards: BTreeMap<VolumeId, u32>,
 }
 
 /// All volume servers that the masters hear, by `host:port`.
@@ -51,6 +74,8 @@ pub struct VolumeServer {
 pub struct Topology {
     /// The master that says so. A new one hears of the servers one after the other.
     pub leader: String,
+    /// A volume of so many bytes is full; 0 if that is not known.
+    pub size_limit: u64,
     /// The servers.
     pub servers: BTreeMap<String, VolumeServer>,
 }
@@ -69,5 +94,28 @@ impl Topology {
     pub fn copies(&self, id: VolumeId) -> impl Iterator<Item = (&String, &VolumeServer, &Volume)> {
         let all = self.servers.iter();
         all.filter_map(move |(address, server)| Some((address, server, server.volumes.get(&id)?)))
+    }
+
+    /// `host:port` of the servers that have a volume.
+    #[must_use]
+    pub fn holders(&self, id: VolumeId) -> Vec<String> {
+        self.copies(id).map(|(address, _, _)| address.clone()).collect()
+    }
+
+    /// Any copy of a volume, for what all of them have in common.
+    #[must_use]
+    pub fn volume(&self, id: VolumeId) -> Option<&Volume> {
+        self.copies(id).next().map(|(_, _, volume)| volume)
+    }
+
+    /// Whether the masters give out places in a volume for ordinary data: it has exactly its copies, and none is read-only or full.
+    #[must_use]
+    pub fn takes_writes(&self, id: VolumeId) -> bool {
+        let count = self.copies(id).count();
+        let is_open = |copy: &Volume| {
+            let is_full = self.size_limit > 0 && copy.size >= self.size_limit;
+            copy.placement.copies() == count && !copy.read_only && !copy.is_special && !is_full
+        };
+        count > 0 && self.copies(id).all(|(_, _, copy)| is_open(copy))
     }
 }
