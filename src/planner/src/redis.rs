@@ -11,23 +11,29 @@ mod agreement;
 mod candidate;
 mod creation;
 mod examine;
+mod fence;
 mod following;
 mod gate;
 mod joining;
 mod layout;
+mod lost;
 mod masters;
 mod members;
 mod migrations;
 mod offsets;
 mod ownership;
 mod picture;
+mod placement;
 mod replicas;
 mod trouble;
 
-pub use agreement::{agree, due};
+pub use agreement::{agree, due, due_at};
 pub use creation::create;
 pub use examine::{examine, examine_declared};
-pub use gate::{Gate, Standstill, believe, deserted, gate, is_expendable, standstill, successor, successor_of};
+pub use fence::may_write_alone;
+pub use gate::{
+    Gate, Standstill, believe, deserted, gate, is_expendable, is_given_away, standstill, successor, successor_of,
+};
 pub use joining::{dismiss, follow, invite, outsider};
 pub use layout::{Wanted, find, rebalance, reshard, vacate};
-pub use offsets::Offsets;
+pub use offsets::{Gap, Offsets};

@@ -7,6 +7,14 @@ use quorate_model::{Moment, Severity};
 
 /// An outage is mended once it was seen in two looks in a row.
 const OUTAGE: Duration = Duration::from_millis(150);
+/// Tools that take a node out reset it within milliseconds after the others have forgotten it.
+const FORGOTTEN: Duration = Duration::from_secs(1);
+/// A replica that is restarted is mostly back by then. A spare one needs a full copy.
+const SPARE: Duration = Duration::from_secs(2);
+/// A master that is restarted with its data is mostly back by then.
+const LOST: Duration = Duration::from_secs(5);
+/// Replicas that were just added may be on their way to other masters.
+const MISPLACED: Duration = Duration::from_secs(5);
 /// A person who empties a node on purpose makes the others forget it at once.
 const REPLACED: Duration = Duration::from_secs(5);
 /// The same while a master has no replica: nobody leaves it so on purpose.
@@ -16,10 +24,14 @@ const UNFINISHED: Duration = Duration::from_secs(600);
 
 /// The troubles that have lasted for long enough, of those with a repair.
 pub fn due<'a>(found: &'a Examination, due: &'a Due, now: Moment) -> impl Iterator<Item = &'a Trouble> {
-    found.troubles.iter().filter(move |trouble| {
-        due.since(trouble.steps())
-            .is_some_and(|since| now.since(since) >= patience(found, trouble))
-    })
+    let is_due = move |trouble: &&Trouble| due_at(found, due, trouble).is_some_and(|at| at <= now);
+    found.troubles.iter().filter(is_due)
+}
+
+/// When a trouble will have lasted for long enough; none if it has no repair.
+#[must_use]
+pub fn due_at(found: &Examination, due: &Due, trouble: &Trouble) -> Option<Moment> {
+    Some(due.since(trouble.steps())?.after(patience(found, trouble)))
 }
 
 /// Whether so many others would mend a trouble in the same way.
@@ -39,9 +51,13 @@ fn patience(found: &Examination, trouble: &Trouble) -> Duration {
         // A cluster that is being formed is not whole yet, and gets its slots one after the other.
         "slots.unowned" => ALONE,
         "node.replaced" => REPLACED,
-        "node.unknown" | "master.empty" if whole && alone => ALONE,
-        // Somebody may have forgotten a node on purpose, and nobody misses it.
-        "node.unknown" if whole => UNFINISHED,
+        // The name of a node whose disk was replaced is the reason to take the empty server in.
+        "node.ghost" if !alone && found.troubles.iter().all(|it| it.code != "node.replaced") => REPLACED,
+        "master.empty" if whole && alone => ALONE,
+        "node.unknown" if whole => FORGOTTEN,
+        "master.alone" | "replica.barred" => SPARE,
+        "shard.lost" => LOST,
+        "shard.one_host" => MISPLACED,
         // Its master has no second copy until it is told the new address.
         "replica.astray" => OUTAGE,
         _ if trouble.severity == Severity::Critical => OUTAGE,

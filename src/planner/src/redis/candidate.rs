@@ -20,6 +20,10 @@ pub(super) fn choose<'a>(picture: &Picture<'a>, master: &NodeId) -> Result<&'a N
             Some(why) => unfit.push(format!("{id} {why}")),
         }
     }
+    // Whoever has the history in which the master was seen last is ahead of all others, whatever their offsets are.
+    if fit.iter().any(|(_, view)| view.replication.behind_ms.is_some()) {
+        fit.retain(|(_, view)| view.replication.behind_ms.is_some());
+    }
     let Some((_, first)) = fit.first() else {
         return Err(if unfit.is_empty() {
             "it has no replica that answers".to_owned()
@@ -39,6 +43,29 @@ pub(super) fn choose<'a>(picture: &Picture<'a>, master: &NodeId) -> Result<&'a N
     best.map(|(id, _)| *id).ok_or_else(String::new)
 }
 
+/// The replica that has most, however much it lacks.
+pub(super) fn least_bad<'a>(picture: &Picture<'a>, master: &NodeId) -> Option<&'a NodeId> {
+    let replicas = picture.views.iter().filter(|(_, view)| view.master() == Some(master));
+    let usable = replicas.filter(|(_, view)| knows_slots(view, master) && !is_foreign(picture, view));
+    let best = usable.max_by_key(|(id, view)| (!view.replication.syncing, view.replication.offset, Reverse(**id)));
+    best.map(|(id, _)| *id)
+}
+
+fn knows_slots(replica: &View, master: &NodeId) -> bool {
+    replica.nodes.get(master).is_some_and(|line| !line.slots.is_empty())
+}
+
+/// A replica that was told to follow another master keeps its keys and its offset until its first copy from that one.
+fn is_foreign(picture: &Picture<'_>, replica: &View) -> bool {
+    let history = &replica.replication.history;
+    let shares = |master: &View| {
+        let inherited = master.replication.inherited.as_ref();
+        master.replication.history == *history || inherited.is_some_and(|(former, _)| former == history)
+    };
+    let mut others = picture.views.iter().filter(|(id, _)| Some(**id) != replica.master());
+    others.any(|(id, view)| view.master().is_none() && shares(view) && !picture.slots_of(Some(id)).is_empty())
+}
+
 /// Why this replica would lose more than the last moment.
 fn objection(picture: &Picture<'_>, master: &NodeId, view: &View) -> Option<String> {
     let replication = &view.replication;
@@ -51,13 +78,19 @@ fn objection(picture: &Picture<'_>, master: &NodeId, view: &View) -> Option<Stri
             "has no position in its master's history: it was never in sync, or nothing was ever written".to_owned(),
         );
     }
-    let knows_slots = view.nodes.get(master).is_some_and(|line| !line.slots.is_empty());
-    if !knows_slots {
+    if is_foreign(picture, view) {
+        return Some("has the data of another shard".to_owned());
+    }
+    if !knows_slots(view, master) {
         return Some("does not know that it serves any slots".to_owned());
     }
     let lacks = |ms: u64, why: &str| format!("lacks the last {} s: {why}", ms.div_ceil(1000));
     if let Some(behind) = replication.behind_ms.filter(|behind| *behind > STALE_MAX_MS) {
-        return Some(lacks(behind, "it had fallen behind"));
+        // A server that drops its stream while it is paused forgets its offset.
+        return Some(match replication.offset {
+            0 => "does not know how much of its master's history it has".to_owned(),
+            _ => lacks(behind, "it had fallen behind"),
+        });
     }
     // An impostor at the master's address: it may have handed on its emptiness already.
     if replication.link_up {

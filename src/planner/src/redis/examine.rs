@@ -1,21 +1,21 @@
 //! The whole examination: every rule in turn.
 
 use quorate_model::Severity;
-use quorate_model::redis::{Examination, Repair, Shard, Sights, Trouble};
+use quorate_model::redis::{Examination, Policy, Repair, Shard, Sights, Trouble};
 
 use super::picture::Picture;
 use super::trouble::trouble;
-use super::{masters, members, migrations, ownership, replicas};
+use super::{masters, members, migrations, ownership, placement, replicas};
 
 /// Examines a cluster by what was seen at its addresses.
 #[must_use]
 pub fn examine(sights: &Sights) -> Examination {
-    examine_declared(sights, usize::MAX)
+    examine_declared(sights, usize::MAX, Policy::Store)
 }
 
-/// The same where it is declared how many servers belong to it: once so many are there, nobody misses those that are gone.
+/// The same under a policy, and where it is declared how many servers belong to it: once so many are there, nobody misses those that are gone.
 #[must_use]
-pub fn examine_declared(sights: &Sights, declared: usize) -> Examination {
+pub fn examine_declared(sights: &Sights, declared: usize, policy: Policy) -> Examination {
     let picture = Picture::new(sights);
     let mut shards = picture.shards();
     shards.sort_by(|one, other| one.slots.cmp(&other.slots));
@@ -32,9 +32,10 @@ pub fn examine_declared(sights: &Sights, declared: usize) -> Examination {
     if let Some(blind) = blind(&picture) {
         troubles.push(blind);
     } else {
-        masters::examine(&picture, &shards, &mut troubles);
+        masters::examine(&picture, &shards, policy, &mut troubles);
         members::examine(&picture, &shards, declared, &mut troubles);
         replicas::examine(&picture, &shards, &mut troubles);
+        placement::examine(&picture, &shards, &mut troubles);
         ownership::examine(&picture, &mut troubles);
         migrations::examine(&picture, &mut troubles);
         masters::hesitant(&picture, &shards, &mut troubles);

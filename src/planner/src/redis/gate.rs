@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_model::redis::{NodeId, NodeLine, Repair, Role, Sight, Sights, Step};
+use quorate_model::redis::{NodeId, NodeLine, Nodes, Repair, Role, Sight, Sights, Step};
 
 use super::candidate;
 use super::examine::examine;
@@ -38,7 +38,7 @@ pub fn gate(own: &NodeId, data: bool, sights: &Sights) -> Gate {
         return if data {
             open("nobody else answers, and it has its data")
         } else {
-            let why = "it has no data, and nobody answers who might have it".to_owned();
+            let why = "nobody answers who might have its data".to_owned();
             Gate::Closed { why }
         };
     }
@@ -68,7 +68,7 @@ pub fn gate(own: &NodeId, data: bool, sights: &Sights) -> Gate {
             if replicas.all(has_none) {
                 open("nobody has any data")
             } else {
-                let why = format!("it has no data, and its replicas cannot lead: {why}");
+                let why = format!("its replicas cannot lead: {why}");
                 Gate::Closed { why }
             }
         }
@@ -96,6 +96,24 @@ pub fn successor_of(own: &NodeLine, sights: &Sights) -> Option<NodeId> {
     let first = owners.next()??;
     let leads = *first != own.id && picture.views.get(first).is_some_and(|view| view.master().is_none());
     (leads && owners.all(|owner| owner == Some(first))).then(|| first.clone())
+}
+
+/// Whether all slots of a stopped server's shard went to other shards meanwhile. Its start would delete keys that nobody else may have.
+/// `known` is its `nodes.conf`.
+#[must_use]
+pub fn is_given_away(known: &Nodes, sights: &Sights) -> bool {
+    let picture = Picture::new(sights);
+    let own = known.values().find(|line| line.myself);
+    let Some(master) = own.and_then(|own| known.get(own.master().unwrap_or(&own.id))) else {
+        return false;
+    };
+    let is_of_shard = |id: &NodeId| *id == master.id || known.get(id).and_then(NodeLine::master) == Some(&master.id);
+    // Others may only not have heard of its slots yet. The new owner's own claim counts, if it would win.
+    let is_taken = |slot: u16| {
+        let owner = picture.owner(slot).and_then(|owner| picture.views.get(owner)?.own());
+        owner.is_some_and(|it| !is_of_shard(&it.id) && it.slots.contains(slot) && it.config_epoch > master.config_epoch)
+    };
+    !master.slots.is_empty() && master.slots.iter().all(is_taken)
 }
 
 /// Whether a server that does not run can do without its data: it would copy all of it anew from a master that serves. `sights` are those of
@@ -161,7 +179,7 @@ pub fn standstill(own: &NodeId, sights: &Sights) -> Standstill {
         .filter(|view| view.master() == Some(own))
         .peekable();
     let has_replicas = replicas.peek().is_some();
-    if has_replicas && replicas.all(|view| view.keys == 0 && view.replication.link_up && !view.replication.syncing) {
+    if has_replicas && replicas.all(|view| view.keys == 0 && view.replication.is_in_sync()) {
         let why = "its replicas have all that it has, which is nothing";
         return Standstill::Kill { why };
     }
@@ -172,14 +190,10 @@ pub fn standstill(own: &NodeId, sights: &Sights) -> Standstill {
 #[must_use]
 pub fn successor(own: &NodeId, sights: &Sights) -> Option<Step> {
     let picture = Picture::new(sights);
-    if picture.slots_of(Some(own)).is_empty() || !picture.views.contains_key(own) {
-        return None;
-    }
-    let replicas = picture.views.iter().filter(|(_, view)| view.master() == Some(own));
-    let fit = replicas.filter(|(_, view)| view.replication.link_up && !view.replication.syncing);
-    let (best, _) = fit.max_by_key(|(_, view)| view.replication.offset)?;
+    let mut shards = picture.shards().into_iter();
+    let shard = shards.find(|shard| shard.master == *own && shard.answers)?;
     Some(Step::HandOver {
-        node: (*best).clone(),
+        node: shard.successor?,
         from: own.clone(),
     })
 }

@@ -1,11 +1,11 @@
 //! Masters that are dead, and masters that are back and still taken for dead.
 
 use quorate_model::Severity;
-use quorate_model::redis::{Failing, NodeId, Repair, Shard, Sight, Step, Trouble};
+use quorate_model::redis::{Failing, NodeId, Policy, Repair, Shard, Sight, Step, Trouble};
 
-use super::candidate;
 use super::picture::Picture;
 use super::trouble::{named, trouble};
+use super::{candidate, lost};
 
 /// The code of a master that refuses writes.
 pub(super) const REFUSES: &str = "master.refuses";
@@ -13,13 +13,20 @@ pub(super) const REFUSES: &str = "master.refuses";
 /// The code of a master that is back.
 pub(super) const BACK: &str = "master.back";
 
-pub(super) fn examine(picture: &Picture<'_>, shards: &[Shard], troubles: &mut Vec<Trouble>) {
+/// A master that is back has answered somebody on the bus within this time. It is no longer than the shortest sensible node timeout.
+const HEARD_MAX_MS: u64 = 2000;
+
+pub(super) fn examine(picture: &Picture<'_>, shards: &[Shard], policy: Policy, troubles: &mut Vec<Trouble>) {
     for shard in shards {
         if shard.answers {
             troubles.extend(still_failing(picture, shard));
             troubles.extend(refusing(picture, shard));
+            troubles.extend(lost::unbar(picture, shard));
         } else if picture.is_dead(&shard.master) {
-            troubles.push(dead(picture, shard));
+            let found = dead(picture, shard, policy);
+            let waits = found.steps().is_empty();
+            troubles.push(found);
+            troubles.extend(lost::bar(picture, shard).filter(|_| waits));
         } else {
             troubles.push(quiet(picture, shard));
         }
@@ -49,16 +56,34 @@ pub(super) fn hesitant(picture: &Picture<'_>, shards: &[Shard], troubles: &mut V
 
 /// It serves reads, and clients that write get errors.
 fn refusing(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
-    let why = picture.views.get(&shard.master)?.refuses.as_deref()?;
-    let problem = format!("{} refuses writes: {why}", named(picture, &shard.master));
-    let remedy = "give it more room (CONFIG SET maxmemory, or a disk), or move some of its slots to others with `quorate redis reshard`";
-    let repair = Repair::Person {
-        remedy: remedy.to_owned(),
+    let view = picture.views.get(&shard.master)?;
+    let problem = format!(
+        "{} refuses writes: {}",
+        named(picture, &shard.master),
+        view.refuses.as_deref()?
+    );
+    let can_write = |node: &&NodeId| picture.views.get(node).is_some_and(|view| view.refuses.is_none());
+    // Memory that is full would be so at its replica too.
+    let repair = match shard.successor.as_ref().filter(|_| view.disk_fails).filter(can_write) {
+        Some(node) => Repair::Steps(vec![Step::HandOver {
+            node: node.clone(),
+            from: shard.master.clone(),
+        }]),
+        None if problem.contains("min-replicas-to-write") || problem.contains("NOREPLICAS") => Repair::Person {
+            remedy: "start its replica, or CONFIG SET min-replicas-to-write 0. Under `--fence-writes` its parent does that, unless it hangs \
+                     (`kill -CONT`) or reaches too few nodes"
+                .to_owned(),
+        },
+        None => Repair::Person {
+            remedy: "give it more room (CONFIG SET maxmemory, or a disk), or move some of its slots to others with `quorate redis reshard`; \
+                     end a pause with CLIENT UNPAUSE"
+                .to_owned(),
+        },
     };
     Some(trouble(REFUSES, Severity::Critical, problem, repair))
 }
 
-fn dead(picture: &Picture<'_>, shard: &Shard) -> Trouble {
+fn dead(picture: &Picture<'_>, shard: &Shard, policy: Policy) -> Trouble {
     let master = &shard.master;
     let found = format!(
         "{} is dead: nobody serves slots {}",
@@ -71,23 +96,10 @@ fn dead(picture: &Picture<'_>, shard: &Shard) -> Trouble {
                 node: node.clone(),
                 from: master.clone(),
             };
-            trouble("master.dead", Severity::Critical, found, Repair::Steps(vec![step]))
+            let problem = format!("{found}; {}", lost::at_stake(picture, node));
+            trouble("master.dead", Severity::Critical, problem, Repair::Steps(vec![step]))
         }
-        Err(why) => {
-            let first = match picture.sight(master) {
-                Some(Sight::Silent) => {
-                    "let the process of {} go on, which is there and stands still (`kill -CONT`), or start it again with its data"
-                }
-                _ => "start {} again with its data",
-            };
-            let first = first.replace("{}", &named(picture, master));
-            let remedy = format!(
-                "{first}: nobody else is known to have all of it ({why}). If that data is gone, let the best replica lead: \
-                 `redis-cli -h HOST -p PORT cluster failover takeover` there. `redis-cli --cluster fix` would give its slots to \
-                 others and delete what comes back"
-            );
-            trouble("shard.lost", Severity::Critical, found, Repair::Person { remedy })
-        }
+        Err(why) => lost::shard(picture, shard, policy, &found, &why),
     }
 }
 
@@ -97,7 +109,8 @@ fn quiet(picture: &Picture<'_>, shard: &Shard) -> Trouble {
         Some(Sight::Busy { why }) => format!("is busy ({why})"),
         Some(Sight::Denies { why }) => {
             let problem = format!("{} refuses this client: {why}", named(picture, &shard.master));
-            let remedy = "give an account that may run CLUSTER, INFO and PING: --user, --password-file".to_owned();
+            let remedy = "give it the password that the other servers have, or name an account that may run CLUSTER, INFO and PING: \
+                          --user and --password-file, for supervisors `user` and `password_file`".to_owned();
             return trouble("node.denies", Severity::Critical, problem, Repair::Person { remedy });
         }
         _ => "does not answer here, but most others reach it".to_owned(),
@@ -118,6 +131,20 @@ fn still_failing(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
     let by: Vec<&NodeId> = blamed.map(|(id, _)| id).filter(|id| !follows(id)).collect();
     if by.is_empty() {
         return None;
+    }
+    // Forgotten, it could not be met again, and nobody would vote for its replica.
+    if picture.is_unheard(master, HEARD_MAX_MS) {
+        let problem = format!(
+            "{} answers here, but no other node hears from it on the cluster bus",
+            named(picture, master)
+        );
+        let why = "Redis to elect its replica, or the network to its bus port to be mended".to_owned();
+        return Some(trouble(
+            "master.isolated",
+            Severity::Critical,
+            problem,
+            Repair::Wait { why },
+        ));
     }
     let problem = format!(
         "{} is back, but {} others take it for dead",

@@ -93,7 +93,7 @@ fn replaced(picture: &Picture<'_>, shards: &[Shard]) -> Option<Trouble> {
             address: place.to_owned(),
         }
     };
-    let problem = format!("{place} is empty and knows nobody, and {gone} is gone: its disk was replaced");
+    let problem = format!("{gone} is gone, and {place} is an empty server that can take its place");
     Some(trouble(
         "node.replaced",
         Severity::Warning,
@@ -104,8 +104,7 @@ fn replaced(picture: &Picture<'_>, shards: &[Shard]) -> Option<Trouble> {
 
 /// Whether a node is dead, and nobody misses it.
 fn is_gone(picture: &Picture<'_>, shards: &[Shard], node: &NodeId) -> bool {
-    let serves = shards.iter().any(|shard| shard.master == *node);
-    !serves && !picture.views.contains_key(node) && picture.is_dead(node)
+    picture.is_dead(node) && shards.iter().all(|shard| shard.master != *node)
 }
 
 /// Whether a name is known that nobody has any more.
@@ -137,8 +136,8 @@ fn ghost(picture: &Picture<'_>, shards: &[Shard], are_all_there: bool, node: &No
     Some(trouble("node.down", Severity::Warning, problem, repair))
 }
 
-/// A master without slots while somebody lacks a replica.
-fn idle(picture: &Picture<'_>, shards: &[Shard]) -> Vec<Trouble> {
+/// Members that are masters without slots and keys.
+pub(super) fn idle_masters<'a>(picture: &Picture<'a>) -> Vec<&'a NodeId> {
     let idle = picture.views.iter().filter(|(_, view)| {
         view.keys == 0
             && view
@@ -147,8 +146,13 @@ fn idle(picture: &Picture<'_>, shards: &[Shard]) -> Vec<Trouble> {
     });
     // One that nobody knows was taken out of the cluster.
     let idle = idle.filter(|(id, _)| picture.others(id).next().is_some());
-    let idle = idle.filter(|(id, _)| !shards.iter().any(|shard| shard.master == ***id));
-    let idle: Vec<&NodeId> = idle.map(|(id, _)| *id).collect();
+    let idle = idle.filter(|(id, _)| picture.slots_of(Some(id)).is_empty());
+    idle.map(|(id, _)| *id).collect()
+}
+
+/// A master without slots while somebody lacks a replica.
+fn idle(picture: &Picture<'_>, shards: &[Shard]) -> Vec<Trouble> {
+    let idle = idle_masters(picture);
     let bare = shards.iter().filter(|shard| shard.answers && shard.replicas.is_empty());
     let mut bare = apart(picture, &idle, bare.map(|shard| &shard.master).collect()).into_iter();
     idle.into_iter()

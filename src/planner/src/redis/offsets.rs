@@ -3,7 +3,8 @@
 //! A replica tells since when its stream is broken, and not whether it had everything before. One whose machine stood still for a while lacks all
 //! of that time, and finds its stream whole, or broken just now, when it wakes up. So it is compared with what its master said of itself.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use quorate_model::Moment;
 use quorate_model::redis::{NodeId, Replication, Sight, Sights, View};
@@ -26,20 +27,63 @@ struct Position {
     until: Moment,
 }
 
+/// Where a new master went on, beside where the former one was seen last.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Gap {
+    /// The former master's offset in the replication stream, in bytes.
+    pub seen: u64,
+    /// The offset up to which the new master has that stream.
+    pub kept: u64,
+}
+
+impl Gap {
+    /// Bytes that are lost for certain. Whatever was written after the last look may be lost as well.
+    #[must_use]
+    pub const fn bytes(self) -> u64 {
+        self.seen.saturating_sub(self.kept)
+    }
+}
+
+impl fmt::Display for Gap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (bytes, Self { seen, kept }) = (self.bytes(), self);
+        write!(
+            f,
+            "offset gap: {bytes} bytes (it has the stream up to {kept}, the former master was last seen at {seen})"
+        )
+    }
+}
+
 impl Offsets {
+    /// What the takeover by `new` has cost; none if `former` was never seen in the history that `new` continues.
+    #[must_use]
+    pub fn gap(&self, former: &NodeId, new: &View) -> Option<Gap> {
+        let (history, kept) = new.replication.inherited.as_ref()?;
+        let last = self.masters.get(former)?.last()?;
+        (last.history == *history).then_some(Gap {
+            seen: last.offset,
+            kept: *kept,
+        })
+    }
+
     /// Takes in what masters say, and notes for each replica of one that does not answer how far behind it is.
     pub fn compare(&mut self, sights: &mut Sights, now: Moment) {
         for view in answers(sights).filter(|view| view.master().is_none()) {
             self.note(view, now);
         }
-        let silent = |master: &NodeId| !answers(sights).any(|view| view.id == *master);
-        let known = |master: &NodeId| answers(sights).any(|view| view.nodes.contains_key(master));
+        let answering: BTreeSet<NodeId> = answers(sights).map(|view| view.id.clone()).collect();
+        let known =
+            |master: &NodeId| answering.contains(master) || answers(sights).any(|view| view.nodes.contains_key(master));
         self.masters.retain(|master, _| known(master));
-        let silent: BTreeMap<_, _> = self.masters.iter().filter(|(master, _)| silent(master)).collect();
+        let silent = self.masters.iter().filter(|(master, _)| !answering.contains(master));
+        let silent: BTreeMap<_, _> = silent.collect();
         for sight in sights.values_mut() {
             if let Sight::Answers(view) = sight {
                 let positions = view.master().and_then(|master| silent.get(master));
                 view.replication.behind_ms = positions.and_then(|positions| behind(positions, &view.replication));
+                let last = positions.and_then(|positions| positions.last());
+                let last = last.filter(|last| last.history == view.replication.history);
+                view.replication.behind_bytes = last.map(|last| last.offset.saturating_sub(view.replication.offset));
             }
         }
     }

@@ -1,9 +1,9 @@
-//! Slots that nobody serves, or whose owner has given them up without telling anybody.
+//! Slots that nobody serves, that two claim, or whose owner has given them up without telling anybody.
 
 use std::collections::BTreeMap;
 
 use quorate_model::Severity;
-use quorate_model::redis::{NodeId, Repair, Role, SLOTS, SlotSet, Step, Trouble, View};
+use quorate_model::redis::{NodeId, NodeLine, Repair, Role, SLOTS, SlotSet, Step, Trouble, View};
 
 use super::picture::Picture;
 use super::trouble::{named, trouble};
@@ -21,6 +21,7 @@ pub(super) fn examine(picture: &Picture<'_>, troubles: &mut Vec<Trouble>) {
     // Amid a move the old owner has given up what the new one has not claimed yet.
     if !picture.views.values().any(|view| view.moving) {
         troubles.extend(picture.views.keys().filter_map(|node| given_up(picture, node)));
+        troubles.extend(contested(picture));
     }
 }
 
@@ -66,7 +67,7 @@ fn heirs(picture: &Picture<'_>, slots: &SlotSet) -> Result<Vec<Step>, String> {
 
 /// The owner says that it has not got them; all others still send everybody there.
 fn given_up(picture: &Picture<'_>, node: &NodeId) -> Option<Trouble> {
-    let view = picture.views.get(node)?;
+    let view = picture.views.get(node).filter(|view| !view.brief)?;
     let own = view.own()?;
     // Whoever became a replica a moment ago did not give up anything.
     if own.role != Role::Master {
@@ -98,4 +99,49 @@ fn given_up(picture: &Picture<'_>, node: &NodeId) -> Option<Trouble> {
         problem,
         Repair::Steps(vec![step]),
     ))
+}
+
+/// A master claims some slots of another one with a higher epoch. That one deletes its keys there as soon as it hears of it.
+fn contested(picture: &Picture<'_>) -> Option<Trouble> {
+    let masters = || {
+        picture
+            .views
+            .values()
+            .filter_map(|view| view.own())
+            .filter(|own| own.role == Role::Master)
+    };
+    let mut doubted = masters().filter(|own| own.slots != picture.slots_of(Some(&own.id)));
+    let (claimant, owner, slots) = doubted.find_map(|one| {
+        let mut pairs = masters().flat_map(|other| [(one, other), (other, one)]);
+        pairs.find_map(|(claimant, owner)| Some((claimant, owner, usurped(claimant, owner)?)))
+    })?;
+    let problem = format!(
+        "{} claims slots {slots}, which {} serves and has not given up",
+        named(picture, &claimant.id),
+        named(picture, &owner.id)
+    );
+    let step = Step::Withdraw {
+        node: claimant.id.clone(),
+        owner: owner.id.clone(),
+        slots,
+    };
+    Some(trouble(
+        "slots.contested",
+        Severity::Critical,
+        problem,
+        Repair::Steps(vec![step]),
+    ))
+}
+
+/// Both also claim a slot at the end of its move, and all slots after a takeover. Those are rightful claims.
+fn usurped(claimant: &NodeLine, owner: &NodeLine) -> Option<SlotSet> {
+    if claimant.config_epoch <= owner.config_epoch || !owner.migrating.is_empty() {
+        return None;
+    }
+    let both: SlotSet = owner
+        .slots
+        .iter()
+        .filter(|slot| claimant.slots.contains(*slot))
+        .collect();
+    (!both.is_empty() && both != owner.slots && both != claimant.slots).then_some(both)
 }

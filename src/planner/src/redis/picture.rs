@@ -50,7 +50,8 @@ impl<'a> Picture<'a> {
         }
         let mut said: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (speaker, view) in &views {
-            for line in view.nodes.values().filter(|line| !line.handshake) {
+            let is_its_word = |line: &&NodeLine| !line.handshake && (line.myself || !view.brief);
+            for line in view.nodes.values().filter(is_its_word) {
                 said.entry(&line.id).or_default().push((*speaker, line));
             }
         }
@@ -64,6 +65,11 @@ impl<'a> Picture<'a> {
         };
         picture.owned = picture.count_owners();
         picture
+    }
+
+    /// The nodes that have told what they know of all others.
+    fn witnesses(&self) -> impl Iterator<Item = &'a View> + '_ {
+        self.views.values().copied().filter(|view| !view.brief)
     }
 
     /// Every node that anybody knows.
@@ -121,7 +127,7 @@ impl<'a> Picture<'a> {
 
     /// Whether most of the others that answer agree on something about a node.
     pub(super) fn most_say(&self, node: &NodeId, what: impl Fn(&NodeLine) -> bool) -> bool {
-        let others = self.views.keys().filter(|id| **id != node).count();
+        let others = self.witnesses().filter(|view| view.id != *node).count();
         let agree = self.others(node).filter(|(_, line)| what(line)).count();
         others > 0 && agree * 2 > others
     }
@@ -141,18 +147,19 @@ impl<'a> Picture<'a> {
             Some(Sight::Refuses) => self.most_say(node, |line| !line.connected || line.failing != Failing::No),
             // Its machine, or only our way to it.
             Some(Sight::Unreachable { .. }) => {
-                self.most_say(node, |line| !line.connected || line.failing != Failing::No) || self.is_unheard(node)
+                self.most_say(node, |line| !line.connected || line.failing != Failing::No)
+                    || self.is_unheard(node, UNHEARD_MIN_MS)
             }
         }
     }
 
-    /// Whether no other node has heard from it of late. Together they ask each node about once a second.
-    fn is_unheard(&self, node: &NodeId) -> bool {
+    /// Whether no other node has heard from it for so long. Together they ask each node about once a second.
+    pub(super) fn is_unheard(&self, node: &NodeId, ms: u64) -> bool {
         let ages = self.others(node).filter_map(|(speaker, line)| {
             let now = self.views.get(speaker)?.at_unix_ms;
             Some(now.saturating_sub(line.heard_unix_ms))
         });
-        ages.min().is_some_and(|age| age > UNHEARD_MIN_MS)
+        ages.min().is_some_and(|age| age > ms)
     }
 
     /// Masters with slots, as most say, and who follows them by their own word.
@@ -163,11 +170,21 @@ impl<'a> Picture<'a> {
                 slots.entry(owner).or_default().insert(owned.range.clone());
             }
         }
-        let replicas = |master: &NodeId| {
-            let views = self.views.iter().filter(|(_, view)| view.master() == Some(master));
-            views
-                .map(|(id, _)| ((*id).clone(), self.places[id].to_owned()))
-                .collect()
+        let mut followers: BTreeMap<&NodeId, Vec<&View>> = BTreeMap::new();
+        for view in self.views.values() {
+            if let Some(master) = view.master() {
+                followers.entry(master).or_default().push(view);
+            }
+        }
+        let of = |master: &NodeId| followers.get(master).into_iter().flatten();
+        let replicas = |master| {
+            let place = |view: &&View| (view.id.clone(), self.places[&view.id].to_owned());
+            of(master).map(place).collect()
+        };
+        let successor = |master| {
+            let fit = of(master).filter(|view| view.replication.is_in_sync());
+            let best = fit.max_by_key(|view| (view.replication.offset, std::cmp::Reverse(&view.id)));
+            best.map(|view| view.id.clone())
         };
         slots
             .into_iter()
@@ -178,6 +195,7 @@ impl<'a> Picture<'a> {
                 serves: self.views.get(master).is_some_and(|view| view.ok),
                 slots,
                 replicas: replicas(master),
+                successor: successor(master),
             })
             .collect()
     }
@@ -185,7 +203,7 @@ impl<'a> Picture<'a> {
     /// Of each slot the owner that most views name; of equally many the one with the higher claim.
     fn count_owners(&self) -> Vec<Owned<'a>> {
         let masters = || {
-            let lines = self.views.values().flat_map(|view| view.nodes.values());
+            let lines = self.witnesses().flat_map(|view| view.nodes.values());
             lines.filter(|line| line.role == Role::Master)
         };
         // Between two of these nothing changes in anybody's view, so the slots there are counted together.
@@ -238,7 +256,7 @@ impl<'a> Picture<'a> {
     /// Of the same cluster is whoever one of the two still knows. Two clusters that met would become one, and half of the data would be
     /// deleted.
     pub(super) fn strangers_to(&self, speaker: &NodeId) -> BTreeSet<&'a NodeId> {
-        let Some(view) = self.views.get(speaker) else {
+        let Some(view) = self.views.get(speaker).filter(|view| !view.brief) else {
             return BTreeSet::new();
         };
         let reaches = |id: &NodeId| {

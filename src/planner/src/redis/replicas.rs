@@ -15,13 +15,17 @@ pub(super) fn examine(picture: &Picture<'_>, shards: &[Shard], troubles: &mut Ve
             troubles.extend(stream(picture, node, view, master));
         }
     }
+    let denial = |id| match picture.sight(id) {
+        Some(Sight::Denies { why }) => Some((id, why.as_str())),
+        _ => None,
+    };
+    let denying: Vec<(&NodeId, &str)> = picture.known().filter_map(denial).collect();
     for shard in shards.iter().filter(|shard| shard.answers) {
-        let refuses = refusing(picture, shard);
+        let refuses = refusing(picture, &denying, shard);
         if refuses.is_none() {
             troubles.extend(bare(picture, shards, shard));
         }
         troubles.extend(refuses);
-        troubles.extend(neighbours(picture, shard));
     }
 }
 
@@ -68,16 +72,9 @@ fn stream(picture: &Picture<'_>, node: &NodeId, view: &View, master: &NodeId) ->
 }
 
 /// A replica that receives, and does not let us in: nobody knows how it is, and whoever it would lead is refused as well.
-fn refusing(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
-    let follows = |id: &&NodeId| {
-        let mut others = picture.others(id);
-        others.any(|(_, line)| line.master() == Some(&shard.master))
-    };
-    let mut replicas = picture.known().filter(follows);
-    let (node, why) = replicas.find_map(|id| match picture.sight(id) {
-        Some(Sight::Denies { why }) => Some((id, why)),
-        _ => None,
-    })?;
+fn refusing(picture: &Picture<'_>, denying: &[(&NodeId, &str)], shard: &Shard) -> Option<Trouble> {
+    let follows = |id: &NodeId| picture.others(id).any(|(_, line)| line.master() == Some(&shard.master));
+    let (node, why) = denying.iter().find(|(id, _)| follows(id))?;
     let problem = format!(
         "{}, a replica of {}, refuses this client: {why}. If it had to lead, clients would be refused too",
         named(picture, node),
@@ -115,7 +112,7 @@ fn bare(picture: &Picture<'_>, shards: &[Shard], shard: &Shard) -> Option<Troubl
 fn spare<'a>(picture: &Picture<'_>, shards: &'a [Shard], master: &NodeId) -> Option<&'a NodeId> {
     let receives = |(node, _): &&(NodeId, String)| {
         let view = picture.views.get(node);
-        view.is_some_and(|view| view.replication.link_up && !view.replication.syncing)
+        view.is_some_and(|view| view.replication.is_in_sync())
     };
     let spares = shards.iter().filter_map(|shard| {
         let mut replicas: Vec<&NodeId> = shard.replicas.iter().filter(receives).map(|(node, _)| node).collect();
@@ -123,20 +120,4 @@ fn spare<'a>(picture: &Picture<'_>, shards: &'a [Shard], master: &NodeId) -> Opt
         replicas.first().copied().filter(|_| replicas.len() > 1)
     });
     spares.min_by_key(|node| picture.share_a_machine(node, master))
-}
-
-/// Master and replicas all on one machine, while there are others.
-fn neighbours(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
-    let beside = |node: &NodeId| picture.share_a_machine(node, &shard.master);
-    let elsewhere = picture.views.keys().any(|node| !beside(node));
-    let together = !shard.replicas.is_empty() && shard.replicas.iter().all(|(node, _)| beside(node));
-    (elsewhere && together).then(|| {
-        let problem = format!(
-            "{} and all its replicas are on one machine: that is all that slots {} have",
-            named(picture, &shard.master),
-            shard.slots
-        );
-        let remedy = "swap the masters of two replicas with CLUSTER REPLICATE, one after the other".to_owned();
-        trouble("shard.one_host", Severity::Warning, problem, Repair::Person { remedy })
-    })
 }

@@ -173,6 +173,12 @@ fn a_replica_is_on_another_machine_than_its_master() {
     let found = quorate_planner::redis::examine(&scene.sights);
     let codes: Vec<&str> = found.troubles.iter().map(|trouble| trouble.code.as_str()).collect();
     assert_eq!(codes, ["shard.one_host"; 3]);
+    let swap: Vec<String> = found.steps().map(ToString::to_string).collect();
+    assert_eq!(
+        swap,
+        ["00000004 follows 00000002", "00000005 follows 00000001"],
+        "one swap at a time"
+    );
     // As after `create`: three masters with slots, three without, who are to follow.
     scene.each(|view| {
         for nth in 4..=6 {

@@ -4,13 +4,14 @@
 
 mod disorder;
 mod layout;
+mod loss;
 mod miniature;
 mod scene;
 
 use std::collections::BTreeSet;
 
 use quorate_model::Moment;
-use quorate_model::redis::{Due, Failing, Opinion, Repair, Role, Sight, SlotSet, Step, Winner};
+use quorate_model::redis::{Due, Failing, Opinion, Policy, Repair, Role, Sight, SlotSet, Step, Winner};
 use quorate_planner::redis::{Gate, Standstill, deserted, gate, standstill, successor};
 
 use scene::{Scene, id};
@@ -155,11 +156,9 @@ fn a_replica_without_the_data_never_takes_over() {
         scene.dies(1);
         scene.view(4, change);
         let found = quorate_planner::redis::examine(&scene.sights);
-        let [trouble] = &found.troubles[..] else {
-            panic!("{:#?}", found.troubles);
-        };
-        let Repair::Person { remedy } = &trouble.repair else {
-            panic!("{trouble:?}");
+        assert!(found.steps().all(|step| matches!(step, Step::Bar { .. })), "{found:#?}");
+        let Repair::Person { remedy } = &found.troubles[0].repair else {
+            panic!("{found:#?}");
         };
         assert!(remedy.contains(why), "{remedy}");
     }
@@ -343,13 +342,14 @@ fn an_outage_is_mended_at_the_second_look_and_unfinished_work_is_left_to_people(
     assert_eq!(due_after(&scene, 600_000), ["slot.open"]);
 }
 
-/// CLUSTER FORGET on every node is how a node is taken out.
+/// Whoever takes a node out resets it right after the others have forgotten it.
 #[test]
 fn a_node_that_was_forgotten_is_not_brought_back_at_once() {
     let mut scene = Scene::whole();
     scene.others_forget(6);
     assert_eq!(codes(&scene)[0], "node.unknown");
-    assert_eq!(due_after(&scene, 60_000), Vec::<String>::new());
+    assert_eq!(due_after(&scene, 900), Vec::<String>::new());
+    assert_eq!(due_after(&scene, 1_000), ["node.unknown"]);
 }
 
 #[test]
@@ -598,10 +598,11 @@ fn a_master_without_a_replica_gets_one_of_another_that_has_two() {
     assert_eq!(codes(&scene), ["master.alone"]);
     assert_eq!(steps(&scene), [format!("{} follows {}", id(4), id(1))]);
     assert_eq!(
-        due_after(&scene, 60_000),
+        due_after(&scene, 1_900),
         Vec::<String>::new(),
-        "somebody may be at work"
+        "its own may be restarting"
     );
+    assert_eq!(due_after(&scene, 2_000), ["master.alone"]);
 }
 
 /// A pod whose machine was replaced has another address as well. Its former self stayed in the list, and the new one outside.
@@ -624,7 +625,7 @@ fn a_server_that_comes_back_elsewhere_without_its_disk_takes_the_place_of_the_ol
     scene.others_say(4, |line| line.address = Some("10.0.0.44:6379".to_owned()));
     scene.others_say(9, |line| line.role = Role::Replica { of: id(1) });
     let steps = |declared| {
-        let found = quorate_planner::redis::examine_declared(&scene.sights, declared);
+        let found = quorate_planner::redis::examine_declared(&scene.sights, declared, Policy::Store);
         found.steps().map(ToString::to_string).collect::<Vec<_>>()
     };
     let forgets = format!("{} forgets {}", id(1), id(4));

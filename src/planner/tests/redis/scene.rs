@@ -63,13 +63,16 @@ impl Scene {
                 syncing: false,
                 offset: 1000,
                 history: format!("history {}", (nth - 1) % 3),
-                behind_ms: None,
+                ..Replication::default()
             },
             keys: 100,
             version: "7.0.15".to_owned(),
             valkey: false,
             moving: false,
             refuses: None,
+            brief: false,
+            disk_fails: false,
+            unattended: false,
             orphans: SlotSet::default(),
             at_unix_ms: NOW_MS,
         };

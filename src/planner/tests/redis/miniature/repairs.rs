@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::test_runner::TestCaseError;
 use proptest::{prop_assert, prop_assert_eq};
 use quorate_model::redis::{
-    Failing, NodeId, NodeLine, Replication, Role, SLOTS, Sight, Sights, SlotSet, Step, View, Winner,
+    Failing, NodeId, NodeLine, Policy, Replication, Role, SLOTS, Sight, Sights, SlotSet, Step, View, Winner,
 };
 use quorate_model::{Moment, Severity};
 use quorate_planner::redis::{due, examine_declared};
@@ -83,13 +83,16 @@ impl Cluster {
                 syncing: false,
                 offset: server.offset,
                 history: server.history.to_string(),
-                behind_ms: None,
+                ..Replication::default()
             },
             keys: server.keys.len() as u64,
             version: "7.0.15".to_owned(),
             valkey: false,
             moving: self.mover.is_some() && !(server.migrating.is_empty() && server.importing.is_empty()),
             refuses: None,
+            brief: false,
+            disk_fails: false,
+            unattended: false,
             orphans: SlotSet::default(),
             at_unix_ms: self.now_ms,
         }
@@ -106,7 +109,7 @@ impl Cluster {
     pub(crate) fn look(&mut self) -> Result<(), TestCaseError> {
         self.pass(LOOK_MS);
         let (sights, now) = self.seen();
-        let found = examine_declared(&sights, NODES);
+        let found = examine_declared(&sights, NODES, Policy::Store);
         self.due.note(&found, now);
         let lasting: Vec<Step> = due(&found, &self.due, now).flat_map(|it| it.steps()).cloned().collect();
         for step in lasting {
@@ -163,8 +166,8 @@ impl Cluster {
                 let now_ms = self.now_ms;
                 self.servers.get_mut(node).unwrap().follow(master, now_ms);
             }
-            // They find each other at the next ping here.
-            Step::Forget { .. } | Step::Meet { .. } => {}
+            // They find each other at the next ping here, and Redis elects nobody by itself.
+            Step::Bar { .. } | Step::Forget { .. } | Step::Meet { .. } => {}
             Step::Claim { node, slots } => {
                 let pieces: BTreeSet<usize> = slots.iter().map(piece).collect();
                 let server = self.servers.get_mut(node).unwrap();
@@ -190,7 +193,7 @@ impl Cluster {
         let mut bad = Vec::new();
         for look in 0..LOOKS_MAX {
             self.look()?;
-            bad = examine_declared(&self.sights(), NODES).troubles;
+            bad = examine_declared(&self.sights(), NODES, Policy::Store).troubles;
             bad.retain(|trouble| trouble.severity >= Severity::Warning);
             if bad.is_empty() {
                 break;
@@ -200,7 +203,7 @@ impl Cluster {
             }
         }
         prop_assert!(bad.is_empty(), "{bad:#?}");
-        let found = examine_declared(&self.sights(), NODES);
+        let found = examine_declared(&self.sights(), NODES, Policy::Store);
         prop_assert_eq!((found.served, found.shards.len()), (usize::from(SLOTS), 3));
         for (piece, writes) in &self.confirmed {
             let leads = |(id, it): &(&NodeId, &Server)| it.role == Role::Master && it.owners.get(piece) == Some(*id);

@@ -1,0 +1,127 @@
+//! A master is dead, and no replica has all of its data.
+
+use quorate_model::Severity;
+use quorate_model::redis::{NodeId, Policy, Repair, Shard, Sight, Step, Trouble, View};
+
+use super::candidate;
+use super::members::idle_masters;
+use super::picture::Picture;
+use super::trouble::{named, trouble};
+
+/// `found` says what is dead, and `why` why no replica is fit.
+pub(super) fn shard(picture: &Picture<'_>, shard: &Shard, policy: Policy, found: &str, why: &str) -> Trouble {
+    let given_up = match policy {
+        Policy::Store => None,
+        Policy::Cache => give_up(picture, shard),
+    };
+    let (problem, repair) = match given_up {
+        Some((step, loss)) => (
+            format!("{found}, and nobody has all of its data ({why}); the policy is `cache`, and {loss}"),
+            Repair::Steps(vec![step]),
+        ),
+        None => (found.to_owned(), wait_for_data(picture, &shard.master, why)),
+    };
+    trouble("shard.lost", Severity::Critical, problem, repair)
+}
+
+/// Redis would elect a replica of a lost shard after its node timeout, however much that one lacks.
+pub(super) fn bar(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
+    let replicas = shard.replicas.iter().map(|(node, _)| node);
+    // An empty shard looks lost too, and there Redis's election is the way out.
+    let may_lack = |view: &View| view.keys > 0 || view.replication.behind_bytes > Some(0);
+    let electable = replicas.filter(|node| {
+        picture
+            .views
+            .get(node)
+            .is_some_and(|view| may_lack(view) && !view.replication.barred)
+    });
+    let steps: Vec<Step> = electable
+        .map(|node| Step::Bar {
+            node: node.clone(),
+            barred: true,
+        })
+        .collect();
+    let problem = format!(
+        "Redis would elect a replica of {} that lacks data",
+        named(picture, &shard.master)
+    );
+    (!steps.is_empty()).then(|| trouble("replica.stale", Severity::Critical, problem, Repair::Steps(steps)))
+}
+
+/// Barred replicas that have caught up with a living master.
+pub(super) fn unbar(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
+    let is_fit = |node: &&NodeId| {
+        picture
+            .views
+            .get(node)
+            .is_some_and(|view| view.replication.barred && view.replication.is_in_sync())
+    };
+    let node = shard.replicas.iter().map(|(node, _)| node).find(is_fit)?;
+    let problem = format!(
+        "{} is in sync again, and still barred from elections",
+        named(picture, node)
+    );
+    let step = Step::Bar {
+        node: node.clone(),
+        barred: false,
+    };
+    Some(trouble(
+        "replica.barred",
+        Severity::Notice,
+        problem,
+        Repair::Steps(vec![step]),
+    ))
+}
+
+/// What is lost if this replica takes over, in words. Redis confirms writes before a replica has them, so the figure is a lower bound.
+pub(super) fn at_stake(picture: &Picture<'_>, replica: &NodeId) -> String {
+    let behind = picture
+        .views
+        .get(replica)
+        .and_then(|view| view.replication.behind_bytes);
+    match behind {
+        Some(bytes @ 1..) => format!("{replica} lacks at least {bytes} bytes of its writes"),
+        Some(0) => format!("{replica} has all that it was last seen with, later writes may be lost"),
+        None => format!("writes that had not reached {replica} are lost"),
+    }
+}
+
+/// The step that gets the slots served, and what it costs.
+fn give_up(picture: &Picture<'_>, shard: &Shard) -> Option<(Step, String)> {
+    let from = shard.master.clone();
+    if let Some(node) = candidate::least_bad(picture, &from) {
+        let loss = at_stake(picture, node);
+        let node = node.clone();
+        return Some((Step::TakeOverLossy { node, from }, loss));
+    }
+    let step = Step::Reassign {
+        node: heir(picture, shard)?.clone(),
+        from,
+        slots: shard.slots.clone(),
+    };
+    Some((step, "all of its keys are lost".to_owned()))
+}
+
+/// An empty master, or else the nearest one before or after these slots, so that ranges stay in one piece.
+fn heir<'a>(picture: &Picture<'a>, shard: &Shard) -> Option<&'a NodeId> {
+    let first = shard.slots.iter().next()?;
+    let neighbours = (0..first).rev().chain(first..quorate_model::redis::SLOTS);
+    let mut owners = neighbours.filter_map(|slot| picture.owner(slot));
+    let spare = idle_masters(picture).first().copied();
+    spare.or_else(|| owners.find(|owner| picture.views.contains_key(owner)))
+}
+
+fn wait_for_data(picture: &Picture<'_>, master: &NodeId, why: &str) -> Repair {
+    let name = named(picture, master);
+    let first = match picture.sight(master) {
+        Some(Sight::Silent) => format!(
+            "let the process of {name} go on, which is there and stands still (`kill -CONT`), or start it again with its data"
+        ),
+        _ => format!("start {name} again with its data"),
+    };
+    let remedy = format!(
+        "{first}: nobody else is known to have all of it ({why}). If that data is gone, `quorate redis fix --policy cache` serves \
+         the slots with what is left. `redis-cli --cluster fix` would scatter them, and delete what comes back"
+    );
+    Repair::Person { remedy }
+}

@@ -1,0 +1,75 @@
+//! Where servers run, and under whom.
+
+use quorate_model::Severity;
+use quorate_model::redis::{NodeId, Repair, Shard, Step, Trouble};
+
+use super::picture::Picture;
+use super::trouble::{named, trouble};
+
+/// Servers that are named in one finding.
+const NAMED_MAX: usize = 3;
+
+pub(super) fn examine(picture: &Picture<'_>, shards: &[Shard], troubles: &mut Vec<Trouble>) {
+    // Two shards have no second copy while their replicas swap. So there is one swap at a time, and none in a cluster that is not sound.
+    let mut may_swap = shards.iter().all(|shard| shard.serves && shard.successor.is_some());
+    for shard in shards.iter().filter(|shard| is_on_one_machine(picture, shard)) {
+        let problem = format!(
+            "{} and all its replicas are on one machine: that is all that slots {} have",
+            named(picture, &shard.master),
+            shard.slots
+        );
+        let repair = match swap(picture, shards, shard) {
+            Some(steps) if std::mem::take(&mut may_swap) => Repair::Steps(steps),
+            Some(_) => Repair::Wait {
+                why: "every master to have a replica with a whole copy; then two replicas swap their masters"
+                    .to_owned(),
+            },
+            None => Repair::Person {
+                remedy: "add a replica on another machine with `quorate redis add`".to_owned(),
+            },
+        };
+        troubles.push(trouble("shard.one_host", Severity::Warning, problem, repair));
+    }
+    troubles.extend(unattended(picture));
+}
+
+/// Master and replicas all on one machine, while there are others.
+fn is_on_one_machine(picture: &Picture<'_>, shard: &Shard) -> bool {
+    let beside = |node: &NodeId| picture.share_a_machine(node, &shard.master);
+    let together = !shard.replicas.is_empty() && shard.replicas.iter().all(|(node, _)| beside(node));
+    shard.answers && together && picture.views.keys().any(|node| !beside(node))
+}
+
+/// One of its replicas changes places with one of another shard, so that both end up apart from their masters.
+fn swap(picture: &Picture<'_>, shards: &[Shard], shard: &Shard) -> Option<Vec<Step>> {
+    let (own, _) = shard.replicas.first()?;
+    let others = shards
+        .iter()
+        .filter(|other| !picture.share_a_machine(own, &other.master));
+    let mut replicas = others.flat_map(|other| other.replicas.iter().map(move |(node, _)| (node, other)));
+    let (theirs, other) = replicas.find(|(node, _)| !picture.share_a_machine(node, &shard.master))?;
+    let follow = |node: &NodeId, shard: &Shard| Step::Replicate {
+        node: node.clone(),
+        master: shard.master.clone(),
+    };
+    Some(vec![follow(own, other), follow(theirs, shard)])
+}
+
+/// Servers that are not the child of `quorate redis serve`.
+fn unattended(picture: &Picture<'_>) -> Option<Trouble> {
+    let servers = picture.views.iter().filter(|(_, view)| view.unattended);
+    let all: Vec<&str> = servers.map(|(id, _)| picture.places[id]).collect();
+    let mut names = all.get(..NAMED_MAX).unwrap_or(&all).join(", ");
+    if let Some(more @ 1..) = all.len().checked_sub(NAMED_MAX) {
+        names = format!("{names} and {more} more");
+    }
+    let problem = format!(
+        "not started by `quorate redis serve`: {names}. A master that restarts without its data there empties its replicas. One that \
+         freezes is replaced only after `cluster-node-timeout`; when it wakes up, it confirms writes that are lost, to clients that \
+         connect to it directly"
+    );
+    let remedy =
+        "start each server with `quorate redis serve --fence-writes -- redis-server …`, and let clients use a router"
+            .to_owned();
+    (!all.is_empty()).then(|| trouble("node.unattended", Severity::Notice, problem, Repair::Person { remedy }))
+}

@@ -1,0 +1,132 @@
+//! Where data could be lost: the policies, rival claims, and the write fence.
+
+use quorate_model::redis::{Failing, Nodes, Policy, Role, Sight, SlotSet};
+use quorate_planner::redis::{examine_declared, is_given_away, may_write_alone};
+
+use super::scene::{Scene, address, id};
+use super::{codes, steps};
+
+fn as_cache(scene: &Scene) -> Vec<String> {
+    let found = examine_declared(&scene.sights, 6, Policy::Cache);
+    found.steps().map(ToString::to_string).collect()
+}
+
+/// Node `nth` says that it has these slots, under the highest epoch.
+fn claims(scene: &mut Scene, nth: usize, slots: &str) {
+    scene.view(nth, |view| {
+        let own = view.nodes.get_mut(&id(nth)).unwrap();
+        (own.role, own.slots, own.config_epoch) = (Role::Master, slots.parse().unwrap(), 9);
+    });
+}
+
+#[test]
+fn only_a_cache_gives_a_lost_shard_up_and_to_a_neighbour() {
+    for (master, heir, slots) in [(1, 2, "0-5460"), (2, 1, "5461-10922"), (3, 2, "10923-16383")] {
+        let mut scene = Scene::whole();
+        scene.dies(master);
+        scene.dies(master + 3);
+        assert_eq!(steps(&scene), Vec::<String>::new());
+        let step = format!("{} takes slots {slots} of {}, without their keys", id(heir), id(master));
+        assert_eq!(as_cache(&scene), [step]);
+    }
+}
+
+#[test]
+fn a_cache_gives_nothing_up_while_the_master_may_live() {
+    let mut scene = Scene::whole();
+    scene.dies(4);
+    scene.sights.insert(address(1), Sight::Silent);
+    assert_eq!(as_cache(&scene), Vec::<String>::new());
+}
+
+#[test]
+fn a_replica_with_the_data_of_another_shard_never_takes_over() {
+    let mut scene = Scene::whole();
+    scene.dies(1);
+    scene.view(4, |view| view.replication.history = "history 1".to_owned());
+    assert_eq!(codes(&scene)[0], "shard.lost");
+    assert!(as_cache(&scene)[0].contains("without their keys"));
+}
+
+#[test]
+fn a_claim_on_some_slots_is_withdrawn_and_a_takeover_or_a_move_is_not() {
+    let mut scene = Scene::whole();
+    claims(&mut scene, 2, "7 5461-10922");
+    assert_eq!(steps(&scene), ["00000002 leaves slots 7 to 00000001"]);
+    scene.view(1, |view| {
+        view.nodes.get_mut(&id(1)).unwrap().migrating.insert(7, id(2));
+    });
+    assert!(!codes(&scene).contains(&"slots.contested".to_owned()));
+
+    let mut scene = Scene::whole();
+    claims(&mut scene, 4, "0-5460");
+    assert!(!codes(&scene).contains(&"slots.contested".to_owned()));
+}
+
+#[test]
+fn a_master_writes_alone_only_if_most_are_there_and_nobody_has_replaced_it() {
+    let may = |change: fn(&mut Scene)| {
+        let mut scene = Scene::whole();
+        change(&mut scene);
+        may_write_alone(&id(1), &scene.sights)
+    };
+    assert!(may(|scene| scene.dies(4)));
+    assert!(!may(|scene| claims(scene, 4, "0-5460")));
+    assert!(!may(|scene| (3..=6).for_each(|nth| scene.dies(nth))));
+    assert!(!may(
+        |scene| scene.others_say(1, |line| line.failing = Failing::Suspected)
+    ));
+    assert!(!may(|scene| scene.others_say(1, |line| line.slots = SlotSet::default())));
+}
+
+#[test]
+fn data_is_put_aside_only_if_another_shard_has_all_its_slots() {
+    let known = |nth: usize| {
+        let mut nodes = Nodes::new();
+        Scene::whole().view(nth, |view| nodes = view.nodes.clone());
+        nodes
+    };
+    let after = |heir: usize, slots: &str, is_claimed: bool| {
+        let mut scene = Scene::whole();
+        scene.dies(1);
+        scene.others_say(1, |line| line.slots = SlotSet::default());
+        scene.others_say(heir, |line| {
+            (line.role, line.slots) = (Role::Master, slots.parse().unwrap());
+        });
+        if is_claimed {
+            claims(&mut scene, heir, slots);
+        }
+        [1, 4].map(|nth| is_given_away(&known(nth), &scene.sights))
+    };
+    assert_eq!(after(2, "0-10922", true), [true, true]);
+    assert_eq!(after(2, "0-10922", false), [false, false], "hearsay");
+    assert_eq!(after(2, "1-10922", true), [false, false]);
+    assert_eq!(after(4, "0-5460", true), [false, false], "its own replica");
+}
+
+/// All others were told to forget it, and its slots had no owner from then on.
+#[test]
+fn a_master_that_is_cut_off_on_the_bus_is_not_taken_for_one_that_is_back() {
+    let mut scene = Scene::whole();
+    scene.others_say(1, |line| {
+        (line.failing, line.heard_unix_ms) = (Failing::Agreed, line.heard_unix_ms - 5000);
+    });
+    assert_eq!(
+        (codes(&scene), steps(&scene)),
+        (vec!["master.isolated".to_owned()], vec![])
+    );
+}
+
+#[test]
+fn a_stale_replica_is_barred_until_it_is_in_sync_and_that_of_an_empty_shard_is_not() {
+    let mut scene = Scene::whole();
+    scene.dies(1);
+    scene.view(4, |view| view.replication.down_ms = Some(60_000));
+    assert_eq!(steps(&scene), ["00000004 is barred from Redis's own elections"]);
+    scene.view(4, |view| (view.keys, view.replication.offset) = (0, 0));
+    assert_eq!(steps(&scene), Vec::<String>::new());
+
+    let mut scene = Scene::whole();
+    scene.view(4, |view| view.replication.barred = true);
+    assert_eq!(steps(&scene), ["00000004 may be elected again"]);
+}
