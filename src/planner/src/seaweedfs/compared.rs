@@ -77,7 +77,7 @@ impl Compared {
         let mut found: Vec<_> = found.collect();
         // One of them may be away just now.
         found.retain(|(volume, group)| topology.copies(*volume).map(|(server, _, _)| server).eq(&group.servers));
-        found.retain(|(volume, _)| !is_duplicate(topology, *volume));
+        found.retain(|(volume, _)| !is_left_alone(topology, *volume));
         found.sort_by_key(|(_, group)| group.unlike);
         let steps = found.into_iter().map(|(volume, group)| Step::Reconcile {
             volume,
@@ -90,7 +90,7 @@ impl Compared {
         let copies: Vec<_> = topology.copies(volume).collect();
         let (_, _, first) = copies.first()?;
         // Nothing is written to a volume with another number of copies. Of too many one is put aside, which compares them too.
-        if copies.len() != first.placement.copies() || is_duplicate(topology, volume) {
+        if copies.len() != first.placement.copies() || is_left_alone(topology, volume) {
             return None;
         }
         let servers: BTreeSet<String> = copies.iter().map(|(address, _, _)| (*address).clone()).collect();
@@ -158,9 +158,10 @@ impl Compared {
                 });
             }
             // Those that are left have everything, unless somebody wrote meanwhile: they are compared once more.
-            Step::PutAside { holders, .. } => {
+            Step::PutAside { holders, .. } | Step::Replace { holders, .. } => {
                 groups.retain(|group| !holders.iter().any(|holder| group.servers.contains(holder)));
             }
+            Step::Restore { .. } => {}
         }
     }
 }
@@ -205,7 +206,10 @@ pub fn differ(unlike: Vec<(Step, usize)>) -> Option<Trouble> {
     })
 }
 
-/// To give each what it lacks would put one bucket's objects into the other's volume.
-fn is_duplicate(topology: &Topology, volume: VolumeId) -> bool {
-    Irregular::of(topology, volume) == Some(Irregular::Duplicate)
+/// To give each what it lacks would put one bucket's objects into the other's volume, or change one that is being encoded.
+fn is_left_alone(topology: &Topology, volume: VolumeId) -> bool {
+    matches!(
+        Irregular::of(topology, volume),
+        Some(Irregular::Duplicate | Irregular::Encoded)
+    )
 }

@@ -4,7 +4,40 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_model::Moment;
-use quorate_model::seaweedfs::{Examination, Step, VolumeId};
+use quorate_model::seaweedfs::{Examination, Policies, Step, Topology, VolumeId};
+
+/// When copies are made, and how fast.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Limits {
+    /// How long a server may be away before its volumes are copied.
+    pub grace: Duration,
+    /// Most that one copy takes; 0: no limit.
+    pub bytes_per_second: u64,
+}
+
+impl Limits {
+    /// From seconds, and MiB a second.
+    #[must_use]
+    pub fn new(grace_s: u32, rate_mib: u32) -> Self {
+        Self {
+            grace: Duration::from_secs(grace_s.into()),
+            bytes_per_second: u64::from(rate_mib) << 20,
+        }
+    }
+
+    /// Those of a step: the cluster's, unless the policy of its bucket has others.
+    #[must_use]
+    pub fn of(self, step: &Step, topology: &Topology, policies: &Policies) -> Self {
+        let policy = topology
+            .volume(step.volume())
+            .and_then(|volume| policies.get(&volume.collection));
+        let (grace_s, rate_mib) = policy.map_or((None, None), |policy| (policy.grace_s, policy.rate_mib));
+        Self {
+            grace: grace_s.map_or(self.grace, |seconds| Duration::from_secs(seconds.into())),
+            bytes_per_second: rate_mib.map_or(self.bytes_per_second, |rate| u64::from(rate) << 20),
+        }
+    }
+}
 
 /// Since when volumes have been in need. Each has its own time, or a restart during a long repair would get none.
 #[derive(Debug, Clone, Default)]
@@ -20,22 +53,22 @@ impl Grace {
             .collect();
     }
 
-    /// Whether a step has waited for `length`, or need not.
+    /// How much of `length` a step still has to wait.
     #[must_use]
-    pub fn is_over(&self, step: &Step, length: Duration, now: Moment) -> bool {
-        !waits(step)
-            || self
-                .0
-                .get(&step.volume())
-                .is_some_and(|since| now.since(*since) >= length)
+    pub fn left(&self, step: &Step, length: Duration, now: Moment) -> Duration {
+        if !waits(step) {
+            return Duration::ZERO;
+        }
+        let since = self.0.get(&step.volume()).copied().unwrap_or(now);
+        length.saturating_sub(now.since(since))
     }
 }
 
 fn waits(step: &Step) -> bool {
     match step {
-        Step::Copy { .. } => true,
+        Step::Copy { .. } | Step::Replace { .. } => true,
         // Copies that disagree may be somebody's change of which not every server has told yet.
         Step::Raise { to, .. } => to.is_empty(),
-        Step::Reconcile { .. } | Step::PutAside { .. } => false,
+        Step::Reconcile { .. } | Step::PutAside { .. } | Step::Restore { .. } => false,
     }
 }

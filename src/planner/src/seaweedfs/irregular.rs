@@ -10,6 +10,8 @@ use quorate_model::seaweedfs::{Place, Step, Topology, Trouble, VolumeId};
 pub(super) enum Irregular {
     /// Two volumes have one number: masters that had lost their state gave it out again, or a disk of another cluster was put in.
     Duplicate,
+    /// It has shards beside its copies: somebody encodes or decodes it, and takes the copies away one after the other.
+    Encoded,
     /// A change of its replication was broken off between two servers.
     Unsettled,
     /// It has all its copies, but one failure would take more than one.
@@ -28,10 +30,14 @@ impl Irregular {
         let too_close = in_centers.len() <= centers || in_racks.len() <= centers + racks;
         if copies.iter().any(|(_, _, copy)| copy.collection != first.collection) {
             Some(Self::Duplicate)
+        } else if topology.servers.values().any(|server| server.shards.contains_key(&id)) {
+            Some(Self::Encoded)
         } else if copies.iter().any(|(_, _, copy)| copy.placement != first.placement) {
             Some(Self::Unsettled)
         } else {
-            (copies.len() == first.placement.copies() && too_close).then_some(Self::Misplaced)
+            // A torn copy is replaced first, by one that stands where it should.
+            let is_sound = copies.iter().all(|(_, _, copy)| !copy.is_torn());
+            (copies.len() == first.placement.copies() && too_close && is_sound).then_some(Self::Misplaced)
         }
     }
 
@@ -44,11 +50,17 @@ impl Irregular {
                 "have the number of another bucket's volume",
                 "nothing is copied or put aside for them. Copy the objects of one of the buckets elsewhere, then `volume.unmount` its copies in `weed shell`",
             ),
+            Self::Encoded => (
+                "volumes.encoded",
+                Severity::Warning,
+                "have both copies and erasure-coded shards",
+                "nothing is copied or put aside for them. If that lasts, repeat `ec.encode` or `ec.decode` in `weed shell`",
+            ),
             Self::Unsettled => (
                 "volumes.unsettled",
                 Severity::Warning,
                 "have copies that disagree on their replication",
-                "",
+                "the higher one has no place: start servers that are down, or set the right one with `volume.configure.replication` in `weed shell`",
             ),
             Self::Misplaced => (
                 "volumes.misplaced",
@@ -58,23 +70,19 @@ impl Irregular {
             ),
         };
         let step = |id: &VolumeId| match self {
-            Self::Duplicate => None,
+            Self::Duplicate | Self::Encoded => None,
             Self::Unsettled => settle(topology, *id),
             Self::Misplaced => spread(topology, *id),
         };
         let steps: Vec<Step> = volumes.iter().filter_map(step).collect();
         let example = volumes.first().copied().unwrap_or_default();
-        let holders: Vec<&str> = topology
-            .copies(example)
-            .map(|(address, _, _)| address.as_str())
-            .collect();
         Trouble {
             code,
             severity,
             problem: format!(
                 "{} volumes {what}, for example {example} at {}",
                 volumes.len(),
-                holders.join(", ")
+                topology.holders(example).join(", ")
             ),
             remedy: if steps.len() < volumes.len() { remedy } else { "" }.to_owned(),
             steps,
@@ -82,13 +90,15 @@ impl Irregular {
     }
 }
 
-/// The highest replication counts, since volumes are never lowered. The next look finds what copies are missing then.
+/// The highest replication counts, since volumes are never lowered; unless it has no place, for a bit may have flipped. The next look
+/// finds what copies are missing then.
 fn settle(topology: &Topology, id: VolumeId) -> Option<Step> {
     let placements = topology.copies(id).map(|(_, _, copy)| copy.placement);
-    Some(Step::Raise {
+    let placement = placements.max_by_key(|it| (it.copies(), it.digits()))?;
+    super::policy::has_room(topology, placement, |_| true).then(|| Step::Raise {
         volume: id,
-        placement: placements.max_by_key(|it| (it.copies(), it.digits()))?,
-        holders: topology.copies(id).map(|(address, _, _)| address.clone()).collect(),
+        placement,
+        holders: topology.holders(id),
         to: Vec::new(),
         size: 0,
     })
@@ -96,7 +106,7 @@ fn settle(topology: &Topology, id: VolumeId) -> Option<Step> {
 
 /// A further copy, with which one of the others can be done without. The next look puts that one aside.
 fn spread(topology: &Topology, id: VolumeId) -> Option<Step> {
-    let (from, _, volume) = topology.copies(id).max_by_key(|(_, _, copy)| copy.size)?;
+    let (from, volume) = super::source(topology, id)?;
     let mends = |new: &Place| {
         topology.copies(id).any(|(without, _, _)| {
             let others = topology.copies(id).filter(|(address, _, _)| *address != without);

@@ -3,13 +3,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_model::seaweedfs::{Topology, Trouble, VolumeId};
+use quorate_model::seaweedfs::{Topology, Trouble, VolumeId, label};
 use quorate_model::{Moment, Severity};
 
 /// For how long a lost volume is told of.
 const TOLD: Duration = Duration::from_hours(24);
 /// Of the volumes those that are named.
 const NAMED_MAX: usize = 5;
+
+/// Volume ids that are left out after the masters have forgotten theirs: volumes may have been made since the last look.
+const ID_MARGIN: VolumeId = 1000;
+
+/// The id after which the masters must go on, if the highest that they know is below one that was `used`. They would give that out again.
+#[must_use]
+pub fn safe_id(used: VolumeId, known: VolumeId) -> Option<VolumeId> {
+    (known < used).then(|| used.saturating_add(ID_MARGIN))
+}
 
 /// Who had which volume.
 #[derive(Debug, Clone, Default)]
@@ -38,7 +47,7 @@ impl Memory {
             let last = Last {
                 bucket: copies
                     .first()
-                    .map(|(_, _, volume)| volume.collection.clone())
+                    .map(|(_, _, volume)| label(&volume.collection))
                     .unwrap_or_default(),
                 holders: copies.iter().map(|(address, _, _)| (*address).clone()).collect(),
                 lost: None,

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::Severity;
 use quorate_model::seaweedfs::{
-    Place, Placement, Policies, Policy, Step, Topology, Trouble, Volume, VolumeId, VolumeServer,
+    Place, Placement, Policies, Policy, Step, Topology, Trouble, Volume, VolumeId, VolumeServer, label,
 };
 
 use super::irregular::Irregular;
@@ -37,18 +37,20 @@ fn rule(topology: &Topology, bucket: &str, policy: &Policy) -> Placement {
 pub fn writable(topology: &Topology, bucket: &str, placement: Placement) -> bool {
     let mut own = topology.servers.values().flat_map(|server| &server.volumes);
     let takes_writes = |(id, volume): (&VolumeId, &Volume)| {
-        volume.collection == bucket
-            && volume.placement == placement
-            && !volume.read_only
-            && topology.copies(*id).count() == placement.copies()
+        volume.collection == bucket && volume.placement == placement && topology.takes_writes(*id)
     };
-    own.any(takes_writes) || has_room(topology, placement)
+    own.any(takes_writes) || has_room(topology, placement, |_| true)
 }
 
-pub(super) fn has_room(topology: &Topology, placement: Placement) -> bool {
+/// Whether a new volume has a place on the servers that are `there`.
+pub(super) fn has_room(topology: &Topology, placement: Placement, there: impl Fn(&String) -> bool) -> bool {
     let (centers, racks, servers) = placement.digits();
     let mut free: BTreeMap<&str, BTreeMap<&str, usize>> = BTreeMap::new();
-    for server in topology.servers.values().filter(|server| server.free > 0) {
+    for (_, server) in topology
+        .servers
+        .iter()
+        .filter(|(address, server)| server.free > 0 && there(address))
+    {
         let Place { center, rack } = &server.place;
         *free.entry(center).or_default().entry(rack).or_default() += 1;
     }
@@ -61,14 +63,14 @@ pub(super) fn examine(topology: &Topology, policies: &Policies) -> Vec<Trouble> 
     let rules = rules(topology, policies);
     let fewer = |(bucket, policy): (&String, &Policy)| {
         let copies = rules.get(bucket)?.copies();
-        (copies < policy.copies).then(|| format!("{bucket} {copies} instead of {}", policy.copies))
+        (copies < policy.copies).then(|| format!("{} {copies} instead of {}", label(bucket), policy.copies))
     };
     let lowered: Vec<String> = policies.iter().filter_map(fewer).collect();
     let mut troubles = Vec::new();
     let shut = rules
         .iter()
         .filter(|(bucket, rule)| !writable(topology, bucket, **rule));
-    let shut: Vec<String> = shut.map(|(bucket, _)| bucket.clone()).collect();
+    let shut: Vec<String> = shut.map(|(bucket, _)| label(bucket)).collect();
     if !shut.is_empty() {
         troubles.push(Trouble {
             code: "bucket.unwritable",
@@ -99,7 +101,8 @@ pub(super) fn examine(topology: &Topology, policies: &Policies) -> Vec<Trouble> 
             continue;
         };
         // One that lacks copies by its own measure gets those first.
-        let whole = copies.len() == volume.placement.copies() && Irregular::of(topology, id).is_none();
+        let is_sound = copies.iter().all(|(_, _, copy)| copy.damage.is_none()) || copies.len() == 1;
+        let whole = copies.len() == volume.placement.copies() && is_sound && Irregular::of(topology, id).is_none();
         if whole && rule.copies() == policy.copies && volume.placement.copies() < rule.copies() {
             lacking.push((copies.len(), id, *rule));
         }

@@ -33,6 +33,37 @@ pub fn masters(silent: &BTreeSet<String>, all: usize) -> Option<Trouble> {
     })
 }
 
+/// Commands of `weed shell` that copy, move or delete copies by rules of their own.
+const COMPETING: [&str; 4] = [
+    "volume.fix.replication",
+    "volume.balance",
+    "volume.check.disk",
+    "volume.fsck",
+];
+
+/// What to say of the scripts that the masters run every few minutes, one command a line. `servers`: how many volume servers there are.
+#[must_use]
+pub fn scripts(text: &str, servers: usize) -> Option<Trouble> {
+    let commands = text
+        .split(['\n', ';'])
+        .filter_map(|line| line.split_whitespace().next());
+    // On three servers one has five of the 14 shards, and four may be lost.
+    let harms = |command: &&str| COMPETING.contains(command) || *command == "ec.encode" && servers < 4;
+    let found: Vec<&str> = commands.filter(harms).collect();
+    (!found.is_empty()).then(|| Trouble {
+        code: "masters.scripts",
+        severity: Severity::Warning,
+        problem: format!(
+            "the masters' maintenance scripts move or delete copies without a grace period or quarantine: {}",
+            found.join(", ")
+        ),
+        remedy:
+            "take these lines out of `[master.maintenance]` in master.toml, and restart the masters one after the other"
+                .to_owned(),
+        steps: Vec::new(),
+    })
+}
+
 /// What to say of volume servers that were there and are gone. Copies are made elsewhere after `grace_s` seconds.
 #[must_use]
 pub fn gone_servers(gone: &BTreeSet<String>, grace_s: u32) -> Option<Trouble> {
@@ -66,7 +97,27 @@ pub fn unheard(running: &BTreeSet<String>) -> Trouble {
     }
 }
 
-/// Volume servers whose disk has no room for another copy get none; says which. `room`: free bytes of each, and all.
+/// The same for a single look, which cannot know who runs.
+#[must_use]
+pub fn new_leader() -> Trouble {
+    Trouble {
+        code: "masters.new",
+        severity: Severity::Notice,
+        problem: "the masters' leader was elected a moment ago, and may not have heard of all volume servers"
+            .to_owned(),
+        remedy: "if copies seem to be missing, look again in 15 seconds".to_owned(),
+        steps: Vec::new(),
+    }
+}
+
+/// Volume servers with less than a hundredth of their disk free. SeaweedFS stops writing there too, but looks only once a minute.
+#[must_use]
+pub fn exhausted(room: &BTreeMap<String, (u64, u64)>) -> BTreeSet<String> {
+    let full = room.iter().filter(|(_, (free, all))| *free < all / 100);
+    full.map(|(server, _)| server.clone()).collect()
+}
+
+/// Volume servers whose disk has no room for another copy get none, and the copies of [`exhausted`] ones count as read-only; says which. `room`: free bytes of each, and all.
 #[must_use]
 pub fn disks(topology: &mut Topology, room: &BTreeMap<String, (u64, u64)>) -> Option<Trouble> {
     let volumes = topology.servers.values().flat_map(|server| server.volumes.values());
@@ -78,9 +129,15 @@ pub fn disks(topology: &mut Topology, room: &BTreeMap<String, (u64, u64)>) -> Op
         .clone()
         .map(|(server, (free, all))| format!("{server} ({} of {} free)", Bytes(*free), Bytes(*all)))
         .collect();
+    let exhausted = exhausted(room);
     for (server, _) in full {
         if let Some(known) = topology.servers.get_mut(server) {
             known.free = 0;
+            let is_exhausted = exhausted.contains(server);
+            known
+                .volumes
+                .values_mut()
+                .for_each(|copy| copy.read_only |= is_exhausted);
         }
     }
     (!named.is_empty()).then(|| Trouble {

@@ -25,22 +25,15 @@ pub fn withheld(
         let mut copies = topology.copies(id);
         copies.find(|(server, _, _)| is_silent(server) || repaired.contains(&id))
     };
-    let mut living = topology.clone();
-    living.servers.retain(|server, _| !is_silent(server));
     let goes_on = |collection: &str| {
-        let own = topology
+        let all = topology
             .volumes()
             .into_iter()
-            .filter_map(|id| Some((id, topology.copies(id).next()?.2)));
-        let mut own = own.filter(|(_, volume)| volume.collection == collection);
-        let takes_writes = |id: VolumeId| {
-            let copies: Vec<_> = topology.copies(id).collect();
-            let whole = copies
-                .first()
-                .is_some_and(|(_, _, volume)| volume.placement.copies() == copies.len());
-            whole && copies.iter().all(|(_, _, volume)| !volume.read_only)
-        };
-        own.any(|(id, volume)| held(id).is_none() && takes_writes(id) || has_room(&living, volume.placement))
+            .filter_map(|id| Some((id, topology.volume(id)?)));
+        let mut own = all.filter(|(_, volume)| volume.collection == collection);
+        own.any(|(id, volume)| {
+            held(id).is_none() && topology.takes_writes(id) || has_room(topology, volume.placement, |it| !is_silent(it))
+        })
     };
     let mut able: BTreeMap<&str, bool> = BTreeMap::new();
     let mut withheld = BTreeMap::new();
@@ -54,4 +47,17 @@ pub fn withheld(
         }
     }
     withheld
+}
+
+/// The volumes whose mark is to be lifted. `marked`: those that may have one. The masters would give out places in a volume with a read-only
+/// copy too, so that one waits.
+#[must_use]
+pub fn released(
+    topology: &Topology,
+    marked: &BTreeSet<VolumeId>,
+    withheld: &BTreeMap<VolumeId, String>,
+) -> BTreeSet<VolumeId> {
+    let is_free =
+        |id: &&VolumeId| !withheld.contains_key(id) && topology.copies(**id).all(|(_, _, copy)| !copy.read_only);
+    marked.iter().filter(is_free).copied().collect()
 }

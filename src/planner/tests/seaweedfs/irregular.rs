@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_planner::seaweedfs::Grace;
+use quorate_planner::seaweedfs::{Grace, duration, growth};
 
 use super::*;
 
@@ -39,6 +39,28 @@ fn s26_copies_that_disagree_on_their_replication_get_the_higher_one() {
     }
 }
 
+/// One flipped bit made `002` of `010`. The good copy got it too, and no further one had a place ever again.
+#[test]
+fn a_replication_that_has_no_place_is_not_passed_on() {
+    let mut topology = servers(&[1, 2, 3], 5);
+    put(&mut topology, 1, 10, &["1"]);
+    put(&mut topology, 1, 2, &["2"]);
+    assert_eq!(look(&topology, &Policies::new()).troubles[0].code, "volumes.unsettled");
+    assert_eq!(steps(&topology), [""; 0]);
+}
+
+/// The sound copy that had come back was put aside, each time.
+#[test]
+fn s40_no_copy_is_put_aside_while_another_is_known_to_be_corrupt() {
+    let mut topology = servers(&[1, 2, 3], 5);
+    put(&mut topology, 1, 10, &["1", "2", "3"]);
+    copy(&mut topology, 1, "2").damage = Some(quorate_model::seaweedfs::Damage::Corrupt(vec![7]));
+    assert_eq!(
+        steps(&topology),
+        ["restore 1 objects of volume 1 at 2 from other copies"]
+    );
+}
+
 #[test]
 fn s12_of_two_copies_in_one_rack_one_goes_after_a_third_is_there() {
     let mut topology = servers(&[1, 1, 1, 2], 5);
@@ -61,7 +83,7 @@ fn s34_a_restart_during_a_repair_has_its_own_grace() {
         grace.note(&found, now);
         let steps = found.troubles[0].steps.iter();
         steps
-            .filter(|step| grace.is_over(step, length, now))
+            .filter(|step| grace.left(step, length, now).is_zero())
             .map(Step::volume)
             .collect()
     };
@@ -71,4 +93,42 @@ fn s34_a_restart_during_a_repair_has_its_own_grace() {
     copy(&mut topology, 2, "2").size = 1;
     assert_eq!(due(&topology, 100), [1]);
     assert_eq!(due(&topology, 160), [2, 1], "the smaller one first");
+}
+
+#[test]
+fn s36_of_five_hundred_volumes_the_rarest_and_smallest_come_first_on_all_servers_at_once() {
+    let mut topology = servers(&[1, 2, 3, 4, 5, 6, 7, 8], 500);
+    for id in 0..500 {
+        let holders = [id % 8 + 1, (id + 3) % 8 + 1].map(|nth| nth.to_string());
+        let (placement, left) = if id % 5 == 0 { (10, 1) } else { (20, 2) };
+        for at in &holders[..left] {
+            put(&mut topology, id, placement, &[at]);
+            copy(&mut topology, id, at).size = u64::from(id * 37 % 100 + 1) << 20;
+        }
+    }
+    let found = look(&topology, &Policies::new());
+    let steps: Vec<&Step> = found.troubles[0].steps.iter().collect();
+    let order: Vec<_> = steps
+        .iter()
+        .map(|it| (topology.copies(it.volume()).count(), it.bytes()))
+        .collect();
+    assert!(order.len() == 500 && order.is_sorted());
+    // Each copy keeps two of the eight servers busy.
+    let best = steps.iter().map(|step| step.bytes()).sum::<u64>() as f64 / f64::from(4 << 20);
+    let takes = duration(&steps, |_| 1 << 20).as_secs_f64();
+    assert!((1.0..1.25).contains(&(takes / best)), "{takes} s instead of {best}");
+}
+
+/// A full volume counted as one that takes writes.
+#[test]
+fn a_bucket_gets_a_volume_for_each_loss_while_slots_for_repairs_stay_free() {
+    let mut topology = servers(&[1, 2, 3], 5);
+    put(&mut topology, 1, 10, &["1", "2"]);
+    put(&mut topology, 2, 10, &["1", "3"]);
+    put(&mut topology, 3, 10, &["2", "3"]);
+    assert_eq!(growth(&topology, &Policies::new()), None);
+    copy(&mut topology, 3, "2").size = topology.size_limit;
+    assert_eq!(growth(&topology, &Policies::new()).unwrap().without, "1");
+    topology.servers.values_mut().for_each(|server| server.free = 1);
+    assert_eq!(growth(&topology, &Policies::new()), None);
 }

@@ -4,13 +4,14 @@
 
 mod irregular;
 mod schedules;
+mod silence;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::{Strategy, any, proptest};
 use proptest::{prop_assert, prop_assert_eq};
 use quorate_model::seaweedfs::{
-    Apart, Examination, Place, Placement, Policies, Policy, Step, Topology, Volume, VolumeId, VolumeServer, Written,
+    Apart, Examination, Place, Placement, Policies, Policy, Step, Topology, Volume, VolumeId, VolumeServer,
 };
 use quorate_model::{Moment, Severity};
 use quorate_planner::seaweedfs::{Compared, Memory, Unread, examine, filers, gateways, rules, together, withheld};
@@ -26,11 +27,13 @@ fn servers(racks: &[u8], free: u64) -> Topology {
             grpc: 1,
             free,
             volumes: BTreeMap::new(),
+            shards: BTreeMap::new(),
         };
         ((nth + 1).to_string(), server)
     };
     Topology {
         leader: "k1".to_owned(),
+        size_limit: 1 << 30,
         servers: racks.iter().enumerate().map(server).collect(),
     }
 }
@@ -41,8 +44,7 @@ fn put(topology: &mut Topology, id: VolumeId, placement: u32, at: &[&str]) {
             collection: "b".to_owned(),
             placement: Placement::from_number(placement),
             size: 1000,
-            read_only: false,
-            written: Written::default(),
+            ..Volume::default()
         };
         topology.servers.get_mut(*address).unwrap().volumes.insert(id, volume);
     }
@@ -166,6 +168,8 @@ fn policy(copies: usize, minimum: usize) -> Policies {
         copies,
         minimum,
         apart: Apart::Servers,
+        grace_s: None,
+        rate_mib: None,
     };
     [("b".to_owned(), policy)].into()
 }
@@ -313,7 +317,7 @@ proptest! {
                         target.free -= 1;
                         prop_assert!(target.volumes.insert(volume, copy).is_none());
                     }
-                    Step::Raise { .. } | Step::Reconcile { .. } => prop_assert!(false, "{step:?}"),
+                    Step::Raise { .. } | Step::Reconcile { .. } | Step::Replace { .. } | Step::Restore { .. } => prop_assert!(false, "{step:?}"),
                     Step::PutAside { volume, holders, any_of, .. } => {
                         let server = topology.servers.get_mut(&any_of[0]).unwrap();
                         let taken = server.volumes.remove(&volume).unwrap();

@@ -8,8 +8,8 @@ use proptest::test_runner::TestCaseError;
 use proptest::{prop_assert, prop_assert_eq};
 use quorate_model::Moment;
 use quorate_model::seaweedfs::{
-    Copies, Missing, ObjectId, Objects, Place, Placement, Policies, Step, Stored, Topology, Volume, VolumeId,
-    VolumeServer, Written, missing, spare,
+    Access, Copies, Damage, Missing, ObjectId, Objects, Place, Placement, Policies, Step, Stored, Topology, Volume,
+    VolumeId, VolumeServer, Written, missing, spare,
 };
 use quorate_planner::seaweedfs::{Compared, examine, together};
 
@@ -40,6 +40,11 @@ enum Event {
     Up {
         server: usize,
     },
+    /// A server ends during a write: that copy can be read, and never written to again.
+    Tear {
+        volume: usize,
+        server: usize,
+    },
     /// Forgets what was deleted.
     Compact {
         volume: usize,
@@ -67,6 +72,7 @@ fn event() -> impl Strategy<Value = Event> {
         3 => some().prop_map(|server| Event::Down { server }),
         4 => some().prop_map(|server| Event::Up { server }),
         1 => (some(), some()).prop_map(|(volume, server)| Event::Compact { volume, server }),
+        2 => (some(), some()).prop_map(|(volume, server)| Event::Tear { volume, server }),
         2 => some().prop_map(|server| Event::Disk { server }),
         8 => (any::<bool>(), prop_oneof![2 => Just(0), 1 => any::<u8>()]).prop_map(|(patient, fail)| Event::Look { patient, fail }),
         1 => Just(Event::Forget),
@@ -76,8 +82,13 @@ fn event() -> impl Strategy<Value = Event> {
 #[derive(Debug, Clone, Default)]
 struct Copy {
     objects: Objects,
-    revision: u32,
     in_use: bool,
+}
+
+impl Copy {
+    fn is_torn(&self) -> bool {
+        self.objects.access == Access::Torn
+    }
 }
 
 #[derive(Debug, Default)]
@@ -133,11 +144,13 @@ impl Cluster {
             collection: "b".to_owned(),
             placement: self.wanted,
             size: copy.objects.live.values().map(|stored| stored.size as u64).sum(),
-            read_only: false,
+            read_only: copy.is_torn(),
+            damage: copy.is_torn().then_some(Damage::Torn),
+            is_special: false,
             written: Written {
                 objects: (copy.objects.live.len() + copy.objects.deleted.len()) as u64,
                 deleted: copy.objects.deleted.len() as u64,
-                revision: copy.revision,
+                revision: copy.objects.revision,
             },
         };
         let server = |server: &Server| VolumeServer {
@@ -147,6 +160,7 @@ impl Cluster {
             },
             grpc: 1,
             free: 100,
+            shards: BTreeMap::new(),
             volumes: server
                 .copies
                 .iter()
@@ -157,6 +171,7 @@ impl Cluster {
         let up = self.servers.iter().filter(|(_, server)| server.up);
         Topology {
             leader: "k1".to_owned(),
+            size_limit: 0,
             servers: up.map(|(name, it)| (name.clone(), server(it))).collect(),
         }
     }
@@ -182,7 +197,7 @@ impl Cluster {
         self.next += 1;
         let size = size(object);
         let mut copies = self.copies(id);
-        if copies.len() != wanted {
+        if copies.len() != wanted || copies.iter().any(|copy| copy.is_torn()) {
             return;
         }
         let mut there = 0;
@@ -203,7 +218,7 @@ impl Cluster {
         // Servers remember places for ten minutes.
         let is_recent = self.moved.get(&id).is_some_and(|moved| self.seconds - moved < 400);
         let mut copies = self.copies(id);
-        if copies.len() != wanted || !is_recent {
+        if copies.len() != wanted || !is_recent || copies.iter().any(|copy| copy.is_torn()) {
             return;
         }
         copies[nth % wanted]
@@ -223,7 +238,7 @@ impl Cluster {
             return;
         };
         for copy in self.copies(id) {
-            if copy.objects.live.remove(&object).is_some() {
+            if !copy.is_torn() && copy.objects.live.remove(&object).is_some() {
                 copy.objects.deleted.insert(object);
             }
         }
@@ -246,7 +261,7 @@ impl Cluster {
         let compare = self.compared.due(&topology, self.now());
         let found = examine(&topology, &Policies::new(), &self.compared);
         let mend = found.troubles.iter().flat_map(|trouble| &trouble.steps);
-        let due = mend.filter(|step| patient || !matches!(step, Step::Copy { .. }));
+        let due = mend.filter(|step| patient || !matches!(step, Step::Copy { .. } | Step::Replace { .. }));
         let doubtful = self.compared.doubtful(&topology, self.now());
         together(compare.iter().chain(due).chain(&doubtful))
             .into_iter()
@@ -286,8 +301,27 @@ impl Cluster {
                     target.copies.insert(*volume, copy);
                 }
             }
-            // Only a policy asks for it.
-            Step::Raise { .. } => unreachable!("{step:?}"),
+            // Only a policy or a scrub asks for these.
+            Step::Raise { .. } | Step::Restore { .. } => unreachable!("{step:?}"),
+            Step::Replace {
+                volume,
+                at,
+                from,
+                holders,
+                size,
+            } => {
+                let (volume, holders, from, to, size) = (*volume, holders.clone(), from.clone(), at.clone(), *size);
+                self.carry_out(
+                    &Step::PutAside {
+                        volume,
+                        any_of: vec![to.clone()],
+                        valued: holders.clone(),
+                        holders,
+                    },
+                    false,
+                );
+                self.carry_out(&Step::Copy { volume, from, to, size }, fails);
+            }
             Step::Reconcile { volume, holders } => {
                 let copies = self.objects(*volume, holders);
                 self.complete(*volume, &missing(&copies), fails);
@@ -314,6 +348,7 @@ impl Cluster {
         for it in &missing[..done] {
             let server = self.servers.get_mut(it.at).unwrap();
             let copy = server.copies.get_mut(&id).unwrap();
+            assert!(!copy.is_torn(), "{it:?} goes to a torn copy");
             copy.objects.live.insert(it.object, it.stored);
         }
     }
@@ -325,16 +360,25 @@ impl Cluster {
             Event::Delete { volume } => self.delete(self.volume(volume)),
             Event::Down { server } => self.server(server).up = false,
             Event::Up { server } => start(self.server(server)),
+            Event::Tear { volume, server } => {
+                let volume = self.volume(volume);
+                let server = self.server(server);
+                if let Some(copy) = server.copies.get_mut(&volume).filter(|copy| server.up && copy.in_use) {
+                    copy.objects.access = Access::Torn;
+                    server.up = false;
+                }
+            }
             Event::Compact { volume, server } => {
                 let volume = self.volume(volume);
                 let server = self.server(server);
                 if let Some(copy) = server.copies.get_mut(&volume).filter(|copy| server.up && copy.in_use) {
                     copy.objects.deleted.clear();
-                    copy.revision += 1;
+                    copy.objects.revision += 1;
                 }
             }
             Event::Disk { server } => {
-                if self.is_well() {
+                let mut all = self.servers.values().flat_map(|server| server.copies.values());
+                if !all.any(|copy| copy.in_use && copy.is_torn()) && self.is_well() {
                     self.server(server).copies.clear();
                 }
             }
@@ -369,8 +413,13 @@ impl Cluster {
         for (id, objects) in confirmed {
             let wanted = self.wanted.copies();
             let copies = self.copies(id);
+            // A person decides then.
+            if copies.iter().all(|copy| copy.is_torn()) {
+                continue;
+            }
             prop_assert_eq!(copies.len(), wanted, "volume {}", id);
             for copy in copies {
+                prop_assert!(!copy.is_torn(), "a copy of volume {id} is still torn");
                 let lacks = objects.iter().find(|object| !copy.objects.live.contains_key(object));
                 prop_assert!(lacks.is_none(), "a copy of volume {id} lacks object {lacks:?}");
             }

@@ -1,0 +1,143 @@
+//! Whether writes would go on after the loss of any one server.
+//!
+//! A bucket needs a writable volume without a copy on that server, or free slots for one on the others. Making a volume takes up to 20 s
+//! while the masters still count on a server that hangs, so it is made beforehand.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_model::Severity;
+use quorate_model::seaweedfs::{Growth, Placement, Policies, Topology, Trouble, label};
+
+use super::policy::{has_room, rules};
+
+/// What gives new volumes a place.
+const MORE_ROOM: &str = "start volume servers that are down, add one, free space where a disk is nearly full, raise their `-max`, or lower the masters' `-volumeSizeLimitMB`";
+/// Writable volumes of a bucket, above which it gets no more. The masters choose the servers by chance, and may pick the wrong one each time.
+const WRITABLE_MAX: usize = 12;
+/// Size of a volume without objects, in bytes.
+const EMPTY: u64 = 8;
+
+/// The volumes that take a bucket's new data.
+#[derive(Debug, Default)]
+struct Bucket {
+    placement: Placement,
+    has_data: bool,
+    /// The servers of each writable volume.
+    writable: Vec<Vec<String>>,
+}
+
+impl Bucket {
+    fn depends_on(&self, server: &String) -> bool {
+        self.writable.iter().all(|holders| holders.contains(server))
+    }
+}
+
+fn buckets<'a>(topology: &'a Topology, policies: &Policies) -> BTreeMap<&'a str, Bucket> {
+    let rules = rules(topology, policies);
+    let mut buckets: BTreeMap<&str, Bucket> = BTreeMap::new();
+    // Without a policy the newest volume tells what new data gets.
+    for id in topology.volumes().into_iter().rev() {
+        let Some(volume) = topology.volume(id).filter(|volume| !volume.is_special) else {
+            continue;
+        };
+        let bucket = buckets.entry(&volume.collection).or_insert_with(|| Bucket {
+            placement: rules.get(&volume.collection).copied().unwrap_or(volume.placement),
+            ..Bucket::default()
+        });
+        bucket.has_data |= volume.size > EMPTY;
+        if volume.placement == bucket.placement && topology.takes_writes(id) {
+            bucket.writable.push(topology.holders(id));
+        }
+    }
+    buckets
+}
+
+/// The next volume to make beforehand. The slots that a repair would need stay free.
+#[must_use]
+pub fn growth(topology: &Topology, policies: &Policies) -> Option<Growth> {
+    let servers = || topology.servers.values();
+    let largest = servers()
+        .map(|server| server.free + server.volumes.len() as u64)
+        .max()?;
+    let spare = servers().map(|server| server.free).sum::<u64>().saturating_sub(largest);
+    buckets(topology, policies)
+        .into_iter()
+        .find_map(|(collection, bucket)| {
+            let is_in_use = bucket.has_data && (1..WRITABLE_MAX).contains(&bucket.writable.len());
+            if !is_in_use || spare < bucket.placement.copies() as u64 {
+                return None;
+            }
+            let needed: BTreeSet<&String> = topology.servers.keys().filter(|it| bucket.depends_on(it)).collect();
+            let without = needed
+                .iter()
+                .find(|lost| has_room(topology, bucket.placement, |server| server != **lost))?;
+            let others = topology
+                .servers
+                .iter()
+                .filter(|(address, server)| address != without && server.free > 0);
+            let (at, _) = others.max_by_key(|(address, server)| (!needed.contains(address), server.free))?;
+            Some(Growth {
+                collection: collection.to_owned(),
+                placement: bucket.placement,
+                without: (*without).clone(),
+                at: at.clone(),
+            })
+        })
+}
+
+/// Says where no volume could be made, now or after a loss.
+pub(super) fn examine(topology: &Topology, policies: &Policies) -> Option<Trouble> {
+    full(topology).or_else(|| room(topology, policies))
+}
+
+/// Whether a new bucket could be written to: its first volumes need a server for each copy.
+fn full(topology: &Topology) -> Option<Trouble> {
+    let mut counts: BTreeMap<usize, usize> = BTreeMap::new();
+    for volume in topology.servers.values().flat_map(|server| server.volumes.values()) {
+        *counts.entry(volume.placement.copies()).or_default() += 1;
+    }
+    let (usual, _) = counts.into_iter().max_by_key(|(_, volumes)| *volumes)?;
+    let roomy = topology.servers.values().filter(|server| server.free > 0).count();
+    (roomy < usual).then(|| Trouble {
+        code: "servers.full",
+        severity: Severity::Critical,
+        problem: format!(
+            "{roomy} of {} volume servers have room for further volumes, and {usual} copies need {usual}: new buckets cannot be written to",
+            topology.servers.len()
+        ),
+        remedy: format!("{MORE_ROOM}, or delete buckets"),
+        steps: Vec::new(),
+    })
+}
+
+/// Whether every bucket could still be written to after the loss of any one server.
+fn room(topology: &Topology, policies: &Policies) -> Option<Trouble> {
+    let fatal = |(collection, bucket): (&str, Bucket)| {
+        // With a policy new volumes get what can be had.
+        let lowest = policies.get(collection).map(|policy| policy.placements(policy.minimum));
+        let placements: Vec<Placement> = lowest.into_iter().flatten().chain([bucket.placement]).collect();
+        let grows = |lost: &String| {
+            placements
+                .iter()
+                .any(|it| has_room(topology, *it, |server| server != lost))
+        };
+        let lost = topology
+            .servers
+            .keys()
+            .find(|lost| bucket.depends_on(lost) && !grows(lost))?;
+        let name = label(collection);
+        Some(format!("{name}, for example, without {lost}"))
+    };
+    let at_risk: Vec<String> = buckets(topology, policies).into_iter().filter_map(fatal).collect();
+    Some(Trouble {
+        code: "servers.room",
+        severity: Severity::Warning,
+        problem: format!(
+            "if one more server were lost, {} buckets could not be written to: {}",
+            at_risk.len(),
+            at_risk.first()?
+        ),
+        remedy: MORE_ROOM.to_owned(),
+        steps: Vec::new(),
+    })
+}

@@ -1,0 +1,110 @@
+//! Copies whose files are damaged (decision 0053).
+//!
+//! A torn copy counts as a copy for SeaweedFS, and keeps its volume from taking writes for ever. A sound one takes its place. Corrupt objects
+//! are written again where they are.
+
+use quorate_model::Severity;
+use quorate_model::seaweedfs::{Damage, Step, Topology, Trouble, VolumeId};
+
+use super::{Compared, Slots, copy, source};
+
+pub(super) fn has_sound_copy(topology: &Topology, id: VolumeId) -> bool {
+    topology.copies(id).any(|(_, _, copy)| !copy.is_torn())
+}
+
+fn torn_copies(topology: &Topology, id: VolumeId) -> Vec<String> {
+    let torn = topology.copies(id).filter(|(_, _, copy)| copy.is_torn());
+    torn.map(|(address, _, _)| address.clone()).collect()
+}
+
+/// These volumes have torn copies.
+pub(super) fn torn<'a>(
+    topology: &'a Topology,
+    volumes: &[VolumeId],
+    compared: &Compared,
+    free: &mut Slots<'a>,
+) -> Option<Trouble> {
+    let (mendable, stuck): (Vec<VolumeId>, Vec<VolumeId>) =
+        volumes.iter().partition(|id| has_sound_copy(topology, **id));
+    let example = *stuck.first().or_else(|| mendable.first())?;
+    let remedy = if stuck.is_empty() {
+        String::new()
+    } else {
+        format!(
+            "{} of them have no sound copy, so nothing is changed; they can be read. Start servers that are down, or drop \
+             the unfinished writes in `weed shell`: `volume.mark -writable -volumeId {example} -node ADDRESS` for each copy, then \
+             `volume.vacuum -garbageThreshold 0 -volumeId {example}`",
+            stuck.len()
+        )
+    };
+    Some(Trouble {
+        code: "volumes.torn",
+        severity: Severity::Warning,
+        problem: format!(
+            "{} volumes take no writes since a server died during one, for example {example} at {}",
+            volumes.len(),
+            torn_copies(topology, example).join(", ")
+        ),
+        remedy,
+        steps: mendable
+            .into_iter()
+            .filter_map(|id| replace(topology, id, compared, free))
+            .collect(),
+    })
+}
+
+/// First a further copy; then the torn one is put aside. Where there is no further server it is made anew in its place.
+fn replace<'a>(topology: &'a Topology, volume: VolumeId, compared: &Compared, free: &mut Slots<'a>) -> Option<Step> {
+    let (from, sound) = source(topology, volume)?;
+    let (holders, torn) = (topology.holders(volume), torn_copies(topology, volume));
+    if holders.len() > sound.placement.copies() {
+        return Some(Step::PutAside {
+            volume,
+            holders,
+            valued: compared.valued(volume).into_iter().chain(&torn).cloned().collect(),
+            any_of: torn,
+        });
+    }
+    copy(topology, volume, free).or_else(|| {
+        Some(Step::Replace {
+            volume,
+            at: torn.first()?.clone(),
+            from: from.clone(),
+            holders,
+            size: sound.size,
+        })
+    })
+}
+
+/// Objects that do not match their checksums.
+pub(super) fn corrupt(topology: &Topology) -> Option<Trouble> {
+    let copies = topology
+        .servers
+        .iter()
+        .flat_map(|(at, server)| server.volumes.iter().map(move |it| (at, it)));
+    let found = copies.filter_map(|(at, (volume, copy))| match &copy.damage {
+        Some(Damage::Corrupt(objects)) => Some((*volume, at, objects)),
+        Some(Damage::Torn) | None => None,
+    });
+    let found: Vec<_> = found.collect();
+    let (example, at, _) = found.first()?;
+    let steps = found.iter().filter_map(|(volume, at, objects)| {
+        let holders = topology.holders(*volume);
+        (holders.len() > 1).then(|| Step::Restore {
+            volume: *volume,
+            at: (*at).clone(),
+            objects: (*objects).clone(),
+            holders,
+        })
+    });
+    Some(Trouble {
+        code: "volumes.corrupt",
+        severity: Severity::Critical,
+        problem: format!(
+            "{} objects do not match their checksums, for example in volume {example} at {at}",
+            found.iter().map(|(_, _, objects)| objects.len()).sum::<usize>()
+        ),
+        remedy: "check that disk. What no other copy has must be uploaded again; `fs.verify` in `weed shell` names the files".to_owned(),
+        steps: steps.collect(),
+    })
+}

@@ -1,0 +1,128 @@
+//! Which copy is checked next, and what the checks have found.
+//!
+//! A copy that is read-only may be torn; its index tells. Bits that flip show only when an object is read, so all are read once a week.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quorate_model::Moment;
+use quorate_model::seaweedfs::{Damage, Step, Topology, Volume, VolumeId};
+
+/// Between two readings of a copy, unless it has doubled in size.
+const READ_EVERY: Duration = Duration::from_hours(7 * 24);
+/// The same for a copy with damage: its objects may have been uploaded again.
+const DAMAGED_EVERY: Duration = Duration::from_hours(1);
+/// After a check that failed.
+const RETRY_AFTER: Duration = Duration::from_secs(10);
+
+/// How far a check goes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Depth {
+    /// Whether data and index end alike.
+    Tail,
+    /// Whether every object matches its checksum.
+    Objects,
+}
+
+/// One copy to check.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Check {
+    /// Of which volume.
+    pub volume: VolumeId,
+    /// `host:port` of its server.
+    pub at: String,
+    /// How far.
+    pub depth: Depth,
+    size: u64,
+}
+
+/// What is known of the files of each copy.
+#[derive(Debug, Clone, Default)]
+pub struct Scrub(BTreeMap<(VolumeId, String, Depth), Checked>);
+
+#[derive(Debug, Clone)]
+struct Checked {
+    size: u64,
+    again: Moment,
+    damage: Option<Damage>,
+}
+
+impl Scrub {
+    /// Writes what was found into a new topology, and forgets what no longer holds.
+    pub fn mark(&mut self, topology: &mut Topology) {
+        self.0.retain(|(volume, at, depth), checked| {
+            let copy = topology
+                .servers
+                .get_mut(at)
+                .and_then(|server| server.volumes.get_mut(volume));
+            let Some(copy) = copy.filter(|copy| copy.read_only || *depth == Depth::Objects) else {
+                return false;
+            };
+            // `Tail` comes first: a torn copy goes, whatever else is wrong with it.
+            copy.damage = copy.damage.take().or_else(|| checked.damage.clone());
+            true
+        });
+    }
+
+    /// The checks that are due.
+    #[must_use]
+    pub fn due(&self, topology: &Topology, depth: Depth, now: Moment) -> Vec<Check> {
+        let check = |at: &String, volume: VolumeId, copy: &Volume| {
+            let last = self.0.get(&(volume, at.clone(), depth));
+            let is_due = last.is_none_or(|last| now >= last.again || copy.size > last.size.saturating_mul(2));
+            // Also one that seems empty: the masters hear the numbers of a new copy five seconds late.
+            let can_tell = depth == Depth::Objects || copy.read_only;
+            (is_due && can_tell).then(|| Check {
+                volume,
+                at: at.clone(),
+                depth,
+                size: copy.size,
+            })
+        };
+        let copies = topology
+            .servers
+            .iter()
+            .flat_map(|(at, server)| server.volumes.iter().map(move |it| (at, it)));
+        copies
+            .filter_map(|(at, (volume, copy))| check(at, *volume, copy))
+            .collect()
+    }
+
+    /// Notes what a check has found. New damage may have been copied from another server, so the other copies are due at once.
+    pub fn note(&mut self, check: Check, damage: Option<Damage>, now: Moment) {
+        let before = self.0.get(&(check.volume, check.at.clone(), check.depth));
+        if damage.is_some() && check.depth == Depth::Objects && before.is_none_or(|it| it.damage.is_none()) {
+            self.0
+                .retain(|(id, _, _), other| *id != check.volume || other.damage.is_some());
+        }
+        let again = now.after(if damage.is_some() { DAMAGED_EVERY } else { READ_EVERY });
+        self.keep(check, damage, again);
+    }
+
+    /// Notes that a check has failed. What was found before still holds.
+    pub fn postpone(&mut self, check: Check, now: Moment) {
+        let before = self.0.remove(&(check.volume, check.at.clone(), check.depth));
+        self.keep(check, before.and_then(|before| before.damage), now.after(RETRY_AFTER));
+    }
+
+    /// A copy that a step has mended is checked again.
+    pub fn mended(&mut self, step: &Step) {
+        if let Step::Restore { volume, at, .. } | Step::Replace { volume, at, .. } = step {
+            self.0.retain(|(id, server, _), _| (id, server) != (volume, at));
+        }
+    }
+
+    fn keep(
+        &mut self,
+        Check {
+            volume,
+            at,
+            depth,
+            size,
+        }: Check,
+        damage: Option<Damage>,
+        again: Moment,
+    ) {
+        self.0.insert((volume, at, depth), Checked { size, again, damage });
+    }
+}

@@ -1,0 +1,59 @@
+//! Erasure-coded volumes. Nothing is done to them; it is said when one server's loss would be their end.
+
+use std::collections::BTreeMap;
+
+use quorate_model::Severity;
+use quorate_model::seaweedfs::{Topology, Trouble, VolumeId};
+
+/// Of its 14 shards a volume needs any 10.
+const NEEDED: u32 = 10;
+
+pub(super) fn examine(topology: &Topology) -> Option<Trouble> {
+    let mut volumes: BTreeMap<VolumeId, Vec<(&String, u32)>> = BTreeMap::new();
+    for (address, server) in &topology.servers {
+        for (id, shards) in &server.shards {
+            volumes.entry(*id).or_default().push((address, *shards));
+        }
+    }
+    // While it is encoded its copies are still there.
+    volumes.retain(|id, _| topology.volume(*id).is_none());
+    let left = |holders: &[(&String, u32)], lost: Option<&String>| {
+        let others = holders.iter().filter(|(address, _)| Some(*address) != lost);
+        others.fold(0, |all, (_, shards)| all | shards).count_ones()
+    };
+    let unreadable: Vec<_> = volumes
+        .iter()
+        .filter(|(_, holders)| left(holders, None) < NEEDED)
+        .collect();
+    if let Some((example, holders)) = unreadable.first() {
+        return Some(Trouble {
+            code: "shards.lost",
+            severity: Severity::Critical,
+            problem: format!(
+                "{} erasure-coded volumes lack shards and cannot be read: {example}, for example, has {} and needs {NEEDED}",
+                unreadable.len(),
+                left(holders, None)
+            ),
+            remedy: "start the volume servers that are down, with their data".to_owned(),
+            steps: Vec::new(),
+        });
+    }
+    let at_risk = volumes.iter().filter_map(|(id, holders)| {
+        let (lost, _) = holders.iter().find(|(lost, _)| left(holders, Some(lost)) < NEEDED)?;
+        Some((id, lost))
+    });
+    let at_risk: Vec<_> = at_risk.collect();
+    let (example, lost) = at_risk.first()?;
+    Some(Trouble {
+        code: "shards.risk",
+        severity: Severity::Warning,
+        problem: format!(
+            "{} erasure-coded volumes would be lost with one server: {example}, for example, with {lost}",
+            at_risk.len()
+        ),
+        remedy:
+            "in `weed shell`: `ec.rebuild` and `ec.balance` with four volume servers or more, `ec.decode` with fewer"
+                .to_owned(),
+        steps: Vec::new(),
+    })
+}

@@ -1,0 +1,96 @@
+//! Which volume servers hang or are full, and which volumes were just repaired: the reasons for a fence, and when they end.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use quorate_model::seaweedfs::{Fence, Step, Topology, VolumeId};
+use quorate_model::{Moment, Opinion};
+
+use super::withheld::withheld;
+
+/// A server that hangs for longer counts as lost.
+const LOST_AFTER: Duration = Duration::from_millis(1500);
+/// A volume server knows for ten minutes where the other copies of a volume were.
+const REMEMBERS: Duration = Duration::from_secs(610);
+
+/// What one supervisor has found, ping after ping.
+#[derive(Debug, Clone, Default)]
+pub struct Silence {
+    /// Servers that have missed the last ping.
+    missed: BTreeSet<String>,
+    /// Those that have missed another one, and the masters' too; since when.
+    silent: BTreeMap<String, Moment>,
+    /// Those of them that other supervisors have missed as well.
+    fenced: BTreeSet<String>,
+    /// Servers whose disk takes nothing more.
+    exhausted: BTreeSet<String>,
+    /// Until when each is withheld.
+    repaired: BTreeMap<VolumeId, Moment>,
+}
+
+impl Silence {
+    /// Servers that the masters shall ping, at the same time as this supervisor does again.
+    #[must_use]
+    pub fn suspects(&self) -> Vec<String> {
+        let new = self.missed.iter().filter(|server| !self.silent.contains_key(*server));
+        new.cloned().collect()
+    }
+
+    /// Takes in a round of pings: the servers that this supervisor has `missed`, and the suspects that most masters have.
+    pub fn pinged(&mut self, missed: BTreeSet<String>, by_masters: &BTreeSet<String>, now: Moment) {
+        self.silent.retain(|server, _| missed.contains(server));
+        self.fenced.retain(|server| missed.contains(server));
+        for server in missed.intersection(by_masters) {
+            self.silent.entry(server.clone()).or_insert(now);
+        }
+        self.missed = missed;
+    }
+
+    /// What the other supervisors are told.
+    #[must_use]
+    pub fn opinion(&self) -> Vec<Fence> {
+        self.missed.iter().cloned().map(|server| Fence { server }).collect()
+    }
+
+    /// Takes in what the others say, of which `needed` must agree. Returns the servers that are fenced from now on, until they answer.
+    pub fn agree(&mut self, others: &[Opinion<Fence>], needed: usize) -> Vec<String> {
+        let names = |other: &Opinion<Fence>, server: &String| other.steps.iter().any(|it| it.server == *server);
+        let is_agreed = |server: &&String| others.iter().filter(|other| names(other, server)).count() >= needed;
+        let agreed = self.silent.keys().filter(is_agreed).cloned();
+        agreed.filter(|server| self.fenced.insert(server.clone())).collect()
+    }
+
+    /// Servers that have hung for long enough to count as lost.
+    #[must_use]
+    pub fn lost(&self, now: Moment) -> BTreeSet<String> {
+        let lost = self.silent.iter().filter(|(_, since)| now.since(**since) >= LOST_AFTER);
+        lost.map(|(server, _)| server.clone()).collect()
+    }
+
+    /// Takes in the servers that are [`exhausted`](super::exhausted) by their own word.
+    pub fn measured(&mut self, exhausted: BTreeSet<String>) {
+        self.exhausted = exhausted;
+    }
+
+    /// A step was tried. Afterwards copies may be at other servers than before.
+    pub fn tried(&mut self, step: &Step, now: Moment) {
+        self.repaired.retain(|_, until| now < *until);
+        match step {
+            Step::Copy { volume, .. } | Step::Raise { volume, .. } => {
+                self.repaired.insert(*volume, now.after(REMEMBERS));
+            }
+            Step::Reconcile { .. } | Step::PutAside { .. } | Step::Replace { .. } | Step::Restore { .. } => {}
+        }
+    }
+
+    /// The volumes in which the masters shall give out no places now, as [`withheld`] names them.
+    #[must_use]
+    pub fn withheld(&self, topology: &Topology, now: Moment) -> BTreeMap<VolumeId, String> {
+        let repaired = self.repaired.iter().filter(|(_, until)| now < **until);
+        withheld(
+            topology,
+            &(&self.fenced | &self.exhausted),
+            &repaired.map(|(id, _)| *id).collect(),
+        )
+    }
+}

@@ -1,0 +1,77 @@
+//! When a fence begins and ends.
+
+use std::time::Duration;
+
+use quorate_model::Opinion;
+use quorate_model::seaweedfs::Fence;
+use quorate_planner::seaweedfs::{Silence, disks, exhausted, released};
+
+use super::*;
+
+fn at(seconds: u64) -> Moment {
+    Moment::ZERO.after(Duration::from_secs(seconds))
+}
+
+fn cluster() -> Topology {
+    let mut topology = servers(&[1, 2, 3], 5);
+    put(&mut topology, 1, 10, &["1", "2"]);
+    put(&mut topology, 2, 10, &["2", "3"]);
+    topology
+}
+
+fn misses(server: &str) -> [Opinion<Fence>; 1] {
+    let server = server.to_owned();
+    [Opinion {
+        voter: "s2".into(),
+        cluster: "store".to_owned(),
+        steps: vec![Fence { server }],
+    }]
+}
+
+#[test]
+fn a_fence_needs_two_pings_the_masters_and_another_supervisor() {
+    let (mut silence, first, nobody) = (Silence::default(), BTreeSet::from(["1".to_owned()]), BTreeSet::new());
+    let fenced = |silence: &Silence| silence.withheld(&cluster(), at(1)).into_keys().collect::<Vec<_>>();
+    assert!(silence.suspects().is_empty());
+    silence.pinged(first.clone(), &nobody, at(0));
+    assert_eq!(silence.suspects(), ["1"]);
+    silence.pinged(first.clone(), &nobody, at(0));
+    assert!(silence.agree(&misses("1"), 1).is_empty(), "the masters reach it");
+    silence.pinged(first.clone(), &first, at(0));
+    assert!(silence.agree(&[], 1).is_empty() && silence.agree(&misses("2"), 1).is_empty());
+    assert!(fenced(&silence).is_empty());
+    assert_eq!(silence.agree(&misses("1"), 1), ["1"]);
+    // The other supervisor may die now.
+    silence.pinged(first.clone(), &nobody, at(1));
+    assert!(silence.agree(&[], 1).is_empty());
+    assert_eq!(fenced(&silence), [1]);
+    assert_eq!((silence.lost(at(1)), silence.lost(at(2))), (nobody.clone(), first));
+    silence.pinged(nobody.clone(), &nobody, at(3));
+    assert!(fenced(&silence).is_empty() && silence.lost(at(3)).is_empty());
+}
+
+#[test]
+fn a_repaired_volume_is_released_after_ten_minutes() {
+    let (mut silence, topology, marked) = (Silence::default(), cluster(), BTreeSet::from([1]));
+    let copy = Step::Copy {
+        volume: 1,
+        from: "1".to_owned(),
+        to: "2".to_owned(),
+        size: 1,
+    };
+    silence.tried(&copy, at(0));
+    let released = |seconds| released(&topology, &marked, &silence.withheld(&topology, at(seconds)));
+    assert!(released(600).is_empty());
+    assert_eq!(released(611), marked);
+}
+
+/// Uploads failed there for up to a minute, until SeaweedFS noticed it by itself.
+#[test]
+fn a_server_with_a_full_disk_is_fenced_and_rules_do_without_it() {
+    let room = BTreeMap::from([("1".to_owned(), (0, 1 << 30)), ("2".to_owned(), (15 << 20, 1 << 30))]);
+    let (mut silence, mut topology) = (Silence::default(), cluster());
+    silence.measured(exhausted(&room));
+    assert_eq!(silence.withheld(&topology, at(0)).into_keys().collect::<Vec<_>>(), [1]);
+    assert!(disks(&mut topology, &room).is_some());
+    assert!(!topology.takes_writes(1) && topology.takes_writes(2));
+}
