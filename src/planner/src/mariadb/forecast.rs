@@ -234,7 +234,9 @@ pub(crate) fn last_one<'a>(view: &View<'a>) -> Result<&'a NodeId, String> {
             view.spec.nodes.keys().find(holds)
         }
         Phase::Elected => view.state.primary.as_ref(),
-        Phase::Open => alternatives(view)
+        // Also one whose data differ: it is among them only as the last resort.
+        Phase::Open => successors(view, false)
+            .unwrap_or_default()
             .iter()
             .find(|(_, facts)| applies(facts))
             .map(|(node, _)| *node),

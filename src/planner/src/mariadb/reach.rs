@@ -34,6 +34,14 @@ pub(crate) fn unreachable<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a str>
     (errors.clone().count() * 2 > asked.count()).then(|| errors.next().map(String::as_str))?
 }
 
+/// Whether there are routers, and each of them is heard and cannot reach the node.
+pub(crate) fn is_beyond_all_routers(view: &View<'_>, node: &NodeId) -> bool {
+    let mut routers = view.seen.routers.values();
+    !view.seen.routers.is_empty()
+        && routers
+            .all(|seen| view.now.since(seen.at) <= RouterReport::AGE_MAX && seen.value.unreachable.contains_key(node))
+}
+
 /// How often the node was elected, and given up because no replica reached it, since an epoch was last open.
 pub(crate) fn failed_elections(view: &View<'_>, node: &NodeId) -> usize {
     let unopened = || {

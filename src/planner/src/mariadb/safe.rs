@@ -5,6 +5,7 @@
 //! - *revoked*: every member of the ack set has promised the new epoch, receives nothing any more, and vouches. Whatever was
 //!   acknowledged was received by one of them before it was cut, so it is at or before one of their positions.
 //! - *dead*: the old primary's agent has promised the new epoch and read the end of the dead server's binlog.
+//!   With an empty ack set its recovered server will do, since a machine that lost its power has no such reading.
 //! - *frozen*: the old primary has promised the new epoch and stands still at a position (switchover).
 //! - *given up*: an operator gave up the nodes that are missing, and everybody else says what it has ([`super::loss`]).
 //! - *pristine*: nobody has ever written (first primary).
@@ -37,7 +38,7 @@ pub(crate) fn grounds(view: &View<'_>) -> Grounds {
 
 fn ack_set_revoked(view: &View<'_>, grounds: &mut Grounds) {
     if view.state.ack_set.is_empty() {
-        let missing = "the ack set was empty, so nobody but the old primary may hold what it acknowledged";
+        let missing = "the old primary: the ack set was empty, so nobody else may hold what it acknowledged";
         grounds.missing.push(missing.to_owned());
         return;
     }
@@ -87,7 +88,11 @@ fn dead(view: &View<'_>, grounds: &mut Grounds) {
     let harmless = report.promised >= view.epoch()
         && view.known_directory(report)
         && (matches!(report.server, ServerState::Down { .. }) || revoked(report, view.epoch()));
-    match &report.final_binlog {
+    // A commit is flushed to the end before it is acknowledged (decision 0008), so recovery truncates nothing that was. With an ack set
+    // this is not used: a member may have received more, and clients may have read that.
+    let is_alone = view.state.ack_set.is_empty() && revoked(report, view.epoch());
+    let recovered = facts(report).filter(|_| is_alone).map(|facts| &facts.received);
+    match report.final_binlog.as_ref().or(recovered) {
         Some(end) if harmless && end.covers(&view.state.required) => grounds.holding.push(Ground {
             kind: Kind::Dead,
             floors: vec![(old.clone(), end.clone())],

@@ -5,6 +5,7 @@ use std::time::Duration;
 use quorate_model::{Blocked, NodeId, Phase, Progress};
 
 use super::forecast::last_one;
+use super::reach::is_beyond_all_routers;
 use super::stream::streams;
 use super::verdict::verdict;
 use super::view::{View, facts, ms};
@@ -14,6 +15,8 @@ use super::way_out::{pass_over, way_out};
 const CHANGING_MAX: Duration = Duration::from_secs(5);
 /// Machines that start again, and stalls, are over by then: nobody is told before how to go on without a copy.
 const ALONE_AFTER: Duration = Duration::from_secs(10);
+/// An open primary commits a heartbeat several times a second.
+const UNWRITTEN_MAX: Duration = Duration::from_secs(3);
 /// An epoch that is open for less is not judged yet.
 const SETTLED_AFTER: Duration = Duration::from_secs(1);
 
@@ -22,8 +25,9 @@ pub(crate) fn blocked(view: &View<'_>) -> Option<Blocked> {
     match view.state.phase {
         Phase::Forming => None,
         Phase::Revoking | Phase::Elected => (view.phase_age() > CHANGING_MAX).then(|| {
+            // This supervisor may have started later.
             let span = ms(view.phase_age());
-            let why = format!("epoch {} has had no open primary for {span}", view.epoch());
+            let why = format!("epoch {} has had no open primary for at least {span}", view.epoch());
             Blocked {
                 remedy: unacknowledged(view),
                 ..passing(&why)
@@ -54,7 +58,7 @@ fn unacknowledged(view: &View<'_>) -> Option<String> {
         view.phase_age()
     };
     Some(format!(
-        "{leader} has everything and could lead: get the server of another node running{}",
+        "{leader} has everything and could lead: get the server of another node running and reachable{}",
         alone(lasts, leader, first)
     ))
 }
@@ -72,31 +76,70 @@ fn passing(why: &str) -> Blocked {
     Blocked {
         why: format!("no write is acknowledged: {why}"),
         remedy: None,
+        unknown: false,
     }
+}
+
+/// For how long a replica that has applied everything has got no heartbeat, if that is too long. Its stream stands even while commits hang.
+fn unwritten_for(view: &View<'_>, replica: &NodeId) -> Option<Duration> {
+    let facts = view.fresh(replica).and_then(facts)?;
+    let age = Duration::from_millis(facts.lag_ms?);
+    (age > UNWRITTEN_MAX && facts.applied.covers(&facts.received)).then_some(age)
+}
+
+fn silent(view: &View<'_>, primary: &NodeId) -> Option<Blocked> {
+    // Cut off from the supervisors only, it goes on under the failsafe lease of a replica.
+    let lately = SETTLED_AFTER.min(view.silence(primary) / 2);
+    let fed = |node| streams(view, node) && view.stream_silence(node).is_some_and(|silence| silence < lately);
+    let silence = ms(view.silence(primary));
+    let connected: Vec<&NodeId> = view.state.ack_set.keys().filter(|node| fed(*node)).collect();
+    if !connected.is_empty() {
+        let pauses: Option<Vec<Duration>> = connected.iter().map(|node| unwritten_for(view, node)).collect();
+        let pause = ms(pauses?.into_iter().min()?);
+        return Some(Blocked {
+            remedy: Some(format!(
+                "mend the network between {primary} and the supervisors, see its disk, and bring back any node that is missing"
+            )),
+            ..passing(&format!(
+                "the primary {primary} is silent for {silence}, and has written nothing for {pause}"
+            ))
+        });
+    }
+    if view.others().all(|node| view.fresh(node).is_none()) {
+        return Some(Blocked {
+            why: format!(
+                "it is not known whether writes are acknowledged: no agent reports, and the primary {primary} is silent for {silence}"
+            ),
+            remedy: Some("start the agents, or check the network between them and the supervisors".to_owned()),
+            unknown: true,
+        });
+    }
+    // The two may be on the other side of a cut, and need nobody else.
+    let unheard = view.state.ack_set.keys().find(|member| view.fresh(member).is_none());
+    if let Some(member) = unheard.filter(|_| !is_beyond_all_routers(view, primary)) {
+        let if_down = unacknowledged(view).map(|remedy| format!(". If they are down: {remedy}"));
+        return Some(Blocked {
+            why: format!(
+                "it is not known whether writes are acknowledged: the primary {primary} is silent for {silence}, and so is {member}, which \
+                 may acknowledge"
+            ),
+            remedy: Some(format!(
+                "check the network between them and the supervisors, and whether applications still write{}",
+                if_down.unwrap_or_default()
+            )),
+            unknown: true,
+        });
+    }
+    Some(Blocked {
+        remedy: unacknowledged(view),
+        ..passing(&format!("the primary {primary} is silent for {silence}"))
+    })
 }
 
 fn open(view: &View<'_>) -> Option<Blocked> {
     let primary = view.state.primary.as_ref()?;
     let Some(report) = view.fresh(primary) else {
-        // Cut off from the supervisors only, it goes on under the failsafe lease of a replica.
-        let lately = SETTLED_AFTER.min(view.silence(primary) / 2);
-        let fed = |node| streams(view, node) && view.stream_silence(node).is_some_and(|silence| silence < lately);
-        if view.state.ack_set.keys().any(fed) {
-            return None;
-        }
-        let silence = ms(view.silence(primary));
-        if view.others().all(|node| view.fresh(node).is_none()) {
-            return Some(Blocked {
-                why: format!(
-                    "it is not known whether writes are acknowledged: no agent reports, and the primary {primary} is silent for {silence}"
-                ),
-                remedy: Some("start the agents, or check the network between them and the supervisors".to_owned()),
-            });
-        }
-        return Some(Blocked {
-            remedy: unacknowledged(view),
-            ..passing(&format!("the primary {primary} is silent for {silence}"))
-        });
+        return silent(view, primary);
     };
     let serves = matches!(report.progress, Progress::Serving { epoch } if epoch == view.epoch());
     if !serves || facts(report).is_none() {
@@ -132,8 +175,10 @@ fn open(view: &View<'_>) -> Option<Blocked> {
                 ms(stuck)
             ),
             remedy: Some(format!(
-                "see `SHOW PROCESSLIST` on {primary} for a lock that somebody holds, and its disk"
+                "see `SHOW PROCESSLIST` on {primary} for a lock that somebody holds, and its disk{}",
+                if_paused(view)
             )),
+            unknown: false,
         });
     }
     let missing = |node: &NodeId| format!("{node} ({})", verdict(view, node).note);
@@ -145,6 +190,7 @@ fn open(view: &View<'_>) -> Option<Blocked> {
             missing.join(", ")
         ),
         remedy: Some(bring_back(view, primary, stuck)),
+        unknown: false,
     })
 }
 
@@ -155,10 +201,23 @@ fn bring_back(view: &View<'_>, primary: &NodeId, missed: Duration) -> String {
         None if view.others().all(|node| view.fresh(node).is_some()) => {
             format!("see its server, and its network to {primary}")
         }
-        None => "start its machine or its agent".to_owned(),
+        None => "start its machine or its agent, or mend its network".to_owned(),
     };
     // A rebuild needs room.
     let first = view.others().find(|node| view.bad_disk(node).is_none());
     let alone = first.map_or_else(String::new, |first| alone(missed, primary, first));
-    format!("writes wait, and go on as soon as one is back: {how}{alone}")
+    format!(
+        "writes wait, and go on as soon as one is back: {how}{}{alone}",
+        if_paused(view)
+    )
+}
+
+/// A commit whose acknowledgement was lost waits until a new epoch ends it, and none begins in a pause.
+const fn if_paused(view: &View<'_>) -> &'static str {
+    match view.state.paused {
+        Some(_) => {
+            "; the cluster is paused, so a commit that waits for a lost acknowledgement holds up all others until `quorate resume`"
+        }
+        None => "",
+    }
 }

@@ -15,6 +15,9 @@ const UNACKNOWLEDGED_TIMES: u32 = 5;
 /// A stream counts as silent after this part of the threshold: what a heartbeat (every 250 ms) took is in it already.
 const STREAM_SILENT: (u32, u32) = (2, 3);
 
+/// A replica that hung, or whose disk was full, has this long to receive again before the primary is blamed. It may need a restart.
+const RECOVERY: Duration = Duration::from_secs(5);
+
 /// What is wrong with a primary.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Suspicion {
@@ -164,8 +167,13 @@ fn silent(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> Option<Vec<Ev
     }
     let waiting = if replicas.is_empty() {
         "a replica to be heard of"
+    } else if replicas
+        .iter()
+        .any(|node| view.hangs(node).is_some() && !cut.contains(node))
+    {
+        "a majority of replicas that miss it too: a replica whose server hangs cannot tell"
     } else {
-        "a majority of replicas that miss it too: they still receive from it"
+        "a majority of replicas that miss it too: they are still connected to it"
     };
     draft.hold(what, waiting, None);
     None
@@ -233,6 +241,15 @@ fn severed(view: &View<'_>, primary: &NodeId, node: &NodeId) -> Option<String> {
         let silence = view.silence(node);
         return (silence >= limit).then(|| format!("not heard of for {}", ms(silence)));
     };
+    if !report.is_stuck()
+        && view
+            .seen
+            .stuck
+            .get(node)
+            .is_some_and(|at| view.now.since(*at) < RECOVERY)
+    {
+        return None;
+    }
     match report.source_silence {
         Some(silence) => {
             (silence >= limit && view.quiet(node)).then(|| format!("nothing from {primary} for {}", ms(silence)))

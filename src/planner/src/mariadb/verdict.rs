@@ -103,6 +103,11 @@ fn condition(view: &View<'_>, node: &NodeId, report: &AgentReport) -> (NodeState
     if !streams && facts.applier && facts.unappliable.is_none() && is_leaderless(view) {
         return (NodeState::Joining, "waits for a primary".to_owned());
     }
+    // The server's own error names the local relay's port, which misleads.
+    let source = view.state.primary.as_ref().filter(|_| !streams);
+    if let Some((primary, why)) = source.and_then(|primary| report.unreachable.get_key_value(primary)) {
+        return (NodeState::Stuck, format!("cannot connect to {primary} at {why}"));
+    }
     if let Progress::Stuck { why, .. } = &report.progress {
         return (NodeState::Stuck, why.clone());
     }

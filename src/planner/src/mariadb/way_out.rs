@@ -13,10 +13,29 @@ pub(crate) fn way_out(view: &View<'_>) -> Option<String> {
     let waited_for = |node: &&NodeId| is_lost(view, node) && consent(view, node).is_none();
     let lost: Vec<&NodeId> = view.spec.nodes.keys().filter(waited_for).collect();
     let leader = leader(view)?;
+    // The members of the ack set are enough. The old primary is only if it still runs: after a power cut it cannot say where its binlog ended.
+    let is_missing = |member: &&NodeId| lost.contains(member) || view.hangs(member).is_some();
+    let members: Vec<&NodeId> = view.state.ack_set.keys().filter(is_missing).collect();
+    let old = view.state.primary.as_ref().or(view.state.deposed.as_ref());
+    let or_old = old.filter(|old| !members.is_empty() && view.fresh(old).is_none());
+    let needed = match old.filter(|old| view.state.ack_set.is_empty() && lost.contains(old)) {
+        Some(old) => old.to_string(),
+        None => names(if members.is_empty() { &lost } else { &members }),
+    };
+    let first = format!(
+        "get the servers of {needed} running and reachable (their rows in `quorate status` say what is missing){}",
+        or_old.map_or_else(String::new, |old| format!(
+            ", or mend the network to {old} if that still runs"
+        ))
+    );
+    if !members.is_empty() && members.iter().all(|member| !lost.contains(member)) {
+        return Some(format!(
+            "{first}. A server that hangs may be killed: its agent starts it again, and nothing is lost"
+        ));
+    }
     (!lost.is_empty()).then(|| {
         format!(
-            "get the servers of {} running (their rows in `quorate status` say what is missing): acknowledged writes may be there that {leader} lacks. {}",
-            names(&lost),
+            "{first}: acknowledged writes may be there that {leader} lacks. {}",
             remedy(&lost)
         )
     })
@@ -46,7 +65,7 @@ pub(crate) fn remedy(nodes: &[&NodeId]) -> String {
         .map(|node| format!("`quorate rebuild {node} --accept-loss`"))
         .collect();
     format!(
-        "only if lost for good: {} gives up what nobody else has",
+        "Only if all of them are lost for good: {} gives up what nobody else has",
         commands.join(" and ")
     )
 }

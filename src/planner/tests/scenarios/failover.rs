@@ -257,7 +257,7 @@ fn an_empty_ack_set_is_never_a_proof() {
     }
     let plan = scene.plan();
     assert_eq!(plan.elects(), None);
-    assert!(plan.waits_for("nobody but the old primary"));
+    assert!(plan.waits_for("the old primary: the ack set was empty"));
     scene.again("m1", |report| {
         report.promised = scene_epoch(2);
         report.final_binlog = Some(set("0-1-100"));
@@ -358,4 +358,22 @@ fn routers_that_come_meanwhile_do_not_delay_the_successor() {
     let plan = scene.plan();
     assert_eq!(plan.changes.len(), 2);
     assert!(matches!(plan.changes[0], Change::Begin { .. }), "{:#?}", plan.changes);
+}
+
+/// Its agent died with it and never read the end of its binlog. The election waited for ever.
+#[test]
+fn a_primary_that_led_alone_is_its_own_proof_after_a_power_cut() {
+    let elected = |is_alone: bool| {
+        let mut scene = Scene::open();
+        if is_alone {
+            scene.state.ack_set.clear();
+        }
+        scene.crash("m1");
+        scene.step();
+        scene.hear(revoked("m1", 2, "0-1-120"));
+        scene.hear(revoked("m2", 2, "0-1-100"));
+        scene.plan().elects().cloned()
+    };
+    assert_eq!(elected(true), Some(node("m1")));
+    assert_eq!(elected(false), None, "m3 may have received more");
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_model::{Change, EmptyAckSet, ServerState};
 
-use super::scene::{Scene, set};
+use super::scene::{Ask as _, Scene, set};
 
 fn hangs(scene: &mut Scene, millis: u64) {
     scene.again("m1", |report| {
@@ -145,4 +145,88 @@ fn a_member_that_is_shut_out_is_named() {
     hangs(&mut scene, 3_000);
     scene.again("m1", |report| report.ackable = ["m3".into()].into());
     assert!(scene.plan().blocked.unwrap().why.contains("only m2 receives"));
+}
+
+#[test]
+fn without_any_agent_it_is_unknown_whether_writes_go_on() {
+    let mut scene = Scene::open();
+    scene.pass(5_000);
+    assert!(scene.plan().blocked.unwrap().unknown);
+}
+
+/// The primary was deposed at the moment when both had room again.
+#[test]
+fn replicas_whose_disks_were_full_get_time_to_receive_again() {
+    let mut scene = Scene::open();
+    let mut later = |millis, full_for| {
+        scene.pass(millis);
+        scene.refresh();
+        hangs(&mut scene, 4_000);
+        for replica in ["m2", "m3"] {
+            scene.again(replica, |report| {
+                report.source_silence = Some(Duration::from_secs(4));
+                report.probes.disk_stalled = Duration::from_secs(full_for);
+            });
+        }
+        scene.plan().begins().is_some()
+    };
+    assert_eq!(
+        [later(0, 4), later(500, 4), later(500, 0), later(6_000, 0)],
+        [false, false, false, true]
+    );
+}
+
+/// Writes went on at the other site, while `status` called them blocked and offered to give that site up.
+#[test]
+fn a_silent_primary_with_a_silent_member_may_still_acknowledge() {
+    let mut scene = Scene::open();
+    scene.pass(15_000);
+    scene.refresh_except(&["m1", "m2"]);
+    scene.streams_end(&["m3"]);
+    scene.router("r1", 1);
+    let blocked = scene.plan().blocked.unwrap();
+    assert!(blocked.unknown, "{blocked:?}");
+    let remedy = blocked.remedy.unwrap();
+    assert!(
+        remedy.starts_with("check the network") && remedy.contains("servers of m2 running"),
+        "{remedy}"
+    );
+    for router in scene.seen.routers.values_mut() {
+        router.value.unreachable.insert("m1".into(), "refused".to_owned());
+    }
+    assert!(!scene.plan().blocked.unwrap().unknown, "no application reaches it");
+}
+
+/// The advice named the primary alone, and `--accept-loss`.
+#[test]
+fn members_that_hang_are_named_and_nothing_is_to_be_given_up() {
+    let mut scene = Scene::open();
+    scene.pass(15_000);
+    scene.refresh_except(&["m1"]);
+    for member in ["m2", "m3"] {
+        scene.again(member, |report| {
+            if let ServerState::Running { age, .. } = &mut report.server {
+                *age = Duration::from_secs(15);
+            }
+        });
+    }
+    let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
+    assert!(
+        remedy.contains("servers of m2 and m3") && !remedy.contains("accept-loss"),
+        "{remedy}"
+    );
+}
+
+/// The epoch was shown as open and writable for as long as the primary's disk was full.
+#[test]
+fn a_silent_primary_that_is_connected_and_commits_nothing_blocks() {
+    let mut scene = Scene::open();
+    scene.pass(15_000);
+    scene.refresh_except(&["m1", "m2"]);
+    scene.facts("m3", |facts| facts.lag_ms = Some(200));
+    assert_eq!(scene.plan().blocked, None);
+    scene.facts("m3", |facts| facts.lag_ms = Some(13_000));
+    assert!(scene.plan().blocked.unwrap().why.contains("has written nothing for 13"));
+    scene.facts("m3", |facts| facts.received = set("0-1-999"));
+    assert_eq!(scene.plan().blocked, None, "it only applies slowly");
 }

@@ -1,8 +1,9 @@
 //! Nodes whose positions are in order and whose data are not.
 
-use quorate_model::{Cause, Change, Epoch, NodeState, Phase, Task};
+use quorate_model::{Cause, Change, Epoch, NodeState, Phase, ServerState, Task};
+use quorate_planner::rebuild_precheck;
 
-use super::scene::{Ask, Scene, following, node, ready, revoked, set};
+use super::scene::{Ask, Scene, following, incarnation, node, ready, revoked, serving, set};
 
 const STATEMENT: &str = "carried out 1000000000-12-7: ALTER TABLE app.t DROP COLUMN c";
 
@@ -142,6 +143,38 @@ fn one_with_a_difference_takes_over_from_a_lost_machine_if_nobody_else_can() {
     scene.pass(9_000);
     scene.refresh_except(&["m1"]);
     scene.witness("m1", 12_000);
+    assert_eq!(scene.plan().begins(), Some(&Cause::PrimarySilent));
+}
+
+/// The advice was to accept a loss although nothing was missing, and `--unprotected` was refused.
+#[test]
+fn the_last_one_with_a_difference_may_go_on_alone_while_the_other_is_rebuilt() {
+    let mut scene = Scene::open();
+    let rebuild = |unprotected| Change::RebuildBegan {
+        node: node("m2"),
+        incarnation: incarnation("m2"),
+        source: None,
+        unprotected,
+        accept_loss: false,
+        why: "it stopped at a transaction".to_owned(),
+    };
+    scene.commit(rebuild(false));
+    scene.hear(serving("m1", 1, "0-1-100", &["m3"]));
+    scene.step();
+    strays(&mut scene, "m3");
+    scene.streams_end(&["m2", "m3"]);
+    scene.again("m2", |report| report.server = ServerState::Down { exit: None });
+    scene.pass(12_000);
+    scene.refresh_except(&["m1"]);
+    scene.witness("m1", 12_000);
+    let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
+    assert!(
+        remedy.contains("`quorate rebuild m2 --unprotected` lets m3") && !remedy.contains("accept-loss"),
+        "{remedy}"
+    );
+    let from = rebuild_precheck(&scene.state, &scene.seen, scene.now, &node("m2"), None, true);
+    assert_eq!(from.ok(), Some(node("m3")));
+    scene.commit(rebuild(true));
     assert_eq!(scene.plan().begins(), Some(&Cause::PrimarySilent));
 }
 

@@ -128,7 +128,7 @@ fn a_primary_that_still_feeds_its_replicas_is_not_dead() {
     scene.witness("m1", 900);
     let plan = scene.plan();
     assert_eq!(plan.begins(), None, "overload, or only the supervisors are cut off");
-    assert!(plan.waits_for("they still receive from it"));
+    assert!(plan.waits_for("they are still connected to it"));
 }
 
 #[test]
@@ -432,7 +432,7 @@ fn two_voters_that_have_just_started_do_not_depose_a_healthy_primary() {
     scene.restarted_witness(12_000, &["m2", "m3"]);
     let plan = scene.plan();
     assert_eq!(plan.begins(), None, "its replicas are fed");
-    assert!(plan.waits_for("they still receive from it"));
+    assert!(plan.waits_for("they are still connected to it"));
 }
 
 #[test]
