@@ -3,21 +3,28 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use quorate_model::redis::{NodeId, Sight, Sights, SlotSet, Step, Winner};
+use quorate_model::redis::{NodeId, Sights, Step, Winner};
 use redis::cmd;
 use tokio::time::sleep;
 
 use crate::client::ANSWER_MAX;
 use crate::line::{Line, find};
-use crate::parse::{Info, replication};
+use crate::parse::{BARRED, Info, replication};
 use crate::{Client, StepError};
 
 /// A replica that is told to take over, or a node that must ask others, may need longer than for a mere answer.
-const STEP_MAX: Duration = Duration::from_secs(5);
+pub(crate) const STEP_MAX: Duration = Duration::from_secs(5);
 /// While a replica is on its way to lead.
-const LOOK_EVERY: Duration = Duration::from_millis(10);
+pub(crate) const LOOK_EVERY: Duration = Duration::from_millis(10);
 /// Half of the time for which writes wait.
-const LOOKS_MAX: u32 = 250;
+pub(crate) const LOOKS_MAX: u32 = 250;
+
+/// Whether a replica without a whole copy may take over.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Lacking {
+    Refused,
+    Allowed,
+}
 
 impl Client {
     /// Does one step of a repair. `sights` are those that it was planned on.
@@ -26,8 +33,12 @@ impl Client {
     /// If a node refuses, is gone, or is not any more what the step takes it for.
     pub async fn carry_out(&self, step: &Step, sights: &Sights) -> Result<(), StepError> {
         match step {
-            Step::TakeOver { node, from } => self.take_over(node, from, sights).await,
+            Step::TakeOver { node, from } => self.take_over(node, from, Lacking::Refused, sights).await,
+            Step::TakeOverLossy { node, from } => self.take_over(node, from, Lacking::Allowed, sights).await,
+            Step::Reassign { node, from, slots } => self.reassign(node, from, slots, sights).await,
+            Step::Withdraw { node, owner, slots } => self.withdraw(node, owner, slots, sights).await,
             Step::HandOver { node, from } => self.hand_over(node, from, sights).await,
+            Step::Bar { node, barred } => self.bar(node, *barred, sights).await,
             Step::Meet { on, node, address } => self.meet(on, node, address, sights).await,
             Step::Forget { on, node } => {
                 let mut line = self.line(on, sights, ANSWER_MAX).await?;
@@ -72,7 +83,13 @@ impl Client {
     }
 
     /// Redis would promote an empty replica as well, and then delete what the others have: so it is looked at once more.
-    async fn take_over(&self, node: &NodeId, from: &NodeId, sights: &Sights) -> Result<(), StepError> {
+    async fn take_over(
+        &self,
+        node: &NodeId,
+        from: &NodeId,
+        lacking: Lacking,
+        sights: &Sights,
+    ) -> Result<(), StepError> {
         let mut line = self.line(node, sights, STEP_MAX).await?;
         let text = line.replication().await?;
         let info = Info::of(&text);
@@ -81,7 +98,8 @@ impl Client {
         if now.link_up && !planned.replication.link_up {
             return Err(StepError::Changed(format!("{node} receives again: {from} is back")));
         }
-        if info.text("role") != Some("slave") || now.syncing || (!now.link_up && now.down_ms.is_none()) {
+        let lacks = now.syncing || (!now.link_up && now.down_ms.is_none());
+        if info.text("role") != Some("slave") || (lacks && lacking == Lacking::Refused) {
             return Err(StepError::Changed(format!(
                 "{node} is no replica with a whole copy of {from} any more"
             )));
@@ -110,7 +128,26 @@ impl Client {
         resumed.map(drop)
     }
 
-    async fn meet(&self, on: &NodeId, node: &NodeId, address: &str, sights: &Sights) -> Result<(), StepError> {
+    async fn bar(&self, node: &NodeId, barred: bool, sights: &Sights) -> Result<(), StepError> {
+        let (refrains, priority) = if barred { ("yes", BARRED) } else { ("no", "100") };
+        let words = [
+            "SET",
+            "cluster-replica-no-failover",
+            refrains,
+            "replica-priority",
+            priority,
+        ];
+        let mut line = self.line(node, sights, ANSWER_MAX).await?;
+        line.tell(cmd("CONFIG").arg(&words), "CONFIG SET").await.map(drop)
+    }
+
+    pub(crate) async fn meet(
+        &self,
+        on: &NodeId,
+        node: &NodeId,
+        address: &str,
+        sights: &Sights,
+    ) -> Result<(), StepError> {
         let (host, port) = address.rsplit_once(':').unwrap_or((address, "6379"));
         let ip = resolve(host).await?.to_string();
         let (_, view) = find(node, sights)?;
@@ -138,67 +175,6 @@ impl Client {
         let mut restore = cmd("FUNCTION");
         restore.arg("RESTORE").arg(functions).arg("REPLACE");
         target.tell(&restore, "FUNCTION RESTORE").await.map(drop)
-    }
-
-    /// Redis up to 7.0 remembers for ever that a master once did not claim a slot. A replica that takes over from it would then give the slot to
-    /// whoever claims it, the former master above all, and delete its keys. So replicas forget such slots, and learn them anew from the claim.
-    async fn claim(&self, node: &NodeId, slots: &SlotSet, sights: &Sights) -> Result<(), StepError> {
-        let views = || {
-            sights.values().filter_map(|sight| match sight {
-                Sight::Answers(view) if !view.valkey => Some(view),
-                _ => None,
-            })
-        };
-        for replica in views().filter(|view| view.master() == Some(node)) {
-            self.line(&replica.id, sights, STEP_MAX).await?.forget(slots).await?;
-        }
-        let mut line = self.line(node, sights, STEP_MAX).await?;
-        // Whoever has a slot moved to itself tells everybody at once.
-        let other = views().find(|view| view.master().is_none() && view.id != *node);
-        if let Some((other, last)) = other.zip(slots.iter().last()) {
-            line.add_slots(&slots.iter().filter(|slot| *slot != last).collect(), node)
-                .await?;
-            let imported = line.set_slots(&[last], "IMPORTING", &other.id).await;
-            if imported.is_ok() {
-                return line.set_slots(&[last], "NODE", node).await;
-            }
-        }
-        line.add_slots(slots, node).await?;
-        // With a higher epoch than anybody's its claim is believed.
-        line.cluster(&["BUMPEPOCH"]).await.map(drop)
-    }
-}
-
-impl Line {
-    /// Takes slots that belong to nobody, as far as the server knows.
-    async fn add_slots(&mut self, slots: &SlotSet, own: &NodeId) -> Result<(), StepError> {
-        if slots.is_empty() {
-            return Ok(());
-        }
-        let ranges = slots
-            .ranges()
-            .flat_map(|range| [range.start().to_string(), range.end().to_string()]);
-        let words: Vec<String> = std::iter::once("ADDSLOTSRANGE".to_owned()).chain(ranges).collect();
-        let words: Vec<&str> = words.iter().map(String::as_str).collect();
-        match self.cluster(&words).await {
-            // Its own table gives some of them to somebody else.
-            Err(StepError::Refused { source, .. }) if source.to_string().contains("already busy") => {
-                let slots: Vec<u16> = slots.iter().collect();
-                self.set_slots(&slots, "NODE", own).await
-            }
-            claimed => claimed.map(drop),
-        }
-    }
-
-    /// Whose slots these are.
-    async fn forget(&mut self, slots: &SlotSet) -> Result<(), StepError> {
-        for slot in slots.iter() {
-            match self.cluster(&["DELSLOTS", &slot.to_string()]).await {
-                Err(StepError::Refused { source, .. }) if source.to_string().contains("already unassigned") => {}
-                told => drop(told?),
-            }
-        }
-        Ok(())
     }
 }
 

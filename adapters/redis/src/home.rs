@@ -5,7 +5,7 @@ mod damage;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use quorate_model::redis::{NodeId, NodeLine};
+use quorate_model::redis::{NodeId, NodeLine, Nodes};
 
 use crate::parse::{following, stored};
 
@@ -117,11 +117,17 @@ impl Home {
     /// What it knew of the cluster when it stopped: its own name and role, and where the others are. None if it never was in one.
     #[must_use]
     pub fn cluster(&self) -> Option<(NodeLine, Vec<String>)> {
-        let text = fs::read_to_string(self.dir.join(&self.state)).ok()?;
-        let nodes = stored(&text, &self.address, self.encrypted).ok()?;
+        let nodes = self.nodes()?;
         let own = nodes.values().find(|line| line.myself)?.clone();
         let others = nodes.into_values().filter(|line| !line.myself);
         Some((own, others.filter_map(|line| line.address).collect()))
+    }
+
+    /// All of its `nodes.conf`.
+    #[must_use]
+    pub fn nodes(&self) -> Option<Nodes> {
+        let text = fs::read_to_string(self.dir.join(&self.state)).ok()?;
+        stored(&text, &self.address, self.encrypted).ok()
     }
 
     /// Lets it start as a replica of the master that has taken its place. As a master it would claim its old slots for a moment, and up to Redis 7.0

@@ -5,7 +5,9 @@
 //! library is not used: it would follow redirections and hide which node has said what.
 
 mod act;
+mod answers;
 mod application;
+mod claim;
 mod client;
 mod error;
 mod home;
@@ -14,13 +16,15 @@ mod look;
 mod mover;
 mod parse;
 mod peer;
+mod probe;
 mod promote;
 mod tls;
 
+pub use answers::{Answers, witnesses};
 pub use application::Application;
 pub use client::{Account, Client};
 pub use error::{AskError, ParseError, StepError, TlsError};
 pub use home::Home;
 pub use mover::Mover;
-pub use peer::{About, Peer};
+pub use peer::{About, Peer, Protection};
 pub use tls::Tls;

@@ -76,7 +76,11 @@ impl Line {
     }
 
     pub(crate) async fn movers(&mut self) -> Result<BTreeSet<String>, StepError> {
-        let found = movers(&mut self.connection).await;
+        self.names(MOVER).await
+    }
+
+    pub(crate) async fn names(&mut self, prefix: &str) -> Result<BTreeSet<String>, StepError> {
+        let found = names(&mut self.connection, prefix).await;
         found.map_err(|source| self.refused("CLIENT LIST", source))
     }
 
@@ -105,13 +109,26 @@ impl Client {
 
 /// The names of those who move slots to or from a node now.
 pub(crate) async fn movers(connection: &mut MultiplexedConnection) -> RedisResult<BTreeSet<String>> {
+    names(connection, MOVER).await
+}
+
+/// The names of a node's clients that begin with `prefix`.
+pub(crate) async fn names(connection: &mut MultiplexedConnection, prefix: &str) -> RedisResult<BTreeSet<String>> {
     let clients: String = cmd("CLIENT").arg("LIST").query_async(connection).await?;
     let words = clients.split_ascii_whitespace();
     let names = words.filter_map(|word| word.strip_prefix("name="));
     Ok(names
-        .filter(|name| name.starts_with(MOVER))
+        .filter(|name| name.starts_with(prefix))
         .map(str::to_owned)
         .collect())
+}
+
+/// The nodes that answer.
+pub(crate) fn views(sights: &Sights) -> impl Iterator<Item = &View> {
+    sights.values().filter_map(|sight| match sight {
+        Sight::Answers(view) => Some(view.as_ref()),
+        _ => None,
+    })
 }
 
 /// Where a node answers, and what it said.

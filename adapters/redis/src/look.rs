@@ -2,18 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
+use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use quorate_model::redis::{NodeId, NodeLine, SLOTS, Sight, Sights, SlotSet, View};
 use redis::aio::MultiplexedConnection;
 use redis::{RedisError, RedisResult, cmd};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::Client;
 use crate::client::{ANSWER_MAX, CONNECT_MAX};
 use crate::line::movers;
-use crate::parse::{Info, nodes, refuses_writes, replication};
+use crate::parse::Info;
+use crate::{Answers, Client, witnesses};
 
 /// Addresses looked at; the largest clusters have a thousand nodes.
 const ADDRESSES_MAX: usize = 4096;
@@ -27,17 +29,36 @@ const KEPT_MAX: Duration = Duration::from_millis(100);
 impl Client {
     /// What every node answers, found by way of these addresses. Takes about a second where nodes are silent.
     pub async fn look(&self, seeds: &[String]) -> Sights {
+        self.walk(seeds, Arc::default()).await
+    }
+
+    /// The same, but of a large cluster only the [`witnesses`] of this round are asked for their lists of nodes.
+    pub async fn sample(&self, seeds: &[String], round: usize) -> Sights {
+        let asked = witnesses(seeds, round).unwrap_or_default();
+        let seen = join_all(asked.iter().map(|address| self.look_at(address))).await;
+        let views = seen.into_iter().filter_map(|sight| match sight {
+            Sight::Answers(view) => Some(*view),
+            _ => None,
+        });
+        self.walk(seeds, views.collect()).await
+    }
+
+    async fn walk(&self, seeds: &[String], witnesses: Arc<[View]>) -> Sights {
         let mut sights = Sights::new();
-        let mut waiting: Vec<String> = seeds.to_vec();
         let mut named: BTreeSet<String> = seeds.iter().cloned().collect();
+        let mut waiting: Vec<String> = named.iter().cloned().collect();
         let mut looks = JoinSet::new();
         loop {
             while looks.len() < AT_ONCE
                 && let Some(address) = waiting.pop()
             {
-                let client = self.clone();
+                let (client, witnesses) = (self.clone(), witnesses.clone());
                 looks.spawn(async move {
-                    let sight = client.look_at(&address).await;
+                    let is_here = |view: &&View| view.own().is_some_and(|own| own.address.as_ref() == Some(&address));
+                    let sight = match witnesses.iter().find(is_here) {
+                        Some(view) => Sight::Answers(Box::new(view.clone())),
+                        None => client.look_beside(&address, &witnesses).await,
+                    };
                     (address, sight)
                 });
             }
@@ -59,10 +80,14 @@ impl Client {
 
     /// What one address answers.
     pub async fn look_at(&self, address: &str) -> Sight {
+        self.look_beside(address, &[]).await
+    }
+
+    async fn look_beside(&self, address: &str, witnesses: &[View]) -> Sight {
         // Only good news count from a kept connection. A new one tells a dead machine from a dead or a frozen server.
         let kept = self.kept().and_then(|mut kept| kept.remove(address));
         if let Some(connection) = kept
-            && let Ok(Ok(sight)) = timeout(KEPT_MAX, self.ask(connection, address)).await
+            && let Ok(Ok(sight)) = timeout(KEPT_MAX, self.ask(connection, address, witnesses)).await
         {
             return sight;
         }
@@ -79,7 +104,7 @@ impl Client {
             }
         };
         let asked = async {
-            self.ask(self.open_on(stream, address, ANSWER_MAX).await?, address)
+            self.ask(self.open_on(stream, address, ANSWER_MAX).await?, address, witnesses)
                 .await
         };
         match asked.await {
@@ -88,46 +113,43 @@ impl Client {
         }
     }
 
-    async fn ask(&self, mut connection: MultiplexedConnection, address: &str) -> RedisResult<Sight> {
-        let id: String = ask(&mut connection, "CLUSTER", &["MYID"]).await?;
-        let listed: String = ask(&mut connection, "CLUSTER", &["NODES"]).await?;
-        let cluster: String = ask(&mut connection, "CLUSTER", &["INFO"]).await?;
-        let info: String = ask(&mut connection, "INFO", &INFO).await?;
-        let keys: u64 = cmd("DBSIZE").query_async(&mut connection).await?;
+    async fn ask(
+        &self,
+        mut connection: MultiplexedConnection,
+        address: &str,
+        witnesses: &[View],
+    ) -> RedisResult<Sight> {
+        let id = NodeId::new(ask(&mut connection, "CLUSTER", &["MYID"]).await?);
+        let cluster = ask(&mut connection, "CLUSTER", &["INFO"]).await?;
+        let info = ask(&mut connection, "INFO", &INFO).await?;
+        let keys = cmd("DBSIZE").query_async(&mut connection).await?;
         let (seconds, micros): (u64, u64) = cmd("TIME").query_async(&mut connection).await?;
-        let nodes = match nodes(&listed, address) {
-            Ok(nodes) => nodes,
-            Err(error) => return Ok(Sight::Denies { why: error.to_string() }),
+        let answers = Answers {
+            id,
+            cluster,
+            info,
+            keys,
+            at_unix_ms: seconds.saturating_mul(1000).saturating_add(micros / 1000),
         };
-        let own = nodes.get(&NodeId::new(id.as_str()));
-        let open = own.is_some_and(|own| !own.migrating.is_empty() || !own.importing.is_empty());
-        let moving = open && !movers(&mut connection).await?.is_empty();
-        let (cluster, info) = (Info::of(&cluster), Info::of(&info));
-        let valkey = info.text("valkey_version");
-        let version = valkey.or_else(|| info.text("redis_version")).unwrap_or_default();
-        let orphans = if keys > 0 && cluster.number("cluster_slots_assigned") != Some(SLOTS.into()) {
-            orphans(&mut connection, &nodes).await?
-        } else {
-            SlotSet::default()
+        let mut view = match answers.brief(witnesses, address) {
+            Some(view) => view,
+            None => match answers.whole(&ask(&mut connection, "CLUSTER", &["NODES"]).await?, address) {
+                Ok(view) => view,
+                Err(error) => return Ok(Sight::Denies { why: error.to_string() }),
+            },
         };
+        let open = view
+            .own()
+            .is_some_and(|own| !own.migrating.is_empty() || !own.importing.is_empty());
+        view.moving = open && !movers(&mut connection).await?.is_empty();
+        let assigned = Info::of(&answers.cluster).number("cluster_slots_assigned");
+        if keys > 0 && !view.brief && assigned != Some(SLOTS.into()) {
+            view.orphans = orphans(&mut connection, &view.nodes).await?;
+        }
         if let Some(mut kept) = self.kept() {
             kept.insert(address.to_owned(), connection);
         }
-        Ok(Sight::Answers(Box::new(View {
-            id: NodeId::new(id),
-            run: info.text("run_id").unwrap_or_default().to_owned(),
-            nodes,
-            ok: cluster.text("cluster_state") == Some("ok"),
-            current_epoch: cluster.number("cluster_current_epoch").unwrap_or(0),
-            replication: replication(&info),
-            keys,
-            version: version.to_owned(),
-            valkey: valkey.is_some(),
-            moving,
-            refuses: refuses_writes(&info),
-            orphans,
-            at_unix_ms: seconds.saturating_mul(1000).saturating_add(micros / 1000),
-        })))
+        Ok(Sight::Answers(Box::new(view)))
     }
 }
 
@@ -194,8 +216,6 @@ fn without_aliases(mut sights: Sights) -> Sights {
 
 #[cfg(test)]
 mod tests {
-    use quorate_model::redis::Replication;
-
     use super::*;
 
     /// Two nodes as `CLUSTER NODES` shows them, the one that speaks without its own address.
@@ -205,21 +225,14 @@ mod tests {
             format!("{} {ip}:6379@16379 {own}master - 0 0 1 connected\n", id.repeat(40))
         };
         let listed = line("a", "10.1.0.4") + &line("b", "10.1.0.5");
-        let view = View {
+        let answers = Answers {
             id: NodeId::new(speaker.repeat(40)),
-            run: format!("process {speaker}"),
-            nodes: nodes(&listed, address).unwrap(),
-            ok: true,
-            current_epoch: 1,
-            replication: Replication::default(),
+            cluster: String::new(),
+            info: format!("run_id:process {speaker}"),
             keys: 0,
-            version: "7.2.0".to_owned(),
-            valkey: false,
-            moving: false,
-            refuses: None,
-            orphans: SlotSet::default(),
             at_unix_ms: 0,
         };
+        let view = answers.whole(&listed, address).unwrap();
         (address.to_owned(), Sight::Answers(Box::new(view)))
     }
 

@@ -11,10 +11,10 @@ use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use quorate_model::redis::{NodeId, Sight, Sights, Winner};
+use quorate_model::redis::{NodeId, Sights, Winner};
 use redis::{Cmd, RedisError, cmd};
 
-use crate::line::{Line, MOVER};
+use crate::line::{Line, MOVER, views};
 use crate::parse::Info;
 use crate::{Client, StepError};
 
@@ -48,10 +48,10 @@ impl Client {
         to: &'a NodeId,
         sights: &Sights,
     ) -> Result<Mover<'a>, StepError> {
-        let masters = sights.values().filter_map(|sight| match sight {
-            Sight::Answers(view) if view.master().is_none() => Some(&view.id),
-            _ => None,
-        });
+        // A server that was taken out may still answer, and knows nobody.
+        let masters =
+            views(sights).filter(|view| view.master().is_none() && (view.brief || view.nodes.contains_key(to)));
+        let masters = masters.map(|view| &view.id);
         let mut others = Vec::new();
         for node in masters.filter(|id| *id != from && *id != to) {
             others.push(self.line(node, sights, MIGRATE_MAX).await?);

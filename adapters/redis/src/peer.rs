@@ -7,8 +7,11 @@ use redis::aio::MultiplexedConnection;
 use redis::{Value, cmd};
 
 use crate::client::ANSWER_MAX;
-use crate::parse::{Info, commands, followers, nodes, replication};
+use crate::parse::{Info, commands, followers, has_timely_replica, nodes, replication};
 use crate::{AskError, Client};
+
+/// The name of the connection that a server's parent holds.
+pub(crate) const PARENT: &str = "quorate-parent";
 
 /// A node that is asked again and again.
 #[derive(Debug, Clone)]
@@ -67,6 +70,32 @@ impl Peer {
         Ok(replication(&Info::of(&answer)))
     }
 
+    /// Names this connection as that of the server's parent, by which supervisors know that it has one.
+    ///
+    /// # Errors
+    /// If it does not answer, or refuses.
+    pub async fn introduce_parent(&mut self) -> Result<(), AskError> {
+        Ok(cmd("CLIENT")
+            .arg("SETNAME")
+            .arg(PARENT)
+            .exec_async(&mut self.connection)
+            .await?)
+    }
+
+    /// Whether it has a replica, and whether it insists on one.
+    ///
+    /// # Errors
+    /// If it does not answer.
+    pub async fn protection(&mut self) -> Result<Protection, AskError> {
+        let answer: String = cmd("INFO").arg("replication").query_async(&mut self.connection).await?;
+        let info = Info::of(&answer);
+        Ok(Protection {
+            is_master: info.text("role") == Some("master"),
+            has_replica: has_timely_replica(&info),
+            needs_replica: info.text("min_slaves_good_slaves").is_some(),
+        })
+    }
+
     /// Changes settings while it runs.
     ///
     /// # Errors
@@ -112,4 +141,15 @@ pub struct About {
     pub run: String,
     /// The version of Redis that it is, or is compatible with: `7.0.15`.
     pub version: String,
+}
+
+/// What a server says of its replicas.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Protection {
+    /// Whether it is a master.
+    pub is_master: bool,
+    /// Whether a replica is online and keeps up.
+    pub has_replica: bool,
+    /// Whether `min-replicas-to-write` is set.
+    pub needs_replica: bool,
 }

@@ -1,13 +1,21 @@
 //! A replica becomes a master, amid moves of slots too: in the same transaction it learns what it [inherits](quorate_model::redis::inherit).
 
 use futures_util::future::join_all;
-use quorate_model::redis::{Inheritance, NodeId, Nodes, Sight, Sights, inherit};
+use quorate_model::redis::{Inheritance, NodeId, NodeLine, Nodes, Sights, inherit};
 use redis::{Pipeline, cmd};
+use tokio::time::sleep;
 
+use crate::act::{LOOK_EVERY, LOOKS_MAX};
 use crate::client::ANSWER_MAX;
-use crate::line::{Line, find};
-use crate::parse::nodes;
+use crate::line::{Line, find, views};
+use crate::parse::{Info, nodes};
 use crate::{Client, StepError};
+
+/// Connections of whoever promotes a replica have a name that begins so, and ends with that replica's.
+const PROMOTER: &str = "quorate-promoter-";
+
+/// Half a second; then slots that are served count more than the epoch.
+const EPOCH_LOOKS: u32 = 50;
 
 impl Client {
     /// `replica` leads in the place of `from`.
@@ -19,17 +27,79 @@ impl Client {
         sights: &Sights,
     ) -> Result<(), StepError> {
         let (_, planned) = find(node, sights)?;
-        let masters = sights.values().filter_map(|sight| match sight {
-            Sight::Answers(view) if view.master().is_none() => Some(&view.id),
-            _ => None,
-        });
-        let asked = join_all(masters.map(|master| self.settled(master, sights))).await;
+        let _lock = self.lock_shard(node, from, sights).await?;
+        let masters = views(sights).filter(|view| view.master().is_none());
+        let asked = join_all(masters.map(|master| self.settled(&master.id, sights))).await;
         // What one does not tell now is found to be torn at the next look.
         let masters: Vec<Nodes> = asked.into_iter().filter_map(Result::ok).collect();
+        self.learn_epoch(replica, node, &masters, sights).await?;
         let known = replica.nodes().await?;
+        if known.get(node).and_then(NodeLine::master) != Some(from) {
+            return Err(StepError::Changed(format!("{node} follows {from} no longer")));
+        }
         let inheritance = inherit(&known, &masters, from);
         let all = takeover(&known, from, &inheritance, planned.valkey);
         replica.together(&all, "CLUSTER FAILOVER TAKEOVER").await
+    }
+
+    /// Makes sure that no other replica of `from` is promoted until the result is dropped, and that none was.
+    ///
+    /// A parent, a leader and a former leader may each have chosen another one. Each puts its name on all replicas and then looks for other
+    /// names, so of two at least one sees the other. The higher name gives way.
+    async fn lock_shard(&self, node: &NodeId, from: &NodeId, sights: &Sights) -> Result<Vec<Line>, StepError> {
+        let replicas: Vec<&NodeId> = views(sights)
+            .filter(|view| view.master() == Some(from))
+            .map(|view| &view.id)
+            .collect();
+        if replicas.len() < 2 {
+            return Ok(Vec::new());
+        }
+        let own = format!("{PROMOTER}{}", node.as_str());
+        let named = replicas.into_iter().map(async |replica| {
+            let mut line = self.line(replica, sights, ANSWER_MAX).await?;
+            line.tell(cmd("CLIENT").arg("SETNAME").arg(&own), "CLIENT SETNAME")
+                .await?;
+            Ok::<_, StepError>(line)
+        });
+        // One that has just died is promoted by nobody.
+        let mut lines: Vec<Line> = join_all(named).await.into_iter().flatten().collect();
+        for line in &mut lines {
+            line.outlast_rivals(&own).await?;
+        }
+        for line in &mut lines {
+            if Info::of(&line.replication().await?).text("role") != Some("slave") {
+                return Err(StepError::Changed(format!("{} has taken over already", line.address())));
+            }
+        }
+        Ok(lines)
+    }
+
+    /// A takeover takes the next epoch that the replica knows of. If its master had raised its own unheard, the two would tie: others would keep
+    /// sending clients to the dead one, which might even win when it returns. A meeting carries the present epoch.
+    async fn learn_epoch(
+        &self,
+        replica: &mut Line,
+        node: &NodeId,
+        masters: &[Nodes],
+        sights: &Sights,
+    ) -> Result<(), StepError> {
+        let highest = |nodes: &Nodes| nodes.values().map(|line| line.config_epoch).max();
+        let Some(informed) = masters.iter().max_by_key(|nodes| highest(nodes)) else {
+            return Ok(());
+        };
+        let mut teacher = informed.values().find(|line| line.myself);
+        for _ in 0..EPOCH_LOOKS {
+            let info: String = replica.ask(cmd("CLUSTER").arg("INFO"), "CLUSTER INFO").await?;
+            if Info::of(&info).number("cluster_current_epoch") >= highest(informed) {
+                break;
+            }
+            if let Some(teacher) = teacher.take() {
+                // Without it the next ping does the same.
+                let _ = self.meet(&teacher.id, node, replica.address(), sights).await;
+            }
+            sleep(LOOK_EVERY).await;
+        }
+        Ok(())
     }
 
     /// What a master says, after which nobody moves slots to or from it.
@@ -81,7 +151,18 @@ fn takeover(known: &Nodes, from: &NodeId, inheritance: &Inheritance, is_valkey: 
 }
 
 impl Line {
-    async fn nodes(&mut self) -> Result<Nodes, StepError> {
+    async fn outlast_rivals(&mut self, own: &str) -> Result<(), StepError> {
+        for _ in 0..LOOKS_MAX {
+            match self.names(PROMOTER).await?.iter().find(|name| *name != own) {
+                None => return Ok(()),
+                Some(rival) if rival.as_str() < own => break,
+                Some(_) => sleep(LOOK_EVERY).await,
+            }
+        }
+        Err(StepError::Busy("somebody else promotes another replica of this master"))
+    }
+
+    pub(crate) async fn nodes(&mut self) -> Result<Nodes, StepError> {
         let text: String = self.ask(cmd("CLUSTER").arg("NODES"), "CLUSTER NODES").await?;
         nodes(&text, self.address()).map_err(|error| StepError::Changed(error.to_string()))
     }

@@ -55,6 +55,22 @@ impl Home {
         Ok(kept)
     }
 
+    /// Moves its log and its snapshot into a folder of their own, and says which.
+    ///
+    /// # Errors
+    /// They cannot be moved.
+    pub fn quarantine_data(&self, now: UnixMillis) -> io::Result<PathBuf> {
+        let kept = self.dir.join(format!("quarantine-{}", now.0 / 1000));
+        fs::create_dir_all(&kept)?;
+        for name in [&self.log, &self.snapshot]
+            .into_iter()
+            .filter(|name| self.dir.join(name).exists())
+        {
+            fs::rename(self.dir.join(name), kept.join(name))?;
+        }
+        Ok(kept)
+    }
+
     fn backup(&self) -> String {
         format!("{}.backup", self.state)
     }

@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 
 use quorate_model::redis::Replication;
 
+/// The `replica-priority` of a replica that Quorate has barred from elections. A cluster ignores that setting, and `INFO` shows it.
+pub(crate) const BARRED: &str = "65001";
+
 /// The fields of an answer.
 #[derive(Debug)]
 pub(crate) struct Info<'a>(BTreeMap<&'a str, &'a str>);
@@ -46,23 +49,46 @@ pub(crate) fn replication(info: &Info<'_>) -> Replication {
         offset: info.number(offset).unwrap_or(0),
         history: info.text("master_replid").unwrap_or_default().to_owned(),
         behind_ms: None,
+        behind_bytes: None,
+        barred: info.text("slave_priority") == Some(BARRED),
+        // The first offset of the new history, or -1.
+        inherited: info
+            .text("master_replid2")
+            .map(str::to_owned)
+            .zip(info.number("second_repl_offset").map(|first| first.saturating_sub(1))),
     }
 }
 
 /// Addresses of the replicas that a master knows.
 pub(crate) fn followers(info: &Info<'_>) -> Vec<String> {
-    let count = info.number("connected_slaves").unwrap_or(0);
-    let line = |nth: u64| {
-        let (_, line) = info.0.iter().find(|(name, _)| **name == format!("slave{nth}"))?;
-        let field = |name: &str| {
-            let mut fields = line.split(',').filter_map(|field| field.split_once('='));
-            fields.find(|(found, _)| *found == name).map(|(_, value)| value)
-        };
+    let address = |line| {
         // Programs that copy without being a server have none.
-        let port = field("port").filter(|port| *port != "0")?;
-        Some(format!("{}:{port}", field("ip")?))
+        let port = field(line, "port").filter(|port| *port != "0")?;
+        Some(format!("{}:{port}", field(line, "ip")?))
     };
-    (0..count).filter_map(line).collect()
+    replicas(info).filter_map(address).collect()
+}
+
+/// Whether a replica of this master is online and has confirmed something within the last second or two.
+pub(crate) fn has_timely_replica(info: &Info<'_>) -> bool {
+    let is_timely = |line| field(line, "state") == Some("online") && matches!(field(line, "lag"), Some("0" | "1"));
+    // After a long command of its own the server goes by its old count for up to a second.
+    info.number("min_slaves_good_slaves") != Some(0) && replicas(info).any(is_timely)
+}
+
+fn replicas<'a>(info: &Info<'a>) -> impl Iterator<Item = &'a str> {
+    let count = info.number("connected_slaves").unwrap_or(0);
+    (0..count).map_while(|nth| info.text(&format!("slave{nth}")))
+}
+
+fn field<'a>(line: &'a str, name: &str) -> Option<&'a str> {
+    let mut fields = line.split(',').filter_map(|field| field.split_once('='));
+    fields.find(|(found, _)| *found == name).map(|(_, value)| value)
+}
+
+/// Whether the last write to the append-only log failed.
+pub(crate) fn disk_fails(info: &Info<'_>) -> bool {
+    info.text("aof_last_write_status") == Some("err")
 }
 
 /// Why a server that serves refuses writes, as far as its `INFO` tells.
@@ -79,7 +105,7 @@ pub(crate) fn refuses_writes(info: &Info<'_>) -> Option<String> {
             max >> 20
         ));
     }
-    if info.text("aof_last_write_status") == Some("err") {
+    if disk_fails(info) {
         return Some("it cannot write its log: see its disk".to_owned());
     }
     // The field is there only with `min-replicas-to-write`.

@@ -1,9 +1,11 @@
 //! What Redis prints, read without guessing. Pure.
 
 mod commands;
+#[cfg(test)]
+mod fuzz;
 mod info;
 mod nodes;
 
 pub(crate) use commands::commands;
-pub(crate) use info::{Info, followers, refuses_writes, replication};
+pub(crate) use info::{BARRED, Info, disk_fails, followers, has_timely_replica, refuses_writes, replication};
 pub(crate) use nodes::{following, nodes, stored};

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::redis::{Failing, NodeId, NodeLine, Role, SlotSet};
+use quorate_model::redis::{Failing, NodeId, NodeLine, Role, SLOTS, SlotSet};
 
 use crate::ParseError;
 
@@ -158,7 +158,7 @@ fn slots(line: &mut NodeLine, word: &str) -> Option<()> {
         let (slot, from) = open.split_once("-<-")?;
         (&mut line.importing, slot, from)
     };
-    flags.insert(slot.parse().ok()?, NodeId::new(other));
+    flags.insert(slot.parse().ok().filter(|slot| *slot < SLOTS)?, NodeId::new(other));
     Some(())
 }
 

@@ -1,0 +1,95 @@
+//! What a node answers to a look, and the view that it makes.
+//!
+//! Each node's list has a line for every node, so all lists of a thousand nodes are over 100 MB. In a large cluster only a few witnesses are
+//! asked for theirs, others each time, and every node that they disagree about.
+
+use quorate_model::redis::{NodeId, NodeLine, Nodes, SlotSet, View};
+
+use crate::ParseError;
+use crate::parse::{Info, disk_fails, nodes, refuses_writes, replication};
+
+/// Up to so many addresses every node is a witness.
+const SMALL_MAX: usize = 32;
+/// Witnesses of one look at a larger cluster.
+const WITNESSES: usize = 9;
+/// With fewer that answer, all nodes are asked.
+const WITNESSES_MIN: usize = 3;
+
+/// The addresses that are asked for their lists in this round, spread evenly; none in a small cluster, where all are.
+#[must_use]
+pub fn witnesses(addresses: &[String], round: usize) -> Option<Vec<String>> {
+    let stride = addresses.len().div_ceil(WITNESSES);
+    (addresses.len() > SMALL_MAX).then(|| addresses.iter().skip(round % stride).step_by(stride).cloned().collect())
+}
+
+/// A node's answers, but for its list of nodes.
+#[derive(Debug, Clone)]
+pub struct Answers {
+    /// `CLUSTER MYID`.
+    pub id: NodeId,
+    /// `CLUSTER INFO`.
+    pub cluster: String,
+    /// `INFO server replication memory persistence`.
+    pub info: String,
+    /// `DBSIZE`.
+    pub keys: u64,
+    /// `TIME`, in milliseconds since 1970.
+    pub at_unix_ms: u64,
+}
+
+impl Answers {
+    /// The view of a node that was asked at `address`, with its answer to `CLUSTER NODES`.
+    ///
+    /// # Errors
+    /// If a line of that cannot be read.
+    pub fn whole(&self, listed: &str, address: &str) -> Result<View, ParseError> {
+        Ok(self.view(nodes(listed, address)?))
+    }
+
+    /// The view without its list. None unless the witnesses agree on the node, and nothing in its own answers speaks against them.
+    #[must_use]
+    pub fn brief(&self, witnesses: &[View], address: &str) -> Option<View> {
+        let (first, others) = witnesses.split_first().filter(|_| witnesses.len() >= WITNESSES_MIN)?;
+        let said = first.nodes.get(&self.id).filter(|line| !line.myself)?;
+        let is_same =
+            |line: &NodeLine| (&line.role, &line.slots, &line.address) == (&said.role, &said.slots, &said.address);
+        if !others.iter().all(|view| view.nodes.get(&self.id).is_some_and(is_same)) {
+            return None;
+        }
+        let master = said.master().and_then(|master| first.nodes.get(master));
+        let line = |said: &NodeLine| {
+            let myself = said.id == self.id;
+            (said.id.clone(), NodeLine { myself, ..said.clone() })
+        };
+        let view = self.view([said].into_iter().chain(master).map(line).collect());
+        let fits = match master {
+            Some(master) => view.replication.is_in_sync() && view.replication.source == master.address,
+            None => view.replication.source.is_none() && !said.slots.is_empty(),
+        };
+        (fits && view.ok && said.address.as_deref() == Some(address)).then_some(View { brief: true, ..view })
+    }
+
+    fn view(&self, nodes: Nodes) -> View {
+        let (cluster, info) = (Info::of(&self.cluster), Info::of(&self.info));
+        let valkey = info.text("valkey_version");
+        let version = valkey.or_else(|| info.text("redis_version")).unwrap_or_default();
+        View {
+            id: self.id.clone(),
+            run: info.text("run_id").unwrap_or_default().to_owned(),
+            nodes,
+            brief: false,
+            ok: cluster.text("cluster_state") == Some("ok"),
+            current_epoch: cluster.number("cluster_current_epoch").unwrap_or(0),
+            replication: replication(&info),
+            keys: self.keys,
+            version: version.to_owned(),
+            valkey: valkey.is_some(),
+            moving: false,
+            refuses: refuses_writes(&info),
+            disk_fails: disk_fails(&info),
+            unattended: false,
+            orphans: SlotSet::default(),
+            at_unix_ms: self.at_unix_ms,
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! Steps that change who owns slots, and move no key.
+
+use quorate_model::redis::{NodeId, Sight, Sights, SlotSet};
+use redis::cmd;
+
+use crate::act::STEP_MAX;
+use crate::line::{Line, find, views};
+use crate::{Client, StepError};
+
+impl Client {
+    /// `node` takes the slots of the dead master `from`.
+    pub(crate) async fn reassign(
+        &self,
+        node: &NodeId,
+        from: &NodeId,
+        slots: &SlotSet,
+        sights: &Sights,
+    ) -> Result<(), StepError> {
+        let mut line = self.line(node, sights, STEP_MAX).await?;
+        let known = line.nodes().await?;
+        let Some(dead) = known.get(from).filter(|dead| dead.slots == *slots) else {
+            return Err(StepError::Changed(format!("{from} has other slots by now")));
+        };
+        if let Some(address) = &dead.address
+            && matches!(self.look_at(address).await, Sight::Answers(view) if view.id == *from)
+        {
+            return Err(StepError::Changed(format!("{from} is back")));
+        }
+        // As one: in between a ping of anybody who still names the dead master could undo it.
+        let mut all = redis::pipe();
+        all.atomic();
+        all.cmd("CLUSTER").arg("DELSLOTSRANGE").arg(bounds(slots));
+        all.cmd("CLUSTER").arg("ADDSLOTSRANGE").arg(bounds(slots));
+        all.cmd("CLUSTER").arg("BUMPEPOCH");
+        line.together(&all, "CLUSTER ADDSLOTSRANGE").await?;
+        // A meeting carries the claim at once; the next ping may be seconds away.
+        for other in views(sights).filter(|other| other.id != *node && known.contains_key(&other.id)) {
+            self.meet(node, &other.id, find(&other.id, sights)?.0, sights).await?;
+        }
+        Ok(())
+    }
+
+    /// `node` gives up its claim, if only `owner` has keys there: otherwise the slots may have moved by right.
+    pub(crate) async fn withdraw(
+        &self,
+        node: &NodeId,
+        owner: &NodeId,
+        slots: &SlotSet,
+        sights: &Sights,
+    ) -> Result<(), StepError> {
+        let slots: Vec<u16> = slots.iter().collect();
+        let mut claimant = self.line(node, sights, STEP_MAX).await?;
+        let mut holder = self.line(owner, sights, STEP_MAX).await?;
+        if claimant.keys_in(&slots).await? > 0 || holder.keys_in(&slots).await? == 0 {
+            return Err(StepError::Changed(format!(
+                "the keys of these slots are not at {owner} alone"
+            )));
+        }
+        claimant.set_slots(&slots, "NODE", owner).await?;
+        // Nobody hears that a claim has ended.
+        let others = views(sights).filter(|view| view.master().is_none() && view.nodes.contains_key(owner));
+        let others = others.filter(|view| ![node, owner].contains(&&view.id));
+        for other in others {
+            let mut line = self.line(&other.id, sights, STEP_MAX).await?;
+            line.set_slots(&slots, "NODE", owner).await?;
+        }
+        holder.cluster(&["BUMPEPOCH"]).await.map(drop)
+    }
+
+    /// Redis up to 7.0 remembers for ever that a master once did not claim a slot. A replica that takes over from it would then give the slot to
+    /// whoever claims it, the former master above all, and delete its keys. So replicas forget such slots, and learn them anew from the claim.
+    pub(crate) async fn claim(&self, node: &NodeId, slots: &SlotSet, sights: &Sights) -> Result<(), StepError> {
+        let views = || views(sights).filter(|view| !view.valkey);
+        for replica in views().filter(|view| view.master() == Some(node)) {
+            self.line(&replica.id, sights, STEP_MAX).await?.forget(slots).await?;
+        }
+        let mut line = self.line(node, sights, STEP_MAX).await?;
+        // Whoever has a slot moved to itself tells everybody at once.
+        let other = views().find(|view| view.master().is_none() && view.id != *node);
+        if let Some((other, last)) = other.zip(slots.iter().last()) {
+            line.add_slots(&slots.iter().filter(|slot| *slot != last).collect(), node)
+                .await?;
+            let imported = line.set_slots(&[last], "IMPORTING", &other.id).await;
+            if imported.is_ok() {
+                return line.set_slots(&[last], "NODE", node).await;
+            }
+        }
+        line.add_slots(slots, node).await?;
+        // With a higher epoch than anybody's its claim is believed.
+        line.cluster(&["BUMPEPOCH"]).await.map(drop)
+    }
+}
+
+impl Line {
+    /// Takes slots that belong to nobody, as far as the server knows.
+    async fn add_slots(&mut self, slots: &SlotSet, own: &NodeId) -> Result<(), StepError> {
+        if slots.is_empty() {
+            return Ok(());
+        }
+        let mut add = cmd("CLUSTER");
+        add.arg("ADDSLOTSRANGE").arg(bounds(slots));
+        match self.tell(&add, "CLUSTER ADDSLOTSRANGE").await {
+            // Its own table gives some of them to somebody else.
+            Err(StepError::Refused { source, .. }) if source.to_string().contains("already busy") => {
+                let slots: Vec<u16> = slots.iter().collect();
+                self.set_slots(&slots, "NODE", own).await
+            }
+            claimed => claimed.map(drop),
+        }
+    }
+
+    async fn keys_in(&mut self, slots: &[u16]) -> Result<u64, StepError> {
+        let mut keys = 0_u64;
+        for slot in slots {
+            let counted = self
+                .ask(
+                    cmd("CLUSTER").arg("COUNTKEYSINSLOT").arg(slot),
+                    "CLUSTER COUNTKEYSINSLOT",
+                )
+                .await?;
+            keys = keys.saturating_add(counted);
+        }
+        Ok(keys)
+    }
+
+    /// Whose slots these are.
+    async fn forget(&mut self, slots: &SlotSet) -> Result<(), StepError> {
+        for slot in slots.iter() {
+            match self.cluster(&["DELSLOTS", &slot.to_string()]).await {
+                Err(StepError::Refused { source, .. }) if source.to_string().contains("already unassigned") => {}
+                told => drop(told?),
+            }
+        }
+        Ok(())
+    }
+}
+
+/// First and last slot of each range.
+fn bounds(slots: &SlotSet) -> Vec<u16> {
+    slots
+        .ranges()
+        .flat_map(|range| [*range.start(), *range.end()])
+        .collect()
+}

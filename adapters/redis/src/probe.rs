@@ -1,0 +1,47 @@
+//! Questions that cost too much for every look.
+
+use std::time::Duration;
+
+use quorate_model::redis::{SlotSet, key_slot};
+use redis::{Value, cmd};
+
+use crate::Client;
+use crate::client::ANSWER_MAX;
+use crate::line::names;
+use crate::peer::PARENT;
+
+/// A write that takes longer is held up.
+const WRITE_MAX: Duration = Duration::from_secs(1);
+/// Names that are tried for a key in the right slot; every slot is among the first 200,000.
+const KEYS_MAX: u32 = 200_000;
+
+impl Client {
+    /// Why the master of `slots` at `address` takes no write although it serves a read; none if it does, or if that cannot be told.
+    ///
+    /// The write is `SET … XX` of a key that does not exist. It passes every check of a write, and changes nothing.
+    pub async fn refused_write(&self, address: &str, slots: &SlotSet) -> Option<String> {
+        let mut keys = (0..KEYS_MAX).map(|nth| format!("quorate:probe:{nth}"));
+        let key = keys.find(|key| slots.contains(key_slot(key.as_bytes())))?;
+        let mut connection = self.open(address, WRITE_MAX).await.ok()?;
+        let exists: bool = cmd("EXISTS").arg(&key).query_async(&mut connection).await.ok()?;
+        if exists {
+            return None;
+        }
+        let written = cmd("SET")
+            .arg(&[&key, "1", "XX"])
+            .query_async::<Value>(&mut connection)
+            .await;
+        let error = written.and_then(Value::extract_error).err()?;
+        match error.code() {
+            Some("OOM" | "MISCONF" | "NOREPLICAS") => Some(error.to_string()),
+            None if error.is_timeout() => Some("a test write gets no answer: writes are paused".to_owned()),
+            _ => None,
+        }
+    }
+
+    /// Whether the server at `address` is the child of `quorate redis serve`; none if it does not tell.
+    pub async fn has_parent(&self, address: &str) -> Option<bool> {
+        let mut connection = self.open(address, ANSWER_MAX).await.ok()?;
+        Some(!names(&mut connection, PARENT).await.ok()?.is_empty())
+    }
+}
