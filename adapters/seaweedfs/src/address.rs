@@ -5,7 +5,6 @@ use std::time::Duration;
 use quorate_model::seaweedfs::Topology;
 
 use crate::Error;
-use crate::call::Server;
 
 /// For what takes milliseconds.
 pub(crate) const LIMIT: Duration = Duration::from_secs(10);
@@ -35,8 +34,11 @@ pub(crate) fn with_grpc(seen: &Topology, address: &str) -> String {
     }
 }
 
-pub(crate) async fn volume_server(seen: &Topology, address: &str) -> Result<Server, Error> {
-    Server::dial(grpc_address(&with_grpc(seen, address))?).await
+/// `host:port` for HTTP, from the same.
+pub(crate) fn http_address(address: &str) -> &str {
+    let ports = address.rfind(':').unwrap_or_default();
+    let grpc = address.rfind('.').filter(|dot| *dot > ports);
+    grpc.and_then(|dot| address.get(..dot)).unwrap_or(address)
 }
 
 #[cfg(test)]
@@ -47,6 +49,7 @@ mod tests {
     fn addresses_name_their_port_for_calls_or_imply_it() {
         assert_eq!(grpc_address("a:9333").unwrap(), "a:19333");
         assert_eq!(grpc_address("a:9333.9334").unwrap(), "a:9334");
+        assert_eq!(["a.b:1.2", "a.b:1"].map(http_address), ["a.b:1"; 2]);
         assert!(grpc_address("a").is_err() && grpc_address("a:60000").is_err());
     }
 }

@@ -6,14 +6,13 @@ use prost::Message;
 use tokio::time::timeout;
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use tonic::{Request, Status, Streaming};
 use tonic_prost::ProstCodec;
 
 use crate::Error;
+use crate::pool::Pool;
 
-/// For a connection.
-const DIAL_MAX: Duration = Duration::from_secs(2);
 /// Of one message, in bytes: lists of many thousand volumes.
 const MESSAGE_MAX: usize = 1 << 30;
 
@@ -22,29 +21,28 @@ const MESSAGE_MAX: usize = 1 << 30;
 pub(crate) struct Server {
     pub(crate) address: String,
     channel: Channel,
+    pool: Pool,
 }
 
 impl Server {
-    /// `address`: `host:port` for gRPC.
-    pub(crate) async fn dial(address: String) -> Result<Self, Error> {
-        let endpoint =
-            Endpoint::from_shared(format!("http://{address}")).map_err(|_| Error::Address(address.clone()))?;
-        match endpoint.connect_timeout(DIAL_MAX).connect().await {
-            Ok(channel) => Ok(Self { address, channel }),
-            Err(source) => Err(Error::Unreachable { address, source }),
-        }
+    pub(crate) const fn new(address: String, channel: Channel, pool: Pool) -> Self {
+        Self { address, channel, pool }
     }
 
     /// tonic reports its own transport errors as a status too. Only those have a source.
     fn failed(&self, call: &'static str, status: &Status) -> Error {
         let (address, call, reason) = (self.address.clone(), name(call), status.message().to_owned());
         match std::error::Error::source(status) {
-            Some(_) => Error::Broken { address, call, reason },
+            Some(_) => {
+                self.pool.note(&address, Some(Duration::MAX));
+                Error::Broken { address, call, reason }
+            }
             None => Error::Refused { address, call, reason },
         }
     }
 
     fn silent(&self, call: &'static str, after: Duration) -> Error {
+        self.pool.note(&self.address, Some(after));
         Error::Silent {
             address: self.address.clone(),
             call: name(call),
@@ -52,10 +50,21 @@ impl Server {
         }
     }
 
-    async fn client(&self, call: &'static str) -> Result<Grpc<Channel>, Error> {
+    /// The answer of a call that tells its error in a field: nothing if that is empty.
+    pub(crate) fn accepted(&self, call: &'static str, error: String) -> Result<(), Error> {
+        if error.is_empty() {
+            return Ok(());
+        }
+        Err(Error::Refused {
+            address: self.address.clone(),
+            call: name(call),
+            reason: error,
+        })
+    }
+
+    async fn client(&self) -> Result<Grpc<Channel>, Status> {
         let mut client = Grpc::new(self.channel.clone()).max_decoding_message_size(MESSAGE_MAX);
-        let ready = client.ready().await;
-        ready.map_err(|error| self.failed(call, &Status::from_error(error.into())))?;
+        client.ready().await.map_err(|error| Status::from_error(error.into()))?;
         Ok(client)
     }
 
@@ -65,14 +74,13 @@ impl Server {
         Q: Message + 'static,
         A: Message + Default + 'static,
     {
-        let mut client = self.client(call).await?;
-        let asking = client.unary(
-            Request::new(question),
-            PathAndQuery::from_static(call),
-            ProstCodec::<Q, A>::default(),
-        );
+        let (path, codec) = (PathAndQuery::from_static(call), ProstCodec::<Q, A>::default());
+        let asking = async { self.client().await?.unary(Request::new(question), path, codec).await };
         match timeout(limit, asking).await {
-            Ok(answer) => Ok(answer.map_err(|status| self.failed(call, &status))?.into_inner()),
+            Ok(answer) => {
+                self.pool.note(&self.address, None);
+                Ok(answer.map_err(|status| self.failed(call, &status))?.into_inner())
+            }
             Err(_) => Err(self.silent(call, limit)),
         }
     }
@@ -89,12 +97,13 @@ impl Server {
         Q: Message + 'static,
         A: Message + Default + 'static,
     {
-        let mut client = self.client(call).await?;
-        let asking = client.server_streaming(
-            Request::new(question),
-            PathAndQuery::from_static(call),
-            ProstCodec::<Q, A>::default(),
-        );
+        let (path, codec) = (PathAndQuery::from_static(call), ProstCodec::<Q, A>::default());
+        let asking = async {
+            self.client()
+                .await?
+                .server_streaming(Request::new(question), path, codec)
+                .await
+        };
         let answers = timeout(limit, asking).await.map_err(|_| self.silent(call, limit))?;
         let mut answers: Streaming<A> = answers.map_err(|status| self.failed(call, &status))?.into_inner();
         loop {

@@ -1,53 +1,47 @@
-//! Looks, and has steps carried out.
+//! Looks at volumes and their copies.
 
-use std::time::Duration;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use futures_util::StreamExt as _;
-use futures_util::future::{join_all, ready};
+use futures_util::future::ready;
 use futures_util::stream;
-use quorate_model::seaweedfs::{Place, Placement, Step, Topology, Volume, VolumeServer, Written, missing};
-use tokio::time::sleep;
+use quorate_model::seaweedfs::{
+    Access, Damage, Place, Placement, Step, Topology, Volume, VolumeId, VolumeServer, Written, missing,
+};
 
-use crate::Error;
-use crate::address::{LIMIT, grpc_address};
-use crate::call::Server;
+use crate::address::LIMIT;
 use crate::lock::Lock;
-use crate::messages::{DataNodeInfo, MasterConfiguration, Nothing, VolumeList};
-use crate::steps::{self, carry_out};
+use crate::messages::Nothing;
+use crate::messages::master::{DataNodeInfo, VolumeList};
+use crate::pool::Pool;
+use crate::replicas::Replicas;
+use crate::{Error, Tls};
 
-/// Between renewals of the lock, which lasts for ten seconds.
-const LOCK_EVERY: Duration = Duration::from_secs(3);
 /// Volumes whose copies are compared at the same time.
 const COMPARED_AT_ONCE: usize = 8;
-/// Speaks to the masters' leader, and to volume servers.
+
+/// Speaks to the masters' leader, and to volume servers. Its clones share their connections.
 #[derive(Debug, Clone)]
 pub struct Client {
     /// `host:port`, or `host:port.grpcport`.
     pub(crate) masters: Vec<String>,
+    pub(crate) pool: Pool,
 }
 
 impl Client {
     /// By way of any of these masters: `host:port`, or `host:port.grpcport` where that is not ten thousand above.
     #[must_use]
-    pub const fn new(masters: Vec<String>) -> Self {
-        Self { masters }
+    pub fn new(masters: Vec<String>, tls: Option<Tls>) -> Self {
+        let mut pool = Pool::default();
+        pool.tls = tls.map(Arc::new);
+        Self { masters, pool }
     }
 
     /// How many masters it knows.
     #[must_use]
-    pub fn masters(&self) -> usize {
+    pub const fn masters(&self) -> usize {
         self.masters.len()
-    }
-
-    pub(crate) async fn leader(&self) -> Result<Server, Error> {
-        let mut why = Vec::new();
-        for master in &self.masters {
-            match leader_by(master).await {
-                Ok(leader) => return Ok(leader),
-                Err(error) => why.push(error.to_string()),
-            }
-        }
-        Err(Error::NoLeader(why.join("; ")))
     }
 
     /// What the masters' leader knows of all volumes.
@@ -59,6 +53,7 @@ impl Client {
         let list: VolumeList = leader.ask("/master_pb.Seaweed/VolumeList", Nothing {}, LIMIT).await?;
         let mut topology = Topology {
             leader: leader.address,
+            size_limit: list.size_limit_mib.saturating_mul(1 << 20),
             ..Topology::default()
         };
         for center in list.topology.into_iter().flat_map(|topology| topology.centers) {
@@ -68,12 +63,7 @@ impl Client {
                         center: center.id.clone(),
                         rack: rack.id.clone(),
                     };
-                    let address = if node.address.is_empty() {
-                        &node.id
-                    } else {
-                        &node.address
-                    };
-                    topology.servers.insert(address.clone(), server(&node, place));
+                    topology.servers.insert(node.address().clone(), server(&node, place));
                 }
             }
         }
@@ -92,48 +82,49 @@ impl Client {
     pub async fn unlike(&self, seen: &Topology, steps: Vec<Step>) -> Vec<(Step, usize)> {
         let compare = async |step: Step| {
             let holders: Vec<String> = step.servers().into_iter().map(str::to_owned).collect();
-            let copies = steps::settled(seen, step.volume(), &holders).await.ok()?;
+            let copies = self.replicas(seen, step.volume(), 0).settled(&holders).await.ok()?;
             Some((step, missing(&copies).len())).filter(|(_, objects)| *objects > 0)
         };
         let comparing = stream::iter(steps).map(compare).buffer_unordered(COMPARED_AT_ONCE);
         comparing.filter_map(ready).collect().await
     }
 
-    /// Carries out steps at the same time: each must be at other servers. The lock is renewed meanwhile.
-    ///
-    /// Of each step the result says whether there was anything to do.
+    /// Whether the copy `at` a server is torn. It reads its index.
     ///
     /// # Errors
-    /// Somebody else got the lock. What became of each step is in the result otherwise.
-    pub async fn carry_out_all(
-        &self,
-        steps: &[Step],
-        seen: &Topology,
-        bytes_per_second: u64,
-        lock: &mut Lock,
-    ) -> Result<Vec<Result<bool, Error>>, Error> {
-        let all = join_all(steps.iter().map(|step| carry_out(step, seen, bytes_per_second)));
-        let mut all = std::pin::pin!(all);
-        loop {
-            tokio::select! {
-                // After this process stood still the lock may be somebody else's: that is found out before any further call.
-                biased;
-                () = sleep(LOCK_EVERY) => lock.renew().await?,
-                done = &mut all => return Ok(done),
-            }
-        }
+    /// The server does not answer, or has no such copy.
+    pub async fn check_tail(&self, seen: &Topology, volume: VolumeId, at: &str) -> Result<Option<Damage>, Error> {
+        let objects = self.replicas(seen, volume, 0).objects(at).await?;
+        Ok((objects.access == Access::Torn).then_some(Damage::Torn))
     }
-}
 
-async fn leader_by(master: &str) -> Result<Server, Error> {
-    let first = Server::dial(grpc_address(master)?).await?;
-    let call = "/master_pb.Seaweed/GetMasterConfiguration";
-    let configuration: MasterConfiguration = first.ask(call, Nothing {}, LIMIT).await?;
-    let leader = grpc_address(&configuration.leader)?;
-    if leader == first.address {
-        Ok(first)
-    } else {
-        Server::dial(leader).await
+    /// Whether objects of that copy are corrupt. Its server reads all of them, so many bytes a second at most; 0: no limit.
+    ///
+    /// # Errors
+    /// The server does not answer, or has no such copy.
+    pub async fn check_objects(
+        &self,
+        seen: &Topology,
+        volume: VolumeId,
+        at: &str,
+        bytes_per_second: u64,
+    ) -> Result<Option<Damage>, Error> {
+        let corrupt = self.replicas(seen, volume, bytes_per_second).corrupt(at).await?;
+        Ok((!corrupt.is_empty()).then_some(Damage::Corrupt(corrupt)))
+    }
+
+    pub(crate) const fn replicas<'a>(
+        &'a self,
+        seen: &'a Topology,
+        volume: VolumeId,
+        bytes_per_second: u64,
+    ) -> Replicas<'a> {
+        Replicas {
+            pool: &self.pool,
+            seen,
+            volume,
+            bytes_per_second,
+        }
     }
 }
 
@@ -150,10 +141,17 @@ fn server(node: &DataNodeInfo, place: Place) -> VolumeServer {
                 deleted: volume.deleted,
                 revision: volume.revision,
             },
+            is_special: volume.ttl != 0 || !volume.disk_type.is_empty(),
+            damage: None,
         };
         (volume.id, copy)
     });
+    let mut shards = BTreeMap::new();
+    for own in disks().flat_map(|disk| &disk.shards) {
+        *shards.entry(own.volume).or_default() |= own.bits;
+    }
     VolumeServer {
+        shards,
         place,
         grpc: node.grpc_port,
         free: disks()

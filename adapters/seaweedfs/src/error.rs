@@ -1,5 +1,6 @@
 //! What can go wrong.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// Why something was not found out or not done.
@@ -17,6 +18,18 @@ pub enum Error {
         #[source]
         source: tonic::transport::Error,
     },
+    /// A file for TLS is missing.
+    #[error("cannot read `{}`", path.display())]
+    Certificate {
+        /// Which.
+        path: PathBuf,
+        /// Why.
+        #[source]
+        source: std::io::Error,
+    },
+    /// The leading master does not answer over HTTP.
+    #[error("the leading master does not tell its highest volume id")]
+    Status(#[source] reqwest::Error),
     /// A connection that stood has ended, or could not be made again.
     #[error("the connection to {address} broke during {call}: {reason}")]
     Broken {
@@ -78,6 +91,32 @@ pub enum Error {
         /// How many.
         objects: usize,
     },
+    /// A copy lacks objects, and cannot be given them.
+    #[error(
+        "the copy of volume {volume} at {at} lacks objects and is read-only: free space there, or `volume.mark -writable` in `weed shell`"
+    )]
+    ReadOnly {
+        /// Which volume.
+        volume: u32,
+        /// Where.
+        at: String,
+    },
+    /// A copy would overwrite another one.
+    #[error("{at} has a copy of volume {volume} already, or is getting one")]
+    Present {
+        /// Which volume.
+        volume: u32,
+        /// Where.
+        at: String,
+    },
+    /// Objects of which no copy can be read.
+    #[error("{objects} objects of volume {volume} are corrupt in every copy that has them")]
+    Corrupt {
+        /// Which volume.
+        volume: u32,
+        /// How many.
+        objects: usize,
+    },
     /// A volume index that makes no sense.
     #[error("the index of volume {volume} at {at} cannot be read")]
     Index {
@@ -89,6 +128,14 @@ pub enum Error {
 }
 
 impl Error {
+    /// With the last of its causes, which tells a closed port from a refused certificate.
+    pub(crate) fn with_cause(&self) -> String {
+        let causes = std::iter::successors(std::error::Error::source(self), |cause| cause.source());
+        causes
+            .last()
+            .map_or_else(|| self.to_string(), |cause| format!("{self} ({cause})"))
+    }
+
     /// Whether a file with settings is to blame, and no server.
     #[must_use]
     pub const fn is_about_a_file(&self) -> bool {

@@ -7,19 +7,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use quorate_model::seaweedfs::{Placement, Policies};
+use quorate_model::seaweedfs::{Placement, Policies, path_of};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
-use crate::address::grpc_address;
+use crate::address::http_address;
 use crate::call::Server;
-use crate::messages::{
-    Assign, Assigned, Attributes, ClusterNode, ClusterNodes, CreateEntry, Created, Entry, FilerConfiguration,
-    ListNodes, LookedUp, Lookup, Nothing, Ping,
-};
+use crate::messages::filer::{Assign, Assigned, Attributes, CreateEntry, Entry, FilerConfiguration, LookedUp, Lookup};
+use crate::messages::master::{ClusterNode, ClusterNodes, ListNodes};
+use crate::messages::{Created, Nothing};
 use crate::rules::Rules;
-use crate::watch::{answers, dial};
-use crate::{Client, Error};
+use crate::{Client, Error, watch};
 
 /// For what takes milliseconds.
 const LIMIT: Duration = Duration::from_secs(5);
@@ -92,16 +90,21 @@ impl Client {
         let buckets = buckets_folder(filer).await?;
         let mut all = rules(filer).await?;
         for (bucket, placement) in wanted {
-            all.set(
-                &prefix(&buckets, bucket),
-                placement.map(|placement| placement.to_string()),
-            );
+            let replication = placement.map(|placement| placement.to_string());
+            match path_of(bucket) {
+                Some(path) => all.set_with_collection(&path, bucket, replication),
+                None => all.set(&prefix(&buckets, bucket), replication),
+            }
         }
         // To ask for the effect on a bucket that does not exist would make volumes for it.
         let mut there = BTreeMap::new();
         for (bucket, placement) in wanted {
+            let path = prefix(&buckets, bucket);
+            let (parent, name) = path.trim_end_matches('/').rsplit_once('/').unwrap_or_default();
             if let Some(placement) = placement
-                && read(filer, (buckets.trim_end_matches('/'), bucket)).await?.is_some()
+                && read(filer, (if parent.is_empty() { "/" } else { parent }, name))
+                    .await?
+                    .is_some()
             {
                 there.insert(bucket.clone(), *placement);
             }
@@ -118,11 +121,21 @@ impl Client {
                 sleep(LOOK_EVERY).await;
             }
         }
-        Err(refused(
-            filer,
+        filer.accepted(
             "CreateEntry",
             "a filer goes by other rules than those in filer.conf".to_owned(),
-        ))
+        )
+    }
+
+    /// The folder of the buckets with a `/` at its end, and the collection that a rule for this `path` names now.
+    ///
+    /// # Errors
+    /// No filer answers, or its rules cannot be read.
+    pub async fn about_path(&self, path: &str) -> Result<(String, Option<String>), Error> {
+        let filer = self.filer().await?;
+        let buckets = buckets_folder(&filer).await?;
+        let collection = rules(&filer).await?.collection(path);
+        Ok((format!("{}/", buckets.trim_end_matches('/')), collection))
     }
 
     /// Any filer that answers.
@@ -134,7 +147,12 @@ impl Client {
     /// All filers that answer, at least one.
     async fn filers(&self) -> Result<Vec<Server>, Error> {
         let (mut there, mut silent) = (Vec::new(), Vec::new());
-        for (address, filer) in self.known("filer").await? {
+        let mut known = self.known("filer", watch::PING_MAX).await?;
+        // One that hangs must not hold up the others. But all of them may only be busy.
+        if known.iter().all(|(_, filer)| filer.is_none()) {
+            known = self.known("filer", watch::LIMIT).await?;
+        }
+        for (address, filer) in known {
             match filer {
                 Some(filer) => there.push(filer),
                 None => silent.push(address),
@@ -163,35 +181,27 @@ impl Client {
     }
 
     async fn answer(&self, kind: &str) -> Result<BTreeMap<String, bool>, Error> {
-        let known = self.known(kind).await?.into_iter();
+        let known = self.known(kind, watch::LIMIT).await?.into_iter();
         Ok(known.map(|(address, server)| (address, server.is_some())).collect())
     }
 
     /// Servers of a kind that have a connection to the masters, and those of them that answer.
-    async fn known(&self, kind: &str) -> Result<Vec<(String, Option<Server>)>, Error> {
+    async fn known(&self, kind: &str, limit: Duration) -> Result<Vec<(String, Option<Server>)>, Error> {
         let asked = ListNodes { kind: kind.to_owned() };
         let call = "/master_pb.Seaweed/ListClusterNodes";
         let known: ClusterNodes = self.leader().await?.ask(call, asked, LIMIT).await?;
         let dial = async |ClusterNode { address }: ClusterNode| {
-            // `host:port.grpcport`; gateways name their port for gRPC alone.
-            let split = address
-                .rsplit_once(':')
-                .and_then(|(host, ports)| Some((host, ports.split_once('.')?)));
-            let (shown, called) = match split {
-                Some((host, (port, grpc))) => (format!("{host}:{port}"), Some(format!("{host}:{grpc}"))),
-                None if kind == "filer" => (address.clone(), grpc_address(&address).ok()),
-                None => (address.clone(), Some(address)),
-            };
-            let server = match called {
-                Some(called) => dial(called).await,
-                None => None,
+            let shown = http_address(&address).to_owned();
+            // Gateways name their port for gRPC alone.
+            let called = match address.rsplit_once(':') {
+                Some((_, port)) if kind != "filer" && shown == address => format!("{address}.{port}"),
+                _ => address,
             };
             // One that does not know the call lives, too.
-            let answers = match &server {
-                Some(server) => answers(server, "/filer_pb.SeaweedFiler/Ping", Ping::default()).await,
-                None => false,
-            };
-            (shown, server.filter(|_| answers))
+            (
+                shown,
+                self.answering(&called, "/filer_pb.SeaweedFiler/Ping", limit).await,
+            )
         };
         Ok(join_all(known.nodes.into_iter().map(dial)).await)
     }
@@ -221,8 +231,8 @@ async fn effect(filer: &Server, path: &str) -> Option<String> {
     assigned.error.is_empty().then_some(assigned.replication)
 }
 
-fn prefix(buckets: &str, bucket: &str) -> String {
-    format!("{}/{bucket}/", buckets.trim_end_matches('/'))
+fn prefix(buckets: &str, collection: &str) -> String {
+    path_of(collection).unwrap_or_else(|| format!("{}/{collection}/", buckets.trim_end_matches('/')))
 }
 
 async fn buckets_folder(filer: &Server) -> Result<String, Error> {
@@ -249,14 +259,6 @@ fn unreadable((folder, name): (&str, &str), source: serde_json::Error) -> Error 
     Error::Unreadable {
         path: format!("{folder}/{name}"),
         source,
-    }
-}
-
-fn refused(filer: &Server, call: &'static str, reason: String) -> Error {
-    Error::Refused {
-        address: filer.address.clone(),
-        call,
-        reason,
     }
 }
 
@@ -299,10 +301,7 @@ async fn write(filer: &Server, (folder, name): (&str, &str), content: Vec<u8>, n
         folder: folder.to_owned(),
         entry: Some(entry),
     };
-    let created: Created = filer.ask("/filer_pb.SeaweedFiler/CreateEntry", asked, LIMIT).await?;
-    if created.error.is_empty() {
-        Ok(())
-    } else {
-        Err(refused(filer, "CreateEntry", created.error))
-    }
+    let call = "/filer_pb.SeaweedFiler/CreateEntry";
+    let Created { error } = filer.ask(call, asked, LIMIT).await?;
+    filer.accepted(call, error)
 }

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use crate::Error;
 use crate::call::Server;
-use crate::messages::{LeaseToken, Leased, Nothing};
+use crate::messages::Nothing;
+use crate::messages::master::{LeaseToken, Leased};
 
 const NAME: &str = "shell";
 const LIMIT: Duration = Duration::from_secs(5);

@@ -4,6 +4,7 @@ use serde_json::{Map, Value, json};
 
 const PREFIX: &str = "locationPrefix";
 const REPLICATION: &str = "replication";
+const COLLECTION: &str = "collection";
 
 const GROWTH: &str = "volumeGrowthCount";
 /// Volumes that are made at a time. Each change of copies needs new ones, and SeaweedFS would make up to seven.
@@ -28,11 +29,36 @@ impl Rules {
     }
 
     pub(crate) fn replication(&self, prefix: &str) -> Option<String> {
+        self.value(prefix, REPLICATION)
+    }
+
+    pub(crate) fn collection(&self, prefix: &str) -> Option<String> {
+        self.value(prefix, COLLECTION)
+    }
+
+    fn value(&self, prefix: &str, name: &str) -> Option<String> {
         let mut own = self
             .locations()
             .filter(|rule| rule.get(PREFIX).is_some_and(|it| it == prefix));
-        let text = own.next()?.get(REPLICATION)?.as_str()?;
+        let text = own.next()?.get(name)?.as_str()?;
         (!text.is_empty()).then(|| text.to_owned())
+    }
+
+    /// As [`Rules::set`], for a path whose data goes into a collection of its own for as long.
+    pub(crate) fn set_with_collection(&mut self, prefix: &str, collection: &str, replication: Option<String>) {
+        if replication.is_some() {
+            self.set(prefix, replication.clone());
+        }
+        let all = self.0.get_mut("locations").and_then(Value::as_array_mut);
+        let mut all = all.into_iter().flatten().filter_map(Value::as_object_mut);
+        if let Some(rule) = all.find(|rule| rule.get(PREFIX).is_some_and(|it| it == prefix)) {
+            if replication.is_some() {
+                rule.insert(COLLECTION.to_owned(), collection.into());
+            } else if rule.get(COLLECTION).is_some_and(|it| it == collection) {
+                rule.remove(COLLECTION);
+            }
+        }
+        self.set(prefix, replication);
     }
 
     /// Sets the copies of a path, in its rule if there is one; none takes them out of it, and the rule away if it says nothing else.
@@ -82,6 +108,16 @@ fn is_nothing(value: &Value) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// With any other key a filer of 3.55 keeps its old rules, and starts without any.
+    #[test]
+    fn s28_only_keys_that_every_version_knows_are_written() {
+        let mut rules = Rules::parse(b"").unwrap();
+        rules.set("/buckets/b/", Some("010".to_owned()));
+        let written: Value = serde_json::from_slice(&rules.text()).unwrap();
+        let rule = json!({"locationPrefix": "/buckets/b/", "replication": "010", "volumeGrowthCount": 2});
+        assert_eq!(written, json!({"version": 1, "locations": [rule]}));
+    }
 
     #[test]
     fn rules_of_others_survive() {

@@ -1,247 +1,299 @@
 //! What mends a volume, at its servers.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
-use quorate_model::seaweedfs::{Copies, Missing, Objects, Placement, Step, Topology, VolumeId, missing, spare};
+use quorate_model::seaweedfs::{Access, Copies, Missing, ObjectId, Placement, Step, missing, spare, undeleted};
 use tokio::time::sleep;
 
 use crate::Error;
-use crate::address::{LIMIT, volume_server, with_grpc};
-use crate::call::Server;
-use crate::index;
-use crate::messages::{
-    ConfigureVolume, Copied, CopyFile, Created, FilePiece, FileStatus, Nothing, ObjectRead, OneVolume, ReadObject,
-    VolumeCopy, VolumeInfo, VolumeStatus, WriteObject,
-};
+use crate::address::{LIMIT, with_grpc};
+use crate::messages::volume::{ConfigureVolume, Copied, VolumeCopy};
+use crate::messages::{Created, Nothing};
+use crate::replicas::Replicas;
+use crate::scrub::Findings;
 
-/// For a sign of progress of a copy; it comes every 128 MiB.
+/// A copy gives a sign of progress after so many bytes.
+const PROGRESS_EVERY: u64 = 128 << 20;
+/// For that sign, beside the time that a limit on the rate takes.
 const PROGRESS_MAX: Duration = Duration::from_secs(300);
-/// For one object to be read or written.
-const OBJECT_MAX: Duration = Duration::from_secs(60);
-/// An object that is being written is in all copies after this, or never.
-const UNDER_WAY: Duration = Duration::from_secs(1);
-/// Bytes of an offset in an index, where its server does not tell.
-const OFFSET_BYTES: u32 = 4;
+/// Between looks whether a copy whose caller has died is over, and how many there are at least.
+const ORPHAN_LOOK: Duration = Duration::from_secs(1);
+const ORPHAN_LOOKS_MIN: u64 = 10;
 
-/// Carries out one step, and says whether there was anything to do. A copy takes at most so many bytes a second; 0: as fast as it can.
-///
-/// # Errors
-/// A server refuses, or a copy lacks something. Then nothing was taken out of use that is needed.
-pub(crate) async fn carry_out(step: &Step, seen: &Topology, bytes_per_second: u64) -> Result<bool, Error> {
-    match step {
-        Step::Copy { volume, from, to, .. } => copy(seen, *volume, from, to, bytes_per_second).await?,
-        Step::Raise {
-            volume,
-            placement,
-            holders,
-            to,
-            ..
-        } => {
-            // First where it is: from here on it takes no writes until it has all copies, so that none can lack any.
-            for holder in holders {
-                configure(&volume_server(seen, holder).await?, *volume, *placement).await?;
+/// Of too many copies: who has one, who may do without, and whose objects count in any case.
+#[derive(Debug, Clone, Copy)]
+struct Surplus<'a> {
+    holders: &'a [String],
+    any_of: &'a [String],
+    valued: &'a [String],
+}
+
+impl Replicas<'_> {
+    /// Carries out one step, and says whether there was anything to do. Where it left a choice, it names the copy that was chosen afterwards.
+    ///
+    /// # Errors
+    /// A server refuses, or a copy lacks something. Then nothing was taken out of use that is needed.
+    pub(crate) async fn carry_out(&self, step: &mut Step) -> Result<bool, Error> {
+        match step {
+            Step::Copy { from, to, .. } => self.copy(from, to).await?,
+            Step::Raise {
+                placement, holders, to, ..
+            } => {
+                // First where it is: from here on it takes no writes until it has all copies, so that none can lack any.
+                for holder in &*holders {
+                    self.configure(holder, *placement).await?;
+                }
+                let source = holders.first().map_or("", String::as_str);
+                for target in to {
+                    self.copy(source, target).await?;
+                }
             }
-            let source = holders.first().map_or("", String::as_str);
-            for target in to {
-                copy(seen, *volume, source, target, bytes_per_second).await?;
+            Step::Reconcile { holders, .. } => return self.reconcile(holders).await,
+            Step::PutAside {
+                holders,
+                any_of,
+                valued,
+                ..
+            } => {
+                *any_of = self
+                    .put_aside(Surplus {
+                        holders,
+                        any_of,
+                        valued,
+                    })
+                    .await?;
+            }
+            Step::Replace { at, from, holders, .. } => {
+                let torn = std::slice::from_ref(at);
+                self.put_aside(Surplus {
+                    holders,
+                    any_of: torn,
+                    valued: holders,
+                })
+                .await?;
+                self.overwrite(from, at).await?;
+                self.compare(from, at).await?;
+            }
+            Step::Restore {
+                at, objects, holders, ..
+            } => self.restore(at, objects, holders).await?,
+        }
+        Ok(true)
+    }
+
+    async fn copy(&self, from: &str, to: &str) -> Result<(), Error> {
+        if self.is_present(to).await? {
+            return Err(Error::Present {
+                volume: self.volume,
+                at: to.to_owned(),
+            });
+        }
+        if !self.has_files(to).await? {
+            self.transfer(from, to).await?;
+        } else if !self.take_into_use(from, to).await? {
+            self.overwrite(from, to).await?;
+        }
+        self.compare(from, to).await
+    }
+
+    /// A server deletes its old files before it makes a copy, and the source may die meanwhile. So a copy that was put aside is used again,
+    /// unless it is torn or has missed a compaction. Says whether it was.
+    async fn take_into_use(&self, from: &str, aside: &str) -> Result<bool, Error> {
+        let revision = self.objects(from).await?.revision;
+        match self.mount(aside).await {
+            Err(Error::Refused { .. }) => return Ok(false),
+            mounted => mounted?,
+        }
+        let found = self.objects(aside).await;
+        if found
+            .as_ref()
+            .is_ok_and(|it| it.access == Access::Writable && it.revision == revision)
+        {
+            return Ok(true);
+        }
+        self.unmount(aside).await.and(found).map(|_| false)
+    }
+
+    /// The files that were put `aside` may have the last sound form of an object. So the source is read and restored first.
+    async fn overwrite(&self, source: &str, aside: &str) -> Result<(), Error> {
+        let Findings { corrupt, unindexed } = self.scrub(source).await?;
+        let objects = [corrupt, unindexed].concat();
+        if !objects.is_empty() {
+            let mut holders = self.seen.holders(self.volume);
+            holders.retain(|holder| holder != aside);
+            match Box::pin(self.restore(source, &objects, &holders)).await {
+                // No file has them, so none is worth keeping. A torn copy takes nothing, and was not tried.
+                Err(Error::Corrupt { .. }) if self.objects(source).await?.access != Access::Torn => {}
+                restored => restored?,
             }
         }
-        Step::Reconcile { volume, holders } => return reconcile(seen, *volume, holders, bytes_per_second).await,
-        Step::PutAside { .. } => put_aside(step, seen, bytes_per_second).await?,
+        self.transfer(source, aside).await
     }
-    Ok(true)
-}
 
-async fn copy(seen: &Topology, volume: VolumeId, from: &str, to: &str, bytes_per_second: u64) -> Result<(), Error> {
-    let (target, source) = (volume_server(seen, to).await?, with_grpc(seen, from));
-    let copy = VolumeCopy {
-        volume,
-        source,
-        bytes_per_second: i64::try_from(bytes_per_second).unwrap_or(i64::MAX),
-    };
-    let call = "/volume_server_pb.VolumeServer/VolumeCopy";
-    target.follow(call, copy, PROGRESS_MAX, |_: Copied| {}).await?;
-    // Places that were given out before may still be written to.
-    let whole = reconcile(seen, volume, &[from.to_owned(), to.to_owned()], bytes_per_second).await;
-    if whole.is_err() {
-        // Half a copy must not be read from.
-        tell(&target, "/volume_server_pb.VolumeServer/VolumeUnmount", volume).await?;
+    async fn transfer(&self, from: &str, to: &str) -> Result<(), Error> {
+        let copy = VolumeCopy {
+            volume: self.volume,
+            source: with_grpc(self.seen, from),
+            bytes_per_second: i64::try_from(self.bytes_per_second).unwrap_or(i64::MAX),
+        };
+        let limit =
+            PROGRESS_MAX + Duration::from_secs(PROGRESS_EVERY.checked_div(self.bytes_per_second).unwrap_or_default());
+        let call = "/volume_server_pb.VolumeServer/VolumeCopy";
+        self.server(to).await?.follow(call, copy, limit, |_: Copied| {}).await
     }
-    whole.map(drop)
-}
 
-async fn configure(server: &Server, volume: VolumeId, placement: Placement) -> Result<(), Error> {
-    let asked = ConfigureVolume {
-        volume,
-        replication: placement.to_string(),
-    };
-    let call = "/volume_server_pb.VolumeServer/VolumeConfigure";
-    let done: Created = server.ask(call, asked, LIMIT).await?;
-    if done.error.is_empty() {
-        return Ok(());
-    }
-    Err(Error::Refused {
-        address: server.address.clone(),
-        call: "VolumeConfigure",
-        reason: done.error,
-    })
-}
-
-/// Takes one of too many copies out of use, once the others have everything.
-async fn put_aside(step: &Step, seen: &Topology, bytes_per_second: u64) -> Result<(), Error> {
-    let Step::PutAside {
-        volume,
-        holders,
-        any_of,
-        valued,
-    } = step
-    else {
-        return Ok(());
-    };
-    let placement = seen.copies(*volume).next().map(|(_, _, volume)| volume.placement);
-    let wanted = placement.map_or(1, Placement::copies);
-    let found = copies(seen, *volume, holders).await?;
-    let Some(chosen) = spare(&found, wanted, any_of, valued) else {
-        return Ok(());
-    };
-    complete(seen, *volume, &chosen.first, bytes_per_second).await?;
-    let server = volume_server(seen, chosen.at).await?;
-    let call = "/volume_server_pb.VolumeServer/VolumeStatus";
-    let before: VolumeStatus = server.ask(call, OneVolume { volume: *volume }, LIMIT).await?;
-    // Servers that remember old places may still write to it. Nothing that they confirm may go out of use.
-    tell(&server, "/volume_server_pb.VolumeServer/VolumeMarkReadonly", *volume).await?;
-    let found = copies(seen, *volume, holders).await;
-    let only = [chosen.at.to_owned()];
-    let lacks = found.map(|found| spare(&found, wanted, &only, valued).map_or(0, |spare| spare.first.len()));
-    let whole = match lacks {
-        Ok(0) => return tell(&server, "/volume_server_pb.VolumeServer/VolumeUnmount", *volume).await,
-        Ok(objects) => Error::WrittenTo {
-            volume: *volume,
-            at: chosen.at.to_owned(),
-            objects,
-        },
-        Err(error) => error,
-    };
-    // An operator's own mark stays.
-    if !before.read_only {
-        tell(&server, "/volume_server_pb.VolumeServer/VolumeMarkWritable", *volume).await?;
-    }
-    Err(whole)
-}
-
-/// Gives each copy what it lacks of the others. Nothing is taken away.
-async fn reconcile(
-    seen: &Topology,
-    volume: VolumeId,
-    holders: &[String],
-    bytes_per_second: u64,
-) -> Result<bool, Error> {
-    let copies = settled(seen, volume, holders).await?;
-    let missing = missing(&copies);
-    complete(seen, volume, &missing, bytes_per_second).await?;
-    Ok(!missing.is_empty())
-}
-
-async fn complete(
-    seen: &Topology,
-    volume: VolumeId,
-    missing: &[Missing<'_>],
-    bytes_per_second: u64,
-) -> Result<(), Error> {
-    let mut servers = BTreeMap::new();
-    for holder in missing.iter().flat_map(|it| [it.at, it.from]).collect::<BTreeSet<_>>() {
-        servers.insert(holder, volume_server(seen, holder).await?);
-    }
-    for it in missing {
-        if let (Some(from), Some(to)) = (servers.get(it.from), servers.get(it.at)) {
-            let bytes = bring(volume, it, from, to).await?;
-            if bytes_per_second > 0 {
-                sleep(Duration::from_secs_f64(bytes as f64 / bytes_per_second as f64)).await;
-            }
+    /// A copy counts once it has all that its source has. Places that were given out before may still have been written to.
+    async fn compare(&self, from: &str, to: &str) -> Result<(), Error> {
+        match self.reconcile(&[from.to_owned(), to.to_owned()]).await {
+            Ok(_) => Ok(()),
+            // Half a copy must not be read from. But if the source is what failed, this one may be the last.
+            Err(error) if self.status(from).await.is_ok() => self.unmount(to).await.and(Err(error)),
+            Err(error) => Err(error),
         }
     }
-    Ok(())
-}
 
-/// Its size in bytes.
-async fn bring(volume: VolumeId, missing: &Missing<'_>, from: &Server, to: &Server) -> Result<usize, Error> {
-    let read = ReadObject {
-        volume,
-        offset: i64::try_from(missing.stored.offset).unwrap_or(i64::MAX),
-        size: missing.stored.size,
-    };
-    let call = "/volume_server_pb.VolumeServer/ReadNeedleBlob";
-    let ObjectRead { content } = from.ask(call, read, OBJECT_MAX).await?;
-    let bytes = content.len();
-    let write = WriteObject {
-        volume,
-        object: missing.object,
-        size: missing.stored.size,
-        content,
-    };
-    let call = "/volume_server_pb.VolumeServer/WriteNeedleBlob";
-    to.ask::<_, Nothing>(call, write, OBJECT_MAX).await?;
-    Ok(bytes)
-}
-
-/// A call that names a volume and nothing else.
-async fn tell(server: &Server, call: &'static str, volume: VolumeId) -> Result<(), Error> {
-    server
-        .ask::<_, Nothing>(call, OneVolume { volume }, LIMIT)
-        .await
-        .map(drop)
-}
-
-/// What the copies have. If they differ, without whatever was written a moment ago: it may be on its way to the others.
-pub(crate) async fn settled(seen: &Topology, volume: VolumeId, holders: &[String]) -> Result<Copies, Error> {
-    let before = copies(seen, volume, holders).await?;
-    if missing(&before).is_empty() {
-        return Ok(before);
+    /// Whether a server has the files of a copy with objects, in use or put aside.
+    async fn has_files(&self, at: &str) -> Result<bool, Error> {
+        Ok(!self.file(at, ".idx", 1, true).await?.content.is_empty())
     }
-    sleep(UNDER_WAY).await;
-    let mut now = copies(seen, volume, holders).await?;
-    for copy in now.values_mut() {
-        copy.live
-            .retain(|object, _| before.values().any(|before| before.live.contains_key(object)));
+
+    /// A server deletes the copy that it has before it makes another. And it goes on with one whose caller has died, so two would write
+    /// the same files.
+    async fn is_present(&self, at: &str) -> Result<bool, Error> {
+        // Such a copy ends at its next sign of progress. A note that is there for longer was left over.
+        let looks = ORPHAN_LOOKS_MIN + PROGRESS_EVERY.checked_div(self.bytes_per_second).unwrap_or_default();
+        for look in 0..looks {
+            if self.file(at, ".note", 1, true).await?.content.is_empty() {
+                // The note goes a moment before the copy is taken into use.
+                if look > 0 {
+                    return Ok(true);
+                }
+                break;
+            }
+            sleep(ORPHAN_LOOK).await;
+        }
+        match self.status(at).await {
+            Ok(_) => Ok(true),
+            Err(Error::Refused { reason, .. }) if reason.contains("not found") => Ok(false),
+            Err(error) => Err(error),
+        }
     }
-    Ok(now)
+
+    async fn configure(&self, at: &str, placement: Placement) -> Result<(), Error> {
+        let asked = ConfigureVolume {
+            volume: self.volume,
+            replication: placement.to_string(),
+        };
+        let (server, call) = (self.server(at).await?, "/volume_server_pb.VolumeServer/VolumeConfigure");
+        let Created { error } = server.ask(call, asked, LIMIT).await?;
+        server.accepted(call, error)
+    }
+
+    /// Takes one of too many copies out of use, once the others have everything. Says which.
+    async fn put_aside(&self, surplus: Surplus<'_>) -> Result<Vec<String>, Error> {
+        let found = self.needed(surplus).await?;
+        let Some(chosen) = spare(&found, self.wanted(), surplus.any_of, surplus.valued) else {
+            return Ok(Vec::new());
+        };
+        self.complete(&found, &chosen.first).await?;
+        let (at, only) = (chosen.at, [chosen.at.to_owned()]);
+        let was_read_only = self.status(at).await?.read_only;
+        // Servers that remember old places may still write to it. Nothing that they confirm may go out of use.
+        let Nothing {} = self
+            .ask(at, "/volume_server_pb.VolumeServer/VolumeMarkReadonly")
+            .await?;
+        let last = Surplus {
+            any_of: &only,
+            ..surplus
+        };
+        let lacks = self.needed(last).await.map(|found| self.first(&found, last).len());
+        let error = match lacks {
+            Ok(0) => return self.unmount(at).await.map(|()| only.to_vec()),
+            Ok(objects) => Error::WrittenTo {
+                volume: self.volume,
+                at: at.to_owned(),
+                objects,
+            },
+            Err(error) => error,
+        };
+        // An operator's own mark stays.
+        if !was_read_only {
+            let Nothing {} = self
+                .ask(at, "/volume_server_pb.VolumeServer/VolumeMarkWritable")
+                .await?;
+        }
+        Err(error)
+    }
+
+    /// The copies, without corrupt objects that would have to be brought before one can go.
+    async fn needed(&self, surplus: Surplus<'_>) -> Result<Copies, Error> {
+        let copies = self.copies(surplus.holders).await?;
+        self.without_corrupt(copies, |copies| self.first(copies, surplus)).await
+    }
+
+    fn first<'c>(&self, copies: &'c Copies, surplus: Surplus<'_>) -> Vec<Missing<'c>> {
+        spare(copies, self.wanted(), surplus.any_of, surplus.valued).map_or_else(Vec::new, |spare| spare.first)
+    }
+
+    fn wanted(&self) -> usize {
+        self.seen
+            .volume(self.volume)
+            .map_or(1, |volume| volume.placement.copies())
+    }
+
+    /// Gives each copy the objects and the deletions that it has missed.
+    async fn reconcile(&self, holders: &[String]) -> Result<bool, Error> {
+        let copies = self.settled(holders).await?;
+        let (missing, undeleted) = (missing(&copies), undeleted(&copies));
+        self.complete(&copies, &missing).await?;
+        for missed in &undeleted {
+            self.delete(missed).await?;
+        }
+        Ok(!missing.is_empty() || !undeleted.is_empty())
+    }
+
+    /// From the copies in use; what none of them has, from those that were put aside.
+    async fn restore(&self, at: &str, objects: &[ObjectId], holders: &[String]) -> Result<(), Error> {
+        let mut outcome = self.restore_from(at, objects, holders).await;
+        for other in self.seen.servers.keys().filter(|server| !holders.contains(server)) {
+            if !matches!(outcome, Err(Error::Corrupt { .. })) {
+                break;
+            }
+            if self.has_files(other).await? && !self.is_present(other).await? {
+                self.mount(other).await?;
+                outcome = self
+                    .restore_from(at, objects, &[holders, std::slice::from_ref(other)].concat())
+                    .await;
+                self.unmount(other).await?;
+            }
+        }
+        outcome
+    }
+
+    async fn restore_from(&self, at: &str, objects: &[ObjectId], holders: &[String]) -> Result<(), Error> {
+        let mut copies = self.copies(holders).await?;
+        if let Some(copy) = copies.get_mut(at) {
+            copy.live.retain(|object, _| !objects.contains(object));
+        }
+        let copies = self
+            .without_corrupt(copies, |copies| among(copies, at, objects))
+            .await?;
+        let found = among(&copies, at, objects);
+        self.complete(&copies, &found).await?;
+        let is_deleted = |object: &&ObjectId| copies.values().any(|copy| copy.deleted.contains(object));
+        match objects.len() - objects.iter().filter(is_deleted).count() - found.len() {
+            0 => Ok(()),
+            objects => Err(Error::Corrupt {
+                volume: self.volume,
+                objects,
+            }),
+        }
+    }
 }
 
-async fn copies(seen: &Topology, volume: VolumeId, holders: &[String]) -> Result<Copies, Error> {
-    let copy = async |holder: &String| Ok((holder.clone(), objects(seen, volume, holder).await?));
-    Ok(try_join_all(holders.iter().map(copy)).await?.into_iter().collect())
-}
-
-async fn objects(seen: &Topology, volume: VolumeId, at: &str) -> Result<Objects, Error> {
-    let server = volume_server(seen, at).await?;
-    let call = "/volume_server_pb.VolumeServer/ReadVolumeFileStatus";
-    let status: FileStatus = server.ask(call, OneVolume { volume }, LIMIT).await?;
-    let collection = seen.servers.get(at).and_then(|server| server.volumes.get(&volume));
-    let copied = seen.copies(volume).next().map(|(_, _, volume)| volume);
-    let file = CopyFile {
-        volume,
-        extension: ".idx".to_owned(),
-        revision: u32::MAX,
-        stop: i64::MAX as u64,
-        collection: collection
-            .or(copied)
-            .map(|volume| volume.collection.clone())
-            .unwrap_or_default(),
-    };
-    let mut log = Vec::new();
-    let call = "/volume_server_pb.VolumeServer/CopyFile";
-    server
-        .follow(call, file, LIMIT, |piece: FilePiece| log.extend(piece.content))
-        .await?;
-    let told = status
-        .info
-        .map(|info: VolumeInfo| info.offset_bytes)
-        .filter(|bytes| *bytes > 0);
-    let offset_bytes = usize::try_from(told.unwrap_or(OFFSET_BYTES)).unwrap_or_default();
-    index::objects(&log, offset_bytes).ok_or_else(|| Error::Index {
-        volume,
-        at: at.to_owned(),
-    })
+/// Those of `objects` that other copies could give to the one `at`.
+fn among<'c>(copies: &'c Copies, at: &str, objects: &[ObjectId]) -> Vec<Missing<'c>> {
+    let mut found = missing(copies);
+    found.retain(|it| it.at == at && objects.contains(&it.object));
+    found
 }

@@ -3,135 +3,126 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{join_all, ready};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use quorate_model::seaweedfs::{Topology, VolumeId};
 
 use crate::address::{grpc_address, with_grpc};
 use crate::call::Server;
-use crate::messages::{MarkReadOnly, Nothing, Ping, VolumeList, VolumeServerStatus};
+use crate::messages::master::{MarkReadOnly, VolumeList};
+use crate::messages::volume::VolumeServerStatus;
+use crate::messages::{Nothing, Ping};
 use crate::{Client, Error};
 
 /// For the answer to a ping. A server that is merely slow is asked again.
-const PING_MAX: Duration = Duration::from_millis(250);
-/// For what takes milliseconds.
-const LIMIT: Duration = Duration::from_secs(2);
+pub(crate) const PING_MAX: Duration = Duration::from_millis(250);
+/// For what takes milliseconds. Also for a ping whose miss is only told to people: they want to be sure, not quick.
+pub(crate) const LIMIT: Duration = Duration::from_secs(2);
 
-/// Connections that are kept from one ping to the next.
-#[derive(Debug, Default)]
-pub struct Lines(BTreeMap<String, Server>);
-
-impl Lines {
-    /// Asks every volume server. Those that gave an answer, with it.
-    async fn each<T, A>(&mut self, seen: &Topology, ask: impl Fn(Server) -> A) -> BTreeMap<String, T>
-    where
-        A: Future<Output = Option<T>>,
-    {
-        self.0.retain(|address, _| seen.servers.contains_key(address));
-        let asking = seen.servers.keys().map(|address| {
-            let known = self.0.get(address).cloned();
-            let target = grpc_address(&with_grpc(seen, address));
-            let ask = &ask;
-            async move {
-                let line = match known {
-                    Some(line) => line,
-                    None => dial(target.ok()?).await?,
-                };
-                Some((ask(line.clone()).await?, line))
-            }
-        });
-        let asking: Vec<_> = asking.collect();
-        let answered = join_all(asking).await;
-        let mut answers = BTreeMap::new();
-        for (address, answer) in seen.servers.keys().zip(answered) {
-            if let Some((answer, line)) = answer {
-                self.0.insert(address.clone(), line);
-                answers.insert(address.clone(), answer);
-            }
-        }
-        answers
-    }
-}
+/// Calls to the leading master at a time.
+const MARKED_AT_ONCE: usize = 64;
+const MASTER_PING: &str = "/master_pb.Seaweed/Ping";
 
 impl Client {
     /// The volume servers that do not answer.
-    pub async fn silent(&self, lines: &mut Lines, seen: &Topology) -> BTreeSet<String> {
+    pub async fn silent(&self, seen: &Topology) -> BTreeSet<String> {
         let call = "/volume_server_pb.VolumeServer/Ping";
-        let ask = |line| async move { answers(&line, call, Ping::default()).await.then_some(()) };
-        let answered = lines.each(seen, ask).await;
-        let silent = seen.servers.keys().filter(|server| !answered.contains_key(*server));
-        silent.cloned().collect()
+        let ask = async |server: &String| {
+            let answers = self.answering(&with_grpc(seen, server), call, PING_MAX).await.is_some();
+            (!answers).then(|| server.clone())
+        };
+        join_all(seen.servers.keys().map(ask))
+            .await
+            .into_iter()
+            .flatten()
+            .collect()
     }
 
     /// The room on the fullest disk of each volume server that answers: free bytes, and all.
-    pub async fn disks(&self, lines: &mut Lines, seen: &Topology) -> BTreeMap<String, (u64, u64)> {
+    pub async fn disks(&self, seen: &Topology) -> BTreeMap<String, (u64, u64)> {
         let call = "/volume_server_pb.VolumeServer/VolumeServerStatus";
-        let ask = |line: Server| async move {
-            let status: VolumeServerStatus = line.ask(call, Nothing {}, LIMIT).await.ok()?;
-            let disks = status.disks.iter().map(|disk| (disk.free, disk.all));
-            disks.min()
+        let ask = async |address: &String| {
+            let server = self.pool.volume_server(seen, address).await.ok()?;
+            let status: VolumeServerStatus = server.ask(call, Nothing {}, LIMIT).await.ok()?;
+            Some((
+                address.clone(),
+                status.disks.iter().map(|disk| (disk.free, disk.all)).min()?,
+            ))
         };
-        lines.each(seen, ask).await
+        join_all(seen.servers.keys().map(ask))
+            .await
+            .into_iter()
+            .flatten()
+            .collect()
     }
 
     /// The masters that do not answer.
     pub async fn masters_silent(&self) -> BTreeSet<String> {
         let ask = async |master: &String| {
-            let line = dial(grpc_address(master).ok()?).await?;
-            answers(&line, "/master_pb.Seaweed/Ping", Ping::default())
+            self.answering(master, MASTER_PING, LIMIT)
                 .await
-                .then_some(())
+                .is_none()
+                .then(|| master.clone())
         };
-        let answered = join_all(self.masters.iter().map(ask)).await;
-        let all = self.masters.iter().zip(answered);
-        all.filter(|(_, answered)| answered.is_none())
-            .map(|(master, _)| master.clone())
+        join_all(self.masters.iter().map(ask))
+            .await
+            .into_iter()
+            .flatten()
             .collect()
     }
 
     /// Whether most of the masters do not reach a volume server either.
     pub async fn masters_miss(&self, server: &str, seen: &Topology) -> bool {
-        let target = with_grpc(seen, server);
         let ask = async |master: &String| {
-            let Ok(address) = grpc_address(master) else {
-                return false;
-            };
-            let Some(master) = dial(address).await else {
+            // A master that is away itself is no witness.
+            let Some(master) = self.answering(master, MASTER_PING, PING_MAX).await else {
                 return false;
             };
             let ping = Ping {
-                target: target.clone(),
+                target: with_grpc(seen, server),
                 kind: "volumeServer".to_owned(),
             };
-            // A master that is away itself is no witness.
-            answers(&master, "/master_pb.Seaweed/Ping", Ping::default()).await
-                && !answers(&master, "/master_pb.Seaweed/Ping", ping).await
+            master.ask::<_, Nothing>(MASTER_PING, ping, PING_MAX).await.is_err()
         };
         let missing = join_all(self.masters.iter().map(ask)).await;
         missing.iter().filter(|misses| **misses).count() * 2 > self.masters.len()
     }
 
-    /// Lets the masters give out no places in these volumes, each named with a server that has it. It ends by itself some seconds after that server
-    /// has spoken, so it is repeated as long as it shall last.
+    /// A server if it answers a ping, whatever the answer: one that refuses lives. `address`: `host:port` or `host:port.grpcport`.
+    pub(crate) async fn answering(&self, address: &str, call: &'static str, limit: Duration) -> Option<Server> {
+        let dialling = self.pool.server(grpc_address(address).ok()?);
+        let server = tokio::time::timeout(limit, dialling).await.ok()?.ok()?;
+        let answer = server.ask::<_, Nothing>(call, Ping::default(), limit).await;
+        matches!(answer, Ok(_) | Err(Error::Refused { .. })).then_some(server)
+    }
+
+    /// Lets the masters give out no places in the `withheld` volumes, each named with a server that has it, and again in the `released` ones.
+    ///
+    /// Some versions lift a mark when a server speaks, and a new leader knows none: so it is repeated. 4.18 never lifts one (decision 0053).
     ///
     /// # Errors
     /// No master leads or answers.
-    pub async fn withhold(&self, volumes: &BTreeMap<VolumeId, String>) -> Result<(), Error> {
+    pub async fn fence(
+        &self,
+        withheld: &BTreeMap<VolumeId, String>,
+        released: &BTreeSet<VolumeId>,
+    ) -> Result<(), Error> {
         let leader = self.leader().await?;
         let list: VolumeList = leader.ask("/master_pb.Seaweed/VolumeList", Nothing {}, LIMIT).await?;
         let centers = list.topology.into_iter().flat_map(|topology| topology.centers);
         let nodes = centers.flat_map(|center| center.racks).flat_map(|rack| rack.nodes);
         let mut marks = Vec::new();
         for node in nodes {
-            let address = if node.address.is_empty() {
-                &node.id
-            } else {
-                &node.address
-            };
+            let address = node.address();
             let Some((host, port)) = address.rsplit_once(':') else {
                 continue;
             };
             let own = node.disks.values().flat_map(|disk| &disk.volumes);
-            for volume in own.filter(|volume| volumes.get(&volume.id) == Some(address)) {
+            for volume in own {
+                let read_only = withheld.get(&volume.id) == Some(address);
+                if !read_only && !released.contains(&volume.id) {
+                    continue;
+                }
                 marks.push(MarkReadOnly {
                     ip: host.to_owned(),
                     port: port.parse().unwrap_or_default(),
@@ -141,33 +132,16 @@ impl Client {
                     version: volume.version,
                     ttl: volume.ttl,
                     disk_type: volume.disk_type.clone(),
-                    read_only: true,
+                    read_only,
                 });
             }
         }
         let call = "/master_pb.Seaweed/VolumeMarkReadonly";
-        let marked = join_all(
-            marks
-                .into_iter()
-                .map(|mark| leader.ask::<_, Nothing>(call, mark, LIMIT)),
-        )
-        .await;
-        marked.into_iter().try_for_each(|marked| marked.map(drop))
-    }
-}
-
-/// `address`: `host:port` for gRPC.
-pub(crate) async fn dial(address: String) -> Option<Server> {
-    let dialled = tokio::time::timeout(PING_MAX, Server::dial(address));
-    dialled.await.ok()?.ok()
-}
-
-/// Whatever the answer: one that refuses lives.
-pub(crate) async fn answers(line: &Server, call: &'static str, ping: Ping) -> bool {
-    let pings_itself = ping.target.is_empty();
-    match line.ask::<_, Nothing>(call, ping, PING_MAX).await {
-        Ok(_) => true,
-        Err(Error::Refused { .. }) => pings_itself,
-        Err(_) => false,
+        // Writes wait for the first kind.
+        marks.sort_by_key(|mark| !mark.read_only);
+        let marked = stream::iter(marks)
+            .map(|mark| leader.ask(call, mark, LIMIT))
+            .buffer_unordered(MARKED_AT_ONCE);
+        marked.try_for_each(|Nothing {}| ready(Ok(()))).await
     }
 }

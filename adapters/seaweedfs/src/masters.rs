@@ -1,0 +1,158 @@
+//! The masters: who leads, their scripts, new volumes and the ids of those.
+
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use quorate_model::seaweedfs::{Growth, Topology, VolumeId};
+use serde::Deserialize;
+
+use crate::address::{LIMIT, grpc_address, http_address};
+use crate::call::Server;
+use crate::messages::Nothing;
+use crate::messages::master::{Grow, LookupVolume, MasterConfiguration};
+use crate::messages::volume::{AllocateVolume, DeleteVolume};
+use crate::{Client, Error};
+
+/// For a master to say who leads.
+const ANSWER_MAX: Duration = Duration::from_secs(2);
+/// For a server to tell the masters of a new volume.
+const HEARD_WITHIN: Duration = Duration::from_millis(200);
+/// Of the empty volume whose id the masters learn. No bucket can have this name.
+const PLACEHOLDER: &str = "quorate_placeholder";
+/// The format of volumes since 2018.
+const VERSION: u32 = 3;
+
+/// `GET /cluster/status`.
+#[derive(Debug, Deserialize)]
+struct ClusterStatus {
+    #[serde(default, rename = "MaxVolumeId")]
+    highest: VolumeId,
+}
+
+impl Client {
+    pub(crate) async fn leader(&self) -> Result<Server, Error> {
+        Ok(self.leading().await?.0)
+    }
+
+    /// All masters are asked at once, since any may hang. The first that names itself counts; else the one that another has named.
+    async fn leading(&self) -> Result<(Server, MasterConfiguration), Error> {
+        let mut asking: FuturesUnordered<_> = self.masters.iter().map(|master| self.configuration(master)).collect();
+        let (mut named, mut why) = (None, Vec::new());
+        while let Some(answer) = asking.next().await {
+            match answer {
+                Ok((master, said)) if grpc_address(&said.leader).is_ok_and(|it| it == master.address) => {
+                    return Ok((master, said));
+                }
+                Ok((master, said)) if said.leader.is_empty() => why.push(format!("{} knows no leader", master.address)),
+                Ok((_, said)) => named = Some(said.leader),
+                Err(error) => why.push(error.with_cause()),
+            }
+        }
+        why.sort_unstable();
+        match named {
+            Some(leader) => self.configuration(&leader).await,
+            None => Err(Error::NoLeader(why.join("; "))),
+        }
+    }
+
+    async fn configuration(&self, master: &str) -> Result<(Server, MasterConfiguration), Error> {
+        let master = self.pool.server(grpc_address(master)?).await?;
+        let said = master
+            .ask("/master_pb.Seaweed/GetMasterConfiguration", Nothing {}, ANSWER_MAX)
+            .await?;
+        Ok((master, said))
+    }
+
+    /// The commands that the leading master runs every few minutes, one a line. SeaweedFS 3 does not tell.
+    ///
+    /// # Errors
+    /// No master leads or answers.
+    pub async fn scripts(&self) -> Result<String, Error> {
+        Ok(self.leading().await?.1.scripts)
+    }
+
+    /// Whether the leading master was elected less than 15 s ago. It then says so when it is asked for a volume that it does not know.
+    pub async fn is_warming_up(&self) -> bool {
+        let Ok(leader) = self.leader().await else { return false };
+        let unknown = LookupVolume {
+            volumes: vec![VolumeId::MAX.to_string()],
+        };
+        let answer = leader
+            .ask::<_, Nothing>("/master_pb.Seaweed/LookupVolume", unknown, ANSWER_MAX)
+            .await;
+        matches!(answer, Err(Error::Refused { reason, .. }) if reason.contains("warming up"))
+    }
+
+    /// Has the masters make an empty volume.
+    ///
+    /// # Errors
+    /// No master leads or answers, or it refuses.
+    pub async fn grow(&self, growth: &Growth, seen: &Topology) -> Result<(), Error> {
+        let place = seen.servers.get(&growth.at).map(|server| &server.place);
+        let (center, rack) = place.map(|it| (it.center.clone(), it.rack.clone())).unwrap_or_default();
+        let asked = Grow {
+            count: 1,
+            replication: growth.placement.to_string(),
+            collection: growth.collection.clone(),
+            center,
+            rack,
+            server: growth.at.clone(),
+        };
+        let call = "/master_pb.Seaweed/VolumeGrow";
+        self.leader().await?.ask(call, asked, LIMIT).await.map(|Nothing {}| ())
+    }
+
+    /// The highest volume id that the leading master knows to be used. Only HTTP tells.
+    ///
+    /// # Errors
+    /// No master leads or answers.
+    pub async fn highest_id(&self) -> Result<VolumeId, Error> {
+        let url = format!(
+            "http://{}/cluster/status",
+            http_address(&self.leading().await?.1.leader)
+        );
+        let ask = async {
+            let http = reqwest::Client::builder()
+                .no_proxy()
+                .tls_certs_only([])
+                .timeout(ANSWER_MAX)
+                .build()?;
+            http.get(url)
+                .send()
+                .await?
+                .error_for_status()?
+                .json::<ClusterStatus>()
+                .await
+        };
+        Ok(ask.await.map_err(Error::Status)?.highest)
+    }
+
+    /// Makes the masters give out higher ids than this one only. They take the highest that any server reports, so a server has an empty
+    /// volume of that id for a moment (decision 0054).
+    ///
+    /// # Errors
+    /// The server refuses.
+    pub async fn skip_ids(&self, seen: &Topology, at: &str, volume: VolumeId) -> Result<(), Error> {
+        let server = self.pool.volume_server(seen, at).await?;
+        let placeholder = AllocateVolume {
+            volume,
+            collection: PLACEHOLDER.to_owned(),
+            replication: "000".to_owned(),
+            version: VERSION,
+        };
+        let Nothing {} = server
+            .ask("/volume_server_pb.VolumeServer/AllocateVolume", placeholder, LIMIT)
+            .await?;
+        // Sent at once, its deletion could overtake the news of it.
+        tokio::time::sleep(HEARD_WITHIN).await;
+        let empty = DeleteVolume {
+            volume,
+            only_empty: true,
+        };
+        server
+            .ask("/volume_server_pb.VolumeServer/VolumeDelete", empty, LIMIT)
+            .await
+            .map(|Nothing {}| ())
+    }
+}

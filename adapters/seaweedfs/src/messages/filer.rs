@@ -1,0 +1,71 @@
+//! From `filer.proto`.
+
+use prost::Message;
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct FilerConfiguration {
+    /// The folder with all buckets.
+    #[prost(string, tag = "5")]
+    pub(crate) buckets: String,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Lookup {
+    #[prost(string, tag = "1")]
+    pub(crate) folder: String,
+    #[prost(string, tag = "2")]
+    pub(crate) name: String,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct LookedUp {
+    #[prost(message, optional, tag = "1")]
+    pub(crate) entry: Option<Entry>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Entry {
+    #[prost(string, tag = "1")]
+    pub(crate) name: String,
+    #[prost(message, optional, tag = "4")]
+    pub(crate) attributes: Option<Attributes>,
+    /// Of small files; others are in volumes.
+    #[prost(bytes = "vec", tag = "9")]
+    pub(crate) content: Vec<u8>,
+}
+
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct Attributes {
+    #[prost(uint64, tag = "1")]
+    pub(crate) size: u64,
+    #[prost(int64, tag = "2")]
+    pub(crate) modified: i64,
+    #[prost(uint32, tag = "3")]
+    pub(crate) mode: u32,
+    #[prost(int64, tag = "6")]
+    pub(crate) created: i64,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct CreateEntry {
+    #[prost(string, tag = "1")]
+    pub(crate) folder: String,
+    #[prost(message, optional, tag = "2")]
+    pub(crate) entry: Option<Entry>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Assign {
+    #[prost(int32, tag = "1")]
+    pub(crate) count: i32,
+    #[prost(string, tag = "6")]
+    pub(crate) path: String,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Assigned {
+    #[prost(string, tag = "7")]
+    pub(crate) replication: String,
+    #[prost(string, tag = "8")]
+    pub(crate) error: String,
+}

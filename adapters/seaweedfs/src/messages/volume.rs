@@ -1,0 +1,185 @@
+//! From `volume_server.proto`.
+
+use prost::Message;
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct VolumeCopy {
+    #[prost(uint32, tag = "1")]
+    pub(crate) volume: u32,
+    #[prost(string, tag = "5")]
+    pub(crate) source: String,
+    #[prost(int64, tag = "7")]
+    pub(crate) bytes_per_second: i64,
+}
+
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct Copied {
+    #[prost(int64, tag = "2")]
+    pub(crate) bytes: i64,
+}
+
+/// `VolumeUnmount` and `ReadVolumeFileStatus`.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct OneVolume {
+    #[prost(uint32, tag = "1")]
+    pub(crate) volume: u32,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct FileStatus {
+    /// In bytes.
+    #[prost(uint64, tag = "5")]
+    pub(crate) data_size: u64,
+    #[prost(uint32, tag = "7")]
+    pub(crate) revision: u32,
+    #[prost(message, optional, tag = "10")]
+    pub(crate) info: Option<VolumeInfo>,
+}
+
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct VolumeInfo {
+    #[prost(uint32, tag = "2")]
+    pub(crate) version: u32,
+    #[prost(uint32, tag = "4")]
+    pub(crate) offset_bytes: u32,
+    /// Marked so for good.
+    #[prost(bool, tag = "7")]
+    pub(crate) read_only: bool,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct CopyFile {
+    #[prost(uint32, tag = "1")]
+    pub(crate) volume: u32,
+    #[prost(string, tag = "2")]
+    pub(crate) extension: String,
+    /// `u32::MAX`: any.
+    #[prost(uint32, tag = "3")]
+    pub(crate) revision: u32,
+    #[prost(uint64, tag = "4")]
+    pub(crate) stop: u64,
+    #[prost(string, tag = "5")]
+    pub(crate) collection: String,
+    /// Meant for shards: the file is found by its name, without a volume that is in use.
+    #[prost(bool, tag = "6")]
+    pub(crate) by_name: bool,
+    #[prost(bool, tag = "7")]
+    pub(crate) may_lack: bool,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct FilePiece {
+    #[prost(bytes = "vec", tag = "1")]
+    pub(crate) content: Vec<u8>,
+}
+
+/// `ReadNeedleMeta`; `VolumeNeedleStatus` needs no place.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct OneObject {
+    #[prost(uint32, tag = "1")]
+    pub(crate) volume: u32,
+    #[prost(uint64, tag = "2")]
+    pub(crate) object: u64,
+    #[prost(int64, tag = "3")]
+    pub(crate) offset: i64,
+    #[prost(int32, tag = "4")]
+    pub(crate) size: i32,
+}
+
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct ObjectStatus {
+    /// As the data file has it, whatever the index says.
+    #[prost(uint64, tag = "1")]
+    pub(crate) object: u64,
+}
+
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct ObjectMeta {
+    /// The random part of its file id.
+    #[prost(uint32, tag = "1")]
+    pub(crate) cookie: u32,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Delete {
+    #[prost(string, repeated, tag = "1")]
+    pub(crate) file_ids: Vec<String>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct AllocateVolume {
+    #[prost(uint32, tag = "1")]
+    pub(crate) volume: u32,
+    #[prost(string, tag = "2")]
+    pub(crate) collection: String,
+    #[prost(string, tag = "4")]
+    pub(crate) replication: String,
+    #[prost(uint32, tag = "8")]
+    pub(crate) version: u32,
+}
+
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct DeleteVolume {
+    #[prost(uint32, tag = "1")]
+    pub(crate) volume: u32,
+    #[prost(bool, tag = "2")]
+    pub(crate) only_empty: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct ReadObject {
+    #[prost(uint32, tag = "1")]
+    pub(crate) volume: u32,
+    /// In bytes.
+    #[prost(int64, tag = "3")]
+    pub(crate) offset: i64,
+    #[prost(int32, tag = "4")]
+    pub(crate) size: i32,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct ObjectRead {
+    #[prost(bytes = "vec", tag = "1")]
+    pub(crate) content: Vec<u8>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct WriteObject {
+    #[prost(uint32, tag = "1")]
+    pub(crate) volume: u32,
+    #[prost(uint64, tag = "2")]
+    pub(crate) object: u64,
+    #[prost(int32, tag = "3")]
+    pub(crate) size: i32,
+    #[prost(bytes = "vec", tag = "4")]
+    pub(crate) content: Vec<u8>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct ConfigureVolume {
+    #[prost(uint32, tag = "1")]
+    pub(crate) volume: u32,
+    #[prost(string, tag = "2")]
+    pub(crate) replication: String,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct VolumeServerStatus {
+    #[prost(message, repeated, tag = "1")]
+    pub(crate) disks: Vec<DiskStatus>,
+}
+
+/// In bytes.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct DiskStatus {
+    #[prost(uint64, tag = "2")]
+    pub(crate) all: u64,
+    #[prost(uint64, tag = "4")]
+    pub(crate) free: u64,
+}
+
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct VolumeStatus {
+    #[prost(bool, tag = "1")]
+    pub(crate) read_only: bool,
+}

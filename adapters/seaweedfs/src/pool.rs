@@ -1,0 +1,91 @@
+//! Connections, kept from one call to the next.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use quorate_model::seaweedfs::Topology;
+use tokio::time::timeout;
+use tonic::transport::{Channel, Endpoint};
+
+use crate::address::{grpc_address, with_grpc};
+use crate::call::Server;
+use crate::{Error, Tls};
+
+/// For a connection, with its handshake.
+const DIAL_MAX: Duration = Duration::from_secs(2);
+/// Connections that are kept. Servers that have left for good are never called again, so theirs stay until then.
+const OPEN_MAX: usize = 4096;
+/// A connection is given up once calls have waited on it for so long in vain. A new handshake after each late ping would starve a busy machine.
+const SILENCE_MAX: Duration = Duration::from_secs(2);
+
+/// A connection, and how long calls have waited on it since its last answer.
+type Open = BTreeMap<String, (Channel, Duration)>;
+
+/// One connection to each server, shared by all clones.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Pool {
+    pub(crate) tls: Option<Arc<Tls>>,
+    open: Arc<Mutex<Open>>,
+}
+
+impl Pool {
+    /// `address`: `host:port` for gRPC.
+    pub(crate) async fn server(&self, address: String) -> Result<Server, Error> {
+        let known = self.open().get(&address).cloned();
+        let channel = match known {
+            Some((channel, _)) => channel,
+            None => self.dial(&address).await?,
+        };
+        Ok(Server::new(address, channel, self.clone()))
+    }
+
+    /// `address`: `host:port` as the topology has it.
+    pub(crate) async fn volume_server(&self, seen: &Topology, address: &str) -> Result<Server, Error> {
+        self.server(grpc_address(&with_grpc(seen, address))?).await
+    }
+
+    /// Notes how long a call has waited in vain; none if it got an answer. The machine may come back under another IP address, and the
+    /// old connection would never tell.
+    pub(crate) fn note(&self, address: &str, silence: Option<Duration>) {
+        let mut open = self.open();
+        let Some((_, waited)) = open.get_mut(address) else {
+            return;
+        };
+        *waited = silence.map_or(Duration::ZERO, |silence| waited.saturating_add(silence));
+        if *waited >= SILENCE_MAX {
+            open.remove(address);
+        }
+    }
+
+    async fn dial(&self, address: &str) -> Result<Channel, Error> {
+        let unreachable = |source| Error::Unreachable {
+            address: address.to_owned(),
+            source,
+        };
+        let scheme = if self.tls.is_some() { "https" } else { "http" };
+        let endpoint = Endpoint::from_shared(format!("{scheme}://{address}"));
+        let mut endpoint = endpoint
+            .map_err(|_| Error::Address(address.to_owned()))?
+            .connect_timeout(DIAL_MAX);
+        if let Some(tls) = &self.tls {
+            endpoint = endpoint.tls_config(tls.config()?).map_err(unreachable)?;
+        }
+        let dialled = timeout(DIAL_MAX, endpoint.connect()).await.map_err(|_| Error::Silent {
+            address: address.to_owned(),
+            call: "a new connection",
+            after: DIAL_MAX,
+        })?;
+        let channel = dialled.map_err(unreachable)?;
+        let mut open = self.open();
+        if open.len() >= OPEN_MAX {
+            open.clear();
+        }
+        open.insert(address.to_owned(), (channel.clone(), Duration::ZERO));
+        Ok(channel)
+    }
+
+    fn open(&self) -> MutexGuard<'_, Open> {
+        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

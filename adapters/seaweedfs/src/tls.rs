@@ -1,0 +1,58 @@
+//! Mutual TLS for gRPC, which carries every command and all names of objects (decision 0055).
+
+use std::fmt::Write as _;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use tonic::transport::{Certificate, ClientTlsConfig, Identity};
+
+use crate::Error;
+
+/// Sections of `security.toml` for those who listen.
+const SERVERS: [&str; 4] = ["master", "volume", "filer", "s3"];
+
+/// Whom servers are believed, and who we are for them. The files are read for each new connection.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Tls {
+    /// PEM of who signs the servers' certificates.
+    pub ca: PathBuf,
+    /// PEM of the certificate chain to show them.
+    pub cert: PathBuf,
+    /// PEM of its key.
+    pub key: PathBuf,
+    /// A name that every server's certificate has; none: it has the host at which the server is called.
+    pub name: Option<String>,
+}
+
+impl Tls {
+    pub(crate) fn config(&self) -> Result<ClientTlsConfig, Error> {
+        let read = |path: &PathBuf| {
+            fs::read(path).map_err(|source| Error::Certificate {
+                path: path.clone(),
+                source,
+            })
+        };
+        let config = ClientTlsConfig::new()
+            .ca_certificate(Certificate::from_pem(read(&self.ca)?))
+            .identity(Identity::from_pem(read(&self.cert)?, read(&self.key)?));
+        Ok(match &self.name {
+            Some(name) => config.domain_name(name),
+            None => config,
+        })
+    }
+}
+
+/// The content of `security.toml` for a server with these files. Only certificates with a common name in `callers` may call it: the same
+/// authority signs those of application pods.
+#[must_use]
+pub fn security(files: &Tls, callers: &[String]) -> String {
+    // A string of JSON is one of TOML.
+    let quoted = |path: &Path| serde_json::Value::from(path.to_string_lossy());
+    let pair = format!("cert = {}\nkey = {}\n", quoted(&files.cert), quoted(&files.key));
+    let callers = serde_json::Value::from(callers.join(","));
+    let mut text = format!("[grpc]\nca = {}\n\n[grpc.client]\n{pair}", quoted(&files.ca));
+    for server in SERVERS {
+        let _it_cannot_fail = write!(text, "\n[grpc.{server}]\n{pair}allowed_commonNames = {callers}\n");
+    }
+    text
+}
