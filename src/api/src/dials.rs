@@ -41,6 +41,11 @@ impl<P: Ord + Clone> Dials<P> {
         }
     }
 
+    /// Forgets all failures.
+    pub fn clear(&self) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).clear();
+    }
+
     /// The peers whose dials keep failing, with the last error.
     pub fn unreachable(&self, now: Moment) -> BTreeMap<P, String> {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);

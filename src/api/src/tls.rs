@@ -84,6 +84,8 @@ pub enum Role {
     Router,
     /// A Redis server. It is spoken to, and speaks to none of the others.
     Redis,
+    /// A master, volume server, filer or S3 gateway of SeaweedFS. These speak to each other only.
+    Seaweedfs,
 }
 
 impl Role {
@@ -95,6 +97,7 @@ impl Role {
             Self::Agent => "agent.quorate",
             Self::Router => "router.quorate",
             Self::Redis => "redis.quorate",
+            Self::Seaweedfs => "seaweedfs.quorate",
         }
     }
 

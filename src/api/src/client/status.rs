@@ -1,12 +1,15 @@
 //! Everything at a glance, from whoever sees most.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use reqwest::Method;
 
 use super::{Client, ClientError};
 use crate::rest::{ErrorBody, ErrorCode, StatusView};
+
+const SECOND_OPINION: Duration = Duration::from_secs(2);
 
 impl Client {
     /// Every cluster at a glance, from the leader if there is one.
@@ -38,11 +41,7 @@ impl Client {
         }
         if first.clusters.iter().any(|cluster| !cluster.quorum) {
             // Perhaps only this one is cut off, and the others have a leader.
-            let asked: Vec<_> = self
-                .bases
-                .iter()
-                .map(|base| self.once(base, &Method::GET, "/v1/status", None::<&()>))
-                .collect();
+            let asked: Vec<_> = self.bases.iter().map(|base| self.second_opinion(base)).collect();
             return Ok(join_all(asked)
                 .await
                 .into_iter()
@@ -57,12 +56,15 @@ impl Client {
             .map(|it| &it.api)
             .next();
         match leader {
-            Some(api) => Ok(self
-                .once(api, &Method::GET, "/v1/status", None::<&()>)
-                .await
-                .unwrap_or(first)),
+            Some(api) => Ok(self.second_opinion(api).await.unwrap_or(first)),
             None => Ok(first),
         }
+    }
+
+    /// There is an answer already, so a supervisor that hangs is not waited for long.
+    async fn second_opinion(&self, base: &str) -> Option<StatusView> {
+        let asked = self.once(base, &Method::GET, "/v1/status", None::<&()>);
+        tokio::time::timeout(SECOND_OPINION, asked).await.ok()?.ok()
     }
 
     /// The same as each supervisor that answers shows it, the leader's first: of Redis and SeaweedFS each remembers only what it mended
@@ -74,9 +76,7 @@ impl Client {
         let first = self.status().await?;
         let supervisors = first.clusters.iter().flat_map(|cluster| &cluster.supervisors);
         let apis: BTreeSet<&String> = supervisors.map(|supervisor| &supervisor.api).collect();
-        let asked = apis
-            .into_iter()
-            .map(|api| self.once(api, &Method::GET, "/v1/status", None::<&()>));
+        let asked = apis.into_iter().map(|api| self.second_opinion(api));
         let others = join_all(asked).await;
         Ok([first].into_iter().chain(others.into_iter().flatten()).collect())
     }

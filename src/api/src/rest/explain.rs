@@ -28,6 +28,12 @@ pub struct ExplainView {
     pub violations: Vec<ViolationView>,
     /// What would happen if the primary's machine were lost now.
     pub forecast: ForecastView,
+    /// The Redis Clusters, with their repairs and who would take over.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub redis: Vec<super::RedisStatus>,
+    /// SeaweedFS clusters: what is wrong, and which repairs wait.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub seaweedfs: Vec<super::SeaweedfsStatus>,
 }
 
 /// One justification.

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::SeverityView;
+use super::{HeldBackView, SeverityView};
 
 /// A Redis Cluster, as the answering supervisor sees it through all its nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -18,6 +18,12 @@ pub struct RedisStatus {
     pub troubles: Vec<TroubleView>,
     /// Whether it is mended without being asked.
     pub automatic: bool,
+    /// Whether the policy is `cache`: the data of a lost shard is given up, so that its slots are served.
+    #[serde(default)]
+    pub cache: bool,
+    /// Repairs that are not carried out yet, and what they wait for.
+    #[serde(default)]
+    pub held_back: Vec<HeldBackView>,
     /// What the answering supervisor has mended since it started, newest last.
     pub repairs: Vec<RepairView>,
     /// When it was looked at, in milliseconds since 1970.
@@ -35,6 +41,9 @@ pub struct RedisShardView {
     pub slots: String,
     /// `host:port` of its replicas that answer.
     pub replicas: Vec<String>,
+    /// `host:port` of the replica that would take over if the master died now; none means nobody.
+    #[serde(default)]
+    pub successor: Option<String>,
 }
 
 /// One thing that is wrong.

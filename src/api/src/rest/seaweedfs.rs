@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{RepairView, TroubleView};
+use super::{HeldBackView, RepairView, TroubleView};
 
 /// A SeaweedFS cluster, as its masters' leader told the answering supervisor.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -14,6 +14,12 @@ pub struct SeaweedfsStatus {
     pub servers: u32,
     /// Volumes, and those of them that have all their copies. None while no master leads or answers.
     pub volumes: Option<[u32; 2]>,
+    /// Each volume server that the masters hear.
+    #[serde(default)]
+    pub volume_servers: Vec<VolumeServerView>,
+    /// Repairs that wait, and for what.
+    #[serde(default)]
+    pub held_back: Vec<HeldBackView>,
     /// What is wrong, worst first.
     pub troubles: Vec<TroubleView>,
     /// Whether it is mended without being asked.
@@ -22,4 +28,21 @@ pub struct SeaweedfsStatus {
     pub repairs: Vec<RepairView>,
     /// When it was looked at, in milliseconds since 1970.
     pub at_unix_ms: u64,
+}
+
+/// A volume server.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct VolumeServerView {
+    /// `host:port`.
+    pub address: String,
+    /// Its data centre and rack, as `center/rack`.
+    pub rack: String,
+    /// False while it hangs.
+    pub answers: bool,
+    /// Volumes of which it has a copy.
+    pub volumes: u32,
+    /// Those of them that no other server has: they could not be read without it.
+    pub only_copies: u32,
+    /// Further volumes that it could take.
+    pub free: u64,
 }

@@ -86,6 +86,8 @@ pub enum PhaseView {
     Revoking,
     /// No write is acknowledged, for longer than the moment that a change takes: see the alarms, and what is held back.
     Blocked,
+    /// The epoch is open, and neither its primary nor all who may acknowledge are heard. If only the supervisors are cut off, writes go on.
+    Unknown,
     /// The primary is chosen and prepares.
     Elected,
     /// Clients are served.
@@ -230,6 +232,9 @@ pub struct RouterStatus {
 pub struct ForecastView {
     /// Who would take over; none means nobody.
     pub successor: Option<String>,
+    /// No successor is named only because the supervisors' disks may not take the entries of a failover.
+    #[serde(default)]
+    pub uncertain: bool,
     /// Transactions that it would have to apply first.
     pub backlog: u64,
     /// How long it would need for them, in milliseconds, as far as can be told.

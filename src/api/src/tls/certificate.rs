@@ -16,7 +16,13 @@ const RENEWAL_SUFFIX: &str = ".renews.quorate";
 /// Whoever gives a certificate longer than this means that it never ends.
 const ENDLESS_S: u64 = 100 * 365 * 86_400;
 
-const ROLES: [Role; 4] = [Role::Supervisor, Role::Agent, Role::Router, Role::Redis];
+const ROLES: [Role; 5] = [
+    Role::Supervisor,
+    Role::Agent,
+    Role::Router,
+    Role::Redis,
+    Role::Seaweedfs,
+];
 
 /// DNS name of a cluster in the certificates of its parts.
 #[must_use]

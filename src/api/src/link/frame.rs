@@ -1,0 +1,162 @@
+//! Sending and receiving one frame.
+
+use std::any::type_name;
+use std::io;
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use thiserror::Error;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+
+use crate::clock::Clock;
+use crate::log_limit::LogLimit;
+
+/// Longest frame in bytes. The largest honest frame (a report with every finding) is below 64 KiB.
+pub const FRAME_MAX: usize = 1024 * 1024;
+
+/// How often it is logged that frames are not understood.
+const NOT_UNDERSTOOD_EVERY: Duration = Duration::from_secs(60);
+
+/// Why a frame could not be sent or received.
+#[derive(Debug, Error)]
+pub enum LinkError {
+    /// The connection broke or ended.
+    #[error("the link broke")]
+    Io(#[source] io::Error),
+    /// The peer announced or we built a frame over the limit.
+    #[error("frame of {len} bytes is over the limit of {FRAME_MAX}")]
+    TooLong {
+        /// Its length.
+        len: usize,
+    },
+    /// The frame is not what the protocol expects here.
+    #[error("frame is not understood; peers of different versions? {0}")]
+    Malformed(String),
+}
+
+impl LinkError {
+    /// Whether the peer closed the connection in order or by a reset, rather than something else failing.
+    #[must_use]
+    pub fn is_closed(&self) -> bool {
+        matches!(self, Self::Io(error) if matches!(
+            error.kind(),
+            io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe
+        ))
+    }
+}
+
+/// A frame ready to be written, so that one encoding can go to several peers.
+///
+/// # Errors
+/// [`LinkError::TooLong`] if it exceeds [`FRAME_MAX`].
+pub fn encode<T: Serialize>(message: &T) -> Result<Vec<u8>, LinkError> {
+    let mut frame = vec![0; 4];
+    serde_json::to_writer(&mut frame, message).map_err(|error| LinkError::Malformed(error.to_string()))?;
+    let len = frame.len().saturating_sub(4);
+    match u32::try_from(len) {
+        Ok(prefix) if len <= FRAME_MAX => {
+            frame[..4].copy_from_slice(&prefix.to_be_bytes());
+            Ok(frame)
+        }
+        _ => Err(LinkError::TooLong { len }),
+    }
+}
+
+/// Sends one frame. Not cancel-safe: a dropped send leaves half a frame, so the link must then be dropped too.
+///
+/// # Errors
+/// If the link breaks or the frame is too long.
+pub async fn send<T: Serialize>(to: &mut (impl AsyncWrite + Unpin), message: &T) -> Result<(), LinkError> {
+    send_frame(to, &encode(message)?).await
+}
+
+/// Sends what [`encode`] has made; otherwise as [`send`].
+///
+/// # Errors
+/// If the link breaks.
+pub async fn send_frame(to: &mut (impl AsyncWrite + Unpin), frame: &[u8]) -> Result<(), LinkError> {
+    to.write_all(frame).await.map_err(LinkError::Io)?;
+    to.flush().await.map_err(LinkError::Io)
+}
+
+/// Receives one frame. Not cancel-safe: give each direction a task of its own, or drop the link with the future.
+///
+/// # Errors
+/// If the link breaks, the frame is too long, or it is not a `T`.
+pub async fn receive<T: DeserializeOwned>(from: &mut (impl AsyncRead + Unpin)) -> Result<T, LinkError> {
+    let len = from.read_u32().await.map_err(LinkError::Io)?;
+    let len = usize::try_from(len).unwrap_or(usize::MAX);
+    if len > FRAME_MAX {
+        return Err(LinkError::TooLong { len });
+    }
+    let mut frame = vec![0; len];
+    from.read_exact(&mut frame).await.map_err(LinkError::Io)?;
+    serde_json::from_slice(&frame).map_err(|error| LinkError::Malformed(error.to_string()))
+}
+
+/// As [`receive`], on a link that stands: a frame that is not understood is passed over. A peer of a newer version may say more than this
+/// one knows, and the rest of what it says must not be lost with the link. What has to be understood raises [`PROTOCOL`](super::PROTOCOL).
+///
+/// # Errors
+/// If the link breaks or a frame is too long.
+pub async fn receive_known<T: DeserializeOwned>(from: &mut (impl AsyncRead + Unpin)) -> Result<T, LinkError> {
+    static SAID: LazyLock<LogLimit<&str>> = LazyLock::new(|| LogLimit::new(NOT_UNDERSTOOD_EVERY));
+    loop {
+        match receive(from).await {
+            Err(LinkError::Malformed(why)) => {
+                if let Some(before) = SAID.due(type_name::<T>(), Clock.now()) {
+                    tracing::warn!(%why, before, "a frame is passed over: its sender is of another version");
+                }
+            }
+            known => return known,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_model::Epoch;
+
+    use super::*;
+    use crate::link::{FailsafeGrant, Hello, PROTOCOL, Peer};
+
+    #[tokio::test]
+    async fn frames_round_trip_and_limits_hold() {
+        let (mut a, mut b) = tokio::io::duplex(64);
+        let hello = Hello {
+            protocol: PROTOCOL,
+            cluster: "c".into(),
+            peer: Peer::Agent { node: "m1".into() },
+        };
+        let sent = hello.clone();
+        let sender = async { send(&mut a, &sent).await.unwrap() };
+        let ((), got) = tokio::join!(sender, receive::<Hello>(&mut b));
+        assert_eq!(got.unwrap(), hello);
+
+        a.write_u32(u32::MAX).await.unwrap();
+        assert!(matches!(receive::<Hello>(&mut b).await, Err(LinkError::TooLong { .. })));
+        a.write_all(&[0, 0, 0, 2, b'{', b'}']).await.unwrap();
+        assert!(matches!(receive::<Hello>(&mut b).await, Err(LinkError::Malformed(_))));
+        drop(a);
+        assert!(receive::<Hello>(&mut b).await.unwrap_err().is_closed());
+        assert!(matches!(encode(&"x".repeat(FRAME_MAX)), Err(LinkError::TooLong { .. })));
+    }
+
+    /// A router that did not know a new kind of frame ended its link and dialled for ever.
+    #[tokio::test]
+    async fn a_frame_of_a_newer_version_does_not_end_the_link() {
+        let (mut a, mut b) = tokio::io::duplex(1024);
+        let grant = FailsafeGrant {
+            epoch: Epoch(3),
+            seq: 1,
+            ttl_ms: 0,
+        };
+        send(&mut a, &serde_json::json!({"dance": {"steps": 7}})).await.unwrap();
+        send(&mut a, &grant).await.unwrap();
+        assert_eq!(receive_known::<FailsafeGrant>(&mut b).await.unwrap(), grant);
+        drop(a);
+        assert!(receive_known::<FailsafeGrant>(&mut b).await.unwrap_err().is_closed());
+    }
+}
