@@ -160,6 +160,7 @@ impl Shell {
 
     fn report(&mut self, mut report: AgentReport) {
         report.unreachable = self.peers.dials.unreachable(Clock.now());
+        self.gate.set_stuck(report.is_stuck());
         report.findings.extend(self.gate.refused_router());
         // Also while somebody has made it read-only by hand: that ends in a moment.
         let serves = matches!(report.progress, Progress::Serving { .. });

@@ -2,7 +2,6 @@
 
 use std::fmt::Write as _;
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::Router;
 use axum::http::StatusCode;
@@ -18,9 +17,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::mariadb::door::Gate;
 use crate::mariadb::rebuild::Donor;
-
-/// As for `quorate status`: what a server said before tells nothing any more.
-const STUCK_AFTER: Duration = Duration::from_secs(2);
 
 type Heard = watch::Receiver<Option<AgentReport>>;
 
@@ -55,11 +51,7 @@ pub(crate) async fn serve(
 /// restart would stop the writes.
 fn readiness(report: Option<&AgentReport>) -> (StatusCode, String) {
     match report {
-        Some(AgentReport {
-            server: ServerState::Running { age, .. },
-            probes,
-            ..
-        }) if probes.disk_stalled.max(*age) > STUCK_AFTER => {
+        Some(report) if report.is_stuck() => {
             let text = "the server does not answer, or its disk takes no writes\n";
             (StatusCode::SERVICE_UNAVAILABLE, text.to_owned())
         }
@@ -128,7 +120,7 @@ fn metrics(report: Option<&AgentReport>, gate: &Gate, donor: &Donor, tls: &Tls) 
             "Commits that wait for an acknowledgement.",
             facts.waiting_commits,
         );
-        if let Some(lag_ms) = facts.lag_ms.filter(|_| *age <= STUCK_AFTER) {
+        if let Some(lag_ms) = facts.lag_ms.filter(|_| *age <= AgentReport::STUCK_AFTER) {
             let name = "quorate_agent_lag_seconds";
             let (seconds, millis) = (lag_ms / 1000, lag_ms % 1000);
             let _infallible = writeln!(

@@ -75,6 +75,7 @@ struct Inner {
     next: u64,
     inside: HashMap<u64, Entry>,
     clients: usize,
+    stuck: bool,
 }
 
 #[derive(Debug)]
@@ -94,6 +95,7 @@ impl Gate {
                 next: 0,
                 inside: HashMap::new(),
                 clients: 0,
+                stuck: false,
             }),
             clients_until: AtomicU64::new(0),
             clients_max,
@@ -127,6 +129,11 @@ impl Gate {
         self.changes.send_replace(());
     }
 
+    /// A replica whose server is stuck takes no new readers. Without a quorum no route table tells the routers to avoid it.
+    pub(crate) fn set_stuck(&self, stuck: bool) {
+        self.lock().stuck = stuck;
+    }
+
     pub(crate) fn serve_until(&self, until: Moment) {
         self.clients_until.store(until.as_micros(), Ordering::Release);
     }
@@ -154,6 +161,13 @@ impl Gate {
         }
         verdict.map_err(|(code, why)| Refusal { code, epoch, why })?;
         let client = matches!(guest, Guest::Client { .. });
+        if client && inner.stuck && matches!(inner.door.state, DoorState::ReadOnly { .. }) {
+            return Err(Refusal {
+                code: RefusalCode::Busy,
+                epoch,
+                why: "this replica does not answer, or its disk takes no writes".to_owned(),
+            });
+        }
         if client && inner.clients >= self.clients_max {
             let why = format!(
                 "{} client connections are the limit (`door.connections_max`)",
