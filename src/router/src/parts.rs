@@ -30,6 +30,7 @@ use crate::core::room::Room;
 use crate::core::route::{Route, Routes};
 use crate::core::sealed;
 use crate::core::state_file::StateFile;
+use crate::mysql::auth::accounts::Accounts;
 use crate::mysql::auth::proxy_protocol::Proxies;
 use crate::mysql::door::Visitor;
 use crate::mysql::fleet::monitor::Monitor;
@@ -51,7 +52,6 @@ pub(crate) struct Parts {
     connections: Arc<Connections>,
     hold: Arc<Hold>,
     route: watch::Receiver<Route>,
-    /// One for everything that is dialled, so that TLS sessions are resumed.
     /// The router's certificate, which may be replaced or renewed.
     identity: Arc<Tls>,
     /// Everything but clients, until `stop`.
@@ -73,10 +73,13 @@ pub(crate) struct Parts {
     stopped: CancellationToken,
     /// Clients run here, everything else on the runtime that the router was started on.
     plane: Arc<Plane>,
+    /// One for everything that is dialled, so that TLS sessions are resumed.
     visitor: Arc<Visitor>,
     fleet: Arc<Fleet>,
     registry: Arc<Registry>,
     config: Live,
+    /// Once clients log in here.
+    accounts: OnceLock<Accounts>,
 }
 
 /// What the decisions begin with.
@@ -116,8 +119,10 @@ impl Parts {
                 config: live.clone(),
                 dials: Arc::default(),
                 refusals: Arc::default(),
+                closed: Arc::default(),
             }),
             identity: tls.clone(),
+            accounts: OnceLock::new(),
             tasks: TaskTracker::new(),
             outward: TaskTracker::new(),
             yielded: stop.child_token(),
@@ -206,7 +211,10 @@ impl Parts {
     /// Health, readiness and metrics.
     pub(crate) fn start_admin(&self, socket: TcpListener, tls: Arc<Tls>) {
         let admin = Admin {
+            dials: self.visitor.dials.clone(),
             refusals: self.visitor.refusals.clone(),
+            closed: self.visitor.closed.clone(),
+            accounts: self.accounts.get().cloned(),
             tls,
             routes: self.route.clone(),
             metrics: self.metrics.clone(),
@@ -349,7 +357,9 @@ impl Parts {
             stopping: &self.stopping,
             stopped: &self.stopped,
         };
-        Some(start(&config, service, files, &around))
+        let split = start(&config, service, files, &around);
+        self.accounts.get_or_init(|| split.front.accounts.clone());
+        Some(split)
     }
 
     /// Lets clients end, then ends them. Supervisors hear of this router until its last client is gone.

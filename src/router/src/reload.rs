@@ -1,6 +1,6 @@
 //! Takes up a changed configuration while serving.
 //!
-//! Limits, reads, pooling and the supervisors' addresses count from the moment of the change. Everything else is what the
+//! Limits, reads, pooling, the supervisors' addresses and `redis` but for its listeners count from the moment of the change. Everything else is what the
 //! router *is* or what it has opened; a change there is kept for the next start, and a start that takes over from the
 //! running process loses nothing.
 
@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use std::sync::Arc;
 
 use crate::Config;
-use crate::config::Live;
+use crate::config::{Live, RedisSide};
 
 /// Takes up changes until `stop`.
 pub(crate) async fn take_up(live: Live, mut changes: watch::Receiver<Config>, stop: CancellationToken) {
@@ -64,6 +64,7 @@ fn merged(present: &Config, wanted: Config) -> (Config, Vec<&'static str>) {
         redis,
         s3,
     } = wanted;
+    let listeners = |side: &RedisSide| (side.listen, side.cache);
     let fixed = [
         ("router", router != present.router),
         ("cluster", cluster != present.cluster),
@@ -77,10 +78,23 @@ fn merged(present: &Config, wanted: Config) -> (Config, Vec<&'static str>) {
         ("client_tls", client_tls != present.client_tls),
         ("server", server != present.server),
         ("local_infile", local_infile != present.local_infile),
-        ("redis", redis != present.redis),
+        ("redis", redis.is_some() != present.redis.is_some()),
+        (
+            "redis.listen, redis.cache",
+            redis
+                .as_ref()
+                .zip(present.redis.as_ref())
+                .is_some_and(|(a, b)| listeners(a) != listeners(b)),
+        ),
         ("s3", s3 != present.s3),
     ];
+    let redis = present.redis.as_ref().map(|present| RedisSide {
+        listen: present.listen,
+        cache: present.cache,
+        ..redis.unwrap_or_else(|| present.clone())
+    });
     let next = Config {
+        redis,
         supervisors,
         limits,
         reads,
@@ -114,5 +128,27 @@ mod tests {
             (wanted.limits, wanted.reads, wanted.pool)
         );
         assert_eq!((next.listen, next.threads), (present.listen, present.threads));
+    }
+
+    #[test]
+    fn of_redis_only_the_listeners_stay() {
+        let mut present: Config = serde_json::from_value(least()).unwrap();
+        let side = |node: &str, listen: &str| Some(RedisSide::usual(vec![node.to_owned()], listen.parse().unwrap()));
+        present.redis = side("a:1", "127.0.0.1:1");
+        let change = |redis| {
+            let (next, fixed) = merged(
+                &present,
+                Config {
+                    redis,
+                    ..present.clone()
+                },
+            );
+            (next.redis, fixed)
+        };
+        assert_eq!(
+            change(side("b:1", "127.0.0.1:2")),
+            (side("b:1", "127.0.0.1:1"), vec!["redis.listen, redis.cache"])
+        );
+        assert_eq!(change(None), (present.redis.clone(), vec!["redis"]));
     }
 }

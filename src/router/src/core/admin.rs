@@ -17,14 +17,18 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::core::metrics::Metrics;
-use crate::core::route::Route;
+use crate::core::route::{Route, why_not_passed, why_refused};
+use crate::mysql::auth::accounts::Accounts;
 
 /// What the handlers read.
 #[derive(Debug, Clone)]
 pub(crate) struct Admin {
     pub(crate) routes: watch::Receiver<Route>,
     pub(crate) metrics: Arc<Metrics>,
+    pub(crate) dials: Arc<Dials>,
     pub(crate) refusals: Arc<Dials>,
+    pub(crate) closed: Arc<Dials>,
+    pub(crate) accounts: Option<Accounts>,
     pub(crate) tls: Arc<Tls>,
     pub(crate) clock: Clock,
 }
@@ -43,10 +47,21 @@ impl Admin {
         if self.tls.is_revoked() {
             return Some("this router's certificate was revoked".to_owned());
         }
-        let (node, why) = self.refusals.unreachable(self.clock.now()).pop_first()?;
-        Some(format!(
-            "{node} refuses this router ({why}); does it reach the supervisors?"
-        ))
+        why_refused(&self.refusals)
+    }
+
+    /// Why writes wait, if so.
+    fn why_holding(&self, route: &Route) -> Option<String> {
+        let Some(primary) = route.writable() else {
+            return Some(route.why_closed(self.clock.now()));
+        };
+        let why = why_not_passed([&self.dials, &self.closed], &primary.node)?;
+        Some(format!("cannot connect to {} at {why}", primary.node))
+    }
+
+    /// Why logins fail, if so.
+    fn why_no_logins(&self) -> Option<String> {
+        Some(self.accounts.as_ref()?.why_unread()?.to_string())
     }
 
     /// Answers until `stop`.
@@ -63,12 +78,12 @@ impl Admin {
     }
 }
 
-/// Ready means: this router knows where to go, so it serves, or holds until it can. Whether a primary is open is in
+/// Ready means: this router knows where to go, so it serves, or holds until it can. Whether it reaches a primary is in
 /// the body only: applications that are taken out of service all at once because of a failover would be worse off.
 async fn ready(State(admin): State<Admin>) -> impl IntoResponse {
     let route = admin.routes.borrow().clone();
     let shut_out = admin.why_shut_out();
-    let (ready, open) = (route.is_known() && shut_out.is_none(), route.is_open());
+    let ready = route.is_known() && shut_out.is_none();
     let status = if ready {
         StatusCode::OK
     } else {
@@ -78,7 +93,9 @@ async fn ready(State(admin): State<Admin>) -> impl IntoResponse {
         ready,
         epoch: route.epoch().0,
         primary: route.writable().map(|primary| primary.node.to_string()),
-        why: shut_out.or_else(|| (!open).then(|| route.why_closed(admin.clock.now()))),
+        why: shut_out
+            .or_else(|| admin.why_holding(&route))
+            .or_else(|| admin.why_no_logins()),
     };
     (status, Json(body))
 }

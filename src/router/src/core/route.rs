@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_model::{Endpoint, Epoch, Moment, RouteTable};
+use quorate_api::clock::Clock;
+use quorate_api::dials::Dials;
+use quorate_model::{Endpoint, Epoch, Moment, NodeId, RouteTable};
 use tokio::sync::watch;
 
 /// What a connection is for.
@@ -103,4 +105,19 @@ impl Route {
 /// A duration in seconds with one decimal, for people.
 pub(crate) fn seconds(span: Duration) -> String {
     format!("{:.1} s", span.as_secs_f64())
+}
+
+/// For people: why dials of a node's door keep failing, by the first of these records that has it.
+pub(crate) fn why_not_passed(records: [&Dials; 2], node: &NodeId) -> Option<String> {
+    records
+        .into_iter()
+        .find_map(|dials| dials.unreachable(Clock.now()).remove(node))
+}
+
+/// For people: a door knows more than the supervisors have told this router, if one does.
+pub(crate) fn why_refused(refusals: &Dials) -> Option<String> {
+    let (node, why) = refusals.unreachable(Clock.now()).pop_first()?;
+    Some(format!(
+        "{node} refuses this router ({why}); does it reach the supervisors?"
+    ))
 }

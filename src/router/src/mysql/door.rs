@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use crate::config::Live;
 use crate::core::metrics::DoorFailure;
-use crate::core::route::Access;
+use crate::core::route::{Access, Route, why_refused};
 use crate::core::sealed::{self, Sealed};
 use crate::core::socket;
 
@@ -33,6 +33,8 @@ pub(crate) struct Visitor {
     pub(crate) dials: Arc<Dials>,
     /// Doors that know more than the supervisors have told this router.
     pub(crate) refusals: Arc<Dials>,
+    /// Doors that answer, and are not open for clients.
+    pub(crate) closed: Arc<Dials>,
 }
 
 /// What a connection is for.
@@ -85,6 +87,15 @@ pub(crate) enum DoorError {
 }
 
 impl DoorError {
+    /// Whether it says that this router cannot use the door, whatever the epoch. The supervisors are told of that.
+    const fn shuts_out(&self) -> bool {
+        match self {
+            Self::Refused { code, .. } => code.is_lasting(),
+            Self::OtherEpoch(_) => false,
+            Self::Connect(_) | Self::Name(_) | Self::Tls(_) | Self::Talk(_) | Self::TooSlow(_) => true,
+        }
+    }
+
     /// How it is counted.
     pub(crate) const fn kind(&self) -> DoorFailure {
         match self {
@@ -97,6 +108,11 @@ impl DoorError {
 }
 
 impl Visitor {
+    /// For people: why this router has no primary. The tier may have one that it has not heard of.
+    pub(crate) fn why_closed(&self, route: &Route) -> String {
+        why_refused(&self.refusals).unwrap_or_else(|| route.why_closed(Clock.now()))
+    }
+
     /// One attempt, for the router's own login. After it, the next byte is the server's greeting.
     pub(crate) async fn knock(&self, door: &Endpoint, epoch: Epoch, access: Access) -> Result<DoorStream, DoorError> {
         let errand = Errand::Login(access, LoginAs::Router);
@@ -139,10 +155,7 @@ impl Visitor {
         let passed = timeout(patience, passing)
             .await
             .unwrap_or(Err(DoorError::TooSlow(patience)));
-        let failure = passed
-            .as_ref()
-            .err()
-            .filter(|error| !matches!(error.kind(), DoorFailure::Refused));
+        let failure = passed.as_ref().err().filter(|error| error.shuts_out());
         self.dials.note(
             &door.node,
             failure.map(|error| format!("{}: {error}", door.door)),
@@ -153,6 +166,21 @@ impl Visitor {
             _ => None,
         };
         self.refusals.note(&door.node, refusal, Clock.now());
+        let is_closed = |error: &&DoorError| {
+            matches!(
+                error,
+                DoorError::Refused {
+                    code: RefusalCode::NotOpen,
+                    ..
+                }
+            )
+        };
+        let closed = passed.as_ref().err().filter(is_closed);
+        self.closed.note(
+            &door.node,
+            closed.map(|error| format!("{}: {error}", door.door)),
+            Clock.now(),
+        );
         passed
     }
 

@@ -21,6 +21,8 @@ pub(crate) async fn watch_doors(visitor: Arc<Visitor>, mut routes: watch::Receiv
     let mut doors = BTreeMap::new();
     loop {
         let route = routes.borrow_and_update().clone();
+        // The supervisors reach it again.
+        visitor.refusals.clear();
         // Of every table: the last open one may name only the primary that has died.
         let named = route.readable().iter().chain(route.leader());
         doors.extend(named.map(|door| (door.node.clone(), door.clone())));

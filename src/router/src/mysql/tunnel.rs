@@ -128,7 +128,7 @@ impl Tunnel {
                 limit: Refused::HoldFull,
                 text: format!(
                     "{}; {} connections wait already (`hold_max`)",
-                    self.routes.borrow().why_closed(self.clock.now()),
+                    self.visitor.why_closed(&self.routes.borrow()),
                     self.hold.max()
                 ),
             });
@@ -277,13 +277,13 @@ impl Tunnel {
                 format!("{} leads epoch {}, but {trouble}", primary.node, route.epoch())
             }
             (Some(primary), None) => format!("{} leads epoch {}, but is not reached", primary.node, route.epoch()),
-            (None, _) => route.why_closed(self.clock.now()),
+            (None, _) => self.visitor.why_closed(&route),
         };
         Refusal {
             code: Code::NoServer,
             limit: Refused::HoldExpired,
             text: format!(
-                "{why}; gave up after {}; see `quorate explain`",
+                "{why}; gave up after {}; see `quorate status`",
                 seconds(ticket.waited())
             ),
         }

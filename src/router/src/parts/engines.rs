@@ -15,7 +15,7 @@ impl Parts {
     /// The listeners for Redis clients, and who looks at the cluster.
     pub(crate) fn start_redis(&self, side: &RedisSide, files: Files, sockets: RedisSockets) {
         let redis = Redis::start(
-            side,
+            self.config.clone(),
             files,
             self.metrics.redis.clone(),
             &self.tasks,

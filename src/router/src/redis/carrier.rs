@@ -10,6 +10,7 @@ use tokio::io::AsyncReadExt as _;
 
 use super::dial::{Alone, Lost};
 use super::map::{Map, Node};
+use super::refused::Refused;
 use super::ticket::Ticket;
 use super::wire::outgoing::Outgoing;
 
@@ -32,6 +33,7 @@ pub(super) struct Carrier {
     pub(super) out: Outgoing,
     /// Asked and not answered, with the position of each request's first byte.
     pub(super) asked: VecDeque<(u64, Asked)>,
+    pub(super) refused: Refused,
     pub(super) pushed: u64,
     pub(super) written: u64,
     /// Since when an answer has been missing, as far as the beats tell.
@@ -50,6 +52,7 @@ impl Carrier {
             alone,
             out: Outgoing::default(),
             asked: VecDeque::new(),
+            refused: Refused::default(),
             pushed: 0,
             written: 0,
             silent: None,

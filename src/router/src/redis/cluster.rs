@@ -8,15 +8,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption, Guard};
-use quorate_redis::{AskError, Client, Peer, Tls};
+use quorate_redis::{AskError, Peer, Tls};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
+use super::access::Access;
 use super::commands::Commands;
 use super::map::{Map, Said};
 use super::metrics::RedisMetrics;
+use crate::config::Live;
 
 /// Between looks when nothing is the matter.
 const CALM: Duration = Duration::from_secs(1);
@@ -37,25 +39,48 @@ const WAIT_MAX: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct Cluster {
     map: ArcSwap<Map>,
+    /// Set together with the first map: before that nobody knows who "all masters" are.
     commands: ArcSwapOption<Commands>,
+    /// What new connections have learnt; it counts from the end of the look.
+    learnt: ArcSwapOption<Commands>,
     /// Looks are numbered: the last one that somebody wants, and the last one that is done.
     wanted: watch::Sender<u64>,
     done: watch::Sender<u64>,
     /// How its nodes are spoken to.
-    pub(crate) tls: Option<Tls>,
+    access: ArcSwap<Access>,
+    /// The router's settings as they are now.
+    pub(crate) config: Live,
     metrics: Arc<RedisMetrics>,
 }
 
 impl Cluster {
-    pub(crate) fn new(tls: Option<Tls>, metrics: Arc<RedisMetrics>) -> Arc<Self> {
+    pub(crate) fn new(config: Live, access: Access, metrics: Arc<RedisMetrics>) -> Arc<Self> {
         Arc::new(Self {
-            tls,
+            config,
+            access: ArcSwap::from_pointee(access),
             map: ArcSwap::default(),
             commands: ArcSwapOption::empty(),
+            learnt: ArcSwapOption::empty(),
             wanted: watch::Sender::new(1),
             done: watch::Sender::new(0),
             metrics,
         })
+    }
+
+    /// The router's own login and TLS settings.
+    pub(crate) fn access(&self) -> Arc<Access> {
+        self.access.load_full()
+    }
+
+    /// Replaces them for new connections.
+    pub(crate) fn set_access(&self, access: Access) {
+        self.access.store(Arc::new(access));
+        self.hint();
+    }
+
+    /// For the next connection to a node.
+    pub(crate) fn tls(&self) -> Option<Tls> {
+        self.access.load().tls.clone()
     }
 
     /// Who owns what.
@@ -63,7 +88,7 @@ impl Cluster {
         self.map.load()
     }
 
-    /// The servers' commands; none before the first server has answered.
+    /// The servers' commands; none before the first map is there.
     pub(crate) fn commands(&self) -> Guard<Option<Arc<Commands>>> {
         self.commands.load()
     }
@@ -94,8 +119,6 @@ impl Cluster {
 #[derive(Debug)]
 pub(crate) struct Watcher {
     cluster: Arc<Cluster>,
-    client: Client,
-    seeds: Vec<String>,
     /// Connections that nobody uses now.
     idle: BTreeMap<String, Known>,
     asking: JoinSet<Asked>,
@@ -108,6 +131,8 @@ pub(crate) struct Watcher {
 struct Known {
     peer: Peer,
     run: String,
+    /// With which it was opened.
+    access: Arc<Access>,
 }
 
 struct Asked {
@@ -117,11 +142,9 @@ struct Asked {
 }
 
 impl Watcher {
-    pub(crate) fn new(cluster: Arc<Cluster>, client: Client, seeds: Vec<String>) -> Self {
+    pub(crate) fn new(cluster: Arc<Cluster>) -> Self {
         Self {
             cluster,
-            client,
-            seeds,
             idle: BTreeMap::new(),
             asking: JoinSet::new(),
             busy: BTreeSet::new(),
@@ -147,14 +170,20 @@ impl Watcher {
 
     async fn look(&mut self) {
         self.round += 1;
+        // One at a time: a look over new connections only would be late.
+        let access = self.cluster.access();
+        let mut idle = self.idle.iter();
+        if let Some((outdated, _)) = idle.find(|(_, known)| !Arc::ptr_eq(&known.access, &access)) {
+            self.idle.remove(&outdated.clone());
+        }
         let targets = self.targets();
         let asked = targets.len();
         for address in targets {
             if self.busy.insert(address.clone()) {
                 let known = self.idle.remove(&address);
-                let (cluster, client, round) = (self.cluster.clone(), self.client.clone(), self.round);
+                let (cluster, round) = (self.cluster.clone(), self.round);
                 self.asking.spawn(async move {
-                    let answer = ask(&address, known, &client, &cluster).await;
+                    let answer = ask(&address, known, &cluster).await;
                     Asked { address, round, answer }
                 });
             }
@@ -178,9 +207,10 @@ impl Watcher {
                 .set(f64::from(u32::try_from(slots).unwrap_or_default()));
             self.cluster.map.store(Arc::new(map));
         }
+        self.cluster.commands.store(self.cluster.learnt.load_full());
     }
 
-    /// Masters first; of many each time others.
+    /// Masters first; of many each time others. While none of them answers, all of `redis.nodes` are asked too.
     fn targets(&self) -> Vec<String> {
         let map = self.cluster.map();
         let masters = map.masters().len().max(1);
@@ -189,8 +219,11 @@ impl Watcher {
         let rest = map.everybody().skip(map.masters().len());
         let known = nodes.chain(rest).map(|node| node.address.clone());
         let mut found: Vec<String> = Vec::new();
-        for address in known.chain(self.seeds.iter().cloned()) {
-            if found.len() < ASKED && !found.contains(&address) {
+        let config = self.cluster.config.load();
+        let seeds = config.redis.iter().flat_map(|side| &side.nodes);
+        let seeds = seeds.map(|address| (address.clone(), self.silent));
+        for (address, is_needed) in known.map(|address| (address, false)).chain(seeds) {
+            if (found.len() < ASKED || is_needed) && !found.contains(&address) {
                 found.push(address);
             }
         }
@@ -229,15 +262,10 @@ impl Watcher {
     }
 }
 
-async fn ask(
-    address: &str,
-    known: Option<Known>,
-    client: &Client,
-    cluster: &Cluster,
-) -> Result<(Known, Said), AskError> {
+async fn ask(address: &str, known: Option<Known>, cluster: &Cluster) -> Result<(Known, Said), AskError> {
     let mut known = match known {
         Some(known) => known,
-        None => connect(address, client, cluster).await?,
+        None => connect(address, cluster).await?,
     };
     let nodes = known.peer.nodes().await?;
     let said = Said {
@@ -248,17 +276,23 @@ async fn ask(
     Ok((known, said))
 }
 
-async fn connect(address: &str, client: &Client, cluster: &Cluster) -> Result<Known, AskError> {
-    let mut peer = client.peer(address).await?;
+async fn connect(address: &str, cluster: &Cluster) -> Result<Known, AskError> {
+    let access = cluster.access();
+    let mut peer = access.client.peer(address).await?;
     let about = peer.about().await?;
     // While versions are mixed, the one that knows more commands counts.
     let commands = Commands::new(peer.commands().await?, about.version);
     if cluster
-        .commands()
+        .learnt
+        .load()
         .as_ref()
         .is_none_or(|known| known.len() <= commands.len())
     {
-        cluster.commands.store(Some(Arc::new(commands)));
+        cluster.learnt.store(Some(Arc::new(commands)));
     }
-    Ok(Known { peer, run: about.run })
+    Ok(Known {
+        peer,
+        run: about.run,
+        access,
+    })
 }

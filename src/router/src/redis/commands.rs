@@ -66,6 +66,7 @@ pub(crate) enum Special {
     ReadWrite,
     /// Some key of some master.
     RandomKey,
+    /// `SCRIPT` and `FUNCTION`.
     Script,
     /// A single server says that it has no such thing.
     Cluster,
@@ -98,7 +99,7 @@ impl Special {
             b"wait" => Self::Wait,
             b"scan" => Self::Scan,
             b"randomkey" => Self::RandomKey,
-            b"script" => Self::Script,
+            b"script" | b"function" => Self::Script,
             b"cluster" => Self::Cluster,
             b"monitor" | b"sync" | b"psync" | b"replconf" | b"shutdown" | b"replicaof" | b"slaveof" | b"failover"
             | b"debug" | b"migrate" | b"restore-asking" | b"waitaof" | b"swapdb" | b"move" => Self::Refused,

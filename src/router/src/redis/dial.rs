@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 
 use super::map::Node;
 use super::wire::compose::{Protocol, command};
-use super::wire::frame::{Framer, text};
+use super::wire::frame::{Framer, is_error, text};
 use super::wire::socket::Socket;
 use super::wire::{Extent, Malformed};
 use crate::core::socket::{tune_door, tune_link};
@@ -85,6 +85,8 @@ pub(crate) struct Alone {
     pub(crate) framer: Framer,
     /// Replies that do not count: those of commands that are sent together with the next one.
     pub(crate) skip: u32,
+    /// The first error among those replies.
+    pub(crate) trouble: Option<Bytes>,
 }
 
 impl Alone {
@@ -113,6 +115,7 @@ impl Alone {
                 input: BytesMut::new(),
                 framer: Framer::default(),
                 skip: 0,
+                trouble: None,
             };
             alone.log_in(login).await?;
             Ok(alone)
@@ -171,6 +174,9 @@ impl Alone {
                     match self.skip.checked_sub(1) {
                         None => return Ok(reply),
                         Some(left) => self.skip = left,
+                    }
+                    if is_error(&reply) {
+                        self.trouble.get_or_insert(reply);
                     }
                     continue;
                 }

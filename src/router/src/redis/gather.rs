@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::{Bytes, BytesMut};
 use quorate_model::redis::Joins;
+use rand::seq::IteratorRandom as _;
 
 use super::replies::{Replies, Reply};
 use super::wire::compose;
@@ -73,10 +74,10 @@ impl Gather {
         let first = || parts.first().cloned().unwrap_or(compose::OK);
         let numbers = || parts.iter().filter_map(|part| integer(part));
         let number = match self.joins {
-            // Whoever has nothing says so with a reply that is none.
+            // Whoever has nothing says so with a reply that is none. By chance, for `RANDOMKEY`.
             Joins::One => {
-                let some = parts.iter().find(|part| !part.starts_with(b"-") && !is_nil(part));
-                return some.cloned().unwrap_or_else(first);
+                let some = parts.iter().filter(|part| !part.starts_with(b"-") && !is_nil(part));
+                return some.choose(&mut rand::rng()).cloned().unwrap_or_else(first);
             }
             _ if failed.is_some() => return failed.cloned().unwrap_or_default(),
             Joins::All | Joins::Special => return first(),

@@ -1,5 +1,10 @@
 //! Sends requests where they belong, and sees them through: one hub for all clients of a thread that have the same login.
 
+#![expect(
+    clippy::result_large_err,
+    reason = "a ticket is handed back; a box would cost an allocation"
+)]
+
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
@@ -21,7 +26,7 @@ use super::miss::Miss;
 use super::replicas::Replicas;
 use super::replies::{Replies, Reply};
 use super::scripts::Scripts;
-use super::ticket::{Again, Place, Recipient, Ticket};
+use super::ticket::{Again, Cause, Place, Recipient, Ticket};
 
 /// Between attempts for those who wait.
 const RETRY: Duration = Duration::from_millis(10);
@@ -226,9 +231,11 @@ impl Hub {
         let line = reply.bytes().get(1..).unwrap_or_default();
         let mut words = line.split(u8::is_ascii_whitespace);
         match words.next().unwrap_or_default() {
+            // The address is never followed: the next look says who owns the slot.
             b"MOVED" | b"READONLY" => {
                 self.metrics.redirected.increment(1);
-                self.park(ticket);
+                let is_lost = words.nth(1).is_some_and(|address| address.ends_with(b":0"));
+                self.park_for(ticket, if is_lost { Cause::AddressLost } else { Cause::NoMaster });
             }
             // A transaction cannot follow its keys one by one: it waits until the slot has moved.
             b"ASK" if ticket.before > 0 => self.park(ticket),
@@ -238,6 +245,8 @@ impl Hub {
                 self.ask(ticket, address.unwrap_or_default());
             }
             b"CLUSTERDOWN" | b"TRYAGAIN" | b"LOADING" | b"MASTERDOWN" => self.park(ticket),
+            // A store's writes wait in `refused.rs`.
+            b"NOREPLICAS" if ticket.miss.is_some() => self.park(ticket),
             b"NOSCRIPT" => match self.scripts.whole(&ticket.request) {
                 Some(request) => {
                     ticket.request = request;
@@ -324,7 +333,13 @@ impl Hub {
         self.park(ticket);
     }
 
-    fn park(&self, mut ticket: Ticket) {
+    fn park(&self, ticket: Ticket) {
+        self.park_for(ticket, Cause::NoMaster);
+    }
+
+    /// Lets a request wait; it is sent again after the next look at the cluster.
+    pub(super) fn park_for(&self, mut ticket: Ticket, cause: Cause) {
+        ticket.cause = cause;
         if let Some(miss) = ticket.miss {
             self.metrics.missed.increment(1);
             self.cluster.hint();
@@ -350,12 +365,9 @@ impl Hub {
         let now = self.clock.now();
         let all = std::mem::take(&mut *locked(&self.parked));
         for ticket in all {
-            if now >= ticket.until {
-                let missing = match ticket.place {
-                    Place::Slot(slot) | Place::Near(slot) => format!("no master serves slot {slot}"),
-                    Place::Anybody(_) | Place::Node(_) => "no master answers".to_owned(),
-                };
-                ticket.refuse(&format!("CLUSTERDOWN {missing}; `quorate status` says why"));
+            // A master that lacks a replica is asked once more: its own reply is passed on.
+            if now >= ticket.until && ticket.cause != Cause::NoReplica {
+                ticket.expire();
             } else if let (Place::Node(node), Recipient::Scan { shard, .. }) = (&ticket.place, &ticket.to)
                 && !self.cluster.map().has_process(node)
             {

@@ -6,6 +6,11 @@
 //!
 //! The hub makes the lines, and each asks it when its master is replaced or gone: that is why the two files know each other.
 
+#![expect(
+    clippy::result_large_err,
+    reason = "a ticket is handed back; a box would cost an allocation"
+)]
+
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -173,7 +178,8 @@ impl Line {
             std::mem::take(&mut flow.tickets)
         };
         hub.forget(&self);
-        if let Some(carrier) = carrier {
+        if let Some(mut carrier) = carrier {
+            carrier.refused.park(&hub, &VecDeque::new());
             for (start, asked) in carrier.asked {
                 hub.lost(asked.ticket, start < carrier.written, &why);
             }
@@ -189,7 +195,7 @@ impl Line {
 
     async fn open(&self, hub: &Hub) -> Result<Alone, Lost> {
         let patience = if self.lane.reads { REPLICA_SILENCE } else { SILENCE_MAX };
-        let mut alone = Alone::open(hub.cluster.tls.as_ref(), &self.node, &hub.login, patience).await?;
+        let mut alone = Alone::open(hub.cluster.tls().as_ref(), &self.node, &hub.login, patience).await?;
         if self.lane.reads {
             let allowed = timeout(patience, alone.ask(&READONLY)).await;
             allowed.unwrap_or(Err(Lost::Silent))?;
@@ -284,6 +290,7 @@ impl Line {
                 Extent::Whole(length) => length,
                 Extent::Missing(more) => {
                     carrier.alone.input.reserve(more);
+                    carrier.refused.park(hub, &carrier.asked);
                     return Ok(());
                 }
             };
@@ -310,17 +317,18 @@ impl Line {
             let replaced = carrier.replaced.is_some();
             if is_large(length) {
                 let reply = carrier.alone.input.split_to(length).freeze();
-                hub.judge(asked.ticket, Reply::Large(reply), &self.node, replaced);
+                carrier
+                    .refused
+                    .judge(hub, asked.ticket, Reply::Large(reply), &self.node, replaced);
                 continue;
             }
             let reply = carrier.alone.input.get(..length).unwrap_or_default();
-            match asked.trouble {
+            let reply = match asked.trouble {
                 // What a transaction was discarded for: a redirection, perhaps.
-                Some(trouble) if is_error(reply) => {
-                    hub.judge(asked.ticket, Reply::Large(trouble), &self.node, replaced);
-                }
-                _ => hub.judge(asked.ticket, Reply::Small(reply), &self.node, replaced),
-            }
+                Some(trouble) if is_error(reply) => Reply::Large(trouble),
+                _ => Reply::Small(reply),
+            };
+            carrier.refused.judge(hub, asked.ticket, reply, &self.node, replaced);
             carrier.alone.input.advance(length);
         }
     }

@@ -10,6 +10,7 @@
 //! same twice, is sent again; every other one is answered `-UNCERTAIN`; and nothing that a replaced master says is passed on.
 
 mod absent;
+mod access;
 mod carrier;
 mod cluster;
 mod commands;
@@ -22,6 +23,7 @@ mod line;
 mod map;
 pub(crate) mod metrics;
 mod miss;
+mod refused;
 mod replicas;
 mod replies;
 mod scan;
@@ -30,20 +32,19 @@ mod session;
 mod ticket;
 mod wire;
 
-use std::fs;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use quorate_api::clock::Clock;
-use quorate_redis::{Account, Client, Tls};
 use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::config::RedisSide;
+use crate::config::{Live, RedisSide};
 use crate::core::client_tls::ClientTls;
 use crate::core::listener::Slot;
 use crate::{Config, Error};
+use access::{Access, wrong};
 use cluster::{Cluster, Watcher};
 use entry::admit;
 use hub::Around;
@@ -64,12 +65,11 @@ pub(crate) struct Redis {
     stopped: CancellationToken,
 }
 
-/// What connections need, read once at the start so that a wrong path is told then.
+/// What connections need, read at the start so that a wrong path is told then.
 #[derive(Debug)]
 pub(crate) struct Files {
-    account: Account,
     /// Towards the nodes.
-    nodes: Option<Tls>,
+    access: Access,
     /// Towards clients.
     clients: Option<Arc<ClientTls>>,
 }
@@ -81,25 +81,9 @@ impl Files {
     /// If one cannot be used.
     pub(crate) fn load(config: &Config) -> Result<Option<Self>, Error> {
         let Some(side) = &config.redis else { return Ok(None) };
-        let wrong = |field: &str, problem: String| Error::Config {
-            field: field.to_owned(),
-            problem,
-        };
-        let read = |path| {
-            fs::read_to_string(path).map_err(|error| wrong("redis.password_file", format!("cannot be read: {error}")))
-        };
-        let password = side.password_file.as_ref().map(read).transpose()?;
-        let nodes = side.tls.as_ref().map(|tls| {
-            let own = tls.cert.as_deref().zip(tls.key.as_deref());
-            Tls::load(&tls.ca, own, tls.name.as_deref()).map_err(|error| wrong("redis.tls", error.to_string()))
-        });
         let clients = config.client_tls.as_ref().map(ClientTls::load).transpose();
         Ok(Some(Self {
-            account: Account {
-                user: side.user.clone(),
-                password: password.map(|text| text.trim_end_matches(['\r', '\n']).to_owned()),
-            },
-            nodes: nodes.transpose()?,
+            access: Access::load(side)?,
             clients: clients
                 .map_err(|error| wrong("client_tls", error.to_string()))?
                 .map(Arc::new),
@@ -110,17 +94,17 @@ impl Files {
 impl Redis {
     /// Begins to look at the cluster.
     pub(crate) fn start(
-        side: &RedisSide,
+        config: Live,
         files: Files,
         metrics: Arc<RedisMetrics>,
         tasks: &TaskTracker,
         [stop, stopping, stopped]: [&CancellationToken; 3],
     ) -> Arc<Self> {
-        let cluster = Cluster::new(files.nodes.clone(), metrics.clone());
-        let client = Client::new(files.account).encrypted(files.nodes);
-        let watcher = Watcher::new(cluster.clone(), client.clone(), side.nodes.clone());
+        let cluster = Cluster::new(config, files.access, metrics.clone());
+        let watcher = Watcher::new(cluster.clone());
         let replicas = Arc::new(Replicas::default());
-        tasks.spawn(replicas.clone().watch(cluster.clone(), client, stop.clone()));
+        tasks.spawn(replicas.clone().watch(cluster.clone(), stop.clone()));
+        tasks.spawn(access::reload(cluster.clone(), stop.clone()));
         if let Some(tls) = &files.clients {
             tasks.spawn(tls.clone().keep_fresh(stop.clone()));
         }

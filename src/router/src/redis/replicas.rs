@@ -68,9 +68,8 @@ impl Replicas {
     }
 
     /// Looks until `stop`.
-    pub(crate) async fn watch(self: Arc<Self>, cluster: Arc<Cluster>, client: Client, stop: CancellationToken) {
+    pub(crate) async fn watch(self: Arc<Self>, cluster: Arc<Cluster>, stop: CancellationToken) {
         let mut looks = Looks {
-            client,
             peers: BTreeMap::new(),
             before: BTreeMap::new(),
         };
@@ -78,7 +77,8 @@ impl Replicas {
             loop {
                 if self.is_wanted() {
                     let map = Arc::clone(&cluster.map());
-                    self.near.store(Arc::new(looks.near(&map).await));
+                    self.near
+                        .store(Arc::new(looks.near(&map, &cluster.access().client).await));
                     sleep(EVERY).await;
                 } else {
                     self.near.store(Arc::default());
@@ -92,16 +92,15 @@ impl Replicas {
 }
 
 struct Looks {
-    client: Client,
     peers: BTreeMap<String, Peer>,
     /// Where each master was at the look before.
     before: BTreeMap<NodeId, Replication>,
 }
 
 impl Looks {
-    async fn near(&mut self, map: &Map) -> BTreeMap<NodeId, Vec<Arc<Node>>> {
+    async fn near(&mut self, map: &Map, client: &Client) -> BTreeMap<NodeId, Vec<Arc<Node>>> {
         let asked = map.everybody().map(|node| {
-            let (client, known) = (self.client.clone(), self.peers.remove(&node.address));
+            let known = self.peers.remove(&node.address);
             async move {
                 let asking = async {
                     let mut peer = match known {

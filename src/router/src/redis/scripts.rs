@@ -16,6 +16,9 @@ use super::wire::request::Request;
 const SCRIPTS_MAX: usize = 1000;
 const BYTES_MAX: usize = 16 * 1024 * 1024;
 
+/// The reply of a server that refuses before it executes anything. An error from inside a script names the script as well.
+const REFUSED_AT_ONCE: &[u8] = b"-NOREPLICAS Not enough good replicas to write.\r\n";
+
 /// Scripts by their digest in lower case.
 #[derive(Debug, Default)]
 pub(crate) struct Scripts(Mutex<BTreeMap<Vec<u8>, Bytes>>);
@@ -32,6 +35,11 @@ impl Scripts {
                 .collect();
             scripts.insert(digest, Bytes::copy_from_slice(script));
         }
+    }
+
+    /// Forgets all of them, as the servers do at `SCRIPT FLUSH`.
+    pub(crate) fn flush(&self) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).clear();
     }
 
     /// A call by digest (`EVALSHA`) as a call with the script; none if it is none, or the script is not known.
@@ -53,6 +61,34 @@ impl Scripts {
         words.extend(request.from(2));
         Some(command(&words))
     }
+
+    /// Whether a request that was answered `NOREPLICAS` has certainly had no effect.
+    ///
+    /// Commands, functions and scripts that begin with `#!` are refused before they run. Any other script is refused at its first write, so it
+    /// has changed no key. But it may have published a message, or made up the error: that is ruled out only if its text is known.
+    pub(crate) fn had_no_effect(&self, request: &Bytes, reply: &[u8]) -> bool {
+        let whole = self.whole(request);
+        let Some(request) = Request::read(whole.as_ref().unwrap_or(request)) else {
+            return false;
+        };
+        if request.says(0, "evalsha") || request.says(0, "evalsha_ro") {
+            return false;
+        }
+        if request.says(0, "fcall") || request.says(0, "fcall_ro") {
+            return reply == REFUSED_AT_ONCE;
+        }
+        if !request.says(0, "eval") && !request.says(0, "eval_ro") {
+            return true;
+        }
+        let names = |word: &[u8]| {
+            request
+                .bytes
+                .windows(word.len())
+                .any(|part| part.eq_ignore_ascii_case(word))
+        };
+        let is_checked_first = request.get(1).is_some_and(|script| script.starts_with(b"#!"));
+        !names(b"noreplicas") && (is_checked_first || !names(b"publish"))
+    }
 }
 
 #[cfg(test)]
@@ -68,5 +104,31 @@ mod tests {
         assert_eq!(call, command(&[b"EVAL", b"return 1", b"1", b"k"]));
         assert_eq!(scripts.whole(&command(&[b"EVALSHA", b"00", b"0"])), None);
         assert_eq!(scripts.whole(&command(&[b"GET", digest])), None);
+    }
+
+    #[test]
+    fn a_refused_script_is_repeated_only_if_it_has_done_nothing() {
+        let scripts = Scripts::default();
+        scripts.keep(b"return 1");
+        let repeated = |words: &[&[u8]]| scripts.had_no_effect(&command(words), REFUSED_AT_ONCE);
+        assert!(repeated(&[b"SET", b"publish", b"noreplicas"]));
+        assert!(repeated(&[
+            b"EVALSHA",
+            b"e0e1f9fabfc9d4800c877a703b823ac0578ff8db",
+            b"0"
+        ]));
+        assert!(!repeated(&[b"EVALSHA", b"00", b"0"]), "its text is not known");
+        assert!(!repeated(&[
+            b"EVAL",
+            b"redis.call(ARGV[1], 'c', 'm')",
+            b"0",
+            b"SPUBLISH"
+        ]));
+        assert!(!repeated(&[
+            b"EVAL",
+            b"#!lua\nreturn redis.error_reply('NOREPLICAS x')",
+            b"0"
+        ]));
+        assert!(!scripts.had_no_effect(&command(&[b"FCALL", b"f", b"0"]), b"-NOREPLICAS made up\r\n"));
     }
 }

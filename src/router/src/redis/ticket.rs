@@ -34,6 +34,19 @@ pub(crate) struct Ticket {
     pub(crate) miss: Option<Miss>,
     /// It waits for a master, and its client with it.
     held: bool,
+    /// Why it was parked last.
+    pub(crate) cause: Cause,
+}
+
+/// Why a request is parked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Cause {
+    /// No master serves it.
+    NoMaster,
+    /// The master refuses writes until it has a replica.
+    NoReplica,
+    /// It was redirected to a node whose address the cluster has lost.
+    AddressLost,
 }
 
 /// Who can answer a request.
@@ -101,6 +114,7 @@ impl Ticket {
             large: false,
             miss: None,
             held: false,
+            cause: Cause::NoMaster,
         }
     }
 
@@ -127,6 +141,18 @@ impl Ticket {
     pub(crate) fn refuse(self, why: &str) {
         let reply = error(why);
         self.answer(Reply::Small(&reply));
+    }
+
+    /// It has waited for as long as it may.
+    pub(crate) fn expire(self) {
+        let missing = match (&self.place, self.cause) {
+            (Place::Slot(slot), Cause::AddressLost) => {
+                format!("slot {slot} is redirected to a node without an address (noaddr)")
+            }
+            (Place::Slot(slot) | Place::Near(slot), _) => format!("no master serves slot {slot}"),
+            (Place::Anybody(_) | Place::Node(_), _) => "no master answers".to_owned(),
+        };
+        self.refuse(&format!("CLUSTERDOWN {missing}; `quorate status` says why"));
     }
 
     /// The master that it was sent to is lost: it may wait for the next one as long as for the first.

@@ -20,6 +20,8 @@ use crate::world::{CLUSTER, World, endpoint, soon};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Admits {
     Nobody,
+    /// `door.routers` names others.
+    OtherRouters,
     Readers(u64),
     Everyone(u64),
 }
@@ -167,6 +169,11 @@ impl Porter {
                 code: RefusalCode::StaleEpoch,
                 epoch: Epoch(epoch),
                 why: format!("{admits:?}"),
+            },
+            Admits::OtherRouters => DoorWelcome::Refused {
+                code: RefusalCode::UnknownPeer,
+                epoch: hello.epoch,
+                why: "r1 is not declared".to_owned(),
             },
             Admits::Nobody | Admits::Readers(_) | Admits::Everyone(_) => DoorWelcome::Refused {
                 code: RefusalCode::NotOpen,

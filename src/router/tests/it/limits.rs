@@ -155,3 +155,19 @@ async fn a_router_that_hears_only_the_beginning_of_a_failover_finds_that_out() {
     assert!(get(&router, "/readyz").await.starts_with("HTTP/1.1 200"));
     router.stop().await;
 }
+
+/// No client was served, and `status`, `doctor` and `/readyz` said that all is well.
+#[tokio::test]
+async fn a_door_that_does_not_know_this_router_is_reported() {
+    let world = World::new();
+    let supervisor = Supervisor::start(&world, "s1").await;
+    let m1 = Door::echo(&world, "m1", Admits::OtherRouters).await;
+    let router = world.router(&[&supervisor]).await;
+    supervisor.push(table(1, 4, Some(&m1), &[]));
+    let _held = connect(router.rw).await;
+    supervisor
+        .report(|report| report.unreachable.values().any(|why| why.contains("not declared")))
+        .await;
+    let answer = get(&router, "/readyz").await;
+    assert!(answer.contains("r1 is not declared"), "{answer}");
+}

@@ -97,6 +97,13 @@ pub(crate) fn accounts() -> (Accounts, Keeper) {
 }
 
 impl Accounts {
+    /// Why no account can be read until somebody acts, if so.
+    pub(crate) fn why_unread(&self) -> Option<Unread> {
+        let state = self.state.borrow();
+        let failure = state.failure.as_ref().filter(|failure| failure.lasting)?;
+        Some(Unread(failure.why.clone()))
+    }
+
     /// The latest snapshot; waits for the first.
     pub(crate) async fn any(&self, limit: Duration) -> Result<Arc<Snapshot>, Unread> {
         self.begun_after(None, limit).await

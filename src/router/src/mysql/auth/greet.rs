@@ -142,6 +142,7 @@ async fn receive<S: AsyncRead + AsyncWrite + Unpin>(
     let user = names::user(response.user, response.collation);
     let claim = Claim {
         user: &user,
+        collation: response.collation,
         plugin: response.plugin,
         answer: response.answer,
         scramble: &hello.scramble,
@@ -189,6 +190,7 @@ pub(crate) async fn change<S: AsyncRead + AsyncWrite + Unpin>(
     let user = names::decode(change.user, collation);
     let claim = Claim {
         user: &user,
+        collation,
         plugin: change.plugin,
         answer: change.answer,
         scramble,

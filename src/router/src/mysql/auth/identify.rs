@@ -28,6 +28,7 @@ const NOBODY: Stage2 = [0x5a; 20];
 #[derive(Debug)]
 pub(super) struct Claim<'a> {
     pub(super) user: &'a str,
+    pub(super) collation: u8,
     /// Which plugin its answer is of; the old ones say nothing and mean `mysql_native_password`.
     pub(super) plugin: Option<&'a [u8]>,
     pub(super) answer: &'a [u8],
@@ -114,6 +115,7 @@ pub(super) async fn identify<S: AsyncRead + AsyncWrite + Unpin>(
         Judged::Unknown => denied(claim, &answers),
         Judged::Hindered(why) => format!("{}: {why}", denied(claim, &answers)),
     };
+    let text = super::names::encode(&text, claim.collation);
     Ok(Verdict::Refused(ServerError::new(1045, *b"28000", text)))
 }
 

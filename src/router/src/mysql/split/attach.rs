@@ -20,6 +20,7 @@ use super::rights::log_in_anew;
 use super::session::{End, LastId, Session};
 use crate::config::ProxyProtocol;
 use crate::core::metrics::Refused;
+use crate::core::route::why_not_passed;
 use crate::core::route::{Access, seconds};
 use crate::mysql::auth::login::{Login, login};
 use crate::mysql::auth::proxy_protocol::announcement;
@@ -145,12 +146,8 @@ impl Session {
     fn why_unreachable(&self) -> Option<String> {
         let view = self.split.fleet.view();
         let node = view.primary.as_ref()?.node();
-        let why = self
-            .split
-            .visitor
-            .dials
-            .unreachable(self.split.clock.now())
-            .remove(node)?;
+        let visitor = &self.split.visitor;
+        let why = why_not_passed([&visitor.dials, &visitor.closed], node)?;
         Some(format!(
             "{node} leads epoch {}, but this router cannot connect to it at {why}",
             view.epoch
@@ -166,7 +163,7 @@ impl Session {
                 primary.node(),
                 view.epoch
             ),
-            None => self.split.routes.borrow().why_closed(self.split.clock.now()),
+            None => self.split.visitor.why_closed(&self.split.routes.borrow()),
         }
     }
 

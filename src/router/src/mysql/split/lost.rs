@@ -298,7 +298,7 @@ impl Session {
     /// Nobody can be reached for long enough to say so.
     pub(super) async fn no_server<T: Default>(&mut self, why: &str) -> Result<T, End> {
         let text = format!(
-            "quorate router {}: {why}; see `quorate explain`",
+            "quorate router {}: {why}; see `quorate status`",
             self.split.visitor.router
         );
         self.send_error(SERVER_SHUTDOWN.0, SERVER_SHUTDOWN.1, &text).await?;

@@ -181,14 +181,14 @@ impl Session {
         let view = self.split.fleet.view();
         let found = findings(&view, &self.question(needs, &live, 0));
         if found.is_empty() {
-            return self.split.routes.borrow().why_closed(self.split.clock.now());
+            return self.split.visitor.why_closed(&self.split.routes.borrow());
         }
         let found: Vec<_> = found.iter().map(ToString::to_string).collect();
         let found = found.join("; ");
         let primary = if self.only_replicas(needs) {
             "`reads.primary` is `never`".to_owned()
         } else {
-            self.split.routes.borrow().why_closed(self.split.clock.now())
+            self.split.visitor.why_closed(&self.split.routes.borrow())
         };
         format!("no replica may answer this read ({found}), and {primary}")
     }

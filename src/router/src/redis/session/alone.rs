@@ -13,11 +13,11 @@ use crate::redis::map::Node;
 use crate::redis::replies::Vouched;
 use crate::redis::ticket::Place;
 use crate::redis::wire::compose::{command, error, integer_reply};
-use crate::redis::wire::frame::{integer, is_error};
+use crate::redis::wire::frame::{integer, is_elsewhere, lacks_replicas};
 use crate::redis::wire::request::Request;
 
 /// Between attempts to find a master.
-const RETRY: Duration = Duration::from_millis(20);
+pub(super) const RETRY: Duration = Duration::from_millis(20);
 /// What comes so soon was said by a master that was awake.
 const TRUSTED: Duration = Duration::from_millis(250);
 /// How often it is checked that the server that is waited for is the master still.
@@ -71,7 +71,7 @@ impl Session {
     }
 
     async fn ask_node(&self, node: &Arc<Node>, request: &[u8]) -> Result<(Alone, Bytes), Lost> {
-        let mut alone = Alone::open(self.hub.cluster.tls.as_ref(), node, &self.hub.login, SILENCE_MAX).await?;
+        let mut alone = Alone::open(self.hub.cluster.tls().as_ref(), node, &self.hub.login, SILENCE_MAX).await?;
         let reply = self.ask_master(&mut alone, request, SILENCE_MAX).await?;
         Ok((alone, reply))
     }
@@ -80,13 +80,15 @@ impl Session {
     pub(super) async fn block(&mut self, request: &Request) -> Result<Bytes, ()> {
         let slot = self.slot_of(request);
         let place = slot.map_or_else(|| self.anybody(), Place::Slot);
+        let mut refused_until = None;
         loop {
             let node = self.hub.node(&place);
             let waiting = async {
                 let Some(node) = node.clone() else {
                     return Err(Lost::Replaced);
                 };
-                let mut alone = Alone::open(self.hub.cluster.tls.as_ref(), &node, &self.hub.login, SILENCE_MAX).await?;
+                let mut alone =
+                    Alone::open(self.hub.cluster.tls().as_ref(), &node, &self.hub.login, SILENCE_MAX).await?;
                 self.ask_master(&mut alone, &request.bytes, Duration::MAX).await
             };
             let reply = tokio::select! {
@@ -94,7 +96,13 @@ impl Session {
                 () = self.gone() => return Err(()),
             };
             match reply {
-                Ok(reply) if !is_elsewhere(&reply) => {
+                Ok(reply) if lacks_replicas(&reply) && matches!(self.manner, Manner::Store { .. }) => {
+                    let now = self.hub.clock.now();
+                    if now >= *refused_until.get_or_insert_with(|| self.until(now)) {
+                        return Ok(reply);
+                    }
+                }
+                Ok(reply) if !is_elsewhere(&reply) && !lacks_replicas(&reply) => {
                     if let Some(node) = node.filter(|_| slot.is_some()) {
                         self.replies.wrote(&node);
                     }
@@ -129,7 +137,7 @@ impl Session {
         let mut keys = Vec::new();
         known.command(request).keys_of(request, &mut keys);
         let key = request.get(*keys.first()?)?;
-        Some(crate::redis::wire::slot::slot(key))
+        Some(crate::redis::wire::slot(key))
     }
 
     /// `WAIT`: each master that has carried out writes of this client is asked, and the fewest replicas count. For one that does not lead any more
@@ -146,7 +154,8 @@ impl Session {
                 Vouched::Never => Err(Lost::Replaced),
                 Vouched::Open | Vouched::Yes => self.vouched(&node, request).await,
             };
-            let leads = self.hub.cluster.map().still_leads(&node);
+            let leads =
+                self.hub.cluster.map().still_leads(&node) && !reply.as_ref().is_ok_and(|reply| is_demoted(reply));
             let replicas = match reply {
                 _ if !leads && vouched == Vouched::Yes => continue,
                 Ok(reply) if leads => match integer(&reply) {
@@ -169,7 +178,10 @@ impl Session {
         match self.ask_alone(&self.anybody(), &command(&[b"PING"])).await {
             Ok((mut alone, _)) => {
                 let reply = self.ask_master(&mut alone, &request.bytes, Duration::MAX).await;
-                reply.unwrap_or_else(|_| integer_reply(0))
+                reply
+                    .ok()
+                    .filter(|reply| !is_demoted(reply))
+                    .unwrap_or_else(|| integer_reply(0))
             }
             Err(said) => said,
         }
@@ -181,22 +193,13 @@ impl Session {
         if !self.hub.cluster.map().still_leads(node) {
             return Err(Lost::Replaced);
         }
-        let mut alone = Alone::open(self.hub.cluster.tls.as_ref(), node, &self.hub.login, SILENCE_MAX).await?;
+        let mut alone = Alone::open(self.hub.cluster.tls().as_ref(), node, &self.hub.login, SILENCE_MAX).await?;
         self.ask_master(&mut alone, &command(&[b"PING"]), SILENCE_MAX).await?;
         self.ask_master(&mut alone, &request.bytes, Duration::MAX).await
     }
 }
 
-/// Whether the reply only says that another node, or another time, would be right.
-pub(super) fn is_elsewhere(reply: &[u8]) -> bool {
-    const CODES: [&[u8]; 7] = [
-        b"-MOVED",
-        b"-ASK",
-        b"-TRYAGAIN",
-        b"-CLUSTERDOWN",
-        b"-LOADING",
-        b"-MASTERDOWN",
-        b"-READONLY",
-    ];
-    is_error(reply) && (CODES.iter().any(|code| reply.starts_with(code)) || reply.starts_with(b"-UNBLOCKED"))
+/// Whether a reply to `WAIT` says that the master has become a replica. The map learns that a moment later.
+fn is_demoted(reply: &[u8]) -> bool {
+    reply.starts_with(b"-UNBLOCKED") || reply.starts_with(b"-ERR WAIT cannot be used with replica")
 }

@@ -11,6 +11,7 @@ use super::local::wrong_number;
 use crate::redis::commands::{Special, lowered};
 use crate::redis::dial::{Alone, Login, Lost};
 use crate::redis::wire::compose::{OK, Protocol, error};
+use crate::redis::wire::frame::elements_of;
 use crate::redis::wire::request::Request;
 
 /// For the login of a client at one master, before another one is asked.
@@ -39,7 +40,7 @@ impl Session {
                 self.hub = self.hubs.of(&Login::default());
                 Bytes::from_static(b"+RESET\r\n")
             }
-            Some(Special::Script) => self.kill_script(&request).await,
+            Some(Special::Script) => self.ask_busy(&request).await,
             Some(Special::Watch) => self.watch(&request).await,
             Some(Special::Exec) => self.exec_watched().await,
             Some(Special::Wait) => self.wait_for_replicas(&request).await,
@@ -64,17 +65,19 @@ impl Session {
         false
     }
 
-    /// The master that runs a script answers nobody on the lines that wait for it, but it does on a new connection.
-    async fn kill_script(&self, request: &Request) -> Bytes {
+    /// `KILL` and `STATS`: the master that runs a script or a function answers nobody on the lines that wait for it, but it does on a new
+    /// connection.
+    async fn ask_busy(&self, request: &Request) -> Bytes {
         let masters = self.hub.cluster.map().masters().to_vec();
         let mut last = error("NOTBUSY No scripts in execution right now.");
         for master in masters {
             let asking = async {
-                let mut alone = Alone::open(self.hub.cluster.tls.as_ref(), &master, &self.hub.login, LOGIN_MAX).await?;
+                let mut alone =
+                    Alone::open(self.hub.cluster.tls().as_ref(), &master, &self.hub.login, LOGIN_MAX).await?;
                 alone.ask(&request.bytes).await
             };
             match timeout(LOGIN_MAX, asking).await {
-                Ok(Ok(reply)) if reply == OK => return reply,
+                Ok(Ok(reply)) if reply == OK || names_script(&reply) => return reply,
                 Ok(Ok(reply)) if !reply.starts_with(b"-NOTBUSY") => last = reply,
                 _ => {}
             }
@@ -119,6 +122,9 @@ impl Session {
                 return error("ERR Syntax error in HELLO option");
             }
         }
+        if login == self.hub.login && request.len() <= 2 {
+            return self.greeting();
+        }
         match self.log_in(login).await {
             Ok(()) => self.greeting(),
             Err(said) => said,
@@ -127,14 +133,15 @@ impl Session {
 
     /// A server checks the password. From then on this client shares connections with those of the same login.
     async fn log_in(&mut self, login: Login) -> Result<(), Bytes> {
-        if login == self.hub.login {
+        // A password may have been changed since it was checked.
+        if login == self.hub.login && login.password.is_none() {
             return Ok(());
         }
         let until = self.until(self.hub.clock.now());
         loop {
             let node = self.hub.node(&self.anybody());
             let opened = match &node {
-                Some(node) => Alone::open(self.hub.cluster.tls.as_ref(), node, &login, LOGIN_MAX).await,
+                Some(node) => Alone::open(self.hub.cluster.tls().as_ref(), node, &login, LOGIN_MAX).await,
                 None => Err(Lost::Gone("no master is known".to_owned())),
             };
             match opened {
@@ -152,6 +159,14 @@ impl Session {
             }
         }
     }
+}
+
+/// Whether a reply to `FUNCTION STATS` has a `running_script`, which is its first field.
+fn names_script(reply: &[u8]) -> bool {
+    let fields = elements_of(reply).unwrap_or_default();
+    fields
+        .get(1)
+        .is_some_and(|script| elements_of(script).is_some_and(|fields| !fields.is_empty()))
 }
 
 fn login(user: Option<&[u8]>, password: &[u8], protocol: Protocol) -> Login {

@@ -62,10 +62,8 @@ impl Session {
                 }
                 return Asked::Done(request);
             }
-            Special::Script if !request.says(1, "kill") => {
-                if request.says(1, "load") {
-                    self.hub.scripts.keep(request.get(2).unwrap_or_default());
-                }
+            Special::Script if !request.says(1, "kill") && !request.says(1, "stats") => {
+                self.note_scripts(&request);
                 if let Some(known) = known {
                     self.route(known.command(&request), &request, now);
                 }
@@ -89,6 +87,15 @@ impl Session {
         };
         self.replies.say(reply);
         Asked::Done(request)
+    }
+
+    /// The router's scripts follow the servers'.
+    fn note_scripts(&self, request: &Request) {
+        if request.says(0, "script") && request.says(1, "load") {
+            self.hub.scripts.keep(request.get(2).unwrap_or_default());
+        } else if request.says(0, "script") && request.says(1, "flush") {
+            self.hub.scripts.flush();
+        }
     }
 
     fn ping(&self, request: &Request) -> Bytes {

@@ -11,6 +11,7 @@
 
 mod alone;
 mod aside;
+mod feed;
 mod local;
 mod patience;
 mod route;
@@ -150,8 +151,23 @@ impl Session {
         self.hub.login.protocol
     }
 
+    /// Takes up changed settings.
+    fn reload(&mut self) {
+        let config = self.hub.cluster.config.load();
+        let Some(side) = &config.redis else { return };
+        let (store, cache) = super::manners(side);
+        self.manner = match &mut self.patience {
+            None => store,
+            Some(patience) => {
+                patience.wait = side.cache_wait();
+                cache
+            }
+        };
+    }
+
     /// Everything that can be done without waiting.
     fn turn(&mut self, cx: &mut Context<'_>) -> Poll<Pause> {
+        self.reload();
         loop {
             self.hear(cx);
             let standing = self.replies.collect(&mut self.out, cx.waker());

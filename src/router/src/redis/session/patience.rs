@@ -18,7 +18,7 @@ const STORED_PER_US: u64 = 50;
 /// What was asked, and until when an answer is worth something.
 #[derive(Debug)]
 pub(super) struct Patience {
-    wait: Duration,
+    pub(super) wait: Duration,
     asked: VecDeque<Asked>,
     timer: Pin<Box<Sleep>>,
     set: bool,

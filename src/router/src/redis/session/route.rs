@@ -11,7 +11,7 @@ use crate::redis::scan;
 use crate::redis::ticket::{Again, Place, Recipient, Ticket};
 use crate::redis::wire::compose::{Protocol, command, error};
 use crate::redis::wire::request::Request;
-use crate::redis::wire::slot::slot;
+use crate::redis::wire::slot;
 
 /// What a request is sent as.
 struct Way {

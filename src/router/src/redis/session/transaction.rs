@@ -6,17 +6,19 @@
 
 use bytes::{Bytes, BytesMut};
 use quorate_model::Moment;
+use tokio::time::sleep;
 
 use super::Session;
+use super::alone::RETRY;
 use super::local::{is_for_all, wrong_number};
 use super::route::repeatable;
 use crate::redis::commands::{Known, Special};
 use crate::redis::dial::{Alone, Lost, SILENCE_MAX};
 use crate::redis::ticket::{Again, Place, Recipient, Ticket};
 use crate::redis::wire::compose::{OK, error, no_list};
-use crate::redis::wire::frame::is_error;
+use crate::redis::wire::frame::{is_elsewhere, is_error, lacks_replicas};
 use crate::redis::wire::request::Request;
-use crate::redis::wire::slot::slot;
+use crate::redis::wire::slot;
 
 /// Most bytes that a transaction may have before `EXEC`.
 const BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -24,6 +26,7 @@ const BYTES_MAX: usize = 64 * 1024 * 1024;
 static QUEUED: Bytes = Bytes::from_static(b"+QUEUED\r\n");
 static MULTI: &[u8] = b"*1\r\n$5\r\nMULTI\r\n";
 static EXEC: &[u8] = b"*1\r\n$4\r\nEXEC\r\n";
+static DISCARD: &[u8] = b"*1\r\n$7\r\nDISCARD\r\n";
 
 /// How far a client's transaction is.
 #[derive(Debug, Default)]
@@ -122,7 +125,9 @@ impl Session {
         let together = slots.all(|slot| *transaction.slot.get_or_insert(slot) == slot);
         self.keys = keys;
         let size = self.transaction.open.as_ref().map_or(0, |queue| queue.bytes.len());
-        if !possible || (known.special.is_none() && self.keys.is_empty() && is_for_all(command.asks)) {
+        // `FUNCTION LOAD` and its like must reach every master.
+        let is_plain = known.special.is_none() || request.says(0, "function");
+        if !possible || (is_plain && self.keys.is_empty() && is_for_all(command.asks)) {
             let name = String::from_utf8_lossy(request.name()).to_uppercase();
             return Some(error(&format!(
                 "ERR {name} concerns several servers; it cannot be part of a transaction"
@@ -219,7 +224,9 @@ impl Session {
             return changed;
         }
         match self.execute(&mut alone, &queue).await {
-            Ok(reply) if reply.starts_with(b"-EXECABORT") || reply.starts_with(b"-MOVED") => changed,
+            Ok(reply) if lacks_replicas(&reply) => self.wait_for_writes(&mut alone, &queue).await.unwrap_or(changed),
+            Ok(reply) if is_elsewhere(&reply) => changed,
+            Ok(reply) if is_error(&reply) => reply,
             Ok(reply) => {
                 self.replies.wrote(&alone.node);
                 reply
@@ -233,10 +240,28 @@ impl Session {
         }
     }
 
-    /// Everything at once; only the last reply counts.
+    /// Everything at once; the reply to `EXEC`, or the error for which the transaction was discarded.
     async fn execute(&self, alone: &mut Alone, queue: &Queue) -> Result<Bytes, Lost> {
         alone.skip = queue.commands + 1;
-        self.ask_master(alone, &whole(&queue.bytes), SILENCE_MAX).await
+        let reply = self.ask_master(alone, &whole(&queue.bytes), SILENCE_MAX).await?;
+        Ok(alone.trouble.take().filter(|_| is_error(&reply)).unwrap_or(reply))
+    }
+
+    /// The master has refused a transaction for lack of a replica, and forgotten the watched keys with it. So the client must try again,
+    /// but not before that is of use: the commands are queued and discarded until the master accepts them. Returns its refusal if it never does.
+    async fn wait_for_writes(&self, alone: &mut Alone, queue: &Queue) -> Option<Bytes> {
+        let until = self.until(self.hub.clock.now());
+        let probe = [MULTI, &queue.bytes, DISCARD].concat();
+        loop {
+            self.hub.cluster.look_again().await;
+            alone.skip = queue.commands + 1;
+            self.ask_master(alone, &probe, SILENCE_MAX).await.ok()?;
+            let refusal = alone.trouble.take().filter(|trouble| lacks_replicas(trouble))?;
+            if self.hub.clock.now() >= until {
+                return Some(refusal);
+            }
+            sleep(RETRY).await;
+        }
     }
 
     pub(super) fn forget_transaction(&mut self) {

@@ -11,23 +11,34 @@ pub(crate) struct Framer {
     at: usize,
     /// Elements that are still to come, those of the elements included.
     open: u64,
+    /// No line ends between `at` and here.
+    searched: usize,
 }
 
 impl Framer {
     /// The extent of the first reply in `bytes`. Until it is whole, the next call must bring the same bytes with more behind them.
     pub(crate) fn measure(&mut self, bytes: &[u8]) -> Result<Extent, Malformed> {
         if self.open == 0 {
-            *self = Self { at: 0, open: 1 };
+            *self = Self {
+                open: 1,
+                ..Self::default()
+            };
         }
         while self.open > 0 {
             let Some(kind) = bytes.get(self.at) else {
                 return Ok(Extent::Missing(1));
             };
+            if matches!(kind, b'+' | b'-' | b':' | b'_' | b'#' | b',' | b'(') {
+                let Some(next) = self.line_end(bytes)? else {
+                    return Ok(Extent::Missing(1));
+                };
+                self.pass(next, 0);
+                continue;
+            }
             let Some((text, next)) = line(bytes, self.at + 1)? else {
                 return Ok(Extent::Missing(1));
             };
             match kind {
-                b'+' | b'-' | b':' | b'_' | b'#' | b',' | b'(' => self.pass(next, 0),
                 b'$' | b'!' | b'=' => {
                     let length = length(text, VALUE_MAX)?;
                     // Nothing follows where there is no value.
@@ -45,6 +56,21 @@ impl Framer {
             }
         }
         Ok(Extent::Whole(std::mem::take(&mut self.at)))
+    }
+
+    /// Where the line at `at` ends. A script may return a status or an error that is as long as any value.
+    fn line_end(&mut self, bytes: &[u8]) -> Result<Option<usize>, Malformed> {
+        let from = self.searched.max(self.at + 1);
+        let mut pairs = bytes.get(from..).unwrap_or_default().windows(2);
+        if let Some(end) = pairs.position(|pair| matches!(pair, [b'\r', b'\n'])) {
+            return Ok(Some(from + end + 2));
+        }
+        self.searched = bytes.len().saturating_sub(1);
+        if i64::try_from(bytes.len() - self.at).is_ok_and(|length| length <= VALUE_MAX) {
+            Ok(None)
+        } else {
+            Err(Malformed("too big a line"))
+        }
     }
 
     fn pass(&mut self, next: usize, more: u64) {
@@ -86,6 +112,27 @@ pub(crate) fn is_error(reply: &[u8]) -> bool {
     reply.starts_with(b"-")
 }
 
+/// Whether the reply only says that another node, or another time, would be right.
+pub(crate) fn is_elsewhere(reply: &[u8]) -> bool {
+    /// A blocked client is also told `UNBLOCKED` when its stream is deleted, or by an operator.
+    const DEMOTED: &[u8] = b"-UNBLOCKED force unblock";
+    const CODES: [&[u8]; 7] = [
+        b"-MOVED",
+        b"-ASK",
+        b"-TRYAGAIN",
+        b"-CLUSTERDOWN",
+        b"-LOADING",
+        b"-MASTERDOWN",
+        b"-READONLY",
+    ];
+    is_error(reply) && (CODES.iter().any(|code| reply.starts_with(code)) || reply.starts_with(DEMOTED))
+}
+
+/// Whether a master has refused a write or a whole transaction because of `min-replicas-to-write`.
+pub(crate) fn lacks_replicas(reply: &[u8]) -> bool {
+    reply.starts_with(b"-NOREPLICAS ") || reply.starts_with(b"-EXECABORT Transaction discarded because of: NOREPLICAS ")
+}
+
 /// The number that a whole reply is.
 pub(crate) fn integer(reply: &[u8]) -> Option<i64> {
     number(reply.strip_prefix(b":")?.trim_ascii_end())
@@ -105,8 +152,6 @@ pub(crate) fn text(reply: &[u8]) -> Option<&[u8]> {
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
-
     use super::*;
 
     const REPLIES: [&[u8]; 15] = [
@@ -154,33 +199,5 @@ mod tests {
             (text(b"$2\r\nab\r\n"), text(b"+ab\r\n")),
             (Some(&b"ab"[..]), Some(&b"ab"[..]))
         );
-    }
-
-    proptest! {
-        /// However the bytes are cut, the replies are the same.
-        #[test]
-        fn pieces_make_no_difference(which in prop::collection::vec(0..REPLIES.len(), 1..8), cut in 1_usize..9) {
-            let stream: Vec<u8> = which.iter().flat_map(|nth| REPLIES[*nth].iter().copied()).collect();
-            let (mut framer, mut start, mut found) = (Framer::default(), 0, Vec::new());
-            let mut have = 0;
-            while start < stream.len() {
-                match framer.measure(&stream[start..have]).unwrap() {
-                    Extent::Whole(length) => {
-                        found.push(&stream[start..start + length]);
-                        start += length;
-                    }
-                    Extent::Missing(_) => have = (have + cut).min(stream.len()),
-                }
-            }
-            let sent: Vec<&[u8]> = which.iter().map(|nth| REPLIES[*nth]).collect();
-            prop_assert_eq!(found, sent);
-        }
-
-        #[test]
-        fn nothing_makes_it_panic(bytes in prop::collection::vec(prop_oneof![any::<u8>(), Just(b'*'), Just(b'$'), Just(b'\r'), Just(b'\n'), Just(b'9')], 0..64)) {
-            let _ = Framer::default().measure(&bytes);
-            let _ = elements_of(&bytes);
-            let _ = text(&bytes);
-        }
     }
 }

@@ -2,10 +2,13 @@
 
 pub(crate) mod compose;
 pub(crate) mod frame;
+#[cfg(test)]
+mod fuzz;
 pub(crate) mod outgoing;
 pub(crate) mod request;
-pub(crate) mod slot;
 pub(crate) mod socket;
+
+pub(crate) use quorate_model::redis::key_slot as slot;
 
 /// What was received is no RESP. The text is what Redis says then.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -21,11 +24,20 @@ pub(crate) enum Extent {
     Missing(usize),
 }
 
-/// Longest line that is not a value: a length, a number, an error.
+/// Longest line that is not a value: a length, or a typed command.
 const LINE_MAX: usize = 64 * 1024;
 
-/// The line that begins at `at`, without its end, and where the next one begins.
+/// The line that begins at `at`, without its CRLF, and where the next one begins. A server would not end the line at a bare LF, and
+/// would read the next client's request as a part of this one.
 fn line(bytes: &[u8], at: usize) -> Result<Option<(&[u8], usize)>, Malformed> {
+    match typed_line(bytes, at)? {
+        Some((text, next)) if at + text.len() + 2 != next => Err(Malformed("expected CRLF")),
+        found => Ok(found),
+    }
+}
+
+/// The same for a line that a person has typed, which may end with LF alone.
+fn typed_line(bytes: &[u8], at: usize) -> Result<Option<(&[u8], usize)>, Malformed> {
     let rest = bytes.get(at..).unwrap_or_default();
     let end = rest.iter().take(LINE_MAX).position(|byte| *byte == b'\n');
     match end {
@@ -38,13 +50,13 @@ fn line(bytes: &[u8], at: usize) -> Result<Option<(&[u8], usize)>, Malformed> {
     }
 }
 
-/// A number as RESP writes lengths.
+/// A number as RESP writes lengths. Servers refuse leading zeros.
 fn number(text: &[u8]) -> Option<i64> {
     let (negative, digits) = match text.split_first()? {
         (b'-', digits) => (true, digits),
         _ => (false, text),
     };
-    if digits.is_empty() || digits.len() > 18 {
+    if digits.is_empty() || digits.len() > 18 || (digits.starts_with(b"0") && text.len() > 1) {
         return None;
     }
     let mut value = 0_i64;

@@ -65,6 +65,7 @@ impl Door {
             router: "r1".into(),
             dials: Arc::default(),
             refusals: Arc::default(),
+            closed: Arc::default(),
             tls: crate::core::sealed::unlocked(&tls.client()),
             config: Arc::new(ArcSwap::from_pointee(settings())),
         }

@@ -1,0 +1,255 @@
+//! One connection that listens to channels for one client, and subscribes again at the next server when its own is lost.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, interval_at, sleep};
+
+use crate::redis::dial::{Alone, Lost};
+use crate::redis::hub::Hub;
+use crate::redis::ticket::Place;
+use crate::redis::wire::compose::{command, error};
+use crate::redis::wire::frame::{elements_of, is_elsewhere, is_error, text};
+use crate::redis::wire::request::Request;
+
+/// For the confirmation of one request.
+pub(super) const CONFIRM_MAX: Duration = Duration::from_secs(5);
+/// A server that has said nothing for two of these is lost.
+const BEAT: Duration = Duration::from_secs(1);
+/// Between attempts to listen again.
+const RETRY: Duration = Duration::from_millis(20);
+
+/// By what names channels are chosen.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Kind {
+    Channel,
+    Pattern,
+    Sharded,
+}
+
+impl Kind {
+    const fn subscribe(self) -> &'static [u8] {
+        match self {
+            Self::Channel => b"SUBSCRIBE",
+            Self::Pattern => b"PSUBSCRIBE",
+            Self::Sharded => b"SSUBSCRIBE",
+        }
+    }
+
+    pub(super) fn of(request: &Request) -> Self {
+        match request.name().to_ascii_lowercase().as_slice() {
+            [b'p', ..] => Self::Pattern,
+            b"ssubscribe" | b"sunsubscribe" => Self::Sharded,
+            _ => Self::Channel,
+        }
+    }
+}
+
+/// A message; or the server's refusal to go on, after which the client is disconnected, as a server would do it.
+pub(super) type Heard = Result<Bytes, Bytes>;
+
+pub(super) type Names = BTreeMap<Kind, BTreeSet<Bytes>>;
+
+/// From the client to one of its connections.
+#[derive(Debug, Clone)]
+pub(super) struct Order {
+    pub(super) kind: Kind,
+    pub(super) listen: bool,
+    pub(super) names: Vec<Bytes>,
+    /// Others confirm it already.
+    pub(super) quiet: bool,
+}
+
+impl Order {
+    /// Adds or removes its names.
+    pub(super) fn apply(&self, names: &mut Names) {
+        let names = names.entry(self.kind).or_default();
+        for name in &self.names {
+            if self.listen {
+                names.insert(name.clone());
+            } else {
+                names.remove(name);
+            }
+        }
+    }
+
+    fn command(&self) -> Bytes {
+        let mut words = vec![match (self.listen, self.kind) {
+            (true, kind) => kind.subscribe(),
+            (false, Kind::Channel) => b"UNSUBSCRIBE",
+            (false, Kind::Pattern) => b"PUNSUBSCRIBE",
+            (false, Kind::Sharded) => b"SUNSUBSCRIBE",
+        }];
+        words.extend(self.names.iter().map(AsRef::as_ref));
+        command(&words)
+    }
+}
+
+/// A connection that listens.
+pub(super) struct Feed {
+    hub: Arc<Hub>,
+    place: Place,
+    orders: mpsc::Receiver<Order>,
+    messages: mpsc::Sender<Heard>,
+    /// What a server has confirmed.
+    names: Names,
+    /// What is not confirmed yet, and how many confirmations are missing.
+    pending: Option<(Order, usize)>,
+    /// Missing confirmations of `names` on a new connection. The client has had them before.
+    restoring: usize,
+}
+
+/// Why a feed begins anew, or ends.
+enum End {
+    Lost,
+    Left,
+    /// The user is deleted, or may not listen to its channels any more.
+    Refused(Bytes),
+}
+
+impl Feed {
+    /// Starts one; it ends when `messages` is closed.
+    pub(super) fn start(hub: &Arc<Hub>, place: Place, messages: mpsc::Sender<Heard>) -> mpsc::Sender<Order> {
+        let (sender, orders) = mpsc::channel(1);
+        let feed = Self {
+            hub: hub.clone(),
+            place,
+            orders,
+            messages,
+            names: Names::new(),
+            pending: None,
+            restoring: 0,
+        };
+        let stop = hub.stop.clone();
+        hub.tasks
+            .spawn(async move { stop.run_until_cancelled(feed.run()).await });
+        sender
+    }
+
+    async fn run(mut self) {
+        let messages = self.messages.clone();
+        loop {
+            let Err(end) = tokio::select! {
+                end = self.listen() => end,
+                () = messages.closed() => return,
+            };
+            match end {
+                End::Lost => self.hub.cluster.look_again().await,
+                End::Left => return,
+                End::Refused(said) => return drop(messages.send(Err(said)).await),
+            }
+            sleep(RETRY).await;
+        }
+    }
+
+    /// Connects, and subscribes to everything again.
+    async fn connect(&mut self) -> Result<Alone, End> {
+        let node = self.hub.node(&self.place).ok_or(End::Lost)?;
+        let opened = Alone::open(self.hub.cluster.tls().as_ref(), &node, &self.hub.login, CONFIRM_MAX).await;
+        let mut alone = opened.map_err(|why| match why {
+            Lost::Refused(said) if said.starts_with("WRONGPASS") => End::Refused(error(&said)),
+            _ => End::Lost,
+        })?;
+        self.restoring = 0;
+        for (kind, names) in self.names.iter().filter(|(_, names)| !names.is_empty()) {
+            let mut words = vec![kind.subscribe()];
+            words.extend(names.iter().map(AsRef::as_ref));
+            self.restoring += names.len();
+            alone.tell(&command(&words)).await.map_err(|_| End::Lost)?;
+        }
+        if let Some((order, missing)) = &self.pending {
+            self.restoring += order.names.len() - missing;
+            alone.tell(&order.command()).await.map_err(|_| End::Lost)?;
+        }
+        Ok(alone)
+    }
+
+    async fn listen(&mut self) -> Result<Infallible, End> {
+        let mut alone = self.connect().await?;
+        let mut beat = interval_at(Instant::now() + BEAT, BEAT);
+        let mut silent = 0_u8;
+        loop {
+            tokio::select! {
+                order = self.orders.recv(), if self.pending.is_none() => {
+                    let order = order.ok_or(End::Left)?;
+                    let (request, missing) = (order.command(), order.names.len());
+                    self.pending = Some((order, missing));
+                    alone.tell(&request).await.map_err(|_| End::Lost)?;
+                }
+                message = alone.reply() => {
+                    silent = 0;
+                    if let Some(message) = self.sort(message.map_err(|_| End::Lost)?)? {
+                        self.messages.send(Ok(message)).await.map_err(|_| End::Left)?;
+                    }
+                }
+                _ = beat.tick() => {
+                    silent += 1;
+                    let is_there = match &self.place {
+                        Place::Slot(_) | Place::Near(_) => self.hub.cluster.map().has_master(&alone.node),
+                        Place::Anybody(_) | Place::Node(_) => true,
+                    };
+                    if silent > 2 || !is_there || alone.tell(&command(&[b"PING"])).await.is_err() {
+                        return Err(End::Lost);
+                    }
+                }
+            }
+        }
+    }
+
+    /// What the session is told of something that the server has said. An empty message confirms a quiet order.
+    fn sort(&mut self, message: Bytes) -> Result<Option<Bytes>, End> {
+        if is_pong(&message) {
+            return Ok(None);
+        }
+        if is_elsewhere(&message) {
+            return Err(End::Lost);
+        }
+        if is_error(&message) {
+            return match self.restoring {
+                0 => Ok(self.pending.take().map(|_| message)),
+                _ if message.starts_with(b"-NOPERM") || message.starts_with(b"-NOAUTH") => Err(End::Refused(message)),
+                _ => Err(End::Lost),
+            };
+        }
+        if !is_confirmation(&message) {
+            return Ok(Some(message));
+        }
+        if let Some(rest) = self.restoring.checked_sub(1) {
+            self.restoring = rest;
+            return Ok(None);
+        }
+        let is_expected = |(order, _): &&mut (Order, usize)| order.listen != says_leaving(&message);
+        // Otherwise the slot has moved away.
+        let (order, missing) = self.pending.as_mut().filter(is_expected).ok_or(End::Lost)?;
+        let told = if order.quiet { Bytes::new() } else { message };
+        *missing -= 1;
+        if *missing == 0 {
+            order.apply(&mut self.names);
+            self.pending = None;
+        }
+        Ok(Some(told))
+    }
+}
+
+/// `[p|s][un]subscribe`, the name, and how many are left.
+pub(super) fn is_confirmation(message: &[u8]) -> bool {
+    first_word(message).is_some_and(|word| word.ends_with(b"subscribe"))
+}
+
+fn says_leaving(message: &[u8]) -> bool {
+    first_word(message).is_some_and(|word| word.ends_with(b"unsubscribe"))
+}
+
+fn is_pong(message: &[u8]) -> bool {
+    // A user may lack the right to `PING`.
+    let is_refused = message.starts_with(b"-NOPERM") && message.windows(6).any(|word| word == b"'ping'");
+    is_refused || message == b"+PONG\r\n" || first_word(message).is_some_and(|word| word == b"pong")
+}
+
+fn first_word(message: &[u8]) -> Option<&[u8]> {
+    text(elements_of(message)?.first()?)
+}
