@@ -19,8 +19,8 @@ mod seaweedfs;
 pub use check::ConfigError;
 pub use kubernetes::{KubernetesConfig, RouterCertificatesConfig};
 pub use policy::{EmptyAckSetConfig, PolicyConfig, ReadFenceConfig};
-pub use redis::{RedisConfig, RepairConfig};
-pub use seaweedfs::{SeaweedfsConfig, usual_grace_s};
+pub use redis::{RedisConfig, RedisPolicy, RepairConfig};
+pub use seaweedfs::{SeaweedfsConfig, SeaweedfsTls};
 
 /// Settings of `quorate supervise`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -191,6 +191,11 @@ impl Config {
     #[must_use]
     pub fn me(&self) -> SupervisorId {
         SupervisorId::new(&self.id)
+    }
+
+    /// How many other supervisors make a majority with this one.
+    pub(crate) const fn others_needed(&self) -> usize {
+        self.peers.len() / 2
     }
 }
 

@@ -306,6 +306,7 @@ impl Core {
                 ToSupervisor::Agent(report) => self.feed(&cluster, Event::Report(report)),
                 ToSupervisor::Router(report) => self.feed(&cluster, Event::RouterReport(report)),
                 ToSupervisor::Redis(opinion) => self.lanes.redis().hear(opinion, Clock.now()),
+                ToSupervisor::Seaweedfs(opinion) => self.lanes.seaweedfs().hear(opinion, Clock.now()),
                 ToSupervisor::Voter(view) => {
                     self.lanes.hear_of(&view, Clock.now());
                     self.feed(&view.cluster.clone(), Event::VoterView(view));

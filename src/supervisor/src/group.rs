@@ -21,6 +21,8 @@ pub(crate) struct Group {
     leaderless: Duration,
     /// Voters that are there and cannot write their log, in words.
     pub(crate) bad_disks: Vec<String>,
+    /// A majority follows a leader, and only these disks speak against a quorum. A log on a full disk may have room left in its file.
+    pub(crate) only_disks: bool,
 }
 
 /// How many vote, and how many of them are there.
@@ -67,6 +69,7 @@ impl Group {
             view,
             leaderless,
             bad_disks: Vec::new(),
+            only_disks: false,
         }
     }
 
@@ -96,7 +99,19 @@ impl Group {
         }
         let acknowledged = machine.quorum_silence(now).is_none_or(|silence| silence < SILENT_AFTER);
         let voting = voters.reachable.saturating_sub(self.bad_disks.len());
-        self.view.quorum = voting * 2 > voters.all && self.leaderless < SILENT_AFTER && acknowledged;
+        let is_led = voters.reachable * 2 > voters.all && self.leaderless < SILENT_AFTER && acknowledged;
+        self.view.quorum = is_led && voting * 2 > voters.all;
+        self.only_disks = is_led && !self.view.quorum;
+        // Raft keeps its title until it hears of a higher term.
+        let deserted = self
+            .view
+            .members
+            .iter_mut()
+            .find(|it| it.id == me && it.role == MemberRole::Leader && !acknowledged);
+        if let Some(me) = deserted {
+            me.role = MemberRole::Follower;
+            self.view.leader = None;
+        }
         (self, voters)
     }
 
@@ -111,8 +126,13 @@ impl Group {
             .map(|member| member.id.as_str())
             .collect();
         Some(if !self.bad_disks.is_empty() {
+            let away = if missing.is_empty() {
+                String::new()
+            } else {
+                format!("; and these are missing: {}", missing.join(", "))
+            };
             format!(
-                "no majority of the supervisors is sure to write its next log entry (a full disk may take a few more): {}",
+                "no majority of the supervisors is sure to write its next log entry (a full disk may take a few more): {}{away}",
                 self.bad_disks.join(", ")
             )
         } else if missing.is_empty() {
@@ -120,7 +140,7 @@ impl Group {
                 .to_owned()
         } else {
             format!(
-                "no majority of the supervisors is there, missing: {}; start them again",
+                "no majority of the supervisors is there, missing: {}; start them again, or mend the network",
                 missing.join(", ")
             )
         })
@@ -202,6 +222,7 @@ mod tests {
             view,
             leaderless,
             bad_disks: Vec::new(),
+            only_disks: false,
         }
     }
 
@@ -235,7 +256,7 @@ mod tests {
         hears(&mut machine, now, "s2");
         machine.handle(now, Event::Disk(quorate_model::DiskSpace { size: 1000, free: 0 }));
         let (seen, _) = group(Duration::ZERO).seen_by(&machine, now);
-        assert!(seen.powerless().unwrap().contains("s1 is full"));
+        assert!(seen.powerless().unwrap().contains("s1 is full") && seen.only_disks);
         hears(&mut machine, now, "s3");
         assert_eq!(group(Duration::ZERO).seen_by(&machine, now).0.powerless(), None);
     }

@@ -12,8 +12,7 @@ use tracing::{info, warn};
 
 use crate::group::SILENT_AFTER;
 use crate::machine::{Machine, Settings};
-use crate::redis::Board;
-use crate::seaweedfs::Shown;
+use crate::{redis, seaweedfs};
 
 /// The clusters as links and the API know them.
 pub(crate) type Directory = BTreeMap<ClusterId, Listed>;
@@ -71,8 +70,8 @@ pub(crate) struct Lanes {
     undeclared: BTreeMap<ClusterId, Seen<SupervisorId>>,
     /// Clusters of this supervisor's file that an operator has removed.
     removed: Vec<ClusterId>,
-    redis: Arc<Board>,
-    seaweedfs: Arc<Shown>,
+    redis: Arc<redis::Board>,
+    seaweedfs: Arc<seaweedfs::Board>,
 }
 
 impl Lanes {
@@ -91,7 +90,7 @@ impl Lanes {
             directory: Arc::default(),
             undeclared: BTreeMap::new(),
             removed: Vec::new(),
-            redis: Board::new(),
+            redis: Arc::default(),
             seaweedfs: Arc::default(),
         };
         lanes.list(&Tier::default());
@@ -104,12 +103,12 @@ impl Lanes {
     }
 
     /// What is known of Redis Clusters.
-    pub(crate) const fn redis(&self) -> &Arc<Board> {
+    pub(crate) const fn redis(&self) -> &Arc<redis::Board> {
         &self.redis
     }
 
     /// What is known of SeaweedFS.
-    pub(crate) const fn seaweedfs(&self) -> &Arc<Shown> {
+    pub(crate) const fn seaweedfs(&self) -> &Arc<seaweedfs::Board> {
         &self.seaweedfs
     }
 

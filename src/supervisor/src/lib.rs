@@ -14,6 +14,7 @@ pub mod config;
 pub mod machine;
 pub mod rest;
 
+mod board;
 mod certificates;
 mod core;
 mod error;

@@ -105,6 +105,8 @@ pub struct Machine {
     rivalry: Rivalry,
     /// Routers that have closed their link since their last report.
     left: BTreeSet<RouterId>,
+    /// When any router last reported. Each single one is forgotten after a while.
+    router_heard: Option<Moment>,
     disk: Option<DiskSpace>,
     disk_hangs: bool,
     outdated: Option<String>,
@@ -139,6 +141,7 @@ impl Machine {
             published: None,
             rivalry: Rivalry::default(),
             left: BTreeSet::new(),
+            router_heard: None,
             disk: None,
             disk_hangs: false,
             outdated: None,
@@ -242,6 +245,12 @@ impl Machine {
     #[must_use]
     pub fn rivals(&self, now: Moment) -> Vec<&str> {
         self.rivalry.names(now)
+    }
+
+    /// For how long no router has reported; none if none ever has.
+    #[must_use]
+    pub fn routers_silence(&self, now: Moment) -> Option<Duration> {
+        self.router_heard.map(|at| now.since(at))
     }
 
     /// Whether a router has ended: see [`Event::RouterLeft`].

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use metrics::{Gauge, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
+use quorate_api::rest::{SeaweedfsStatus, SeverityView};
 use quorate_api::tls::Life;
+use quorate_model::redis::Examination;
 use quorate_model::{Moment, NodeId, NodeState, Phase, Plan, Task};
 
 use crate::group::{Group, SILENT_AFTER};
@@ -33,6 +35,37 @@ pub(crate) fn install() -> Option<PrometheusHandle> {
     EXPORTER.get_or_init(install).clone()
 }
 
+fn describe_other_engines() {
+    describe_gauge!(
+        "quorate_redis_slots_served",
+        "Slots of a Redis Cluster whose master serves clients; 16384 if all is well"
+    );
+    describe_gauge!(
+        "quorate_redis_shards_unprotected",
+        "Masters of a Redis Cluster without a replica that could take over"
+    );
+    describe_counter!(
+        "quorate_redis_takeovers_total",
+        "Masters of a Redis Cluster that were replaced"
+    );
+    describe_counter!(
+        "quorate_redis_lost_bytes_total",
+        "Bytes of the replication stream that new masters lacked for certain"
+    );
+    describe_gauge!(
+        "quorate_seaweedfs_volumes_incomplete",
+        "Volumes of a SeaweedFS cluster that lack copies, or have too many"
+    );
+    describe_gauge!(
+        "quorate_seaweedfs_volume_servers",
+        "Volume servers of a SeaweedFS cluster that answer"
+    );
+    describe_gauge!(
+        "quorate_seaweedfs_findings",
+        "What `quorate doctor` finds wrong with a SeaweedFS cluster, by severity"
+    );
+}
+
 fn describe() {
     describe_gauge!("quorate_epoch", "The present epoch: grows with every change of primary");
     describe_gauge!(
@@ -51,7 +84,7 @@ fn describe() {
     );
     describe_gauge!(
         "quorate_writable",
-        "1 while the epoch is open and its primary takes writes, as seen here"
+        "1 while the epoch is open and its primary takes writes; NaN where that cannot be known here"
     );
     describe_gauge!("quorate_successor", "1 if a node could take over from the primary now");
     describe_gauge!("quorate_voters", "Supervisors that vote");
@@ -63,14 +96,7 @@ fn describe() {
         "quorate_quorum",
         "1 while enough supervisors are there to decide; at 0 no failover is possible"
     );
-    describe_gauge!(
-        "quorate_redis_slots_served",
-        "Slots of a Redis Cluster whose master serves clients; 16384 if all is well"
-    );
-    describe_gauge!(
-        "quorate_seaweedfs_volumes_incomplete",
-        "Volumes of a SeaweedFS cluster that lack copies, or have too many"
-    );
+    describe_other_engines();
     describe_gauge!("quorate_links", "Open links to agents, routers and supervisors");
     describe_gauge!(
         "quorate_audit_violations",
@@ -103,6 +129,10 @@ fn describe() {
 
 fn describe_nodes() {
     describe_gauge!("quorate_ack_set", "Replicas that may acknowledge a commit");
+    describe_gauge!(
+        "quorate_doors_unreachable",
+        "Nodes that run, and whose door a router has tried in vain for seconds"
+    );
     describe_gauge!("quorate_replicas", "Declared nodes other than the primary");
     describe_gauge!("quorate_node_healthy", "1 while the node does what it shall");
     describe_gauge!(
@@ -148,7 +178,9 @@ pub(crate) fn observe(machine: &mut Machine, group: Group, now: Moment) {
     gauge!("quorate_voters").set(count(voters.all));
     gauge!("quorate_voters_reachable").set(count(voters.reachable));
     gauge!("quorate_quorum").set(flag(group.view.quorum));
-    of_cluster("quorate_writable", cluster).set(flag(is_writable(machine, &plan)));
+    let is_blind = plan.blocked.as_ref().is_some_and(|blocked| blocked.unknown);
+    let if_known = |set| if is_blind { f64::NAN } else { flag(set) };
+    of_cluster("quorate_writable", cluster).set(if_known(is_writable(machine, &plan)));
     nodes(machine, &plan);
     #[expect(clippy::cast_precision_loss, reason = "epochs stay far below 2^52")]
     of_cluster("quorate_epoch", cluster).set(state.epoch.0 as f64);
@@ -167,8 +199,9 @@ pub(crate) fn observe(machine: &mut Machine, group: Group, now: Moment) {
     ));
     gauge!("quorate_acting").set(flag(machine.may_act(now)));
     of_cluster("quorate_paused", cluster).set(flag(state.paused.is_some()));
-    of_cluster("quorate_writes_blocked", cluster).set(flag(plan.blocked.is_some()));
+    of_cluster("quorate_writes_blocked", cluster).set(if_known(plan.blocked.is_some()));
     of_cluster("quorate_successor", cluster).set(flag(group.view.quorum && plan.forecast.successor.is_some()));
+    of_cluster("quorate_doors_unreachable", cluster).set(count(machine.unreachable_doors(now).len()));
     of_cluster("quorate_ack_set", cluster).set(count(state.ack_set.len()));
     of_cluster("quorate_held_back", cluster).set(count(machine.plan().map_or(0, |plan| plan.held_back.len())));
     let seen = machine.observations();
@@ -236,14 +269,29 @@ fn disks(machine: &Machine, now: Moment) {
     }
 }
 
-/// Slots of a Redis Cluster whose master serves clients.
-pub(crate) fn redis(cluster: &str, served: usize) {
-    gauge!("quorate_redis_slots_served", "cluster" => cluster.to_owned()).set(count(served));
+/// How a Redis Cluster is, and the takeovers since the last call with the bytes that each has lost.
+pub(crate) fn redis(cluster: &str, found: &Examination, takeovers: &[u64]) {
+    let cluster = [("cluster", cluster.to_owned())];
+    let unprotected = found.shards.iter().filter(|shard| shard.successor.is_none());
+    gauge!("quorate_redis_slots_served", &cluster).set(count(found.served));
+    gauge!("quorate_redis_shards_unprotected", &cluster).set(count(unprotected.count()));
+    counter!("quorate_redis_takeovers_total", &cluster).increment(takeovers.len() as u64);
+    counter!("quorate_redis_lost_bytes_total", &cluster).increment(takeovers.iter().sum());
 }
 
-/// Volumes of SeaweedFS that lack copies or have too many.
-pub(crate) fn seaweedfs(cluster: &str, incomplete: usize) {
-    gauge!("quorate_seaweedfs_volumes_incomplete", "cluster" => cluster.to_owned()).set(count(incomplete));
+/// How a SeaweedFS cluster is. While no master answers the count of incomplete volumes is not known.
+pub(crate) fn seaweedfs(status: &SeaweedfsStatus) {
+    let cluster = [("cluster", status.name.clone())];
+    let incomplete = status
+        .volumes
+        .map_or(f64::NAN, |[all, complete]| all.saturating_sub(complete).into());
+    gauge!("quorate_seaweedfs_volumes_incomplete", &cluster).set(incomplete);
+    gauge!("quorate_seaweedfs_volume_servers", &cluster).set(status.servers);
+    for (severity, name) in [(SeverityView::Warning, "warning"), (SeverityView::Critical, "critical")] {
+        let found = status.troubles.iter().filter(|trouble| trouble.severity == severity);
+        gauge!("quorate_seaweedfs_findings", "cluster" => status.name.clone(), "severity" => name)
+            .set(count(found.count()));
+    }
 }
 
 /// The exposition text without the series of MariaDB clusters that were removed or renamed. The recorder never forgets one, and its last

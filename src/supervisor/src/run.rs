@@ -32,9 +32,9 @@ use crate::lanes::Lanes;
 use crate::link::{Dialler, Fanout, Gate, Rules, dial, listen};
 use crate::machine::Settings;
 use crate::pods::{Mirror, Signer};
-use crate::redis::{Board, Watcher};
+use crate::redis::{self, Watcher};
 use crate::rest::{self, Api, Keys};
-use crate::seaweedfs::{Keeper, Shown};
+use crate::seaweedfs::{self, Keeper};
 
 /// How long everything may take to end.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -71,7 +71,7 @@ pub async fn run(config: Config, shutdown: CancellationToken) -> Result<(), Erro
         ids: AtomicU64::new(0),
     };
     listen(links, gate, &tasks, stop.clone()).map_err(Error::Thread)?;
-    dial_peers((&config, &tls), &told, lanes.redis(), &tasks, &stop);
+    dial_peers((&config, &tls), &told, &lanes, &tasks, &stop);
     watch_redis(&config, raft.node(), lanes.redis(), &tasks, &stop);
     keep_seaweedfs(&config, raft.node(), lanes.seaweedfs(), &tasks, &stop);
     tasks.spawn(keep_fresh(tls.clone(), stop.clone()));
@@ -109,14 +109,13 @@ pub async fn run(config: Config, shutdown: CancellationToken) -> Result<(), Erro
     ended
 }
 
-fn watch_redis(config: &Config, node: &Node, board: &Arc<Board>, tasks: &TaskTracker, stop: &CancellationToken) {
+fn watch_redis(config: &Config, node: &Node, board: &Arc<redis::Board>, tasks: &TaskTracker, stop: &CancellationToken) {
     for (name, cluster) in &config.redis {
         let watcher = Watcher {
             name: name.clone(),
             config: cluster.clone(),
             me: config.me(),
-            // With this one a majority.
-            others_needed: config.peers.len() / 2,
+            others_needed: config.others_needed(),
             node: node.clone(),
             board: board.clone(),
         };
@@ -124,13 +123,22 @@ fn watch_redis(config: &Config, node: &Node, board: &Arc<Board>, tasks: &TaskTra
     }
 }
 
-fn keep_seaweedfs(config: &Config, node: &Node, shown: &Arc<Shown>, tasks: &TaskTracker, stop: &CancellationToken) {
+fn keep_seaweedfs(
+    config: &Config,
+    node: &Node,
+    board: &Arc<seaweedfs::Board>,
+    tasks: &TaskTracker,
+    stop: &CancellationToken,
+) {
     for (name, cluster) in &config.seaweedfs {
         let keeper = Keeper {
             name: name.clone(),
             config: cluster.clone(),
             node: node.clone(),
-            shown: shown.clone(),
+            data_dir: config.data_dir.clone(),
+            me: config.me(),
+            others_needed: config.others_needed(),
+            board: board.clone(),
         };
         tasks.spawn(keeper.run(stop.clone()));
     }
@@ -139,7 +147,7 @@ fn keep_seaweedfs(config: &Config, node: &Node, shown: &Arc<Shown>, tasks: &Task
 fn dial_peers(
     (config, tls): (&Config, &Arc<Tls>),
     views: &watch::Receiver<Views>,
-    redis: &Arc<Board>,
+    lanes: &Lanes,
     tasks: &TaskTracker,
     stop: &CancellationToken,
 ) {
@@ -151,7 +159,8 @@ fn dial_peers(
         cluster,
         tls: tls.clone(),
         views: views.clone(),
-        opinions: redis.opinions(),
+        repairs: lanes.redis().opinions(),
+        fences: lanes.seaweedfs().opinions(),
     };
     for peer in config.peers.iter().filter(|peer| peer.id != config.id) {
         tasks.spawn(dial(dialler.clone(), peer.id.clone(), peer.link.clone(), stop.clone()));

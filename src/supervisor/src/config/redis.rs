@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use quorate_api::redis::RedisTls;
+use quorate_model::redis::Policy;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -24,6 +25,37 @@ pub struct RedisConfig {
     /// Whether it is mended without being asked.
     #[serde(default)]
     pub repair: RepairConfig,
+    /// What happens when a master is dead and no replica has all of its data.
+    #[serde(default, skip_serializing_if = "RedisPolicy::is_store")]
+    pub policy: RedisPolicy,
+}
+
+/// What counts more when a shard is lost: its data, or its slots.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum RedisPolicy {
+    /// Its slots stay unserved until the data is back, or a person decides.
+    #[default]
+    Store,
+    /// After five seconds its slots are served again with whatever is left, or empty.
+    Cache,
+}
+
+impl RedisPolicy {
+    /// Whether it is the default, which older versions have too.
+    #[must_use]
+    pub const fn is_store(&self) -> bool {
+        matches!(self, Self::Store)
+    }
+}
+
+impl From<RedisPolicy> for Policy {
+    fn from(policy: RedisPolicy) -> Self {
+        match policy {
+            RedisPolicy::Store => Self::Store,
+            RedisPolicy::Cache => Self::Cache,
+        }
+    }
 }
 
 /// Who mends.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_api::backoff::Backoff;
 use quorate_api::link::{Hello, LinkError, PROTOCOL, Peer, RefusalCode, ToSupervisor, Welcome, receive, send};
 use quorate_api::tls::{Role, Tls, TlsError, server_name};
-use quorate_model::{ClusterId, SupervisorId};
+use quorate_model::{ClusterId, SupervisorId, redis, seaweedfs};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -16,8 +16,8 @@ use tokio_rustls::TlsConnector;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
+use crate::board::Opinions;
 use crate::core::Views;
-use crate::redis::Opinions;
 
 /// For the connection, TLS and the greeting.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -36,7 +36,9 @@ pub(crate) struct Dialler {
     /// The newest view of each cluster.
     pub(crate) views: watch::Receiver<Views>,
     /// What is to be done about each Redis Cluster.
-    pub(crate) opinions: watch::Receiver<Opinions>,
+    pub(crate) repairs: watch::Receiver<Opinions<redis::Step>>,
+    /// Which volume servers of SeaweedFS do not answer.
+    pub(crate) fences: watch::Receiver<Opinions<seaweedfs::Fence>>,
 }
 
 /// Why a link to another supervisor failed.
@@ -97,21 +99,25 @@ async fn tell(
     let mut stream = connect_in_time(dialler, id, addr).await?;
     *up = Some(Instant::now());
     let mut views = dialler.views.clone();
-    let mut opinions = dialler.opinions.clone();
-    let (mut sent, mut said) = (BTreeMap::new(), BTreeMap::new());
+    let (mut repairs, mut fences) = (dialler.repairs.clone(), dialler.fences.clone());
+    let (mut sent_views, mut sent_repairs, mut sent_fences) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
     loop {
         tokio::select! {
             changed = views.changed() => changed.map_err(|_| DialError::Stopping)?,
-            changed = opinions.changed() => changed.map_err(|_| DialError::Stopping)?,
+            changed = repairs.changed() => changed.map_err(|_| DialError::Stopping)?,
+            changed = fences.changed() => changed.map_err(|_| DialError::Stopping)?,
             // The other one shall see our new certificate; the old link stands until the new one does.
             Ok(()) = renewed.changed() => {
                 stream = connect_in_time(dialler, id, addr).await?;
                 continue;
             }
         }
-        let news = unsent(&views.borrow_and_update(), &mut sent).into_iter();
-        let repairs = unsent(&opinions.borrow_and_update(), &mut said).into_iter();
-        for frame in news.map(ToSupervisor::Voter).chain(repairs.map(ToSupervisor::Redis)) {
+        let frames = [
+            unsent(&mut views, &mut sent_views, ToSupervisor::Voter),
+            unsent(&mut repairs, &mut sent_repairs, ToSupervisor::Redis),
+            unsent(&mut fences, &mut sent_fences, ToSupervisor::Seaweedfs),
+        ];
+        for frame in frames.into_iter().flatten() {
             timeout(SEND_TIMEOUT, send(&mut stream, &frame))
                 .await
                 .map_err(|_| DialError::Slow)??;
@@ -120,12 +126,16 @@ async fn tell(
 }
 
 /// What has a number that was not sent yet. If sending fails the link ends, and the next one begins with everything.
-fn unsent<K: Clone + Ord, T: Clone>(all: &BTreeMap<K, (u64, T)>, sent: &mut BTreeMap<K, u64>) -> Vec<T> {
+fn unsent<K: Clone + Ord, T: Clone>(
+    all: &mut watch::Receiver<BTreeMap<K, (u64, T)>>,
+    sent: &mut BTreeMap<K, u64>,
+    frame: fn(T) -> ToSupervisor,
+) -> Vec<ToSupervisor> {
     let mut news = Vec::new();
-    for (key, (number, value)) in all {
+    for (key, (number, value)) in all.borrow_and_update().iter() {
         if sent.get(key) != Some(number) {
             sent.insert(key.clone(), *number);
-            news.push(value.clone());
+            news.push(frame(value.clone()));
         }
     }
     news

@@ -79,7 +79,7 @@ impl Rules {
         Ok(match name.role {
             Role::Agent => listed.nodes.contains(&name.name),
             Role::Router => listed.routers.as_ref().is_none_or(|them| them.contains(&name.name)),
-            Role::Supervisor | Role::Redis => false,
+            Role::Supervisor | Role::Redis | Role::Seaweedfs => false,
         })
     }
 }

@@ -65,7 +65,7 @@ pub(super) fn queues(role: Role, id: u64, cluster: &ClusterId, gate: &Gate) -> (
             });
             (None, sources)
         }
-        Role::Supervisor | Role::Redis => (None, Sources::Nothing),
+        Role::Supervisor | Role::Redis | Role::Seaweedfs => (None, Sources::Nothing),
     }
 }
 
@@ -131,6 +131,7 @@ fn speaks_for(peer: &PeerName, frame: &ToSupervisor) -> bool {
         ToSupervisor::Agent(report) => (Role::Agent, report.node.as_str()),
         ToSupervisor::Router(report) => (Role::Router, report.router.as_str()),
         ToSupervisor::Redis(opinion) => (Role::Supervisor, opinion.voter.as_str()),
+        ToSupervisor::Seaweedfs(opinion) => (Role::Supervisor, opinion.voter.as_str()),
         ToSupervisor::Voter(view) => (Role::Supervisor, view.voter.as_str()),
     };
     role == peer.role && name == peer.name

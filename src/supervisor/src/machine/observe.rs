@@ -121,6 +121,7 @@ impl Machine {
     pub(super) fn router_report(&mut self, now: Moment, report: RouterReport, effects: &mut Vec<Effect>) {
         let router = report.router.clone();
         self.left.remove(&router);
+        self.router_heard = Some(now);
         let confirmed = report.confirmed;
         // A router that doors do not admit yet waits for that, and an epoch that is about to open waits for those that have a name. Everything
         // else can wait for the next tick: ten thousand routers confirm at the same moment.

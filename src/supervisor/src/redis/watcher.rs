@@ -7,18 +7,21 @@ use std::time::Duration;
 use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_api::log_limit::LogLimit;
-use quorate_api::rest::{RedisShardView, RedisStatus, RepairView, TroubleView};
-use quorate_model::redis::{Due, Examination, Opinion, Repair, Sight, Sights, Step, Trouble};
+use quorate_api::rest::RepairView;
+use quorate_model::redis::{Due, Examination, NodeId, Opinion, Sight, Sights, Step, Trouble, View};
 use quorate_model::{Moment, SupervisorId};
 use quorate_planner::redis::{Offsets, agree, due, examine_declared};
 use quorate_raft::{Node, Role};
 use quorate_redis::{Account, Client, Tls};
+use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use super::Board;
 use super::history::History;
+use super::probes::{Probes, Targets};
+use super::status::status;
 use crate::config::{RedisConfig, RepairConfig};
 use crate::metric;
 
@@ -36,8 +39,6 @@ const RETRY_AFTER: Duration = Duration::from_secs(5);
 const TOLD_EVERY: Duration = Duration::from_secs(60);
 /// Steps of one opinion: it fits into a frame. What is left out is agreed on once the first ones are done.
 const STEPS_MAX: usize = 1024;
-/// Steps of one repair that are shown.
-const STEPS_SHOWN: usize = 8;
 
 /// One cluster's watcher.
 #[derive(Debug)]
@@ -56,53 +57,58 @@ pub(crate) struct Watcher {
     pub(crate) board: Arc<Board>,
 }
 
+/// What is remembered from look to look.
+#[derive(Debug, Default)]
+struct Memory {
+    necessary: Due,
+    history: History,
+    offsets: Offsets,
+}
+
 impl Watcher {
     /// Looks and mends until `stop`.
     pub(crate) async fn run(self, stop: CancellationToken) {
+        let (targets, probes) = (watch::Sender::new(None), watch::Sender::default());
         tokio::select! {
             () = stop.cancelled() => {}
-            () = self.watch() => {}
+            () = self.watch(&targets, probes.subscribe()) => {}
+            never = Probes::run(targets.subscribe(), probes.clone()) => match never {},
         }
     }
 
-    async fn watch(&self) {
+    async fn watch(&self, targets: &watch::Sender<Targets>, probes: watch::Receiver<Probes>) {
         let mut seeds = self.config.nodes.clone();
-        let mut necessary = Due::default();
-        let (mut history, mut offsets) = (History::default(), Offsets::default());
-        let mut mend_from = Moment::ZERO;
+        let mut memory = Memory::default();
         let untold = LogLimit::new(TOLD_EVERY);
         let tls = self.tls().await;
         let (mut client, mut log_in_at) = (Client::default(), Moment::ZERO);
+        let (mut round, mut needs_all_views) = (0_usize, false);
         loop {
             if Clock.now() >= log_in_at {
                 client = self.client(&untold).await.encrypted(tls.clone()).persistent();
                 log_in_at = Clock.now().after(LOG_IN_EVERY);
             }
-            let mut sights = client.look(&seeds).await;
-            let now = Clock.now();
-            offsets.compare(&mut sights, now);
-            let found = examine_declared(&sights, self.config.nodes.len());
-            necessary.note(&found, now);
-            let lasting: Vec<&Trouble> = due(&found, &necessary, now).collect();
-            self.board.say(self.opinion(&lasting));
-            metric::redis(&self.name, found.served);
-            history.note(&found.shards);
-            if !lasting.is_empty() && now >= mend_from && self.may_act() {
-                let others = self.board.others(&self.name, now);
-                let agreed = lasting
-                    .iter()
-                    .filter(|trouble| agree(trouble, &others, self.others_needed));
-                for trouble in agreed {
-                    let repair = self.mend(&client, trouble, &sights).await;
-                    if repair.failed.is_some() {
-                        mend_from = Clock.now().after(RETRY_AFTER);
-                    }
-                    history.push(repair);
-                }
-            }
-            self.board.show(self.status(&found, &history));
+            round = round.wrapping_add(1);
+            let mut sights = if needs_all_views {
+                client.look(&seeds).await
+            } else {
+                client.sample(&seeds, round).await
+            };
+            probes.borrow().complete(&mut sights);
+            let found = self.examine(&mut sights, &mut memory);
+            let is_waiting = self.mend_what_is_due(&client, &found, &sights, &mut memory).await;
+            let repairs = memory.history.entries();
+            self.board.show(
+                &self.name,
+                status(&self.name, &self.config, &found, &memory.necessary, repairs),
+            );
+            targets.send_replace(self.leads().then(|| (client.clone(), found.shards.clone())));
             seeds = self.config.nodes.clone();
-            seeds.extend(answering(&sights));
+            seeds.extend(answering(&sights).map(|(address, _)| address.clone()));
+            seeds.sort();
+            seeds.dedup();
+            // Other repairs name the nodes that are wrong, and these would change with the sample.
+            needs_all_views = found.steps().any(|step| !matches!(step, Step::TakeOver { .. }));
             let pause = if found.steps().next().is_some() {
                 LOOK_EVERY_MENDING
             } else {
@@ -110,13 +116,53 @@ impl Watcher {
             };
             tokio::select! {
                 () = sleep(pause) => {}
-                () = self.board.news(), if !lasting.is_empty() => sleep(LOOK_PAUSE).await,
+                () = self.board.news(), if is_waiting => sleep(LOOK_PAUSE).await,
             }
         }
     }
 
-    fn may_act(&self) -> bool {
-        self.config.repair == RepairConfig::Automatic && self.node.leadership().borrow().role == Role::Leader
+    fn examine(&self, sights: &mut Sights, memory: &mut Memory) -> Examination {
+        let now = Clock.now();
+        memory.offsets.compare(sights, now);
+        let found = examine_declared(sights, self.config.nodes.len(), self.config.policy.into());
+        memory.necessary.note(&found, now);
+        let gap = |former: &NodeId, new: &NodeId| {
+            let (_, view) = answering(sights).find(|(_, view)| view.id == *new)?;
+            let gap = memory.offsets.gap(former, view)?;
+            info!(cluster = self.name, %former, %new, %gap, "a Redis master was replaced");
+            Some(gap)
+        };
+        let takeovers = memory.history.note(&found.shards, gap);
+        metric::redis(&self.name, &found, &takeovers);
+        found
+    }
+
+    /// Tells the others what is due, and carries out what they agree with. Says whether anything is due.
+    async fn mend_what_is_due(
+        &self,
+        client: &Client,
+        found: &Examination,
+        sights: &Sights,
+        memory: &mut Memory,
+    ) -> bool {
+        let (now, necessary) = (Clock.now(), memory.necessary.clone());
+        let lasting: Vec<&Trouble> = due(found, &necessary, now).collect();
+        self.board.say(self.opinion(&lasting));
+        if self.config.repair == RepairConfig::Automatic && self.leads() {
+            let others = self.board.others(&self.name, now);
+            for trouble in lasting.iter().filter(|it| agree(it, &others, self.others_needed)) {
+                let repair = self.mend(client, trouble, sights).await;
+                // Only this repair waits: another master may die meanwhile.
+                let pause = repair.failed.as_ref().map_or(Duration::ZERO, |_| RETRY_AFTER);
+                memory.necessary.postpone(trouble.steps(), Clock.now().after(pause));
+                memory.history.push(repair);
+            }
+        }
+        !lasting.is_empty()
+    }
+
+    fn leads(&self) -> bool {
+        self.node.leadership().borrow().role == Role::Leader
     }
 
     /// The password may be replaced at any time.
@@ -202,47 +248,11 @@ impl Watcher {
         }
         repair
     }
-
-    fn status(&self, found: &Examination, history: &History) -> RedisStatus {
-        let shards = found.shards.iter().map(|shard| RedisShardView {
-            master: shard.address.clone(),
-            serves: shard.serves,
-            slots: shard.slots.to_string(),
-            replicas: shard.replicas.iter().map(|(_, address)| address.clone()).collect(),
-        });
-        RedisStatus {
-            name: self.name.clone(),
-            served: u32::try_from(found.served).unwrap_or(u32::MAX),
-            shards: shards.collect(),
-            troubles: found.troubles.iter().map(shown).collect(),
-            automatic: self.config.repair == RepairConfig::Automatic,
-            repairs: history.entries(),
-            at_unix_ms: Clock.unix().0,
-        }
-    }
 }
 
-fn answering(sights: &Sights) -> impl Iterator<Item = String> {
-    let answers = sights.iter().filter(|(_, sight)| matches!(sight, Sight::Answers(_)));
-    answers.map(|(address, _)| address.clone())
-}
-
-fn shown(trouble: &Trouble) -> TroubleView {
-    let repair = match &trouble.repair {
-        Repair::Steps(steps) => {
-            let mut lines: Vec<String> = steps.iter().take(STEPS_SHOWN).map(ToString::to_string).collect();
-            if let Some(more @ 1..) = steps.len().checked_sub(STEPS_SHOWN) {
-                lines.push(format!("and {more} more such steps"));
-            }
-            lines.join("; ")
-        }
-        Repair::Wait { why } => format!("wait for {why}"),
-        Repair::Person { remedy } => remedy.clone(),
-    };
-    TroubleView {
-        code: trouble.code.clone(),
-        severity: trouble.severity.into(),
-        problem: trouble.problem.clone(),
-        repair,
-    }
+fn answering(sights: &Sights) -> impl Iterator<Item = (&String, &View)> {
+    sights.iter().filter_map(|(address, sight)| match sight {
+        Sight::Answers(view) => Some((address, view.as_ref())),
+        _ => None,
+    })
 }

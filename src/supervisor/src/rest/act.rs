@@ -46,6 +46,20 @@ pub(super) async fn switchover(
     Body(asked): Body<SwitchoverRequest>,
 ) -> Answer {
     let cluster = api.cluster(&caller, asked.cluster.as_deref())?;
+    // A supervisor whose disk fills up halfway ends, and the primary is given up by then.
+    let group = api.group();
+    let at_risk = api.look(cluster.clone(), move |machine, now| {
+        let (group, _) = group.seen_by(machine, now);
+        group.powerless().filter(|_| group.only_disks)
+    });
+    if let Some(why) = at_risk.await? {
+        let hint = "make room on these disks first; the primary serves meanwhile";
+        return Err(ApiError::new(
+            ErrorCode::Unfit,
+            format!("a switchover could stop halfway: {why}"),
+            hint,
+        ));
+    }
     let request = Request::Switchover {
         to: asked.to.map(NodeId::new),
         why: reason(asked.why)?,

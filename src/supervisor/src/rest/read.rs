@@ -106,9 +106,15 @@ pub(super) async fn explain(
     api.must_not_follow()?;
     let cluster = api.cluster(&caller, query.cluster.as_deref())?;
     let group = api.group();
-    api.look(cluster, move |machine, now| views::explain(machine, now, group))
-        .await
-        .map(Json)
+    let view = api
+        .look(cluster, move |machine, now| views::explain(machine, now, group))
+        .await?;
+    let all = api.look_at_all(move |lanes, _| ExplainView {
+        redis: lanes.redis().status(|name| caller.may_see(name)),
+        seaweedfs: lanes.seaweedfs().status(|name| caller.may_see(name)),
+        ..view
+    });
+    all.await.map(Json)
 }
 
 /// Which guarantee is weaker than declared, node by node.

@@ -95,6 +95,8 @@ pub(super) fn explain(machine: &mut Machine, now: Moment, group: Group) -> Expla
     let plan = machine.look(now);
     let violations = machine.violations().iter();
     ExplainView {
+        redis: Vec::new(),
+        seaweedfs: Vec::new(),
         epoch: machine.state().epoch.0,
         may_act: machine.may_act(now),
         changes: plan.changes.iter().map(change).collect(),
@@ -199,12 +201,14 @@ fn forecast(forecast: &Forecast, group: &Group) -> ForecastView {
     if let Some(note) = group.powerless() {
         return ForecastView {
             note,
+            uncertain: group.only_disks && forecast.successor.is_some(),
             silence_threshold_ms,
             ..ForecastView::default()
         };
     }
     ForecastView {
         successor: forecast.successor.as_ref().map(ToString::to_string),
+        uncertain: false,
         backlog: forecast.backlog,
         applying_ms: millis(forecast.applying),
         note: forecast.note.clone(),

@@ -1,123 +1,109 @@
 //! Keeps new data away from volume servers that hang, and from volumes that were just repaired.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::future::Future;
-use std::pin::pin;
+use std::collections::BTreeSet;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use quorate_api::chain;
 use quorate_api::clock::Clock;
-use quorate_model::Moment;
-use quorate_model::seaweedfs::{Step, Topology, VolumeId};
-use quorate_planner::seaweedfs::withheld;
-use quorate_raft::{Node, Role};
-use quorate_seaweedfs::{Client, Lines};
+use quorate_model::seaweedfs::{Topology, VolumeId};
+use quorate_model::{Moment, Opinion};
+use quorate_planner::seaweedfs::{Silence, released};
+use quorate_seaweedfs::Client;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
-/// Between pings.
+use super::repairs::Done;
+use super::{Keeper, Latest};
+
+/// From the beginning of one round of pings to that of the next, at least.
 const BEAT: Duration = Duration::from_millis(150);
-/// Pings in a row without an answer, after which the masters are asked.
-const MISSES: u32 = 2;
-/// What is withheld is told again after this: the masters forget it when the server speaks, as one with a repaired volume does.
+/// What is withheld is told again after this: a new leader of the masters knows nothing of it, and newer versions forget it by themselves.
 const AGAIN_AFTER: Duration = Duration::from_secs(1);
-/// A server that hangs for longer counts as lost.
-const LOST_AFTER: Duration = Duration::from_secs(1);
-/// A volume server knows for ten minutes where the other copies of a volume were.
-const REMEMBERS: Duration = Duration::from_secs(610);
 
 /// Who is silent, and what was repaired.
-#[derive(Debug)]
-pub(super) struct Guard {
-    client: Client,
-    node: Node,
-    /// Else it only watches.
-    acts: bool,
-    lines: Lines,
-    misses: BTreeMap<String, u32>,
-    /// Silent to the masters too, and since when.
-    silent: BTreeMap<String, Moment>,
-    repaired: BTreeMap<VolumeId, Moment>,
-    told: Moment,
-}
+#[derive(Debug, Default)]
+pub(super) struct Guard(Mutex<Silence>);
 
 impl Guard {
-    pub(super) fn new(client: Client, node: Node, acts: bool) -> Self {
-        Self {
-            client,
-            node,
-            acts,
-            lines: Lines::default(),
-            misses: BTreeMap::new(),
-            silent: BTreeMap::new(),
-            repaired: BTreeMap::new(),
-            told: Moment::ZERO,
-        }
-    }
-
-    /// Guards while something else goes on.
-    pub(super) async fn beside<T>(&mut self, topology: &Topology, work: impl Future<Output = T>) -> T {
-        let mut work = pin!(work);
-        loop {
-            tokio::select! {
-                done = &mut work => return done,
-                () = self.beat(topology) => {}
-            }
-        }
-    }
-
     /// Servers that have hung for long enough to count as lost.
     pub(super) fn hanging(&self) -> BTreeSet<String> {
-        let now = Clock.now();
-        let lost = self.silent.iter().filter(|(_, since)| now.since(**since) >= LOST_AFTER);
-        lost.map(|(server, _)| server.clone()).collect()
+        self.known().lost(Clock.now())
     }
 
-    /// Copies of these volumes are at other servers than before.
-    pub(super) fn repaired(&mut self, steps: &[Step]) {
-        let until = Clock.now().after(REMEMBERS);
-        let volumes = steps.iter().filter_map(|step| match step {
-            Step::Copy { volume, .. } | Step::Raise { volume, .. } => Some(*volume),
-            Step::Reconcile { .. } | Step::PutAside { .. } => None,
-        });
-        self.repaired.extend(volumes.map(|volume| (volume, until)));
+    /// These servers have no room left.
+    pub(super) fn measured(&self, exhausted: BTreeSet<String>) {
+        self.known().measured(exhausted);
     }
 
-    async fn beat(&mut self, topology: &Topology) {
-        sleep(BEAT).await;
-        let silent = self.client.silent(&mut self.lines, topology).await;
-        self.misses.retain(|server, _| silent.contains(server));
-        self.silent.retain(|server, _| silent.contains(server));
-        let mut new = false;
-        for server in silent {
-            let misses = self.misses.entry(server.clone()).or_default();
-            *misses += 1;
-            if *misses >= MISSES
-                && !self.silent.contains_key(&server)
-                && self.client.masters_miss(&server, topology).await
-            {
+    /// A round of repairs has ended.
+    pub(super) fn repaired(&self, done: &Done) {
+        for step in done.steps.iter().chain(done.failed.iter().map(|(step, _)| step)) {
+            self.known().tried(step, Clock.now());
+        }
+    }
+
+    /// Never returns.
+    pub(super) async fn run(&self, keeper: &Keeper, client: &Client, latest: &Latest) {
+        let (mut told, mut marked) = (Moment::ZERO, None);
+        loop {
+            let (beat, topology) = (sleep(BEAT), latest.borrow().clone());
+            self.ping(client, &topology).await;
+            keeper.board.say(Opinion {
+                voter: keeper.me.clone(),
+                cluster: keeper.name.clone(),
+                steps: self.known().opinion(),
+            });
+            let others = keeper.board.others(&keeper.name, Clock.now());
+            let fenced = self.known().agree(&others, keeper.others_needed);
+            for server in &fenced {
                 warn!(server, "a volume server hangs: the masters give out no places there");
-                self.silent.insert(server, Clock.now());
-                new = true;
             }
-        }
-        let now = Clock.now();
-        self.repaired.retain(|_, until| now < *until);
-        if new || now.since(self.told) >= AGAIN_AFTER {
-            self.withhold(topology, now).await;
+            if !fenced.is_empty() || Clock.now().since(told) >= AGAIN_AFTER {
+                told = Clock.now();
+                self.fence(keeper, client, &topology, &mut marked).await;
+            }
+            beat.await;
         }
     }
 
-    async fn withhold(&mut self, topology: &Topology, now: Moment) {
-        let repaired = self.repaired.keys().copied().collect();
-        let volumes = withheld(topology, &self.silent.keys().cloned().collect(), &repaired);
-        let leads = self.node.leadership().borrow().role == Role::Leader;
-        if volumes.is_empty() || !self.acts || !leads || self.node.read_index().await.is_err() {
+    async fn ping(&self, client: &Client, topology: &Topology) {
+        let suspects = self.known().suspects();
+        let ask = async |server: String| client.masters_miss(&server, topology).await.then_some(server);
+        let (missed, by_masters) = tokio::join!(client.silent(topology), join_all(suspects.into_iter().map(ask)));
+        let by_masters = by_masters.into_iter().flatten().collect();
+        self.known().pinged(missed, &by_masters, Clock.now());
+    }
+
+    /// `marked`: the volumes that may have a mark at the masters; none while that is another supervisor's business.
+    async fn fence(
+        &self,
+        keeper: &Keeper,
+        client: &Client,
+        topology: &Topology,
+        marked: &mut Option<BTreeSet<VolumeId>>,
+    ) {
+        if !keeper.leads() || topology.servers.is_empty() {
+            *marked = None;
             return;
         }
-        self.told = now;
-        if let Err(error) = self.client.withhold(&volumes).await {
-            info!(error = %chain(&error), "the masters did not take out volumes");
+        // What the leader before has marked is not known. Full volumes take no writes either way.
+        let has_room = |id: &VolumeId| topology.copies(*id).all(|(_, _, copy)| copy.size < topology.size_limit);
+        let marked = marked.get_or_insert_with(|| topology.volumes().into_iter().filter(has_room).collect());
+        let withheld = self.known().withheld(topology, Clock.now());
+        let released = released(topology, marked, &withheld);
+        if withheld.is_empty() && released.is_empty() || !keeper.may_act().await {
+            return;
         }
+        marked.extend(withheld.keys());
+        match client.fence(&withheld, &released).await {
+            Ok(()) => marked.retain(|id| !released.contains(id)),
+            Err(error) => info!(error = %chain(&error), "the masters were not told which volumes take writes"),
+        }
+    }
+
+    fn known(&self) -> MutexGuard<'_, Silence> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

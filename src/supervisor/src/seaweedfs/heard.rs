@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use quorate_model::Moment;
 use quorate_model::seaweedfs::{Topology, VolumeServer};
-use quorate_seaweedfs::{Client, Lines};
+use quorate_seaweedfs::Client;
 
 /// A server that was not heard of for longer is not looked for any more.
 const KNOWN_FOR: Duration = Duration::from_hours(1);
@@ -22,7 +22,6 @@ pub(super) struct Heard {
     /// Since when the leader has heard of the same ones.
     present: BTreeSet<String>,
     changed: Moment,
-    lines: Lines,
     silent: BTreeSet<String>,
 }
 
@@ -36,6 +35,7 @@ impl Heard {
         for (address, server) in &seen.servers {
             let known = VolumeServer {
                 volumes: BTreeMap::new(),
+                shards: BTreeMap::new(),
                 ..server.clone()
             };
             self.servers.insert(address.clone(), (known, now));
@@ -46,15 +46,15 @@ impl Heard {
             .iter()
             .filter(|(address, _)| !self.present.contains(*address));
         let away = Topology {
-            leader: String::new(),
             servers: away
                 .map(|(address, (server, _))| (address.clone(), server.clone()))
                 .collect(),
+            ..Topology::default()
         };
         if away.servers.is_empty() {
             return Default::default();
         }
-        let gone = client.silent(&mut self.lines, &away).await;
+        let gone = client.silent(&away).await;
         let mut running: BTreeSet<String> = away.servers.into_keys().collect();
         running.retain(|server| !gone.contains(server));
         if !self.present.is_empty() && now.since(self.changed) >= COMES_WITHIN {

@@ -1,16 +1,23 @@
-//! The repair that is under way, and those that are done.
+//! Repairs: those that wait, the round that is under way, and those that are done.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
 
+use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_api::rest::RepairView;
 use quorate_model::Moment;
-use quorate_model::seaweedfs::{Step, VolumeId};
+use quorate_model::seaweedfs::{Step, Topology, VolumeId};
+use quorate_planner::seaweedfs::{Grace, Limits};
+use quorate_seaweedfs::{Client, Round};
 use tokio::time::sleep;
-use tracing::warn;
+use tracing::{info, warn};
+
+use super::Due;
+use super::survey::Seen;
+use super::wishes::Keeping;
 
 /// After a repair that failed.
 const RETRY_AFTER: Duration = Duration::from_secs(10);
@@ -18,37 +25,61 @@ const RETRY_AFTER: Duration = Duration::from_secs(10);
 const RETRY_MAX: Duration = Duration::from_mins(10);
 /// Repairs that are remembered.
 const REPAIRS_MAX: usize = 50;
+/// Steps of a round that its event names.
+const STEPS_TOLD: usize = 20;
 
-/// What became of a repair.
+/// What became of a round.
 #[derive(Debug)]
 pub(super) struct Done {
-    /// Nothing if there was nothing to mend.
-    pub(super) view: Option<RepairView>,
+    /// What was known when it began.
+    pub(super) topology: Topology,
     /// Those that were carried out.
     pub(super) steps: Vec<Step>,
-    /// Those that failed; none if nothing could be begun.
-    pub(super) failed: Vec<Step>,
+    /// Those that failed, and why.
+    pub(super) failed: Vec<(Step, String)>,
+    /// Why the lock could not be had, or kept.
+    unlocked: Option<String>,
+    /// Nothing if there was nothing to mend.
+    view: Option<RepairView>,
 }
+
+/// Why a step is not begun.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Wait {
+    /// Its server may only be restarting.
+    Grace,
+    /// Servers have come or gone a moment ago.
+    Calm,
+    /// Its last try failed.
+    Failed { why: String, is_repeated: bool },
+}
+
+/// A step that waits, and for how long at most.
+pub(super) type Waiting = (Step, Wait, Option<Duration>);
 
 type Mending<'a> = Pin<Box<dyn Future<Output = Done> + Send + 'a>>;
 
 /// Of a volume whose last repair failed.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 struct Rest {
     until: Moment,
     length: Duration,
+    why: String,
 }
 
-/// One at a time.
+/// One round at a time.
 #[derive(Default)]
 pub(super) struct Repairs<'a> {
     /// With the servers that it needs.
     under_way: Option<(BTreeSet<String>, Mending<'a>)>,
     /// Newest last.
     pub(super) done: VecDeque<RepairView>,
+    /// Why the last round had no lock.
+    pub(super) unlocked: Option<String>,
     not_before: Moment,
     /// The same for single volumes: the others need not wait for them.
-    resting: BTreeMap<(VolumeId, bool), Rest>,
+    resting: BTreeMap<Key, Rest>,
+    grace: Grace,
 }
 
 impl<'a> Repairs<'a> {
@@ -56,9 +87,35 @@ impl<'a> Repairs<'a> {
         self.under_way.is_none() && now >= self.not_before
     }
 
-    /// Whether a step is worth a try: its last one did not fail a moment ago.
-    pub(super) fn may_try(&self, step: &Step, now: Moment) -> bool {
-        self.resting.get(&key(step)).is_none_or(|rest| now >= rest.until)
+    /// The steps that can be begun now, and the others.
+    pub(super) fn sort(
+        &mut self,
+        usual: Limits,
+        seen: &Seen,
+        keeping: &Keeping,
+        now: Moment,
+    ) -> (Vec<Due>, Vec<Waiting>) {
+        self.grace.note(&seen.found, now);
+        self.resting.retain(|_, rest| now < rest.until.after(RETRY_MAX));
+        let (mut due, mut waiting) = (Vec::new(), Vec::new());
+        for step in seen.steps().cloned() {
+            let limits = usual.of(&step, &seen.living, keeping.policies());
+            let grace = self.grace.left(&step, limits.grace, now);
+            if let Some(rest) = self.resting.get(&key(&step)).filter(|rest| now < rest.until) {
+                let (why, is_repeated) = (rest.why.clone(), rest.length > RETRY_AFTER);
+                waiting.push((step, Wait::Failed { why, is_repeated }, Some(now.until(rest.until))));
+            } else if !grace.is_zero() {
+                waiting.push((step, Wait::Grace, Some(grace)));
+            } else if matches!(step, Step::Raise { .. }) && !keeping.settled(now) {
+                waiting.push((step, Wait::Calm, None));
+            } else {
+                due.push((step, limits.bytes_per_second));
+            }
+        }
+        if due.is_empty() {
+            self.unlocked = None;
+        }
+        (due, waiting)
     }
 
     pub(super) fn begin(&mut self, servers: BTreeSet<String>, mending: Mending<'a>) {
@@ -81,7 +138,7 @@ impl<'a> Repairs<'a> {
             sleep(limit).await;
             return None;
         };
-        let done = tokio::select! {
+        let mut done = tokio::select! {
             done = mending => done,
             () = sleep(limit) => return None,
         };
@@ -90,28 +147,32 @@ impl<'a> Repairs<'a> {
         for step in &done.steps {
             self.resting.remove(&key(step));
         }
-        for step in &done.failed {
+        for (step, why) in &done.failed {
             let last = self.resting.get(&key(step));
             let length = last.map_or(RETRY_AFTER, |last| (last.length * 2).min(RETRY_MAX));
-            let until = now.after(length);
-            self.resting.insert(key(step), Rest { until, length });
+            self.resting.insert(
+                key(step),
+                Rest {
+                    until: now.after(length),
+                    length,
+                    why: why.clone(),
+                },
+            );
         }
-        match done.view.clone() {
-            Some(view) if done.failed.is_empty() => self.note(view),
-            Some(view) => self.remember(view),
-            None => {}
+        self.unlocked = done.unlocked.take();
+        if self.unlocked.is_some() {
+            self.not_before = now.after(RETRY_AFTER);
         }
+        self.note(done.view.take());
         Some(done)
     }
 
-    pub(super) fn note(&mut self, repair: RepairView) {
-        if repair.failed.is_some() {
-            self.not_before = Clock.now().after(RETRY_AFTER);
-        }
-        self.remember(repair);
-    }
-
-    fn remember(&mut self, repair: RepairView) {
+    /// The same failure again takes the place of the one before, so that it pushes nothing else out.
+    pub(super) fn note(&mut self, repair: Option<RepairView>) {
+        let Some(repair) = repair else { return };
+        self.done.pop_back_if(|last| {
+            last.failed.is_some() && (&last.failed, &last.steps) == (&repair.failed, &repair.steps)
+        });
         self.done.push_back(repair);
         if self.done.len() > REPAIRS_MAX {
             self.done.pop_front();
@@ -119,7 +180,73 @@ impl<'a> Repairs<'a> {
     }
 }
 
-/// A volume whose copies cannot be compared may still get further ones.
-const fn key(step: &Step) -> (VolumeId, bool) {
-    (step.volume(), matches!(step, Step::Reconcile { .. }))
+/// A volume whose copies cannot be compared or restored may still get further ones. With a further copy it is worth a new try.
+type Key = (VolumeId, bool, usize);
+
+fn key(step: &Step) -> Key {
+    (
+        step.volume(),
+        matches!(step, Step::Reconcile { .. } | Step::Restore { .. }),
+        step.servers().len(),
+    )
+}
+
+/// One round.
+pub(super) async fn mend(cluster: &str, client: &Client, due: Vec<Due>, Seen { living, found, .. }: Seen) -> Done {
+    let at_unix_ms = Clock.unix().0;
+    let round = match client.lock("quorate").await {
+        Ok(mut lock) => {
+            let round = client.carry_out_all(due, &living, &mut lock).await;
+            lock.release().await;
+            round
+        }
+        Err(error) => Round {
+            ended: Vec::new(),
+            broken: Some(error),
+        },
+    };
+    let (mut steps, mut changed, mut failed) = (Vec::new(), Vec::new(), Vec::new());
+    for (step, result) in round.ended {
+        match result {
+            Ok(false) => steps.push(step),
+            Ok(true) => {
+                info!(cluster, %step, "repaired SeaweedFS");
+                changed.push(step.clone());
+                steps.push(step);
+            }
+            Err(error) => failed.push((step, chain(&error))),
+        }
+    }
+    let unlocked = round.broken.map(|error| chain(&error));
+    let failure = unlocked.as_ref().or_else(|| failed.first().map(|(_, why)| why));
+    if let Some(why) = failure {
+        warn!(cluster, why, "a repair of SeaweedFS failed");
+    }
+    let tried: Vec<&Step> = changed.iter().chain(failed.iter().map(|(step, _)| step)).collect();
+    let is_tried = |step: &Step| tried.iter().any(|it| key(it) == key(step));
+    let mended = found
+        .troubles
+        .iter()
+        .filter(|trouble| trouble.steps.iter().any(is_tried));
+    let mut problems: Vec<&str> = mended.map(|trouble| trouble.problem.as_str()).collect();
+    if tried.iter().any(|step| matches!(step, Step::Reconcile { .. })) {
+        problems.push("copies differed: a server was away, or they had moved a moment ago");
+    }
+    let view = (failure.is_some() || !changed.is_empty()).then(|| RepairView {
+        at_unix_ms,
+        problem: if problems.is_empty() {
+            "repairs need SeaweedFS's lock".to_owned()
+        } else {
+            problems.join("; ")
+        },
+        steps: super::view::first(&changed, STEPS_TOLD),
+        failed: failure.cloned(),
+    });
+    Done {
+        topology: living,
+        steps,
+        failed,
+        unlocked,
+        view,
+    }
 }

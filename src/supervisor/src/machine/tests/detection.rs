@@ -146,3 +146,35 @@ fn suspicions_are_counted_and_forgotten() {
     rig.run(Duration::from_millis(100), &[]);
     assert_eq!(rig.machine.observations().recent_suspicions, 0);
 }
+
+#[test]
+fn a_supervisor_that_misses_a_living_agent_is_named() {
+    let mut rig = Rig::leading();
+    rig.run(Duration::from_secs(6), &["m1", "m2", "m3"]);
+    rig.view("s2", Duration::from_secs(6));
+    assert_eq!(rig.machine.cuts(rig.now), [(&"s2".into(), &"m1".into())]);
+    rig.wait(Duration::from_secs(6));
+    rig.view("s2", Duration::from_secs(12));
+    assert!(
+        rig.machine.cuts(rig.now).iter().all(|(_, node)| node.as_str() != "m1"),
+        "nobody hears it"
+    );
+}
+
+/// `status` was content again after a minute.
+#[test]
+fn the_silence_of_the_last_router_is_remembered() {
+    let mut rig = Rig::following();
+    rig.feed(Event::RouterReport(quorate_model::RouterReport {
+        router: "r1".into(),
+        confirmed: rig.state.epoch,
+        index: 0,
+        connections: 0,
+        held: 0,
+        unreachable: [].into(),
+    }));
+    rig.wait(Duration::from_secs(600));
+    rig.run(Duration::from_secs(1), &["m1", "m2", "m3"]);
+    assert!(rig.machine.seen.routers.is_empty());
+    assert!(rig.machine.routers_silence(rig.now) > Some(Duration::from_secs(600)));
+}

@@ -64,6 +64,7 @@ export function headline(cluster) {
     revoking: ["A new primary is being chosen", "warn"],
     elected: [cluster.primary + " is taking over", "warn"],
     blocked: ["Writes are blocked", "bad"],
+    unknown: ["It is not known whether writes go on", "bad"],
     open: primary?.state === "healthy" ? ["Open for writes", "good"] : ["The primary is " + (primary?.state || "unknown"), "bad"],
   }[cluster.phase];
   const next = cluster.forecast, backlog = next.backlog ? `, after ${next.backlog} transactions (${span(next.applying_ms)})` : "";
@@ -71,7 +72,7 @@ export function headline(cluster) {
     el("p", {}, cluster.phase === "open" ? [el("b", {}, cluster.primary), " has been primary for " + span(cluster.phase_ms) + ", epoch " + cluster.epoch + ". "]
       : "Epoch " + cluster.epoch + ", for " + span(cluster.phase_ms) + ". ",
     "If the primary's machine were lost now, ", next.successor ? [el("b", {}, next.successor), " would take over" + backlog + "."]
-      : [el("b", { class: "bad" }, "nobody would take over"), ": " + next.note + "."]));
+      : [el("b", { class: "bad" }, (next.uncertain ? "perhaps " : "") + "nobody would take over"), ": " + next.note + "."]));
 }
 
 function node(cluster, it) {
@@ -110,6 +111,30 @@ function held(it) {
     it.until_ms === null ? null : el("span", { class: "dim" }, ", for " + span(it.until_ms) + " at most"));
 }
 
+function redis(cluster) {
+  const shards = cluster.shards.map(it => [el("b", {}, it.master || "nobody"), state(it.serves ? "healthy" : "down"), it.slots,
+    it.replicas.join(", ") || "–", it.successor || el("span", { class: "bad" }, "nobody")]);
+  return section(`Redis Cluster ${cluster.name}: ${cluster.served} of 16384 slots are served`, el("div", {},
+    table(["Master", "State", "Slots", "Replicas", "Would take over"], shards, "wide"),
+    work(cluster)));
+}
+
+function seaweedfs(cluster) {
+  const servers = (cluster.volume_servers || []).map(it => [el("b", {}, it.address), state(it.answers ? "healthy" : "silent"), it.rack,
+    String(it.volumes), el("span", it.only_copies ? { class: "bad" } : {}, String(it.only_copies)), String(it.free)]);
+  const volumes = cluster.volumes ? `${cluster.volumes[1]} of ${cluster.volumes[0]} volumes are complete` : "no master answers";
+  return section(`SeaweedFS ${cluster.name}: ${volumes}`, el("div", {},
+    servers.length ? table(["Volume server", "State", "Rack", "Volumes", "Only copies", "Free slots"], servers, "wide") : null,
+    work(cluster)));
+}
+
+/** What waits in a cluster of another engine, and what was mended last. */
+function work({ held_back = [], repairs }) {
+  const last = [...repairs].reverse().slice(0, 5).map(it =>
+    [el("span", { class: "dim time" }, time(it.at_unix_ms)), rich(it.problem + ": " + (it.failed ? "failed: " + it.failed : it.steps.join("; ")))]);
+  return [held_back.length ? el("ul", {}, held_back.map(held)) : null, last.length ? table(["Time", "What"], last) : null];
+}
+
 /** All below the headline. `doctor` is null where another supervisor leads and cannot be reached. */
 export function picture({ status, doctor, epochs, events }) {
   const cluster = status.clusters[0], pause = cluster.paused;
@@ -118,6 +143,8 @@ export function picture({ status, doctor, epochs, events }) {
       + (pause.until_unix_ms ? " until " + time(pause.until_unix_ms) : "") + ": " + pause.why) : null,
     cluster.alarms.map(alarm => el("div", { class: "banner bad", role: "alert" }, el("span", {}, rich(alarm)))),
     section("Nodes", table(["Node", "Role", "State", "Acknowledges", "Lag", "Answered", "Position"], cluster.nodes.map(it => node(cluster, it)), "wide")),
+    (status.redis || []).map(redis),
+    (status.seaweedfs || []).map(seaweedfs),
     doctor ? section("Findings", findings(doctor)) : null,
     cluster.held_back.length ? section("Held back", el("ul", {}, cluster.held_back.map(held))) : null,
     el("div", { class: "pair" },
@@ -125,7 +152,7 @@ export function picture({ status, doctor, epochs, events }) {
         [el("a", { href: it.api + "/", title: it.api }, it.id), state(it.role), heard(it.silent_ms)]))),
       section(cluster.router_count > cluster.routers.length ? `Routers: ${cluster.routers.length} of ${cluster.router_count}` : "Routers", cluster.routers.length ? table(["Id", "Epoch", "Clients", "Waiting", "Heard"], cluster.routers.map(it =>
         [el("b", {}, it.id), String(it.confirmed ?? "–"), String(it.connections ?? "–"), String(it.held ?? "–"), heard(it.silent_ms, 5000)]))
-        : el("p", { class: "dim" }, "None has connected yet."))),
+        : el("p", { class: "dim" }, "None is connected."))),
     el("div", { class: "pair" },
       section("Epochs", el("div", {}, epochs.slice(-8).reverse().map(epoch))),
       section("Events", table(["Time", "What"], [...events].reverse().slice(0, 12).map(it =>

@@ -33,11 +33,29 @@ pub(in crate::rest) fn doctor(machine: &mut Machine, now: Moment, group: Group) 
         .collect();
     let mut cluster = of_supervisors(machine, &group);
     cluster.extend(machine.declaration_finding().as_ref().map(finding));
-    cluster.extend(status::unreachable_doors(machine, now).into_iter().map(|problem| {
+    cluster.extend(machine.unreachable_doors(now).into_iter().map(|problem| {
         found("door.unreachable", SeverityView::Critical, problem, "availability: their clients cannot use this node, also when it is the primary",
-            "compare its `door` in the supervisors' configuration with the agent's, and check the firewalls; if it leads, `quorate switchover`")
+            "compare its `door` in the supervisors' configuration with the agent's, and check `door.routers` and the firewalls; if it leads, `quorate switchover --to` a node that the routers reach")
     }));
-    cluster.extend(of_plan(machine, &plan, now));
+    cluster.extend(status::cuts(machine, now).into_iter().map(|problem| {
+        found(
+            "supervisor.cut_off",
+            SeverityView::Warning,
+            problem,
+            "failover: it cannot tell whether these nodes live",
+            "check the network between them, and `supervisors` in the agents' configuration",
+        )
+    }));
+    cluster.extend(status::all_silent(machine, now).map(|problem| {
+        found(
+            "routers.silent",
+            SeverityView::Critical,
+            problem,
+            "availability: no application follows a failover",
+            "see the routers' logs",
+        )
+    }));
+    cluster.extend(of_plan(machine, &plan, now, &group));
     cluster.extend(known::of_cluster(&shown));
     let told = nodes.iter().flat_map(|node| &node.findings).chain(&cluster);
     let untold = known::untold(&shown.alarms, &told.collect::<Vec<_>>());
@@ -86,7 +104,8 @@ pub(in crate::rest) fn add_removed(doctor: &mut DoctorView, clusters: impl Itera
 /// What is wrong with Redis Clusters.
 pub(in crate::rest) fn add_redis(doctor: &mut DoctorView, clusters: &[RedisStatus]) {
     for cluster in clusters {
-        let lost = if cluster.served < u32::from(SLOTS) {
+        let refuses = cluster.troubles.iter().any(|trouble| trouble.code == "master.refuses");
+        let lost = if refuses || cluster.served < u32::from(SLOTS) {
             "availability: some keys cannot be read or written"
         } else {
             "availability: the next failure may cost some keys"
@@ -211,7 +230,7 @@ fn of_supervisors(machine: &Machine, group: &Group) -> Vec<FindingView> {
         .collect()
 }
 
-fn of_plan(machine: &Machine, plan: &Plan, now: Moment) -> Vec<FindingView> {
+fn of_plan(machine: &Machine, plan: &Plan, now: Moment, group: &Group) -> Vec<FindingView> {
     let mut findings = Vec::new();
     for violation in machine.violations() {
         findings.push(found(
@@ -223,15 +242,17 @@ fn of_plan(machine: &Machine, plan: &Plan, now: Moment) -> Vec<FindingView> {
         ));
     }
     if let Some(blocked) = &plan.blocked {
-        let remedy = blocked
-            .remedy
-            .as_deref()
-            .unwrap_or("`quorate explain` says what is done");
+        let remedy = status::remedy(blocked, group);
+        let remedy = remedy.as_deref().unwrap_or("`quorate explain` says what is done");
         findings.push(found(
             "writes.blocked",
             SeverityView::Critical,
             blocked.why.clone(),
-            "availability: clients that write wait",
+            if blocked.unknown {
+                "failover; and availability, unless only the network to the supervisors is cut"
+            } else {
+                "availability: clients that write wait"
+            },
             &format!("{remedy}; see docs/runbooks/blocked-failover.md"),
         ));
     }
@@ -240,7 +261,7 @@ fn of_plan(machine: &Machine, plan: &Plan, now: Moment) -> Vec<FindingView> {
             "writes.unprotected",
             SeverityView::Critical,
             problem,
-            "durability: if its disk or its machine is lost now, they are gone",
+            "durability: what it confirms alone is gone if its disk or its machine is lost",
             "bring another replica back; `quorate status` shows what each of them waits for",
         )
     }));

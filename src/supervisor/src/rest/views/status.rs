@@ -8,8 +8,8 @@ use quorate_api::rest::{
     RouterStatus, StatusView, SupervisorStatus,
 };
 use quorate_model::{
-    Admission, Blocked, ClusterSpec, Moment, NodeId, NodeRole, NodeState, NodeVerdict, Phase, Plan, Rebuild,
-    RebuildProgress, RebuildStep, RouterId, RouterReport, Severity, State, SupervisorId, UnixMillis,
+    Admission, Blocked, ClusterSpec, Moment, NodeId, NodeRole, NodeState, NodeVerdict, Phase, Plan, Progress, Rebuild,
+    RebuildProgress, RebuildStep, RouterId, Severity, State, SupervisorId, UnixMillis,
 };
 
 use super::{forecast, held_back, millis};
@@ -45,22 +45,24 @@ pub(super) fn cluster(machine: &Machine, plan: &Plan, now: Moment, group: &Group
     });
     let routers = routers(machine, now);
     let mut running = routers.iter().filter(|it| !machine.has_left(&RouterId::new(&it.id)));
+    let phase_ms = phase_ms(machine, now, Clock.unix());
+    let is_settled = state.phase == Phase::Open && phase_ms > ROUTER_SILENT_AFTER_MS;
     let cut_off = running
-        .find_map(|it| stale(it, state.epoch.0))
-        .or_else(|| all_silent(&routers));
+        .find_map(|it| stale(it, state.epoch.0).or_else(|| unconfirmed(it, state.epoch.0).filter(|_| is_settled)))
+        .or_else(|| all_silent(machine, now));
     ClusterStatus {
         name: spec.name.clone(),
         cluster: spec.cluster.to_string(),
         epoch: state.epoch.0,
-        phase: phase(state.phase, plan.blocked.is_some()),
-        phase_ms: phase_ms(machine, now, Clock.unix()),
+        phase: phase(state.phase, plan.blocked.as_ref()),
+        phase_ms,
         primary: state.primary.as_ref().map(ToString::to_string),
         nodes: spec
             .nodes
             .keys()
             .map(|node| node_status(machine, node, spec, plan))
             .collect(),
-        ack_set: state.ack_set.keys().map(ToString::to_string).collect(),
+        ack_set: acknowledging(machine, group),
         quorum: group.view.quorum,
         supervisors: supervisors.collect(),
         router_count: u64::try_from(routers.len()).unwrap_or(u64::MAX),
@@ -80,6 +82,21 @@ pub(super) fn cluster(machine: &Machine, plan: &Plan, now: Moment, group: &Group
     }
 }
 
+/// The primary shuts a replica out before its removal is committed. Without a quorum it stays that way.
+fn acknowledging(machine: &Machine, group: &Group) -> Vec<String> {
+    let state = machine.state();
+    let report = state
+        .primary
+        .as_ref()
+        .and_then(|primary| machine.observations().report(primary));
+    let decisive = report.filter(|it| !group.view.quorum && it.progress == Progress::Serving { epoch: state.epoch });
+    let members = state
+        .ack_set
+        .keys()
+        .filter(|node| decisive.is_none_or(|it| it.ackable.contains(node)));
+    members.map(ToString::to_string).collect()
+}
+
 /// Since the phase was committed. A supervisor that was restarted, or leads only now, has itself not seen it for as long.
 fn phase_ms(machine: &Machine, now: Moment, today: UnixMillis) -> u64 {
     let state = machine.state();
@@ -93,10 +110,11 @@ fn phase_ms(machine: &Machine, now: Moment, today: UnixMillis) -> u64 {
     begin.map_or(seen, |begin| today.0.saturating_sub(begin.0).max(seen))
 }
 
-const fn phase(phase: Phase, blocked: bool) -> PhaseView {
+const fn phase(phase: Phase, blocked: Option<&Blocked>) -> PhaseView {
     match phase {
         Phase::Forming => PhaseView::Forming,
-        _ if blocked => PhaseView::Blocked,
+        _ if matches!(blocked, Some(Blocked { unknown: true, .. })) => PhaseView::Unknown,
+        _ if blocked.is_some() => PhaseView::Blocked,
         Phase::Revoking => PhaseView::Revoking,
         Phase::Elected => PhaseView::Elected,
         Phase::Open => PhaseView::Open,
@@ -214,9 +232,31 @@ pub(super) fn stale(router: &RouterStatus, epoch: u64) -> Option<String> {
     })
 }
 
+/// A router that is heard and has not confirmed the present epoch, in words.
+pub(super) fn unconfirmed(router: &RouterStatus, epoch: u64) -> Option<String> {
+    let (id, confirmed) = (&router.id, router.confirmed.filter(|confirmed| *confirmed < epoch)?);
+    Some(format!(
+        "router {id} has not confirmed epoch {epoch}: it still has connections of epoch {confirmed}, or cannot write its state file"
+    ))
+}
+
+/// What to do while writes are blocked. The planner's advice counts on a quorum.
+pub(super) fn remedy(blocked: &Blocked, group: &Group) -> Option<String> {
+    if group.view.quorum || group.only_disks {
+        return blocked.remedy.clone();
+    }
+    let first = "first bring a majority of the supervisors back: without it no node that was restarted is let in, and no rebuild begins";
+    Some(
+        blocked
+            .remedy
+            .as_ref()
+            .map_or_else(|| first.to_owned(), |then| format!("{first}. With it: {then}")),
+    )
+}
+
 /// Single routers come and go with their applications. That none is left, in words.
-fn all_silent(routers: &[RouterStatus]) -> Option<String> {
-    let ms = routers.iter().filter_map(|it| it.silent_ms).min()?;
+pub(super) fn all_silent(machine: &Machine, now: Moment) -> Option<String> {
+    let ms = millis(machine.routers_silence(now)?);
     (ms > ROUTER_SILENT_AFTER_MS).then(|| {
         format!(
             "no router was heard of for {} s: start one, or check its network",
@@ -238,9 +278,10 @@ fn service(blocked: Option<&Blocked>, group: &Group, paused: bool) -> impl Itera
         } else {
             ""
         };
-        format!("no failover is possible: {why}{meanwhile}")
+        let perhaps = if group.only_disks { "perhaps " } else { "" };
+        format!("{perhaps}no failover is possible: {why}{meanwhile}")
     });
-    let blocked = blocked.map(move |Blocked { why, remedy }| match remedy {
+    let blocked = blocked.map(move |blocked @ Blocked { why, .. }| match remedy(blocked, group) {
         Some(remedy) => format!("{why}; {remedy}"),
         None if paused => format!(
             "{why}; in the pause only the same primary may open again, and nobody else: `quorate resume` ends that"
@@ -282,7 +323,8 @@ fn alarms(machine: &Machine, now: Moment) -> Vec<String> {
         .filter(|found| found.code == "config.refused");
     violations
         .chain(refused.map(|found| found.problem))
-        .chain(unreachable_doors(machine, now))
+        .chain(machine.unreachable_doors(now))
+        .chain(cuts(machine, now))
         .chain(alone)
         .chain(twice)
         .chain(outdated)
@@ -290,32 +332,29 @@ fn alarms(machine: &Machine, now: Moment) -> Vec<String> {
         .collect()
 }
 
-/// Doors that routers cannot reach although their agents report, in words.
-pub(super) fn unreachable_doors(machine: &Machine, now: Moment) -> Vec<String> {
-    let seen = machine.observations();
-    let running = seen
-        .agents
-        .iter()
-        .filter(|(_, heard)| now.since(heard.at) < SILENT_AFTER);
-    let doors = running.filter_map(|(node, _)| {
-        let routers = seen
-            .routers
-            .iter()
-            .filter(|(_, heard)| now.since(heard.at) <= RouterReport::AGE_MAX);
-        let mut failing = routers.filter_map(|(router, heard)| Some((router, heard.value.unreachable.get(node)?)));
-        let (router, why) = failing.next()?;
-        let others = match failing.count() {
-            0 => String::new(),
-            more => format!(" and {more} more"),
-        };
-        Some(format!("router {router}{others} cannot connect to {node} at {why}"))
+/// Supervisors that miss agents which run, in words.
+pub(super) fn cuts(machine: &Machine, now: Moment) -> Vec<String> {
+    let cuts = machine.cuts(now);
+    let by_supervisor = cuts.chunk_by(|one, other| one.0 == other.0).map(|cuts| {
+        let nodes: Vec<&str> = cuts.iter().map(|(_, node)| node.as_str()).collect();
+        format!(
+            "supervisor {} does not hear {}, while another supervisor does",
+            cuts[0].0,
+            nodes.join(", ")
+        )
     });
-    doors.collect()
+    by_supervisor.collect()
 }
 
-/// Writes are confirmed that exist on one machine only, in words.
+/// Writes are confirmed that exist on one machine only, or an operator allows it for now: in words.
 pub(super) fn alone(state: &State) -> Option<String> {
     let primary = state.primary.as_ref()?;
     let is_alone = state.phase == Phase::Open && state.unprotected && state.ack_set.is_empty();
-    is_alone.then(|| format!("{primary} alone has the writes that it confirms now"))
+    if is_alone {
+        return Some(format!("{primary} alone has the writes that it confirms now"));
+    }
+    let (node, _) = state.rebuilds.iter().find(|(_, rebuild)| rebuild.unprotected)?;
+    Some(format!(
+        "`--unprotected` holds until {node} is rebuilt: without a replica, {primary} confirms writes alone"
+    ))
 }

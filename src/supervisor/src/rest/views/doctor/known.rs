@@ -9,7 +9,7 @@ use quorate_api::rest::{
 use quorate_model::{Epoch, GtidSet, HISTORY_DOMAIN};
 
 use super::found;
-use crate::rest::views::status::{ROUTER_SILENT_AFTER_MS, stale};
+use crate::rest::views::status::{ROUTER_SILENT_AFTER_MS, stale, unconfirmed};
 
 /// About the cluster as a whole; its nodes have findings of their own.
 pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
@@ -18,7 +18,7 @@ pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
         cluster: _,
         epoch,
         phase,
-        phase_ms: _,
+        phase_ms,
         primary: _,
         // `of_node` and `untold`.
         nodes: _,
@@ -54,7 +54,12 @@ pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
         ));
     }
     findings.extend(foreign_numbers(status));
-    findings.extend(routers.iter().filter_map(|router| of_router(router, *epoch, *phase)));
+    let settled = *phase_ms > ROUTER_SILENT_AFTER_MS;
+    findings.extend(
+        routers
+            .iter()
+            .filter_map(|router| of_router(router, *epoch, *phase, settled)),
+    );
     findings.extend(held_back.iter().map(|held| of_held_back(held, paused.is_some())));
     findings
 }
@@ -107,6 +112,9 @@ pub(super) fn of_node(node: &NodeStatus) -> Option<FindingView> {
             "stuck",
             "the primary refuses the replicas' account: `quorate doctor` says there what it lacks, and the statement that mends it",
         ),
+        NodeStateView::Stuck if note.starts_with("cannot connect") => {
+            ("stuck", "check the network between the two nodes")
+        }
         NodeStateView::Stuck => (
             "stuck",
             "see the server's log and its disk; `quorate explain` says whether it will be rebuilt",
@@ -187,7 +195,7 @@ fn of_supervisor(supervisor: &SupervisorStatus, quorum: bool) -> Option<FindingV
         } else {
             "failover: nobody takes over from a primary that dies now"
         },
-        "start it, and see its log; with a lost disk see docs/runbooks/lost-supervisor-disk.md",
+        "start it, or mend its network, and see its log; with a lost disk see docs/runbooks/lost-supervisor-disk.md",
     ))
 }
 
@@ -208,7 +216,7 @@ fn of_pause(pause: &PauseView) -> FindingView {
 }
 
 /// A router that went away is no trouble of the tier's, so this is worth knowing and not more.
-fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView) -> Option<FindingView> {
+fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView, settled: bool) -> Option<FindingView> {
     let RouterStatus {
         id,
         confirmed,
@@ -229,9 +237,17 @@ fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView) -> Option<Find
         (None, _, _) => format!("router {id} was not heard of here"),
         (Some(ms), _, _) if *ms > ROUTER_SILENT_AFTER_MS => format!("router {id} was not heard of for {} s", ms / 1000),
         (_, Some(confirmed), _) if phase == PhaseView::Open && *confirmed < epoch => {
-            format!(
-                "router {id} has not confirmed epoch {epoch}: it still has connections of epoch {confirmed}, or cannot write its state file"
-            )
+            return Some(found(
+                "router.unconfirmed",
+                if settled {
+                    SeverityView::Warning
+                } else {
+                    SeverityView::Notice
+                },
+                unconfirmed(router, epoch)?,
+                "speed: a failover waits until the old primary's lease has ended",
+                "see its log, and the disk with its state file",
+            ));
         }
         // For a moment that is their normal life.
         (_, _, Some(held)) if *held > 0 && phase != PhaseView::Open => {

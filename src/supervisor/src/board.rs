@@ -1,46 +1,48 @@
-//! What watchers, links and the API tell each other.
+//! What the watchers of Redis and SeaweedFS, the links to the other supervisors and the API tell each other.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use quorate_api::rest::RedisStatus;
-use quorate_model::redis::Opinion;
-use quorate_model::{Moment, SupervisorId};
+use quorate_model::{Moment, Opinion, SupervisorId};
 use tokio::sync::{Notify, watch};
 
 /// An opinion that was heard longer ago is none. Whoever has one repeats it at each look.
 const OPINION_MAX: Duration = Duration::from_secs(3);
 
 /// What this supervisor would do, cluster by cluster. The number tells a new opinion from one that was sent already.
-pub(crate) type Opinions = BTreeMap<String, (u64, Opinion)>;
+pub(crate) type Opinions<S> = BTreeMap<String, (u64, Opinion<S>)>;
 
-/// Shared by everything that is about Redis.
+type Heard<S> = BTreeMap<(String, SupervisorId), (Moment, Opinion<S>)>;
+
+/// Shared by everything that is about one engine, with its steps `S` and the status `T` of a cluster.
 #[derive(Debug)]
-pub(crate) struct Board {
-    opinions: watch::Sender<Opinions>,
-    heard: Mutex<BTreeMap<(String, SupervisorId), (Moment, Opinion)>>,
+pub(crate) struct Board<S, T> {
+    opinions: watch::Sender<Opinions<S>>,
+    heard: Mutex<Heard<S>>,
     news: Notify,
-    shown: Mutex<BTreeMap<String, RedisStatus>>,
+    shown: Mutex<BTreeMap<String, T>>,
 }
 
-impl Board {
-    pub(crate) fn new() -> Arc<Self> {
-        Arc::new(Self {
-            opinions: watch::Sender::new(Opinions::new()),
+impl<S, T> Default for Board<S, T> {
+    fn default() -> Self {
+        Self {
+            opinions: watch::Sender::default(),
             heard: Mutex::default(),
             news: Notify::new(),
             shown: Mutex::default(),
-        })
+        }
     }
+}
 
+impl<S: Clone, T: Clone> Board<S, T> {
     /// What the other supervisors are to be told.
-    pub(crate) fn opinions(&self) -> watch::Receiver<Opinions> {
+    pub(crate) fn opinions(&self) -> watch::Receiver<Opinions<S>> {
         self.opinions.subscribe()
     }
 
     /// Tells the other supervisors. Nothing to do is said once.
-    pub(super) fn say(&self, opinion: Opinion) {
+    pub(crate) fn say(&self, opinion: Opinion<S>) {
         self.opinions.send_if_modified(|all| {
             let before = all.get(&opinion.cluster);
             if opinion.steps.is_empty() && before.is_none_or(|(_, before)| before.steps.is_empty()) {
@@ -53,14 +55,14 @@ impl Board {
     }
 
     /// Another supervisor has said what it would do.
-    pub(crate) fn hear(&self, opinion: Opinion, now: Moment) {
+    pub(crate) fn hear(&self, opinion: Opinion<S>, now: Moment) {
         let key = (opinion.cluster.clone(), opinion.voter.clone());
         locked(&self.heard).insert(key, (now, opinion));
         self.news.notify_waiters();
     }
 
     /// What the others would do now.
-    pub(super) fn others(&self, cluster: &str, now: Moment) -> Vec<Opinion> {
+    pub(crate) fn others(&self, cluster: &str, now: Moment) -> Vec<Opinion<S>> {
         let heard = locked(&self.heard);
         let fresh = heard
             .values()
@@ -69,18 +71,20 @@ impl Board {
     }
 
     /// Returns once another supervisor has said something.
-    pub(super) async fn news(&self) {
+    pub(crate) async fn news(&self) {
         self.news.notified().await;
     }
 
-    pub(super) fn show(&self, status: RedisStatus) {
-        locked(&self.shown).insert(status.name.clone(), status);
+    /// What was found last.
+    pub(crate) fn show(&self, cluster: &str, status: T) {
+        locked(&self.shown).insert(cluster.to_owned(), status);
     }
 
     /// The clusters that a caller may see.
-    pub(crate) fn status(&self, visible: impl Fn(&str) -> bool) -> Vec<RedisStatus> {
+    pub(crate) fn status(&self, visible: impl Fn(&str) -> bool) -> Vec<T> {
         let shown = locked(&self.shown);
-        shown.values().filter(|status| visible(&status.name)).cloned().collect()
+        let seen = shown.iter().filter(|(cluster, _)| visible(cluster));
+        seen.map(|(_, status)| status.clone()).collect()
     }
 }
 
@@ -94,7 +98,7 @@ mod tests {
 
     use super::*;
 
-    fn opinion(voter: &str, steps: Vec<Step>) -> Opinion {
+    fn opinion(voter: &str, steps: Vec<Step>) -> Opinion<Step> {
         Opinion {
             voter: voter.into(),
             cluster: "cache".to_owned(),
@@ -104,7 +108,7 @@ mod tests {
 
     #[test]
     fn an_opinion_that_is_not_repeated_counts_for_a_moment_only() {
-        let board = Board::new();
+        let board = Board::<Step, ()>::default();
         let begin = Moment::from_micros(1_000_000);
         board.hear(opinion("s2", Vec::new()), begin);
         let at = |ms| begin.after(Duration::from_millis(ms));
@@ -115,7 +119,7 @@ mod tests {
 
     #[test]
     fn a_repair_is_repeated_and_its_end_said_once() {
-        let board = Board::new();
+        let board = Board::<Step, ()>::default();
         let mut told = board.opinions();
         let mut says = |steps| {
             board.say(opinion("s1", steps));

@@ -1,0 +1,94 @@
+//! Test writes, and whether servers have a parent. They run beside the looks, which a paused master must not slow down.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, stream};
+use quorate_model::redis::{Shard, Sight, Sights};
+use quorate_redis::Client;
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+/// Between test writes.
+const WRITE_EVERY: Duration = Duration::from_secs(2);
+/// `CLIENT LIST` takes a server with many clients some milliseconds, so only every so many rounds ask for it.
+const PARENTS_EVERY: usize = 30;
+/// Nodes that are asked together.
+const AT_ONCE: usize = 32;
+
+/// Who asks, and whom. None while another supervisor leads.
+pub(super) type Targets = Option<(Client, Vec<Shard>)>;
+
+/// What was found twice in a row: a handover pauses writes for a moment, and a parent connects a moment after its server's start.
+#[derive(Debug, Default)]
+pub(super) struct Probes {
+    /// Why masters refuse writes, by address.
+    refusals: BTreeMap<String, String>,
+    /// Addresses of servers without a parent.
+    unattended: BTreeSet<String>,
+}
+
+impl Probes {
+    /// Asks for ever.
+    pub(super) async fn run(targets: watch::Receiver<Targets>, found: watch::Sender<Self>) -> Infallible {
+        let (mut last, mut round) = (Self::default(), 0_usize);
+        loop {
+            sleep(WRITE_EVERY).await;
+            let Some((client, shards)) = targets.borrow().clone() else {
+                (last, round) = (Self::default(), 0);
+                found.send_replace(Self::default());
+                continue;
+            };
+            let refusals = refusals(&client, &shards).await;
+            found.send_modify(|found| {
+                found.refusals.clone_from(&refusals);
+                found.refusals.retain(|address, _| last.refusals.contains_key(address));
+            });
+            last.refusals = refusals;
+            let is_unconfirmed = last.unattended != found.borrow().unattended;
+            if round.is_multiple_of(PARENTS_EVERY) || is_unconfirmed {
+                let unattended = unattended(&client, &shards).await;
+                found.send_modify(|found| found.unattended = &unattended & &last.unattended);
+                last.unattended = unattended;
+            }
+            round = round.wrapping_add(1);
+        }
+    }
+
+    /// Adds what was found to a look.
+    pub(super) fn complete(&self, sights: &mut Sights) {
+        for (address, sight) in sights {
+            if let Sight::Answers(view) = sight {
+                view.unattended = self.unattended.contains(address);
+                view.refuses = view.refuses.take().or_else(|| self.refusals.get(address).cloned());
+            }
+        }
+    }
+}
+
+async fn refusals(client: &Client, shards: &[Shard]) -> BTreeMap<String, String> {
+    let write = |shard: &Shard| {
+        let (address, slots) = (shard.address.clone().filter(|_| shard.serves), shard.slots.clone());
+        async move {
+            let address = address?;
+            client.refused_write(&address, &slots).await.map(|why| (address, why))
+        }
+    };
+    ask_all(shards.iter().map(write).collect()).await.collect()
+}
+
+async fn unattended(client: &Client, shards: &[Shard]) -> BTreeSet<String> {
+    let replicas = shards
+        .iter()
+        .flat_map(|shard| &shard.replicas)
+        .map(|(_, address)| address.clone());
+    let all = shards.iter().filter_map(|shard| shard.address.clone()).chain(replicas);
+    let lacks = |address: String| async move { (client.has_parent(&address).await == Some(false)).then_some(address) };
+    ask_all(all.map(lacks).collect()).await.collect()
+}
+
+async fn ask_all<T>(questions: Vec<impl Future<Output = Option<T>>>) -> impl Iterator<Item = T> {
+    let answers: Vec<Option<T>> = stream::iter(questions).buffer_unordered(AT_ONCE).collect().await;
+    answers.into_iter().flatten()
+}
