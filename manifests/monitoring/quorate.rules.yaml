@@ -4,12 +4,19 @@ groups:
   - name: quorate
     rules:
       - alert: QuorateNotWritable
-        expr: max by (cluster) (quorate_writable) == 0
+        expr: max by (cluster) (quorate_writable) != 1
         for: 15s
         labels: { severity: critical }
         annotations:
           summary: "No supervisor sees a primary of cluster {{ $labels.cluster }} that takes writes"
           description: "`quorate status` says who is missing; docs/runbooks/blocked-failover.md."
+      - alert: QuorateDoorUnreachable
+        expr: max by (cluster) (quorate_doors_unreachable) > 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "Routers cannot use a node of cluster {{ $labels.cluster }} that runs; if it is the primary, their clients cannot write"
+          description: "`quorate doctor` names the routers, the node and the error."
       - alert: QuorateNoQuorum
         expr: max(quorate_quorum) == 0
         for: 15s
@@ -90,6 +97,27 @@ groups:
         annotations:
           summary: "Redis Cluster {{ $labels.cluster }} serves only {{ $value }} of 16384 slots"
           description: "`quorate status` says what is missing and what a person has to do; docs/redis.md."
+      - alert: QuorateRedisShardUnprotected
+        expr: min by (cluster) (quorate_redis_shards_unprotected) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} masters of Redis Cluster {{ $labels.cluster }} have no replica that could take over"
+          description: "`quorate explain` names them, and says what is missing; docs/redis.md."
+      - alert: QuorateSeaweedfsCritical
+        expr: max by (cluster) (quorate_seaweedfs_findings{severity="critical"}) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "SeaweedFS {{ $labels.cluster }} cannot be read or written, or has objects with a single copy"
+          description: "`quorate doctor` says which, and what a person has to do; docs/seaweedfs.md."
+      - alert: QuorateSeaweedfsWarning
+        expr: max by (cluster) (quorate_seaweedfs_findings{severity="warning"}) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "SeaweedFS {{ $labels.cluster }} has had a fault for half an hour, or would not outlive the next one"
+          description: "`quorate doctor` says which, and what a person has to do; docs/seaweedfs.md."
       - alert: QuorateSeaweedfsVolumesIncomplete
         expr: max by (cluster) (quorate_seaweedfs_volumes_incomplete) > 0
         for: 10m

@@ -6,7 +6,7 @@ tests:
     interval: 15s
     input_series:
       - { series: 'quorate_writable{instance="s1"}', values: "1x20" }
-      - { series: 'quorate_writable{instance="s3"}', values: "0x20" }
+      - { series: 'quorate_writable{instance="s3"}', values: "NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN" }
       - { series: 'quorate_quorum{instance="s1"}', values: "1x20" }
       - { series: 'quorate_quorum{instance="s3"}', values: "0x20" }
       - { series: 'quorate_voters{instance="s1"}', values: "3x20" }
@@ -20,7 +20,9 @@ tests:
       - { series: 'quorate_supervisor_disk_size_bytes{instance="s1"}', values: "10e9x20" }
       - { series: 'quorate_supervisor_disk_free_bytes{instance="s1"}', values: "9e9x20" }
       - { series: 'quorate_redis_slots_served{instance="s1",cluster="cache"}', values: "16384x20" }
+      - { series: 'quorate_redis_shards_unprotected{instance="s1",cluster="cache"}', values: "0x20" }
     alert_rule_test:
+      - { eval_time: 5m, alertname: QuorateRedisShardUnprotected }
       - { eval_time: 5m, alertname: QuorateRedisSlotsUnserved }
       - { eval_time: 5m, alertname: QuorateNotWritable }
       - { eval_time: 5m, alertname: QuorateNoQuorum }
@@ -33,7 +35,7 @@ tests:
   - name: a failover of a second wakes nobody, an outage does
     interval: 15s
     input_series:
-      - { series: quorate_writable, values: "1 0 1 1 0x10" }
+      - { series: quorate_writable, values: "1 0 1 1 0x3 NaN NaN NaN NaN NaN NaN NaN" }
     promql_expr_test:
       - expr: count(ALERTS{alertname="QuorateNotWritable",alertstate="firing"})
         eval_time: 45s
@@ -73,6 +75,7 @@ tests:
       - { series: 'quorate_node_healthy{node="m3"}', values: "0x20" }
       - { series: quorate_audit_violations, values: "1x20" }
       - { series: 'quorate_redis_slots_served{cluster="cache"}', values: "10923x20" }
+      - { series: 'quorate_redis_shards_unprotected{cluster="cache"}', values: "1x20" }
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 2m
@@ -83,6 +86,7 @@ tests:
           - { labels: '{alertname="QuorateNodeUnhealthy"}', value: 1 }
           - { labels: '{alertname="QuorateAuditStopsPlan"}', value: 1 }
           - { labels: '{alertname="QuorateRedisSlotsUnserved"}', value: 1 }
+          - { labels: '{alertname="QuorateRedisShardUnprotected"}', value: 1 }
   - name: a disk that fills is told before it is full, also where one supervisor does not hear the node
     interval: 1m
     input_series:
@@ -111,6 +115,29 @@ tests:
       - expr: count(ALERTS{alertname="QuorateSeaweedfsVolumesIncomplete",alertstate="firing"})
         eval_time: 15m
         exp_samples: [{ value: 1 }]
+  - name: findings about SeaweedFS are told unless a repair ends them
+    interval: 1m
+    input_series:
+      - { series: 'quorate_seaweedfs_findings{cluster="store",severity="critical"}', values: "0 1 1 0 1x40" }
+      - { series: 'quorate_seaweedfs_findings{cluster="store",severity="warning"}', values: "0 1x45" }
+    promql_expr_test:
+      - expr: count(ALERTS{alertstate="firing",cluster="store"})
+        eval_time: 8m
+      - expr: count(ALERTS{alertname="QuorateSeaweedfsCritical",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{ value: 1 }]
+      - expr: count(ALERTS{alertname="QuorateSeaweedfsWarning",alertstate="firing"})
+        eval_time: 35m
+        exp_samples: [{ value: 1 }]
+  - name: a primary that no router reaches is told although it is writable
+    interval: 15s
+    input_series:
+      - { series: 'quorate_writable{cluster="doors"}', values: "1x8" }
+      - { series: 'quorate_doors_unreachable{cluster="doors"}', values: "0 1x7" }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples: [{ labels: '{alertname="QuorateDoorUnreachable"}', value: 1 }]
   - name: a missing successor is told where no other alert tells it
     interval: 1m
     input_series:

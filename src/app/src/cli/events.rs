@@ -3,7 +3,6 @@
 //! Decisions about databases are agreed on and kept. Of the other engines each supervisor remembers the last fifty that it mended, since its
 //! start.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_api::rest::{EventPage, EventView, RepairView, StatusView};
@@ -13,6 +12,8 @@ use super::global::Global;
 use super::time;
 use crate::output::{Console, Exit};
 
+/// Each supervisor sees a takeover at a look of its own.
+const SAME_WITHIN_MS: u64 = 1000;
 /// How often `--follow` asks for more.
 const FOLLOW_EVERY: Duration = Duration::from_millis(500);
 
@@ -45,9 +46,22 @@ pub(super) async fn run(console: Console, global: &Global, options: EventsOption
             } else {
                 vec![client.status().await.map_err(problem)?]
             };
-            let all: BTreeSet<(u64, String)> = all.iter().flat_map(others).collect();
-            told = all.iter().map(|(at, _)| *at).max().max(told).or(Some(0));
-            lines = all.into_iter().filter(|(at, _)| *at > from).collect();
+            let mut all: Vec<Repair<'_>> = all.iter().flat_map(others).collect();
+            told = all
+                .iter()
+                .map(|(.., repair)| repair.at_unix_ms)
+                .max()
+                .max(told)
+                .or(Some(0));
+            all.sort_by_key(|(_, name, repair)| (*name, &repair.problem, repair.at_unix_ms));
+            all.dedup_by(|(_, name, later), (_, same, first)| {
+                (name, &later.problem) == (same, &first.problem) && later.at_unix_ms - first.at_unix_ms < SAME_WITHIN_MS
+            });
+            let new = all.into_iter().filter(|(.., repair)| repair.at_unix_ms > from);
+            lines = new
+                .map(|(engine, name, repair)| (repair.at_unix_ms, other(engine, name, repair)))
+                .collect();
+            lines.sort();
         }
         print(console, &page, lines, options.follow)?;
         after = Some(page.next);
@@ -58,15 +72,16 @@ pub(super) async fn run(console: Console, global: &Global, options: EventsOption
     }
 }
 
-/// What happened to the other engines, by time.
-fn others(status: &StatusView) -> impl Iterator<Item = (u64, String)> + '_ {
+/// An engine, the name of one of its clusters, and what happened there.
+type Repair<'a> = (&'static str, &'a String, &'a RepairView);
+
+/// What happened to the other engines.
+fn others(status: &StatusView) -> impl Iterator<Item = Repair<'_>> {
     let redis = status.redis.iter().map(|it| ("Redis", &it.name, &it.repairs));
     let stores = status.seaweedfs.iter().map(|it| ("SeaweedFS", &it.name, &it.repairs));
-    redis.chain(stores).flat_map(|(engine, name, repairs)| {
-        repairs
-            .iter()
-            .map(move |repair| (repair.at_unix_ms, other(engine, name, repair)))
-    })
+    redis
+        .chain(stores)
+        .flat_map(|(engine, name, repairs)| repairs.iter().map(move |repair| (engine, name, repair)))
 }
 
 fn other(engine: &str, name: &str, repair: &RepairView) -> String {

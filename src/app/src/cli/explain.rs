@@ -1,6 +1,6 @@
 //! `explain`: what is done now, what is not, and why.
 
-use quorate_api::rest::{ExplainView, ForecastView};
+use quorate_api::rest::{ExplainView, ForecastView, HeldBackView, RedisStatus, SeaweedfsStatus, TroubleView};
 
 use super::connect::{client, problem};
 use super::global::{Global, Plain};
@@ -43,24 +43,72 @@ fn print(console: Console, view: &ExplainView) {
     for reason in &view.reasons {
         console.line(format_args!("because {}: {}", reason.about, reason.because));
     }
-    for held in &view.held_back {
-        let until = held
-            .until_ms
-            .map_or_else(String::new, |ms| format!(", for {} at most", time::span(ms)));
-        console.line(format_args!(
-            "holds back: {}; waits for {}{until}",
-            held.what, held.waiting_for
-        ));
-    }
+    view.held_back.iter().for_each(|held| print_held(console, held));
     // What would happen if somebody could act is no comfort.
     if view.may_act {
         print_forecast(console, &view.forecast);
+    }
+    view.redis.iter().for_each(|cluster| print_redis(console, cluster));
+    view.seaweedfs
+        .iter()
+        .for_each(|cluster| print_seaweedfs(console, cluster));
+}
+
+fn print_held(console: Console, held: &HeldBackView) {
+    let until = held
+        .until_ms
+        .map_or_else(String::new, |ms| format!(", for {} at most", time::span(ms)));
+    console.line(format_args!(
+        "holds back: {}; waits for {}{until}",
+        held.what, held.waiting_for
+    ));
+}
+
+fn print_findings(console: Console, troubles: &[TroubleView], held_back: &[HeldBackView]) {
+    for trouble in troubles {
+        console.line(format_args!(
+            "finds: {} ({}): {}",
+            trouble.problem, trouble.code, trouble.repair
+        ));
+    }
+    held_back.iter().for_each(|held| print_held(console, held));
+}
+
+fn print_seaweedfs(console: Console, cluster: &SeaweedfsStatus) {
+    console.line(format_args!("SeaweedFS {}", cluster.name));
+    print_findings(console, &cluster.troubles, &cluster.held_back);
+    for server in cluster.volume_servers.iter().filter(|server| server.answers) {
+        let outcome = match server.only_copies {
+            0 => format!("all {} of its volumes have a copy elsewhere", server.volumes),
+            only => format!("{only} of its {} volumes could not be read", server.volumes),
+        };
+        console.line(format_args!("if {} died now: {outcome}", server.address));
+    }
+}
+
+fn print_redis(console: Console, cluster: &RedisStatus) {
+    let policy = if cluster.cache { "cache" } else { "store" };
+    console.line(format_args!("Redis Cluster {}, policy {policy}", cluster.name));
+    print_findings(console, &cluster.troubles, &cluster.held_back);
+    for shard in cluster.shards.iter().filter(|shard| shard.serves) {
+        let outcome = match &shard.successor {
+            Some(replica) => format!("{replica} takes over"),
+            None if cluster.cache => {
+                "no replica is in sync; its slots are served again without some or all of its keys".to_owned()
+            }
+            None => "no replica is in sync; its slots wait for its return".to_owned(),
+        };
+        console.line(format_args!(
+            "if {} died now: {outcome}",
+            shard.master.as_deref().unwrap_or_default()
+        ));
     }
 }
 
 /// A server that merely crashes may come back before anybody takes over, and go on.
 pub(super) fn print_forecast(console: Console, forecast: &ForecastView) {
-    let next = forecast.successor.as_deref().unwrap_or("nobody");
+    let nobody = if forecast.uncertain { "perhaps nobody" } else { "nobody" };
+    let next = forecast.successor.as_deref().unwrap_or(nobody);
     console.line(format_args!(
         "if the primary's machine were lost now: {next} takes over; {}",
         forecast.note

@@ -68,7 +68,7 @@ enum Verb {
     Switchover(Within<switchover::SwitchoverOptions>),
     /// Replace the data directory of a node by a copy of another one's
     Rebuild(Within<rebuild::RebuildOptions>),
-    /// Stop all automatic action; leases and fences stay in force
+    /// Stop all automatic action in a MariaDB cluster; leases and fences stay in force
     Pause(Within<pause::PauseOptions>),
     /// Allow automatic action again
     Resume(Within<pause::ReasonOptions>),

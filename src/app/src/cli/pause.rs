@@ -85,7 +85,7 @@ pub(super) async fn pause(console: Console, global: &Global, options: PauseOptio
     report(
         console,
         &reply,
-        &format!("paused: nothing is done automatically {until}"),
+        &format!("paused: nothing is done automatically in this MariaDB cluster {until}"),
     )
 }
 

@@ -49,6 +49,9 @@ struct Certificates {
     /// A Redis server, for its `tls-cert-file`: c1
     #[arg(long, value_name = "ID[=HOST,..]")]
     redis: Vec<String>,
+    /// Servers of SeaweedFS, for their `security.toml` (`quorate storage security`): w1
+    #[arg(long, value_name = "ID[=HOST,..]")]
+    seaweedfs: Vec<String>,
 }
 
 #[derive(Debug, Clone, Copy, clap::Args)]
@@ -124,6 +127,7 @@ impl Certificates {
             (Role::Agent, &self.agent),
             (Role::Router, &self.router),
             (Role::Redis, &self.redis),
+            (Role::Seaweedfs, &self.seaweedfs),
         ] {
             for text in texts {
                 let (name, hosts) = text.split_once('=').unwrap_or((text, ""));

@@ -1,6 +1,7 @@
 //! `redis`: a Redis Cluster or Valkey, examined through all its nodes and mended.
 
 mod damage;
+mod fence;
 mod members;
 mod newcomer;
 mod serve;
@@ -12,8 +13,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use clap::{Args, Subcommand};
-use quorate_model::redis::{Examination, Repair, Sight, Sights, Step, Trouble};
+use clap::{Args, Subcommand, ValueEnum};
+use quorate_model::redis::{Examination, Policy, Repair, Sight, Sights, Step, Trouble};
+use quorate_planner::redis::examine_declared;
 use quorate_redis::Client;
 use show::{done, exit, show};
 use target::{Login, Target};
@@ -50,6 +52,9 @@ enum RedisVerb {
     Fix {
         #[command(flatten)]
         target: Target,
+        /// What to do where a master is dead and no replica has all of its data
+        #[arg(long, value_enum, default_value = "store")]
+        policy: PolicyOption,
         /// Only show what would be done
         #[arg(long)]
         dry_run: bool,
@@ -80,6 +85,23 @@ enum RedisVerb {
     Serve(serve::ServeOptions),
 }
 
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum PolicyOption {
+    /// Leave its slots unserved until the data is back
+    Store,
+    /// Give the missing data up, and serve its slots with what is left
+    Cache,
+}
+
+impl From<PolicyOption> for Policy {
+    fn from(option: PolicyOption) -> Self {
+        match option {
+            PolicyOption::Store => Self::Store,
+            PolicyOption::Cache => Self::Cache,
+        }
+    }
+}
+
 impl RedisVerb {
     const fn target(&mut self) -> Option<&mut Target> {
         match self {
@@ -98,12 +120,17 @@ pub(super) async fn run(console: Console, global: &Global, mut options: RedisOpt
         target.complete(global)?;
     }
     match options.verb {
-        RedisVerb::Check(target) | RedisVerb::Fix { target, dry_run: true } => {
-            let (_, found) = look(&target.client()?, &target.nodes).await?;
-            show(console, &found)?;
-            Ok(exit(&found))
-        }
-        RedisVerb::Fix { target, dry_run: false } => fix(console, &target).await,
+        RedisVerb::Check(target) => check(console, &target, Policy::Store).await,
+        RedisVerb::Fix {
+            target,
+            policy,
+            dry_run: true,
+        } => check(console, &target, policy.into()).await,
+        RedisVerb::Fix {
+            target,
+            policy,
+            dry_run: false,
+        } => fix(console, &target, policy.into()).await,
         RedisVerb::Create {
             target,
             masters,
@@ -130,7 +157,17 @@ pub(super) async fn run(console: Console, global: &Global, mut options: RedisOpt
     }
 }
 
+async fn check(console: Console, target: &Target, policy: Policy) -> anyhow::Result<Exit> {
+    let (_, found) = look_under(&target.client()?, &target.nodes, policy).await?;
+    show(console, &found)?;
+    Ok(exit(&found))
+}
+
 async fn look(client: &Client, nodes: &[String]) -> anyhow::Result<(Sights, Examination)> {
+    look_under(client, nodes, Policy::Store).await
+}
+
+async fn look_under(client: &Client, nodes: &[String], policy: Policy) -> anyhow::Result<(Sights, Examination)> {
     let sights = client.look(nodes).await;
     if !sights.values().any(|sight| matches!(sight, Sight::Answers(_))) {
         let said: Vec<String> = sights
@@ -143,12 +180,12 @@ async fn look(client: &Client, nodes: &[String]) -> anyhow::Result<(Sights, Exam
         )
         .into());
     }
-    let found = quorate_planner::redis::examine(&sights);
+    let found = examine_declared(&sights, usize::MAX, policy);
     Ok((sights, found))
 }
 
-async fn fix(console: Console, target: &Target) -> anyhow::Result<Exit> {
-    let (found, whole) = mend(&target.client()?, &target.nodes, |line| console.remark(line)).await?;
+async fn fix(console: Console, target: &Target, policy: Policy) -> anyhow::Result<Exit> {
+    let (found, whole) = mend(&target.client()?, &target.nodes, policy, |line| console.remark(line)).await?;
     show(console, &found)?;
     if whole { Ok(exit(&found)) } else { Err(undone().into()) }
 }
@@ -175,12 +212,17 @@ fn undone() -> Problem {
 }
 
 /// Repairs, looks, and repairs again, until nothing is left that it can do. Says whether that is so in the end.
-async fn mend(client: &Client, nodes: &[String], tell: impl Fn(String)) -> anyhow::Result<(Examination, bool)> {
+async fn mend(
+    client: &Client,
+    nodes: &[String],
+    policy: Policy,
+    tell: impl Fn(String),
+) -> anyhow::Result<(Examination, bool)> {
     let mut seeds = nodes.to_vec();
     let (mut repairs, mut looks) = (0, 0);
     let (mut half_moved, mut moves) = (BTreeSet::new(), 0);
     while repairs < ROUNDS_MAX {
-        let (sights, found) = look(client, &seeds).await?;
+        let (sights, found) = look_under(client, &seeds, policy).await?;
         let now = half_moved_slots(&found);
         if !now.is_subset(&half_moved) {
             // Whoever is at it has gone on to others by the next look. Two that move the same slots get into each other's way.
@@ -295,7 +337,7 @@ async fn join(
         }
         tokio::time::sleep(START_PAUSE).await;
     }
-    let (found, whole) = mend(client, nodes, tell).await?;
+    let (found, whole) = mend(client, nodes, Policy::Store, tell).await?;
     if whole { Ok(found) } else { Err(undone().into()) }
 }
 

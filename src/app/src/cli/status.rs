@@ -47,7 +47,7 @@ pub(super) async fn run(console: Console, global: &Global, options: StatusOption
 
 /// Healthy, degraded, blocked, or without the supervisors that could do anything about it.
 fn health(view: &StatusView) -> Exit {
-    let blocked = |cluster: &ClusterStatus| cluster.phase == PhaseView::Blocked;
+    let blocked = |cluster: &ClusterStatus| matches!(cluster.phase, PhaseView::Blocked | PhaseView::Unknown);
     let healthy = |cluster: &ClusterStatus| {
         cluster.phase == PhaseView::Open
             && cluster.alarms.is_empty()
@@ -178,7 +178,7 @@ fn print_cluster(console: Console, cluster: &ClusterStatus) {
         print_alarms(console, cluster);
     }
     // How long nothing has been written stands among the remarks; the epoch may have been open for days.
-    let since = if cluster.phase == PhaseView::Blocked {
+    let since = if matches!(cluster.phase, PhaseView::Blocked | PhaseView::Unknown) {
         String::new()
     } else {
         format!(" for {}", time::span(cluster.phase_ms))
@@ -230,7 +230,9 @@ fn print_cluster(console: Console, cluster: &ClusterStatus) {
             ]
         })
         .collect();
-    if !routers.is_empty() {
+    if routers.is_empty() {
+        console.line("no router is connected");
+    } else {
         console.line(table(
             console,
             &["router", "epoch", "connections", "held", "heard"],
@@ -325,6 +327,7 @@ const fn phase(phase: PhaseView) -> &'static str {
         PhaseView::Forming => "forming",
         PhaseView::Revoking => "revoking",
         PhaseView::Blocked => "BLOCKED",
+        PhaseView::Unknown => "in an UNKNOWN state",
         PhaseView::Elected => "elected",
         PhaseView::Open => "open",
     }

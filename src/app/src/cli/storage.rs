@@ -2,7 +2,10 @@
 
 mod policy;
 mod repair;
+mod security;
 mod serve;
+mod survey;
+mod target;
 
 use clap::{Args, Subcommand};
 
@@ -19,11 +22,13 @@ pub(crate) struct StorageOptions {
 #[derive(Debug, Subcommand)]
 enum StorageVerb {
     /// Look whether every volume has its copies, and whether a server could be lost; changes nothing
-    Check(repair::Target),
+    Check(survey::CheckOptions),
     /// Make missing copies anew, rarest first, and take surplus ones out of use; nothing is deleted
     Repair(repair::RepairOptions),
     /// How many copies buckets shall have, and with how many they go on; shows them, and sets one
     Policy(policy::PolicyOptions),
+    /// Print a server's security.toml: mutual TLS with certificates from `quorate pki`
+    Security(security::SecurityOptions),
     /// Run a server: when it freezes, it is killed and started again
     Serve(serve::ServeOptions),
 }
@@ -31,13 +36,14 @@ enum StorageVerb {
 /// Runs the verb.
 pub(crate) async fn run(console: Console, global: &Global, mut options: StorageOptions) -> anyhow::Result<Exit> {
     match &mut options.verb {
-        StorageVerb::Check(target) => target.complete(global)?,
-        StorageVerb::Repair(options) => options.target.complete(global)?,
+        StorageVerb::Check(options) => options.target.complete(global)?,
+        StorageVerb::Repair(options) => options.check.target.complete(global)?,
         StorageVerb::Policy(options) => options.target.complete(global)?,
-        StorageVerb::Serve(_) => {}
+        StorageVerb::Security(_) | StorageVerb::Serve(_) => {}
     }
     match options.verb {
-        StorageVerb::Check(target) => repair::check(console, target).await,
+        StorageVerb::Check(options) => survey::check(console, options).await,
+        StorageVerb::Security(options) => security::print(console, options),
         StorageVerb::Repair(options) => repair::repair(console, options).await,
         StorageVerb::Policy(options) => policy::policy(console, options).await,
         StorageVerb::Serve(options) => serve::serve(console, options).await,

@@ -55,7 +55,10 @@ pub(super) async fn run(console: Console, global: &Global, options: SwitchoverOp
         return Ok(Exit::Ok);
     }
     let opened = watch(&client, reply.epoch).await?;
-    let handed_over = opened.primary != opened.deposed;
+    let instead = request
+        .to
+        .filter(|to| opened.primary != opened.deposed && opened.primary.as_ref() != Some(to));
+    let handed_over = opened.primary != opened.deposed && instead.is_none();
     if console.json {
         console.document(&Outcome {
             reply,
@@ -63,6 +66,11 @@ pub(super) async fn run(console: Console, global: &Global, options: SwitchoverOp
         })?;
     } else {
         print_outcome(console, &opened);
+    }
+    if let Some(to) = instead {
+        console.remark(format_args!(
+            "{to} was lost meanwhile and has not taken over; `quorate events` says why"
+        ));
     }
     Ok(if handed_over { Exit::Ok } else { Exit::Refused })
 }

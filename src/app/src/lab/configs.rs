@@ -7,8 +7,8 @@ use quorate_agent as agent;
 use quorate_api::pki::CA_KEY;
 use quorate_api::tls::TlsFiles;
 use quorate_supervisor::config::{
-    ClusterConfig, Engine, ListenConfig, NodeConfig, PeerConfig, PolicyConfig, RaftProfile, RedisConfig, RenewalConfig,
-    RepairConfig, SeaweedfsConfig, UPGRADE_PATIENCE_S,
+    ClusterConfig, Engine, ListenConfig, NodeConfig, PeerConfig, PolicyConfig, RaftProfile, RedisConfig, RedisPolicy,
+    RenewalConfig, RepairConfig, UPGRADE_PATIENCE_S,
 };
 
 use super::dir::{LabDir, TOKENS};
@@ -71,6 +71,7 @@ impl<'a> Configs<'a> {
                 user: None,
                 password_file: None,
                 repair: RepairConfig::Automatic,
+                policy: RedisPolicy::Store,
             };
             (redis::NAME.to_owned(), config)
         });
@@ -78,7 +79,10 @@ impl<'a> Configs<'a> {
             id: id.to_owned(),
             clusters: clusters.collect(),
             redis: redis.into_iter().collect(),
-            seaweedfs: self.seaweedfs(),
+            seaweedfs: seaweedfs::config(self.dir, self.spec, id)
+                .map(|config| (seaweedfs::NAME.to_owned(), config))
+                .into_iter()
+                .collect(),
             peers: peers.collect(),
             listen,
             data_dir: self.dir.data(id),
@@ -91,23 +95,6 @@ impl<'a> Configs<'a> {
             upgrade_patience_s: UPGRADE_PATIENCE_S,
             kubernetes: None,
         })
-    }
-
-    fn seaweedfs(&self) -> BTreeMap<String, SeaweedfsConfig> {
-        let all = self.spec.weed_ports();
-        let masters = all.iter().filter(|server| server.role == WeedRole::Master);
-        let config = SeaweedfsConfig {
-            masters: masters.map(WeedPorts::both).collect(),
-            repair: RepairConfig::Automatic,
-            // Long enough for a restart; nobody wants to wait for a minute here.
-            grace_s: 10,
-            rate_mib: 0,
-        };
-        let there = Some(config).filter(|config| !config.masters.is_empty());
-        there
-            .map(|config| (seaweedfs::NAME.to_owned(), config))
-            .into_iter()
-            .collect()
     }
 
     /// An agent's.

@@ -64,6 +64,7 @@ pub(crate) async fn create(dir: &LabDir, options: &UpOptions, progress: &mut Pro
             Kind::Agent => write(dir, &id, &configs.agent(&id, tls(Role::Agent)?)?)?,
             Kind::Router => write(dir, &id, &configs.router(&id, &tls(Role::Router)?)?)?,
             Kind::Redis if spec.redis_tls => drop(tls(Role::Redis)?),
+            Kind::Weed(_) if spec.seaweedfs_tls => drop(tls(Role::Seaweedfs)?),
             Kind::Redis | Kind::Weed(_) => {}
         }
     }
@@ -207,6 +208,7 @@ fn layout(dir: &LabDir, options: &UpOptions) -> anyhow::Result<LabSpec> {
         redis: options.redis,
         redis_tls: options.redis_tls,
         seaweedfs: options.seaweedfs,
+        seaweedfs_tls: options.seaweedfs_tls,
         restart: options.restart_delay,
     };
     spec.check_ports()?;

@@ -28,6 +28,9 @@ pub(crate) struct UpOptions {
     /// How many volume servers of SeaweedFS, with masters, filers and S3 gateways: none, or 3 to 9
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u16).range(0..=i64::from(VOLUMES_MAX)))]
     pub(crate) seaweedfs: u16,
+    /// Mutual TLS for all calls to and between the servers of SeaweedFS
+    #[arg(long, requires = "seaweedfs")]
+    pub(crate) seaweedfs_tls: bool,
     /// When a process that died is started again: a delay such as 1s or 250ms, or never
     #[arg(long, value_name = "DELAY", default_value = "1s")]
     pub(crate) restart_delay: RestartDelay,

@@ -73,6 +73,7 @@ pub(super) fn configure(dir: &LabDir, spec: &LabSpec) -> anyhow::Result<()> {
         let text = format!(
             "{listen}\ncluster-port {bus}\nbind 127.0.0.1\ndir \"{data}\"\nsave \"\"\nappendonly yes\n\
              cluster-enabled yes\ncluster-require-full-coverage no\ncluster-node-timeout 5000\nrepl-diskless-sync-delay 0\n\
+             enable-debug-command local\n\
              proc-title-template \"{{title}} {{config-file}} {{listen-addr}} {{server-mode}}\"\n"
         );
         replace_private(&file(dir, &server.id), text.as_bytes())?;
@@ -100,7 +101,7 @@ pub(super) fn command(dir: &LabDir, id: &str) -> anyhow::Result<Command> {
     let mut command = Command::new("setpriv");
     let own = env::current_exe().context("finding this program's own file")?;
     command.args(["--pdeathsig", "KILL"]).arg(own);
-    command.args(["redis", "serve"]);
+    command.args(["redis", "serve", "--fence-writes"]);
     let spec = LabSpec::load(dir)?.context("the lab has no layout")?;
     if spec.redis_tls {
         let RedisTls { ca, cert, key, name } = tls(dir, id);

@@ -10,7 +10,10 @@ use std::time::Duration;
 use anyhow::Context as _;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable as _;
-use quorate_seaweedfs::store;
+use quorate_api::pki::CA_CERT;
+use quorate_api::tls::Role;
+use quorate_seaweedfs::{security, store};
+use quorate_supervisor::config::{SeaweedfsConfig, SeaweedfsTls};
 use serde_json::json;
 use tokio::net::TcpStream;
 use tokio::process::Command;
@@ -77,11 +80,21 @@ pub(super) fn configure(dir: &LabDir, spec: &LabSpec) -> anyhow::Result<()> {
         return Ok(());
     }
     accounts::ensure(dir, STORE)?;
+    let mut callers: Vec<String> = servers.iter().map(|it| Role::Seaweedfs.dns_name(&it.id)).collect();
+    callers.extend(
+        spec.supervisor_ports()
+            .iter()
+            .map(|it| Role::Supervisor.dns_name(&it.id)),
+    );
     for server in &servers {
         let data = dir.data(&server.id);
         fs::create_dir_all(&data).with_context(|| format!("creating `{}`", data.display()))?;
         // Of an earlier start: the store has to be there again first.
         let _there_was_none = fs::remove_file(store_file(dir, &server.id));
+        let text = spec
+            .seaweedfs_tls
+            .then(|| security(&tls(dir, &server.id).into(), &callers));
+        replace_private(&data.join("security.toml"), text.unwrap_or_default().as_bytes())?;
     }
     let app = accounts::read(dir, accounts::APP)?;
     let actions = ["Admin", "Read", "Write", "List", "Tagging"];
@@ -92,6 +105,28 @@ pub(super) fn configure(dir: &LabDir, spec: &LabSpec) -> anyhow::Result<()> {
     });
     let text = serde_json::to_vec_pretty(&json!({"identities": [identity]}))?;
     replace_private(&identities(dir), &text)
+}
+
+/// What a supervisor knows of it; none if the lab has no SeaweedFS.
+pub(super) fn config(dir: &LabDir, spec: &LabSpec, supervisor: &str) -> Option<SeaweedfsConfig> {
+    let all = spec.weed_ports();
+    let masters = all.iter().filter(|server| server.role == WeedRole::Master);
+    (!all.is_empty()).then(|| SeaweedfsConfig {
+        // Long enough for a restart; nobody wants to wait for a minute here.
+        grace_s: 10,
+        tls: spec.seaweedfs_tls.then(|| tls(dir, supervisor)),
+        ..SeaweedfsConfig::usual(masters.map(WeedPorts::both).collect())
+    })
+}
+
+fn tls(dir: &LabDir, id: &str) -> SeaweedfsTls {
+    let file = |name: &str| dir.pki().join(name);
+    SeaweedfsTls {
+        ca: file(CA_CERT),
+        cert: file(&format!("{id}.crt")),
+        key: file(&format!("{id}.key")),
+        name: Some(Role::Seaweedfs.dns_suffix().to_owned()),
+    }
 }
 
 fn identities(dir: &LabDir) -> PathBuf {
@@ -174,6 +209,8 @@ pub(super) fn command(dir: &LabDir, role: WeedRole, id: &str) -> anyhow::Result<
             // written for 15 s.
             "-electionTimeout=3s".to_owned(),
             "-heartbeatInterval=300ms".to_owned(),
+            // Or masters that all start anew give out the ids of volumes whose servers come later.
+            "-resumeState=true".to_owned(),
             "-telemetry=false".to_owned(),
         ],
         WeedRole::Volume => vec![

@@ -81,6 +81,9 @@ pub(crate) struct LabSpec {
     /// How many volume servers of SeaweedFS the lab has.
     #[serde(default)]
     pub(crate) seaweedfs: u16,
+    /// Whether its servers call each other with mutual TLS.
+    #[serde(default)]
+    pub(crate) seaweedfs_tls: bool,
     /// When the dead are restarted.
     pub(crate) restart: RestartDelay,
 }
@@ -320,6 +323,7 @@ mod tests {
             redis: 6,
             redis_tls: false,
             seaweedfs: 4,
+            seaweedfs_tls: false,
             restart: RestartDelay::Never,
         };
         let mut all: Vec<String> = Vec::new();

@@ -3,9 +3,10 @@
 use std::path::Path;
 
 use quorate_api::redis::RedisTls;
+use quorate_supervisor::config::SeaweedfsConfig;
 
-use super::spec::{LabSpec, RedisPorts, WeedPorts, WeedRole};
-use super::{LabDir, redis};
+use super::spec::{LabSpec, RedisPorts};
+use super::{LabDir, redis, seaweedfs};
 use crate::output::Problem;
 
 /// All Redis servers of a lab; none without a lab.
@@ -25,12 +26,13 @@ pub(crate) fn redis_tls(lab: Option<&Path>) -> anyhow::Result<Option<RedisTls>> 
         .transpose()
 }
 
-/// SeaweedFS's masters of a lab; none without a lab.
-pub(crate) fn seaweedfs_masters(lab: Option<&Path>) -> anyhow::Result<Vec<String>> {
-    let Some(spec) = load(lab)? else { return Ok(Vec::new()) };
-    let all = spec.weed_ports();
-    let masters = all.iter().filter(|server| server.role == WeedRole::Master);
-    Ok(masters.map(WeedPorts::both).collect())
+/// How the SeaweedFS of a lab is reached: as its first supervisor does it. None without a lab.
+pub(crate) fn seaweedfs_access(lab: Option<&Path>) -> anyhow::Result<Option<SeaweedfsConfig>> {
+    let (Some(dir), Some(spec)) = (lab, load(lab)?) else {
+        return Ok(None);
+    };
+    let (dir, first) = (LabDir::at(dir)?, spec.supervisor_ports().into_iter().next());
+    Ok(first.and_then(|first| seaweedfs::config(&dir, &spec, &first.id)))
 }
 
 fn load(lab: Option<&Path>) -> anyhow::Result<Option<LabSpec>> {

@@ -105,6 +105,8 @@ pub(crate) struct Redis {
     pub(crate) nodes: u16,
     /// Memory of a pod in MiB; 60 % of it is for keys.
     pub(crate) memory_mib: u32,
+    /// What happens when a master and all its replicas are lost: `store` waits for their data, `cache` gives it up.
+    pub(crate) policy: quorate_supervisor::config::RedisPolicy,
     /// What a server does that has no room for another key, in Redis's own words: `noeviction`, or for a cache `allkeys-lru`.
     pub(crate) maxmemory_policy: String,
     /// The disk of each pod.
@@ -125,6 +127,8 @@ pub(crate) struct Seaweedfs {
     pub(crate) memory_mib: u32,
     /// Buckets of which sidecars keep copies (up to 10 GiB on their node), so that models stay loaded while the store is away.
     pub(crate) cached_buckets: Vec<String>,
+    /// Mutual TLS for all calls to and between its servers. Servers with it and without cannot reach each other: after a change delete all their pods at once.
+    pub(crate) tls: bool,
     /// The disk of each volume server.
     pub(crate) disk: Disk,
 }
@@ -178,6 +182,7 @@ impl Default for Redis {
     fn default() -> Self {
         Self {
             image: "redis:7.2".to_owned(),
+            policy: quorate_supervisor::config::RedisPolicy::Store,
             nodes: 6,
             memory_mib: 1024,
             maxmemory_policy: "noeviction".to_owned(),
@@ -196,6 +201,7 @@ impl Default for Seaweedfs {
             volumes: 3,
             volume_mib: 1024,
             cached_buckets: Vec::new(),
+            tls: true,
             memory_mib: 1024,
             disk: Disk {
                 size: "500Gi".to_owned(),

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::answers::Answers;
 use super::objects::{issued, labels, pod_host};
-use super::{databases, redis, supervisors};
+use super::{databases, redis, seaweedfs, supervisors};
 
 /// A pod with a certificate of its own.
 #[derive(Debug)]
@@ -36,6 +36,7 @@ pub(super) fn holders(answers: &Answers) -> Vec<Holder> {
     }));
     let servers = answers.redis.iter().flat_map(redis::names);
     all.extend(servers.map(|name| holder(Role::Redis, name)));
+    all.extend(seaweedfs::certificate(answers).map(|name| holder(Role::Seaweedfs, name)));
     for (cluster, database) in &answers.clusters {
         all.extend(databases::names(cluster, database).into_iter().map(|name| Holder {
             clusters: vec![cluster.clone()],

@@ -9,7 +9,6 @@ use quorate_api::tls::TlsFiles;
 use quorate_supervisor::config::{
     ClusterConfig, Engine, KubernetesConfig, ListenConfig, NodeConfig, PeerConfig, PolicyConfig, RaftProfile,
     RedisConfig, RenewalConfig, RepairConfig, RouterCertificatesConfig, SeaweedfsConfig, UPGRADE_PATIENCE_S,
-    usual_grace_s,
 };
 
 use super::answers::{Answers, Database};
@@ -21,7 +20,7 @@ use super::{databases, redis, routers, seaweedfs};
 /// `server_id` of a cluster's first node; the others follow.
 const FIRST_SERVER_ID: u32 = 11;
 /// Where a pod finds its secrets.
-const SECRETS: &str = "/etc/quorate/secrets";
+pub(super) const SECRETS: &str = "/etc/quorate/secrets";
 /// Days that a router's certificate lasts.
 const ROUTER_DAYS: u32 = 7;
 
@@ -60,15 +59,14 @@ pub(super) fn supervisor(answers: &Answers, name: &str) -> quorate_supervisor::C
             user: None,
             password_file: Some(file(redis::PASSWORD)),
             repair: RepairConfig::Automatic,
+            policy: servers.policy,
         };
         (redis::SET.to_owned(), config)
     });
-    let seaweedfs = answers.seaweedfs.as_ref().map(|_| {
+    let seaweedfs = answers.seaweedfs.as_ref().map(|store| {
         let config = SeaweedfsConfig {
-            masters: seaweedfs::masters(answers),
-            repair: RepairConfig::Automatic,
-            grace_s: usual_grace_s(),
-            rate_mib: 0,
+            tls: store.tls.then(|| seaweedfs::tls(SECRETS, name)),
+            ..SeaweedfsConfig::usual(seaweedfs::masters(answers))
         };
         (seaweedfs::NAMED.to_owned(), config)
     });

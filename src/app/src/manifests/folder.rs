@@ -311,6 +311,10 @@ impl Folder<'_> {
             secrets.push(Generated::new("quorate-redis", files));
         }
         secrets.extend(self.of_seaweedfs());
+        secrets.extend(seaweedfs::certificate(self.answers).map(|name| {
+            let files = [CA, seaweedfs::SECURITY].map(|name| format!("secrets/{name}"));
+            Generated::new(seaweedfs::TLS_SECRET, pair(&name).chain(files))
+        }));
         for (cluster, database) in &self.answers.clusters {
             let nodes = databases::names(cluster, database);
             let mut files: Vec<String> = nodes.iter().flat_map(|node| pair(node)).collect();

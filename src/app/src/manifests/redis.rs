@@ -111,7 +111,12 @@ fn volumes(answers: &Answers, redis: &Redis) -> Value {
 fn pod(answers: &Answers, redis: &Redis) -> Value {
     let memory = format!("{}Mi", redis.memory_mib);
     let program = json!({"name": "program", "mountPath": PROGRAM});
-    let mut command = vec![format!("{PROGRAM}/quorate"), "redis".to_owned(), "serve".to_owned()];
+    let mut command = vec![
+        format!("{PROGRAM}/quorate"),
+        "redis".to_owned(),
+        "serve".to_owned(),
+        "--fence-writes".to_owned(),
+    ];
     command.extend(certificates("$(POD_NAME)"));
     let name = Role::Redis.dns_suffix();
     let password = format!("/etc/quorate/secrets/{PASSWORD}");

@@ -2,17 +2,22 @@
 //!
 //! The filers keep their names in the first MariaDB cluster, through routers beside them: a lost filer takes no object with it.
 
+use std::path::Path;
+
+use quorate_api::tls::Role;
 use quorate_seaweedfs::store::SCHEMA;
+use quorate_supervisor::config::SeaweedfsTls;
 use serde_json::{Value, json};
 
 use super::answers::{Answers, Disk, Seaweedfs, Sidecar};
 use super::databases::{PROGRAM, program_container};
+use super::files::CA;
 use super::objects::{
     FILERS_ACCOUNT, container_security, disruption_budget, job, labels, network_policy, pod_host, pod_security,
-    service, stateful_set, whereabouts,
+    secrets_volume, service, stateful_set, whereabouts,
 };
 use super::routers::TUNNEL;
-use super::sidecar;
+use super::{sidecar, supervisors};
 
 /// The cluster's name for the supervisors, and the beginning of its objects' names.
 pub(super) const NAMED: &str = "seaweedfs";
@@ -24,6 +29,13 @@ pub(super) const KEY: &str = "s3";
 pub(super) const STORE: &str = "filer.toml";
 pub(super) const DATABASE: &str = "database.sql";
 pub(super) const IDENTITIES: &str = "s3.json";
+/// The Secret of all servers, and its file that turns on mutual TLS.
+pub(super) const TLS_SECRET: &str = "quorate-seaweedfs-tls";
+pub(super) const SECURITY: &str = "security.toml";
+/// Where they find it. SeaweedFS looks there, and in /etc/seaweedfs, which only filers have.
+const TLS_FOLDER: &str = "/usr/local/etc/seaweedfs";
+/// The name of their certificate. They share one, as they share the Secret.
+const CERTIFICATE: &str = "seaweedfs-servers";
 
 const MASTERS: u16 = 3;
 const FILERS: u16 = 2;
@@ -68,6 +80,53 @@ pub(super) fn gateways(answers: &Answers) -> [Vec<String>; 2] {
     [S3, FILER.port].map(|port| addresses(answers, FILER, FILERS, port))
 }
 
+/// The name of the servers' certificate, if they have one.
+pub(super) fn certificate(answers: &Answers) -> Option<String> {
+    answers
+        .seaweedfs
+        .as_ref()
+        .filter(|store| store.tls)
+        .map(|_| CERTIFICATE.to_owned())
+}
+
+/// How whoever has the certificate `name` in `folder` calls the servers.
+pub(super) fn tls(folder: &str, name: &str) -> SeaweedfsTls {
+    let file = |name: &str| Path::new(folder).join(name);
+    SeaweedfsTls {
+        ca: file(CA),
+        cert: file(&format!("{name}.crt")),
+        key: file(&format!("{name}.key")),
+        name: Some(Role::Seaweedfs.dns_suffix().to_owned()),
+    }
+}
+
+/// The content of [`SECURITY`].
+pub(super) fn security() -> String {
+    let supervisors = supervisors::names().map(|name| Role::Supervisor.dns_name(&name));
+    let callers: Vec<String> = supervisors.chain([Role::Seaweedfs.dns_name(CERTIFICATE)]).collect();
+    quorate_seaweedfs::security(&tls(TLS_FOLDER, CERTIFICATE).into(), &callers)
+}
+
+/// Variables with which `quorate storage` needs no options in a supervisor's pod.
+pub(super) fn environment(answers: &Answers) -> Vec<Value> {
+    let Some(store) = &answers.seaweedfs else {
+        return Vec::new();
+    };
+    let variable = |name: &str, value: Value| json!({"name": format!("QUORATE_SEAWEEDFS_{name}"), "value": value});
+    let mut all = vec![variable("MASTER", masters(answers).join(",").into())];
+    if store.tls {
+        let SeaweedfsTls { ca, cert, key, name } = tls(super::configs::SECRETS, "$(POD_NAME)");
+        let files = [
+            ("CACERT", json!(ca)),
+            ("CERT", json!(cert)),
+            ("KEY", json!(key)),
+            ("TLS_NAME", json!(name)),
+        ];
+        all.extend(files.map(|(name, value)| variable(name, value)));
+    }
+    all
+}
+
 /// Who may use S3: the account `app`, with everything.
 pub(super) fn identities(key: &str) -> Value {
     json!({"identities": [{
@@ -90,6 +149,8 @@ pub(super) fn objects(answers: &Answers, config: &Seaweedfs) -> Vec<Value> {
     let mut master = words(&["-mdir=/data", "-defaultReplication=010", "-telemetry=false"]);
     // Shorter ones elect anew when a machine is busy, and after each election nothing can be written for 15 s.
     master.extend(words(&["-electionTimeout=3s", "-heartbeatInterval=300ms"]));
+    // Or masters that all start anew give out the ids of volumes whose servers come later.
+    master.push("-resumeState=true".to_owned());
     master.extend([
         format!("-peers={peers}"),
         format!("-volumeSizeLimitMB={}", config.volume_mib),
@@ -193,6 +254,12 @@ fn pod(answers: &Answers, config: &Seaweedfs, kind: Kind, verb: &str, further: V
         volumes.push(json!({"name": "secrets", "secret": {"secretName": "quorate-seaweedfs", "defaultMode": 0o440}}));
     } else {
         mounts.push(json!({"name": "data", "mountPath": "/data"}));
+    }
+    if let Some(name) = certificate(answers) {
+        let mut volume = secrets_volume(answers, TLS_SECRET, [name]);
+        volume["name"] = "tls".into();
+        volumes.push(volume);
+        mounts.push(json!({"name": "tls", "mountPath": TLS_FOLDER, "readOnly": true}));
     }
     json!({
         "automountServiceAccountToken": false,

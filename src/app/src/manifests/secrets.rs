@@ -78,6 +78,7 @@ impl Secrets {
             let (password, key) = (secret(seaweedfs::PASSWORD)?, secret(seaweedfs::KEY)?);
             for (name, text) in [
                 (seaweedfs::STORE, store::settings("127.0.0.1", TUNNEL, &password)),
+                (seaweedfs::SECURITY, seaweedfs::security()),
                 (seaweedfs::DATABASE, store::database(&password)),
                 (
                     seaweedfs::IDENTITIES,

@@ -84,6 +84,14 @@ fn rights(namespace: &str) -> Vec<Value> {
 fn pod(answers: &Answers) -> Value {
     let port = |name: &str, port: u16| json!({"name": name, "containerPort": port});
     let api = apis(answers).join(",");
+    // With these, `kubectl exec supervisor-0 -- quorate status` needs no options.
+    let mut environment = vec![
+        pod_name(),
+        json!({"name": "QUORATE_API", "value": api}),
+        json!({"name": "QUORATE_CA", "value": "/etc/quorate/secrets/ca.crt"}),
+        json!({"name": "QUORATE_TOKEN_FILE", "value": "/etc/quorate/secrets/token"}),
+    ];
+    environment.extend(super::seaweedfs::environment(answers));
     json!({
         "serviceAccountName": ACCOUNT,
         "terminationGracePeriodSeconds": 30,
@@ -92,13 +100,7 @@ fn pod(answers: &Answers) -> Value {
             "name": "supervisor",
             "image": answers.image,
             "args": ["supervise", "--config", "/etc/quorate/config/$(POD_NAME).yaml", "--log-format", "json"],
-            // With these, `kubectl exec supervisor-0 -- quorate status` needs no options.
-            "env": [
-                pod_name(),
-                {"name": "QUORATE_API", "value": api},
-                {"name": "QUORATE_CA", "value": "/etc/quorate/secrets/ca.crt"},
-                {"name": "QUORATE_TOKEN_FILE", "value": "/etc/quorate/secrets/token"},
-            ],
+            "env": environment,
             "ports": [port("raft", RAFT), port("link", LINK), port("api", API)],
             "startupProbe": probe("/healthz", "api", "HTTPS", (2, 150)),
             "livenessProbe": probe("/healthz", "api", "HTTPS", (10, 6)),

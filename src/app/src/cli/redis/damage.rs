@@ -1,11 +1,12 @@
-//! What `redis serve` does about files with which its server cannot start.
+//! What `redis serve` does about files with which its server cannot start, or should not.
 
 use std::convert::Infallible;
 use std::process::Output;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use quorate_api::clock::Clock;
-use quorate_planner::redis::is_expendable;
+use quorate_planner::redis::{is_expendable, is_given_away, successor_of};
 use quorate_redis::{Client, Home};
 use tokio::process::Command;
 use tokio::time::{sleep, timeout};
@@ -24,6 +25,35 @@ pub(super) fn restore_state(console: Console, home: &Home) {
         Ok(false) => {}
         Err(error) => console.remark(format_args!("`nodes.conf` is damaged, and cannot be restored: {error}")),
     }
+}
+
+/// Before the start: the server would delete its keys if its slots went to other shards, or to a replica that lacked some of them.
+/// `is_ahead` says that its replicas did when it ended.
+pub(super) async fn quarantine_unique_data(
+    console: Console,
+    client: &Client,
+    home: &Home,
+    is_ahead: bool,
+) -> anyhow::Result<()> {
+    let (Some(known), Some((own, others)), true) = (home.nodes(), home.cluster(), home.has_data()) else {
+        return Ok(());
+    };
+    let sights = client.look(&others).await;
+    let why = if is_given_away(&known, &sights) {
+        "other shards serve its slots now"
+    } else if is_ahead && successor_of(&own, &sights).is_some() {
+        "a replica that lacked some of its writes leads now"
+    } else {
+        return Ok(());
+    };
+    let kept = home
+        .quarantine_data(Clock.unix())
+        .with_context(|| format!("{why}; putting its data aside"))?;
+    console.remark(format_args!(
+        "{why}; it starts empty, and its data is kept in {}",
+        kept.display()
+    ));
+    Ok(())
 }
 
 /// While the server runs.

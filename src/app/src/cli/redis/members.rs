@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
-use quorate_model::redis::{NodeId, Sight, Sights, Step};
+use quorate_model::redis::{NodeId, Policy, Sight, Sights, Step, View};
 use quorate_planner::redis::{dismiss, find, follow, invite, outsider, rebalance, vacate};
 use quorate_redis::Client;
 use tokio::time::sleep;
@@ -95,7 +95,7 @@ pub(super) async fn add(console: Console, options: AddOptions) -> anyhow::Result
     }
     let follows = follows()?;
     carry_out(console, &client, &steps, &sights).await?;
-    let sights = known(&client, &seeds, &node, sights.len()).await?;
+    let sights = known(&client, &seeds, &node).await?;
     if options.master {
         return carry(console, &client, &seeds, false, |sights| {
             rebalance(sights, &BTreeMap::new())
@@ -166,21 +166,29 @@ async fn carry_out(console: Console, client: &Client, steps: &[Step], sights: &S
 }
 
 /// Waits until a node and all others know each other, and it serves.
-async fn known(client: &Client, seeds: &[String], node: &NodeId, nodes: usize) -> anyhow::Result<Sights> {
+async fn known(client: &Client, seeds: &[String], node: &NodeId) -> anyhow::Result<Sights> {
     for _ in 0..STARTS_MAX {
         let (sights, _) = look(client, seeds).await?;
-        let knows = |sight: &Sight| match sight {
-            Sight::Answers(view) if view.id == *node => view.ok && view.nodes.len() >= nodes,
-            Sight::Answers(view) => view.nodes.get(node).is_some_and(|line| !line.handshake),
-            _ => true,
-        };
-        if sights.values().all(knows) {
+        if is_known(&sights, node) {
             return Ok(sights);
         }
         sleep(START_PAUSE).await;
     }
     let remedy = "see whether the nodes reach each other's bus port, which is 10000 above the port for clients";
     Err(Problem::new(format!("{node} and the others do not get to know each other"), remedy).into())
+}
+
+/// Among the addresses may be servers that were taken out, or that are to join later: they know nobody.
+fn is_known(sights: &Sights, node: &NodeId) -> bool {
+    let members = || {
+        sights.values().filter_map(|sight| match sight {
+            Sight::Answers(view) if view.nodes.len() > 1 => Some(view),
+            _ => None,
+        })
+    };
+    let knows = |view: &View, id: &NodeId| view.nodes.get(id).is_some_and(|line| !line.handshake);
+    let new = members().find(|view| view.id == *node && view.ok);
+    new.is_some_and(|new| members().all(|member| knows(member, node) && knows(new, &member.id)))
 }
 
 /// Waits until a new replica has what its master has.
@@ -211,7 +219,7 @@ async fn copied(client: &Client, seeds: &[String], node: &NodeId) -> anyhow::Res
 /// Looks once all have heard of it.
 async fn finish(console: Console, client: &Client, seeds: &[String]) -> anyhow::Result<Exit> {
     sleep(SETTLING).await;
-    let (found, _) = mend(client, seeds, |line| console.remark(line)).await?;
+    let (found, _) = mend(client, seeds, Policy::Store, |line| console.remark(line)).await?;
     show(console, &found)?;
     Ok(done(&found))
 }

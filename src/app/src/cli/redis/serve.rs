@@ -17,7 +17,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
 use super::newcomer::{self, LOOK_EVERY, SAY_EVERY};
-use super::{Login, damage};
+use super::{Login, damage, fence};
 use crate::cli::child::{self, Stillness, ended, start};
 use crate::output::{Console, Exit};
 
@@ -41,6 +41,9 @@ pub(super) struct ServeOptions {
     /// Start it without data even if other nodes may have some: they lose it then
     #[arg(long)]
     start_empty: bool,
+    /// Set `min-replicas-to-write` to 1 while it has a replica, so that it takes no writes once that one has replaced it
+    #[arg(long)]
+    fence_writes: bool,
     /// The server's own command line, for example `redis-server /etc/redis/redis.conf`
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<String>,
@@ -59,8 +62,10 @@ pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Re
     let home = Home::of(&options.command);
     if !options.start_empty {
         damage::restore_state(console, &home);
+        let is_ahead = home.take_ahead() && home.has_data();
+        damage::quarantine_unique_data(console, &client, &home, is_ahead).await?;
         tokio::select! {
-            () = wait(console, &client, &home) => {}
+            () = wait(console, &client, &home, is_ahead && home.has_data()) => {}
             () = told() => return Ok(Exit::Ok),
         }
     }
@@ -68,6 +73,9 @@ pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Re
     let is_newcomer = !options.start_empty && home.is_newcomer();
     if is_newcomer {
         command.extend(Home::without_copies());
+    }
+    if options.fence_writes {
+        command.extend(fence::arguments());
     }
     let certificate = home.certificate().map(|(content, _)| content);
     let mut server = start(&command, &[])?;
@@ -99,6 +107,7 @@ pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Re
         never = attended => match never {},
         never = reload_certificate(console, &client, &home, certificate) => match never {},
         never = damage::back_up_state(console, &home) => match never {},
+        never = fence::attend(console, &client, &home, options.fence_writes) => match never {},
         never = note(&client, &home, &offsets) => match never {},
         () = replaced_while_frozen(console, &client, &home, (pid, &offsets)) => {
             // It would wake up and confirm what nobody will ever see.
@@ -113,13 +122,12 @@ pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Re
 }
 
 /// Waits until the start does no harm.
-async fn wait(console: Console, client: &Client, home: &Home) {
+async fn wait(console: Console, client: &Client, home: &Home, is_ahead: bool) {
     let Some((own, others)) = home.cluster() else { return };
     if !matches!(own.role, Role::Master) || own.slots.is_empty() {
         return;
     }
     let begun = Clock.now();
-    let is_ahead = home.take_ahead() && home.has_data();
     let mut said = None;
     loop {
         let sights = client.look(&others).await;
@@ -149,7 +157,7 @@ async fn wait(console: Console, client: &Client, home: &Home) {
                 Err(error) => format!("{step}: {}", chain(&error)),
             },
             Gate::Closed { why } => format!(
-                "{why}. Start the replicas; or let the best of them lead (`redis-cli -h HOST -p PORT cluster failover takeover` there); \
+                "it has no data, and {why}. Start the replicas; or let the best of them lead (`redis-cli -h HOST -p PORT cluster failover takeover` there); \
                  `--start-empty` would delete what they have"
             ),
         };

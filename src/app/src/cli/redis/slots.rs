@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 
 use clap::Args;
-use quorate_model::redis::{NodeId, Shift, Sight, Sights, SlotSet};
+use quorate_model::redis::{NodeId, Policy, Shift, Sight, Sights, SlotSet};
 use quorate_planner::redis::{Wanted, find, rebalance, reshard};
 use quorate_redis::{Client, StepError};
 use tokio::signal::ctrl_c;
@@ -113,7 +113,7 @@ pub(super) async fn carry(
             }
             // The last move was interrupted: what is open must be closed first.
             Err(_) => {
-                mend(client, &seeds, |line| console.remark(line)).await?;
+                unless_interrupted(mend(client, &seeds, Policy::Store, |line| console.remark(line))).await??;
                 mended = true;
                 continue;
             }
@@ -132,9 +132,24 @@ pub(super) async fn carry(
         move_all(console, client, &shifts, &sights).await?;
         mended = false;
         // For the replicas to hear of it too.
-        sleep(SETTLING).await;
+        unless_interrupted(sleep(SETTLING)).await?;
     }
     Err(undone().into())
+}
+
+/// Once a move has listened for Ctrl-C, that ends the program no longer by itself.
+async fn unless_interrupted<T>(work: impl Future<Output = T>) -> anyhow::Result<T> {
+    let mut terminate = signal(SignalKind::terminate())?;
+    tokio::select! {
+        done = work => return Ok(done),
+        _ = ctrl_c() => {}
+        _ = terminate.recv() => {}
+    }
+    Err(Problem::new(
+        "stopped",
+        "`quorate redis fix` closes slots that are half moved; then repeat the command",
+    )
+    .into())
 }
 
 /// What would move, and about how much that is.

@@ -2,12 +2,15 @@
 
 use clap::{Args, ValueEnum};
 use quorate_api::clock::Clock;
-use quorate_model::seaweedfs::{Apart, COPIES_MAX, Placement, Policies, Policy, Step, Topology};
-use quorate_planner::seaweedfs::{Compared, examine, rules, writable};
+use quorate_model::seaweedfs::{
+    Apart, COPIES_MAX, Placement, Policies, Policy, Step, Topology, collection_of, label, path_of,
+};
+use quorate_planner::seaweedfs::{Compared, Limits, examine, rules, writable};
 use quorate_seaweedfs::{Client, Wishes};
 use serde_json::json;
 
-use super::repair::{Target, topology};
+use super::survey::estimate;
+use super::target::{Target, topology};
 use crate::output::{Console, Exit, Problem, Tone, table};
 
 /// What a bucket shall have.
@@ -15,8 +18,8 @@ use crate::output::{Console, Exit, Problem, Tone, table};
 pub(super) struct PolicyOptions {
     #[command(flatten)]
     pub(super) target: Target,
-    /// The bucket to set; without it all are shown
-    #[arg(value_name = "BUCKET", requires = "change")]
+    /// The bucket to set, or a folder of the filers outside the buckets such as /data/logs; without it all are shown
+    #[arg(value_name = "BUCKET|PATH", requires = "change")]
     bucket: Option<String>,
     /// Copies of everything, as long as there are servers for them
     #[arg(long, value_name = "N", requires = "bucket", group = "change")]
@@ -27,6 +30,12 @@ pub(super) struct PolicyOptions {
     /// What no two copies share
     #[arg(long, value_enum, default_value_t, requires = "copies")]
     apart: ApartOption,
+    /// How long a server may be away before the bucket's volumes are copied [default: the supervisors' `grace_s`]
+    #[arg(long, value_name = "SECONDS", requires = "copies")]
+    grace: Option<u32>,
+    /// Most that one copy of its volumes takes, in MiB a second; 0: no limit [default: the supervisors' `rate_mib`]
+    #[arg(long, value_name = "MIB", requires = "copies")]
+    rate: Option<u32>,
     /// Let the masters' default hold again
     #[arg(long, requires = "bucket", group = "change")]
     remove: bool,
@@ -58,22 +67,24 @@ impl From<ApartOption> for Apart {
 
 /// Shows the policies, or sets one.
 pub(super) async fn policy(console: Console, options: PolicyOptions) -> anyhow::Result<Exit> {
-    if let Some(bucket) = &options.bucket {
-        named(bucket)?;
-    }
+    let collection = options.bucket.as_deref().map(collection).transpose()?;
     let wanted = wanted(&options)?;
     let client = options.target.client();
     let topology = topology(&client).await?;
     let wishes = client.wishes().await.map_err(no_filer)?;
-    let Some(bucket) = &options.bucket else {
+    let Some(bucket) = &collection else {
         show(console, &topology, &wishes)?;
         return Ok(Exit::Ok);
     };
+    if wanted.is_some() {
+        check_path(&client, bucket).await?;
+    }
+    let name = label(bucket);
     let mut policies = wishes.policies;
     match wanted {
         Some(policy) => drop(policies.insert(bucket.clone(), policy)),
         None if policies.remove(bucket).is_none() => {
-            let what = format!("{bucket} has no policy");
+            let what = format!("{name} has no policy");
             return Err(Problem::usage(what, "`quorate storage policy` without a name shows all").into());
         }
         None => {}
@@ -83,8 +94,7 @@ pub(super) async fn policy(console: Console, options: PolicyOptions) -> anyhow::
         && !writable(&topology, bucket, rule)
     {
         let (least, apart) = (policy.minimum, policy.apart);
-        let what =
-            format!("nothing could be written to {bucket}: {least} copies on different {apart} have no place now");
+        let what = format!("nothing could be written to {name}: {least} copies on different {apart} have no place now");
         return Err(Problem::usage(
             what,
             "have a lower --minimum, another --apart, or start more volume servers",
@@ -103,6 +113,11 @@ pub(super) async fn policy(console: Console, options: PolicyOptions) -> anyhow::
     if let Some(few) = below_the_others(&topology, bucket, rule) {
         console.remark(few);
     }
+    if path_of(bucket).is_some() && rule.is_some() {
+        console.remark(format_args!(
+            "files that were in {name} before it had a policy keep their copies until they are written again"
+        ));
+    }
     Ok(Exit::Ok)
 }
 
@@ -112,20 +127,21 @@ fn below_the_others(topology: &Topology, bucket: &str, rule: Option<Placement>) 
         let servers = topology.servers.values();
         servers.flat_map(|server| server.volumes.values())
     };
+    let name = label(bucket);
     let others = volumes().filter(|volume| volume.collection != bucket);
     let usual = others.map(|volume| volume.placement.copies()).max()?;
     if let Some(rule) = rule {
         let copies = rule.copies();
         return (copies < usual).then(|| {
-            format!("warning: new data of {bucket} gets {copies} copies, that of other buckets up to {usual}: a lost server can take it along")
+            format!("warning: new data of {name} gets {copies} copies, that of other buckets up to {usual}: a lost server can take it along")
         });
     }
     let own = volumes().filter(|volume| volume.collection == bucket);
     let few = own.filter(|volume| volume.placement.copies() < usual).count();
     (few > 0).then(|| {
         format!(
-            "warning: {few} volumes of {bucket} keep fewer copies than those of other buckets. To complete them: \
-             `quorate storage policy {bucket} --copies {usual}`, and take the policy away once they are"
+            "warning: {few} volumes of {name} keep fewer copies than those of other buckets. To complete them: \
+             `quorate storage policy {name} --copies {usual}`, and take the policy away once they are"
         )
     })
 }
@@ -147,15 +163,40 @@ async fn set(client: &Client, bucket: &str, rule: Option<Placement>, unix_s: i64
     })
 }
 
-/// As S3 has it. A name is part of a path at the filers.
-fn named(bucket: &str) -> anyhow::Result<()> {
-    let good = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.');
-    let whole = bucket.bytes().all(good) && !bucket.starts_with('.') && !bucket.contains("..");
-    if whole && (3..=63).contains(&bucket.len()) {
-        return Ok(());
+/// The collection of a folder, or of a bucket that is named as S3 has it.
+fn collection(name: &str) -> anyhow::Result<String> {
+    if name.starts_with('/') {
+        let remedy = "name a folder below the root, with up to 100 letters, digits and `/._-`";
+        return collection_of(name)
+            .ok_or_else(|| Problem::usage(format!("`{name}` cannot have a policy"), remedy).into());
     }
-    let remedy = "buckets have 3 to 63 of a-z, 0-9, hyphens and dots";
-    Err(Problem::usage(format!("`{bucket}` is no name of a bucket"), remedy).into())
+    let good = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.');
+    let whole = name.bytes().all(good) && !name.starts_with('.') && !name.contains("..");
+    if whole && (3..=63).contains(&name.len()) {
+        return Ok(name.to_owned());
+    }
+    let remedy = "buckets have 3 to 63 of a-z, 0-9, hyphens and dots; a folder of the filers begins with `/`";
+    Err(Problem::usage(format!("`{name}` is no name of a bucket"), remedy).into())
+}
+
+/// Refuses a folder whose data has a collection already.
+async fn check_path(client: &Client, collection: &str) -> anyhow::Result<()> {
+    let Some(path) = path_of(collection) else { return Ok(()) };
+    let (buckets, present) = client.about_path(&path).await.map_err(no_filer)?;
+    if path.starts_with(&buckets) || buckets.starts_with(&path) {
+        let what = format!(
+            "{path} cannot have a policy: buckets are in {buckets}, and uploads in parts follow only the rule of a whole bucket"
+        );
+        return Err(Problem::usage(what, "name the bucket, or give that data a bucket of its own").into());
+    }
+    if let Some(other) = present.filter(|present| present != collection) {
+        let what = format!(
+            "a rule in filer.conf puts {path} into the collection `{other}`, and a policy needs one of its own"
+        );
+        let remedy = format!("delete that rule in `weed shell`: `fs.configure -locationPrefix {path} -delete -apply`");
+        return Err(Problem::usage(what, remedy).into());
+    }
+    Ok(())
 }
 
 /// None takes the policy away.
@@ -166,6 +207,8 @@ fn wanted(options: &PolicyOptions) -> anyhow::Result<Option<Policy>> {
         copies,
         minimum,
         apart: options.apart.into(),
+        grace_s: options.grace,
+        rate_mib: options.rate,
     };
     let possible = |copies: usize| policy.placements(copies).next().is_some();
     if (1..=COPIES_MAX).contains(&copies) && (1..=copies).contains(&minimum) && possible(copies) && possible(minimum) {
@@ -190,32 +233,33 @@ fn tell(
 ) -> anyhow::Result<()> {
     let found = examine(topology, policies, &Compared::default());
     let steps = found.troubles.iter().flat_map(|trouble| &trouble.steps);
-    let raises = steps.filter_map(|step| match step {
-        Step::Raise { volume, to, size, .. } if topology.copies(*volume).any(|(_, _, it)| it.collection == bucket) => {
-            Some(size.saturating_mul(u64::try_from(to.len()).unwrap_or_default()))
-        }
-        _ => None,
+    let is_own = |step: &&Step| topology.volume(step.volume()).is_some_and(|it| it.collection == bucket);
+    let raises: Vec<&Step> = steps
+        .filter(|step| matches!(step, Step::Raise { .. }) && is_own(step))
+        .collect();
+    let bytes: u64 = raises.iter().map(|step| step.bytes()).sum();
+    let (seconds, in_words) = estimate(&raises, |step| {
+        Limits::new(0, 0).of(step, topology, policies).bytes_per_second
     });
-    let raises: Vec<u64> = raises.collect();
-    let bytes: u64 = raises.iter().sum();
+    let name = label(bucket);
     if console.json {
         return console.document(&json!({
-            "bucket": bucket, "replication": rule.map(|rule| rule.to_string()), "volumes": raises.len(), "bytes": bytes,
+            "bucket": name, "replication": rule.map(|rule| rule.to_string()), "volumes": raises.len(), "bytes": bytes,
+            "repair_s": seconds,
         }));
     }
     match rule {
         Some(rule) => console.line(format_args!(
-            "new data of {bucket} would get {} copies ({rule})",
+            "new data of {name} would get {} copies ({rule})",
             rule.copies()
         )),
         None => console.line(format_args!(
-            "new data of {bucket} would get as many copies as the masters' default says"
+            "new data of {name} would get as many copies as the masters' default says"
         )),
     }
     console.line(format_args!(
-        "{} volumes would get further copies: {} to copy",
-        raises.len(),
-        quorate_model::Bytes(bytes)
+        "{} volumes would get further copies: {in_words}",
+        raises.len()
     ));
     Ok(())
 }
@@ -230,7 +274,8 @@ fn show(console: Console, topology: &Topology, wishes: &Wishes) -> anyhow::Resul
     if console.json {
         let one = |(bucket, policy): (&String, &Policy)| {
             json!({
-                "bucket": bucket, "copies": policy.copies, "minimum": policy.minimum, "apart": policy.apart,
+                "bucket": label(bucket), "copies": policy.copies, "minimum": policy.minimum, "apart": policy.apart,
+                "grace_s": policy.grace_s, "rate_mib": policy.rate_mib,
                 "replication": rule(bucket), "copies_of_volumes": volumes(bucket),
             })
         };
@@ -249,10 +294,12 @@ fn show(console: Console, topology: &Topology, wishes: &Wishes) -> anyhow::Resul
             .and_then(|rule| rule.parse().ok())
             .is_some_and(|rule| Placement::from_number(rule).copies() >= policy.copies);
         vec![
-            (bucket.clone(), Tone::Strong),
+            (label(bucket), Tone::Strong),
             (policy.copies.to_string(), Tone::Plain),
             (policy.minimum.to_string(), Tone::Plain),
             (policy.apart.to_string(), Tone::Plain),
+            (or_default(policy.grace_s, "s"), Tone::Plain),
+            (or_default(policy.rate_mib, "MiB/s"), Tone::Plain),
             (rule.unwrap_or_else(|| "default".to_owned()), tone(full)),
             (format!("{enough} of {}", volumes.len()), tone(enough == volumes.len())),
         ]
@@ -262,9 +309,15 @@ fn show(console: Console, topology: &Topology, wishes: &Wishes) -> anyhow::Resul
         "copies",
         "minimum",
         "on different",
+        "grace",
+        "rate",
         "new data gets",
         "volumes with all copies",
     ];
     console.line(table(console, &head, rows.collect()));
     Ok(())
+}
+
+fn or_default(number: Option<u32>, unit: &str) -> String {
+    number.map_or_else(|| "default".to_owned(), |number| format!("{number} {unit}"))
 }

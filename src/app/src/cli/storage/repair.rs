@@ -1,233 +1,121 @@
-//! `storage check` and `storage repair`: copies of volumes that are missing, or too many.
+//! `storage repair`: mends what `storage check` finds.
 
-use std::collections::BTreeSet;
+use std::collections::HashSet;
+use std::mem::{Discriminant, discriminant};
 use std::time::Duration;
 
 use clap::Args;
-use quorate_api::clock::Clock;
-use quorate_model::Severity;
-use quorate_model::seaweedfs::{Examination, Policies, Step, Topology, Trouble};
-use quorate_planner::seaweedfs::{Compared, differ, disks, examine, hangs, masters, together};
-use quorate_seaweedfs::{Client, Lines, Lock};
-use serde_json::json;
+use quorate_api::chain;
+use quorate_model::seaweedfs::{Step, VolumeId};
+use quorate_seaweedfs::{Client, Error, Lock};
 use tokio::time::sleep;
 
-use crate::cli::global::Global;
-use crate::lab::seaweedfs_masters;
+use super::survey::{CheckOptions, Seen, Survey};
 use crate::output::{Console, Exit, Problem};
 
-/// Looks in a row after which something else undoes what is done.
-const ROUNDS_MAX: usize = 1000;
+/// Rounds after which something else undoes what is done.
+const ROUNDS_MAX: usize = 100_000;
+/// For the lock: half a minute.
+const LOCK_TRIES: u32 = 300;
 /// For the masters to hear of what was done.
-const SETTLING: Duration = Duration::from_millis(300);
-/// Pings that a server must miss to count as one that hangs.
-const PINGS: u32 = 4;
-/// Troubles' steps that are shown.
-const SHOWN_MAX: usize = 10;
-
-/// Which cluster.
-#[derive(Debug, Args)]
-pub(super) struct Target {
-    /// `host:port` of a master; give several, any that answers will do (`host:port.grpcport` if that is not ten thousand above).
-    /// With --lab the lab's own are the default
-    #[arg(long = "master", value_name = "ADDRESS", value_delimiter = ',')]
-    masters: Vec<String>,
-}
-
-impl Target {
-    /// Without a master it is the lab's.
-    pub(super) fn complete(&mut self, global: &Global) -> anyhow::Result<()> {
-        if self.masters.is_empty() {
-            self.masters = seaweedfs_masters(global.lab.as_deref())?;
-        }
-        if self.masters.is_empty() {
-            return Err(Problem::usage("no master was given", "name one: --master host:9333").into());
-        }
-        Ok(())
-    }
-
-    /// Speaks to it.
-    pub(super) fn client(&self) -> Client {
-        Client::new(self.masters.clone())
-    }
-}
+const SETTLING: Duration = Duration::from_millis(100);
 
 /// How to repair.
 #[derive(Debug, Args)]
 pub(super) struct RepairOptions {
     #[command(flatten)]
-    pub(super) target: Target,
-    /// Only show what would be done
+    pub(super) check: CheckOptions,
+    /// Only show what would be done, and for how long
     #[arg(long)]
     dry_run: bool,
-    /// Most that one copy takes, in MiB a second; 0: as fast as the disks are
-    #[arg(long, value_name = "MIB", default_value_t = 0)]
-    rate: u64,
 }
 
-/// Which volume is where.
-pub(super) async fn topology(client: &Client) -> anyhow::Result<Topology> {
-    let topology = client.look().await.map_err(|error| {
-        Problem::new(
-            "the masters do not tell which volumes there are",
-            "two of three masters must run, and an election takes some seconds; `--master host:port` names them if they are elsewhere",
-        )
-        .because(error)
-    })?;
-    Ok(topology)
-}
-
-/// Volume servers that hang: the masters take them for healthy for more than a minute.
-async fn hanging(client: &Client, topology: &Topology) -> BTreeSet<String> {
-    let mut lines = Lines::default();
-    let mut silent = client.silent(&mut lines, topology).await;
-    for _ in 1..PINGS {
-        if silent.is_empty() {
-            break;
-        }
-        let again = client.silent(&mut lines, topology).await;
-        silent.retain(|server| again.contains(server));
-    }
-    silent
-}
-
-async fn look(client: &Client) -> anyhow::Result<(Topology, Examination)> {
-    let topology = topology(client).await?;
-    let (policies, unheard) = match client.wishes().await {
-        Ok(wishes) => (wishes.policies, None),
-        Err(error) => (Policies::new(), Some(error)),
-    };
-    let silent = hanging(client, &topology).await;
-    let mut living = topology.clone();
-    living.servers.retain(|server, _| !silent.contains(server));
-    let mut compared = Compared::default();
-    let room = client.disks(&mut Lines::default(), &living).await;
-    let no_room = disks(&mut living, &room);
-    let unlike = client.unlike(&living, compared.due(&living, Clock.now())).await;
-    let mut found = examine(&living, &policies, &compared);
-    found.troubles.extend(differ(unlike));
-    found.troubles.extend(hangs(&silent).into_iter().chain(no_room));
-    found
-        .troubles
-        .extend(masters(&client.masters_silent().await, client.masters()));
-    found.troubles.extend(unheard.map(|error| Trouble {
-        code: "filers.unheard",
-        severity: Severity::Warning,
-        problem: format!("whether buckets have the copies that their policies want is not known: {error}"),
-        remedy: "start a filer".to_owned(),
-        steps: Vec::new(),
-    }));
-    Ok((topology, found))
-}
-
-/// Says what is wrong.
-pub(super) async fn check(console: Console, target: Target) -> anyhow::Result<Exit> {
-    let (topology, found) = look(&target.client()).await?;
-    report(console, &topology, &found)?;
-    Ok(exit(&found))
-}
-
-/// Mends what can be mended.
+/// Mends what can be mended. A step that fails keeps no other volume from being repaired.
 pub(super) async fn repair(console: Console, options: RepairOptions) -> anyhow::Result<Exit> {
-    let client = options.target.client();
-    let (mut topology, mut found) = look(&client).await?;
-    if options.dry_run || steps(&found).next().is_none() {
-        report(console, &topology, &found)?;
-        return Ok(exit(&found));
+    let mut survey = Survey::new(console, options.check);
+    let mut seen = survey.look().await?;
+    if options.dry_run {
+        return seen.report(console);
     }
-    let mut lock = client.lock("quorate storage repair").await.map_err(|error| {
-        Problem::new(
-            "somebody else repairs this SeaweedFS",
-            "a `weed shell` holds the lock (`unlock` there), or the masters' own scripts do: repeat this later",
-        )
-        .because(error)
-    })?;
-    let rate = options.rate.saturating_mul(1 << 20);
+    // None is done twice: the masters may tell of its result late.
+    let (mut tried, mut failed) = (HashSet::new(), 0);
     for _ in 0..ROUNDS_MAX {
-        let round: Vec<Step> = together(steps(&found)).into_iter().cloned().collect();
-        if round.is_empty() {
+        let due = seen.steps().filter(|step| !tried.contains(&what(step)));
+        let due: Vec<(Step, u64)> = due.map(|step| (step.clone(), seen.rate(step))).collect();
+        if due.is_empty() {
             break;
         }
-        carry_out(console, &client, &mut lock, &round, &topology, rate).await?;
+        for (step, is_done) in round(console, &mut survey, due, &seen).await? {
+            failed += usize::from(!is_done);
+            tried.insert(what(&step));
+        }
         sleep(SETTLING).await;
-        (topology, found) = look(&client).await?;
+        seen = survey.look().await?;
     }
-    lock.release().await;
-    report(console, &topology, &found)?;
-    Ok(exit(&found))
+    let exit = seen.report(console)?;
+    if failed > 0 && seen.steps().next().is_some() {
+        return Err(Problem::new(
+            format!("{failed} steps failed"),
+            "see why above, and repeat the command",
+        )
+        .into());
+    }
+    Ok(exit)
 }
 
-/// Steps at the same time.
-async fn carry_out(
+/// Supervisors take it for seconds at a time.
+async fn lock(console: Console, client: &Client) -> Result<Lock, Error> {
+    let mut tries = 0;
+    loop {
+        match client.lock("quorate storage repair").await {
+            Err(error) if tries == 0 => console.remark(format_args!("waiting for SeaweedFS's lock: {error}")),
+            Err(_) if tries < LOCK_TRIES => {}
+            taken => return taken,
+        }
+        tries += 1;
+        sleep(SETTLING).await;
+    }
+}
+
+/// A step without what changes from look to look.
+fn what(step: &Step) -> (VolumeId, Vec<String>, Discriminant<Step>) {
+    let mut servers: Vec<String> = step.servers().into_iter().map(str::to_owned).collect();
+    if let Step::Restore { at, .. } = step {
+        servers.push(at.clone());
+    }
+    (step.volume(), servers, discriminant(step))
+}
+
+/// The steps that have ended, each with whether it succeeded.
+async fn round(
     console: Console,
-    client: &Client,
-    lock: &mut Lock,
-    steps: &[Step],
-    topology: &Topology,
-    rate: u64,
-) -> anyhow::Result<()> {
-    let done = client.carry_out_all(steps, topology, rate, lock).await?;
-    for (step, done) in steps.iter().zip(done) {
-        let changed = done.map_err(|error| {
-            Problem::new(format!("{step} failed"), "look again with `quorate storage check`").because(error)
-        })?;
-        console.remark(format_args!(
-            "{step}: {}",
-            if changed { "done" } else { "nothing lacks" }
-        ));
-    }
-    Ok(())
-}
-
-fn steps(found: &Examination) -> impl Iterator<Item = &Step> {
-    found.troubles.iter().flat_map(|trouble| &trouble.steps)
-}
-
-fn exit(found: &Examination) -> Exit {
-    let bad = found
-        .troubles
-        .iter()
-        .any(|trouble| trouble.severity >= Severity::Warning);
-    if bad { Exit::Degraded } else { Exit::Ok }
-}
-
-fn report(console: Console, topology: &Topology, found: &Examination) -> anyhow::Result<()> {
-    if console.json {
-        let trouble = |trouble: &Trouble| {
-            json!({
-                "code": trouble.code,
-                "severity": trouble.severity,
-                "problem": trouble.problem,
-                "remedy": trouble.remedy,
-                "steps": trouble.steps.iter().map(ToString::to_string).collect::<Vec<_>>(),
-            })
-        };
-        return console.document(&json!({
-            "servers": topology.servers.len(),
-            "volumes": found.volumes,
-            "complete": found.complete,
-            "troubles": found.troubles.iter().map(trouble).collect::<Vec<_>>(),
-        }));
-    }
-    console.line(format_args!(
-        "{} volume servers; {} of {} volumes have all their copies",
-        topology.servers.len(),
-        found.complete,
-        found.volumes
-    ));
-    for trouble in &found.troubles {
-        console.line(format_args!("{} ({})", trouble.problem, trouble.code));
-        trouble
-            .steps
-            .iter()
-            .take(SHOWN_MAX)
-            .for_each(|step| console.line(format_args!("  {step}")));
-        if let Some(more @ 1..) = trouble.steps.len().checked_sub(SHOWN_MAX) {
-            console.line(format_args!("  and {more} more such steps"));
+    survey: &mut Survey,
+    due: Vec<(Step, u64)>,
+    seen: &Seen,
+) -> anyhow::Result<Vec<(Step, bool)>> {
+    let locked = |error| {
+        Problem::new(
+            "SeaweedFS's lock cannot be had",
+            "supervisors repair just now, a `weed shell` holds it (`unlock` there), or the masters elect: repeat this later",
+        )
+        .because(error)
+    };
+    let mut lock = lock(console, &survey.client).await.map_err(locked)?;
+    let round = survey.client.carry_out_all(due, &seen.topology, &mut lock).await;
+    lock.release().await;
+    let mut ended = Vec::new();
+    for (step, result) in round.ended {
+        match &result {
+            Ok(changed) => {
+                console.remark(format_args!(
+                    "{step}: {}",
+                    if *changed { "done" } else { "nothing lacks" }
+                ));
+                survey.scrub.mended(&step);
+            }
+            Err(error) => console.remark(format_args!("{step}: failed: {}", chain(error))),
         }
-        if !trouble.remedy.is_empty() {
-            console.line(format_args!("  {}", trouble.remedy));
-        }
+        ended.push((step, result.is_ok()));
     }
-    Ok(())
+    round.broken.map_or(Ok(ended), |error| Err(locked(error).into()))
 }
