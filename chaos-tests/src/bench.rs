@@ -1,6 +1,6 @@
 //! The figures that the project claims, measured on real servers.
 
-mod beside;
+pub(crate) mod beside;
 mod door;
 mod doubles;
 mod faults;

@@ -9,6 +9,7 @@
 
 mod differ;
 mod reasons;
+pub mod redis;
 mod run;
 mod stage;
 mod suite;

@@ -90,18 +90,19 @@ impl Lab {
         Ok(lab)
     }
 
-    /// As [`Lab::up_with`], with a small file system for each node's data. Needs root, for mounting.
+    /// As [`Lab::up_with`], with a small file system for the data of each node and supervisor. Needs root, for mounting.
     ///
     /// # Errors
     /// If the lab does not come up or a file system cannot be made.
     pub fn up_on_own_disks(binary: &Path, arguments: &[&str]) -> Result<Self> {
         let mut lab = Self::up_with(binary, arguments)?;
-        let nodes = lab.info()?.mariadb;
+        let info = lab.info()?;
+        let nodes = info.mariadb.iter().map(|node| &node.id);
         lab.must(&["lab", "down"])?;
-        for node in nodes {
+        for id in nodes.chain(info.supervisors.iter().map(|supervisor| &supervisor.id)) {
             let data = lab.dir.join("data");
-            let image = data.join(format!("{}.img", node.id));
-            lab.disks.push(Disk::under(&data.join(&node.id), &image)?);
+            lab.disks
+                .push(Disk::under(&data.join(id), &data.join(format!("{id}.img")))?);
         }
         lab.start(arguments, &[])?;
         Ok(lab)

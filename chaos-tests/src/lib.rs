@@ -11,6 +11,10 @@
 //!   compat        MariaDB's own regression suite, directly and through the router
 //!   chaos         all of that at once: random faults, round after round
 //!   checkers      what clients were promised, against what is there
+//!   redis         a Redis Cluster of any shape, with supervisors and a router of its own
+//!   seaweedfs     the same for SeaweedFS
+//!   group         the supervisors of those two
+//!   standalone    Redis masters and a router without a lab
 //!   s3            an S3 client
 //!   clients       client libraries of other languages
 //!   bench         the figures: gaps, overheads, idle costs
@@ -22,10 +26,16 @@ pub mod checkers;
 pub mod clients;
 pub mod compat;
 pub mod differ;
+pub mod group;
 pub mod invariants;
 pub mod lab;
 pub mod nemesis;
+mod process;
+pub mod redis;
 pub mod s3;
+pub mod seaweedfs;
 pub mod sim;
+pub mod standalone;
+pub mod wait;
 pub mod wire;
 pub mod workloads;

@@ -20,6 +20,14 @@ pub fn kill_server(lab: &Lab, node: &str) -> Result<()> {
     signal(lab.info()?.node(node)?.pid, Signal::KILL, node)
 }
 
+/// Stops a node's server; its agent goes on.
+///
+/// # Errors
+/// If it is not running.
+pub fn freeze_server(lab: &Lab, node: &str) -> Result<()> {
+    signal(lab.info()?.node(node)?.pid, Signal::STOP, node)
+}
+
 /// Leaves a node's `mariadbd` the files and connections that it has, and no other: what an `open_files_limit` does that is too low.
 ///
 /// # Errors

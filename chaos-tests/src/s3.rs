@@ -2,8 +2,11 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::{Context as _, Result, bail};
+use jiff::Timestamp;
+use quorate_api::clock::Clock;
 use reqwest::{Method, RequestBuilder, Response, StatusCode, Url};
+use rusty_s3::signing::sign;
 use rusty_s3::{Bucket, Credentials, S3Action as _, UrlStyle};
 
 /// How long a signature holds.
@@ -87,6 +90,62 @@ impl Client {
             return Ok(answer.bytes().await?.to_vec());
         }
         bail!("GET {key}: {status} {}", answer.text().await?)
+    }
+
+    /// Begins an upload in parts; its id.
+    ///
+    /// # Errors
+    /// No answer, or not the right one.
+    pub async fn begin_parts(&self, key: &str) -> Result<String> {
+        let url = self.signed_post(key, ("uploads", ""))?;
+        let said = self.http.post(url).send().await?.error_for_status()?.text().await?;
+        let id = said.split("<UploadId>").nth(1).and_then(|rest| rest.split('<').next());
+        Ok(id.context("no id of the upload")?.to_owned())
+    }
+
+    /// Uploads one part, numbered from 1; its `ETag`.
+    ///
+    /// # Errors
+    /// No answer, or not the right one.
+    pub async fn put_part(&self, key: &str, id: &str, nth: u16, body: Vec<u8>) -> Result<String> {
+        let url = self.bucket.upload_part(self.key(), key, nth, id).sign(SIGNED_FOR);
+        let answer = self.http.put(url).body(body).send().await?.error_for_status()?;
+        Ok(answer.headers().get("etag").context("no ETag")?.to_str()?.to_owned())
+    }
+
+    /// Makes an object of the parts with these `ETag`s.
+    ///
+    /// # Errors
+    /// No answer, or not the right one.
+    pub async fn end_parts(&self, key: &str, id: &str, tags: &[String]) -> Result<()> {
+        let parts = (1..)
+            .zip(tags)
+            .map(|(nth, tag)| format!("<Part><PartNumber>{nth}</PartNumber><ETag>{tag}</ETag></Part>"));
+        let body = format!(
+            "<CompleteMultipartUpload>{}</CompleteMultipartUpload>",
+            parts.collect::<String>()
+        );
+        let url = self.signed_post(key, ("uploadId", id))?;
+        self.http.post(url).body(body).send().await?.error_for_status()?;
+        Ok(())
+    }
+
+    /// The library signs these itself only with a feature that brings a parser for XML.
+    fn signed_post(&self, key: &str, query: (&str, &str)) -> Result<Url> {
+        let now = i64::try_from(Clock.unix().0 / 1000)?;
+        let (access, secret) = (self.credentials.key(), self.credentials.secret());
+        Ok(sign(
+            &Timestamp::from_second(now)?,
+            rusty_s3::Method::Post,
+            self.bucket.object_url(key)?,
+            access,
+            secret,
+            None,
+            self.bucket.region(),
+            SIGNED_FOR.as_secs(),
+            [query].into_iter(),
+            std::iter::empty(),
+        ))
     }
 
     /// Whether the bucket is there.

@@ -7,7 +7,6 @@ from . import faults, ledger, manifests, quorate
 from .cluster import NODES, STATE, apply, http, kubectl, lab, parse, pods, prepare, refusal, run, say, until
 
 ANSWERS = manifests.SMALL | {"renew_certificates": True}
-MASTERS = ",".join(f"seaweedfs-master-{nth}.seaweedfs-master:9333" for nth in range(3))
 
 
 def three_engines_install():
@@ -25,7 +24,7 @@ def redis_roles(node):
 
 
 def copies_are_complete():
-    until("all volumes have all their copies", lambda: kubectl(f"quorate storage check --master {MASTERS}"), 400, pause=3)
+    until("all volumes have all their copies", lambda: kubectl("quorate storage check"), 400, pause=3)
 
 
 def machine_of_leading_master():

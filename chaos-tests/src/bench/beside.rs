@@ -14,7 +14,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 /// A program; it ends with this.
 #[derive(Debug)]
-pub(super) struct Running(pub(super) Child);
+pub(crate) struct Running(pub(crate) Child);
 
 impl Drop for Running {
     fn drop(&mut self) {
@@ -24,7 +24,7 @@ impl Drop for Running {
 }
 
 /// Starts a program and returns when it listens.
-pub(super) fn start(mut command: Command, folder: &Path, port: u16) -> Result<Running> {
+pub(crate) fn start(mut command: Command, folder: &Path, port: u16) -> Result<Running> {
     command.current_dir(folder).stdin(Stdio::null());
     let mut running = Running(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?);
     for _ in 0..LOOKS {
@@ -40,16 +40,20 @@ pub(super) fn start(mut command: Command, folder: &Path, port: u16) -> Result<Ru
 }
 
 /// A port that nobody uses now.
-pub(super) fn free_port() -> Result<u16> {
+pub(crate) fn free_port() -> Result<u16> {
     Ok(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port())
 }
 
 /// Debian keeps servers in sbin; programs from PyPI are where `scripts/setup.sh` puts them.
-pub(super) fn find(name: &str) -> Option<PathBuf> {
+pub(crate) fn find(name: &str) -> Option<PathBuf> {
     let home = env::var_os("HOME").map(PathBuf::from).unwrap_or_default();
     let path = env::var_os("PATH").unwrap_or_default();
     let mut folders: Vec<PathBuf> = env::split_paths(&path).collect();
-    folders.extend([PathBuf::from("/usr/sbin"), home.join(".cache/quorate-bench/bin")]);
+    folders.extend([
+        PathBuf::from("/usr/sbin"),
+        home.join(".cache/quorate-bench/bin"),
+        home.join(".local/bin"),
+    ]);
     folders
         .into_iter()
         .map(|folder| folder.join(name))

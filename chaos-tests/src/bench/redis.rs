@@ -9,9 +9,17 @@
 //! Every path does the same work in the same round, one after the other, and the order turns each round.
 
 mod load;
+mod memory;
 mod outage;
 mod peers;
+mod scale;
+mod stalls;
+mod unaided;
 
 pub use load::{Load, loads};
+pub use memory::{idle_kib, memory};
 pub use outage::{Fault, outages};
 pub use peers::{Path, Stage};
+pub use scale::scale;
+pub use stalls::stalls;
+pub use unaided::unaided;

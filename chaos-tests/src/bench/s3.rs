@@ -8,12 +8,18 @@
 //! ```
 //! Every path does the same work in the same round, one after the other, and the order turns each round.
 
+mod clients;
+mod elections;
 mod load;
 mod outage;
 mod peers;
+mod repair;
 mod triton;
 
+pub use clients::{clients, memory};
+pub use elections::elections;
 pub use load::{large, small};
 pub use outage::{Fault, outages};
 pub use peers::{Path, Stage};
+pub use repair::repairs;
 pub use triton::triton;

@@ -15,7 +15,7 @@ use crate::sim::Rng;
 use crate::workloads::SetWorkload;
 
 /// From the beginning of one disturbance to that of the next.
-const PERIOD: Duration = Duration::from_secs(15);
+pub(super) const PERIOD: Duration = Duration::from_secs(15);
 /// Longest disturbance.
 const SECONDS_MAX: u64 = 9;
 /// Processes at work at once, at most: eight for each of two cores.
@@ -88,10 +88,10 @@ fn reason(lab: &Lab) -> Result<String> {
 }
 
 /// Processes that keep the machine busy. Each ends by itself, whatever becomes of this one.
-struct Busy(Vec<Child>);
+pub(super) struct Busy(Vec<Child>);
 
 impl Busy {
-    fn start(chance: &mut Rng, folder: &Path) -> Result<Self> {
+    pub(super) fn start(chance: &mut Rng, folder: &Path) -> Result<Self> {
         let seconds = chance.range(1, SECONDS_MAX);
         let (cpu, disk) = match chance.below(4) {
             0 => (0, 0),

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quorate_api::clock::Clock;
 use quorate_chaos::lab::{ClusterStatus, Lab, fill, free};
+use quorate_chaos::wait::until;
 
 use super::acks::session;
 use super::{Alone, RECOVERY};
@@ -82,5 +83,25 @@ fn a_full_disk_costs_neither_writes_nor_epochs() {
     let info = lab.info().unwrap();
     session(&info, &info.routers[0].rw)
         .run("CREATE TABLE disks.t (id INT)")
+        .unwrap();
+}
+
+/// They ended halfway, and a healthy primary was given up.
+///
+/// Scenario: The disks of two supervisors are full, and an operator asks for a switchover: it is refused.
+#[test]
+fn a_switchover_is_refused_while_most_supervisors_have_no_room() {
+    let alone = Alone::up_on_own_disks();
+    let lab = &alone.lab;
+    lab.wait_healthy(RECOVERY).unwrap();
+    let full = ["s1", "s2"].map(|id| home(lab, id));
+    full.iter().try_for_each(|folder| fill(folder)).unwrap();
+    until("the refusal", || {
+        let said = lab.run(&["switchover", "--dry-run"])?;
+        Ok(!said.status.success() && String::from_utf8(said.stderr)?.contains("could stop halfway"))
+    })
+    .unwrap();
+    full.iter().try_for_each(|folder| free(folder)).unwrap();
+    lab.must_say(&["switchover", "--dry-run"], "would hand over", RECOVERY)
         .unwrap();
 }

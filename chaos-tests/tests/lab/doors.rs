@@ -151,3 +151,28 @@ async fn read_at_frozen_replica(frozen_supervisors: &[&str]) {
     let ended = tokio::time::timeout(RECOVERY, async { tokio::join!(reading, freezing) }).await;
     assert!(ended.is_ok(), "a read hangs; a replica is frozen: {}", is_frozen.get());
 }
+
+/// Every second client of `ro` waited for a greeting for as long as the replica hung.
+///
+/// Scenario: There is no quorum, and a replica's server hangs. New clients of `ro` are served by another one.
+#[test]
+fn without_a_quorum_readers_avoid_a_replica_that_hangs() {
+    let alone = Alone::up(&[]);
+    let lab = &alone.lab;
+    let hung = lab.status().unwrap().ack_set.swap_remove(0);
+    for supervisor in ["s2", "s3"] {
+        nemesis::freeze_supervisor(lab, supervisor).unwrap();
+    }
+    lab.must_say(&["status"], "no failover is possible", RECOVERY).unwrap();
+    nemesis::freeze_server(lab, &hung).unwrap();
+    lab.must_say(&["status"], "has not answered", RECOVERY).unwrap();
+    assert_eq!(lab.status().unwrap().leader(), None);
+    let ro = lab.info().unwrap().routers.swap_remove(0).ro;
+    let clients = [(); 4].map(|()| TcpStream::connect(&ro).unwrap());
+    for mut client in &clients {
+        let mut greeting = [0; 5];
+        client.set_read_timeout(Some(RECOVERY)).unwrap();
+        client.read_exact(&mut greeting).unwrap();
+        assert_eq!(greeting[4], 10, "the protocol's version");
+    }
+}

@@ -1,11 +1,14 @@
 //! Outages that were never answered, or answered again and again.
 
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
 use std::time::Duration;
 
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable as _;
-use quorate_chaos::lab::ClusterStatus;
+use quorate_chaos::lab::{ClusterStatus, Lab};
 use quorate_chaos::nemesis;
+use quorate_chaos::wait::until;
 use tokio::task::JoinSet;
 
 use super::{Alone, RECOVERY};
@@ -16,6 +19,16 @@ const ARMS: &str = "SUPER, REPLICATION MASTER ADMIN";
 fn open_again(before: &ClusterStatus) -> impl Fn(&ClusterStatus) -> bool + use<> {
     let epoch = before.epoch;
     move |status| status.phase == "open" && status.epoch > epoch
+}
+
+/// What the first router answers at `/readyz`.
+fn readiness(lab: &Lab) -> anyhow::Result<String> {
+    let config = std::fs::read_to_string(lab.dir().join("conf/r1.yaml"))?;
+    let address = config.lines().find_map(|line| line.trim().strip_prefix("admin: "));
+    let (mut admin, mut answer) = (TcpStream::connect(address.unwrap_or_default())?, String::new());
+    admin.write_all(b"GET /readyz HTTP/1.0\r\n\r\n")?;
+    admin.read_to_string(&mut answer)?;
+    Ok(answer)
 }
 
 async fn write(alone: &Alone, sql: &str) {
@@ -309,6 +322,11 @@ async fn a_failover_with_another_password_of_the_replicas_ends_by_itself() {
     ] {
         lab.must_say(&["doctor"], text, RECOVERY).unwrap();
     }
+    lab.must(&["lab", "restart", "r1"]).unwrap();
+    until("the router's own word", || {
+        Ok(readiness(lab)?.contains("accounts cannot be read"))
+    })
+    .unwrap();
     nemesis::kill_server(lab, &old).unwrap();
     lab.wait("an open primary", RECOVERY, open_again(&before)).unwrap();
     write(&alone, "CREATE DATABASE IF NOT EXISTS app").await;

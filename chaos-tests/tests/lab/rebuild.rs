@@ -396,6 +396,34 @@ async fn the_last_machine_opens_alone_once_an_operator_agrees() {
     survives(&alone, workload, &after).await;
 }
 
+/// No agent had seen where its binlog ended, and the election waited for ever with all nodes there.
+///
+/// Scenario: The primary goes on alone by consent, and then its machine is lost too. All three come back.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_primary_that_led_alone_and_lost_its_machine_leads_again() {
+    let (alone, before, workload) = under_load().await;
+    let (lab, primary) = (&alone.lab, before.primary.as_ref().unwrap());
+    for replica in &before.ack_set {
+        nemesis::freeze(lab, replica).unwrap();
+    }
+    lab.must_say(&["doctor"], "--unprotected", RECOVERY).unwrap();
+    lab.must(&["rebuild", &before.ack_set[0], "--unprotected", "--detach"])
+        .unwrap();
+    lab.wait("an empty ack set", RECOVERY, |status| status.ack_set.is_empty())
+        .unwrap();
+    workload.wait_for(50, RECOVERY).await.unwrap();
+
+    nemesis::kill_agent(lab, primary).unwrap();
+    lab.wait("another epoch", RECOVERY, |status| status.epoch > before.epoch)
+        .unwrap();
+    for replica in &before.ack_set {
+        nemesis::thaw(lab, replica).unwrap();
+    }
+    let both = |status: &ClusterStatus| status.is_whole() && status.ack_set.len() == 2;
+    let after = lab.wait("both in the ack set", 2 * RECOVERY, both).unwrap();
+    survives(&alone, workload, &after).await;
+}
+
 /// Nothing but the return of the primary helped, and `doctor` advised to let a replica lead that could not.
 ///
 /// Scenario: Both replicas lack a row that the primary changes, and then the primary's machine is lost.

@@ -3,6 +3,11 @@
 //! ```text
 //!   differ     random commands, to one server and through the router: the same answers
 //!   clients    what applications do: transactions, channels, queues, walks, scripts, large values
+//!   suite      commands that concern all masters or a busy one
+//!   garbage    requests that are no RESP
+//!   refusals   a master that lacks a replica refuses writes
+//!   users      ACL users with key prefixes
+//!   live       settings and slots change while the router serves
 //!   libraries  client libraries of five languages
 //!   members    servers join and leave, and slots change hands, under load
 //!   tls        the same encrypted, in a lab of its own
@@ -16,11 +21,16 @@ mod cases;
 mod clients;
 mod differ;
 mod failover;
+mod garbage;
 mod healing;
 mod libraries;
+mod live;
 mod load;
 mod members;
+mod refusals;
+mod suite;
 mod tls;
+mod users;
 mod world;
 
 use std::process::ExitCode;
@@ -36,6 +46,11 @@ fn main() -> ExitCode {
     let cases = [
         differ::CASES,
         clients::CASES,
+        suite::CASES,
+        garbage::CASES,
+        refusals::CASES,
+        users::CASES,
+        live::CASES,
         libraries::CASES,
         members::CASES,
         failover::CASES,

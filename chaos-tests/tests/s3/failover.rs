@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use quorate_chaos::lab::{Seaweedfs, Server};
-use quorate_seaweedfs::{Client, Lines};
+use quorate_seaweedfs::Client;
 use reqwest::Method;
 use rustix::process::Signal;
 use tokio::time::{sleep, timeout};
 
 use crate::Case;
 use crate::load::Load;
-use crate::world::{World, hang, hang_parent, signal, until};
+use crate::world::{World, hang, hang_parent, signal, until, whole};
 
 pub(crate) const CASES: &[Case] = &[
     ("s01_a_volume_server_is_killed", |world| {
@@ -26,15 +26,15 @@ pub(crate) const CASES: &[Case] = &[
         killed_is_silent,
     ),
     ("s38_a_gateway_is_killed_while_an_object_is_read", gateway_lost),
-    ("s29_a_filer_is_killed", |world| {
+    ("s38_a_filer_is_killed", |world| {
         under_load(world, |all| kill(&all.filers[0]))
     }),
-    ("s12_a_machine_with_a_volume_server_hangs", machine_hangs),
-    ("s12_gateways_or_filers_hang_and_it_is_told", doors_hang),
+    ("s02_a_machine_with_a_volume_server_hangs", machine_hangs),
+    ("gateways_or_filers_hang_and_it_is_told", doors_hang),
     ("s03_a_bucket_goes_on_with_fewer_copies", fewer_copies),
-    ("s13_the_leading_master_hangs_and_no_copies_are_given_up", master_hangs),
+    ("s18_the_leading_master_hangs_and_no_copies_are_given_up", master_hangs),
     ("s08_a_volume_server_is_lost_and_comes_back", lost_and_back),
-    ("s09_an_upload_that_was_given_up_comes_late", late),
+    ("an_upload_that_was_given_up_comes_late", late),
     ("s08_a_server_is_back_with_old_copies_when_another_is_lost", old_copies),
 ];
 
@@ -64,12 +64,12 @@ fn under_load(world: &World, fault: impl Fn(&Seaweedfs) -> Result<()>) -> Result
 /// Scenario: A SeaweedFS volume server dies while the supervisors have a connection to it.
 fn killed_is_silent(world: &World) -> Result<()> {
     let servers = world.servers()?;
-    let (lost, mut lines) = (&servers.volumes[3], Lines::default());
-    let client = Client::new(world.masters()?);
+    let lost = &servers.volumes[3];
+    let client = Client::new(world.masters()?, None);
     world.run(async {
         let topology = client.look().await?;
         until("an answer of each", async || {
-            Ok(client.silent(&mut lines, &topology).await.is_empty())
+            Ok(client.silent(&topology).await.is_empty())
         })
         .await?;
         let _parent = hang_parent(lost)?;
@@ -79,7 +79,7 @@ fn killed_is_silent(world: &World) -> Result<()> {
         })
         .await?;
         for _ in 0..3 {
-            let silent = client.silent(&mut lines, &topology).await;
+            let silent = client.silent(&topology).await;
             ensure!(
                 silent.contains(&lost.address),
                 "{lost:?} is dead, and counts as running"
@@ -88,17 +88,6 @@ fn killed_is_silent(world: &World) -> Result<()> {
         Ok(())
     })?;
     whole(world)
-}
-
-/// Everybody runs again.
-fn whole(world: &World) -> Result<()> {
-    world.run(until("all servers", async || {
-        let all = world.servers()?;
-        let mut all = [all.masters, all.volumes, all.filers, all.gateways]
-            .into_iter()
-            .flatten();
-        Ok(all.all(|server| server.pid.is_some()))
-    }))
 }
 
 /// Scenario: The S3 gateway that sends a large object dies in the middle.

@@ -3,6 +3,7 @@
 //! ```text
 //!   requests   what applications send, beside a gateway's own answers
 //!   libraries  client libraries of four languages
+//!   during     an upload in parts, a load of a model and a change of policy meet a loss
 //!   failover   writers and readers while servers are killed and frozen: nothing confirmed is lost, nothing fails
 //!   kept       a bucket that can be read while the store is away
 //! ```
@@ -10,6 +11,7 @@
 
 #[path = "../shared/cases.rs"]
 mod cases;
+mod during;
 mod failover;
 mod kept;
 mod libraries;
@@ -29,8 +31,14 @@ type Case = (&'static str, fn(&World) -> Result<()>);
 fn main() -> ExitCode {
     // Clients ask for one, although nothing here is encrypted.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
-    let cases = [requests::CASES, libraries::CASES, kept::CASES, failover::CASES]
-        .into_iter()
-        .flatten();
+    let cases = [
+        requests::CASES,
+        libraries::CASES,
+        kept::CASES,
+        during::CASES,
+        failover::CASES,
+    ]
+    .into_iter()
+    .flatten();
     cases::run(cases.copied(), World::up)
 }

@@ -6,7 +6,7 @@ use reqwest::{Method, StatusCode};
 use crate::Case;
 use crate::world::World;
 
-pub(crate) const CASES: &[Case] = &[("s40_requests_get_the_answers_of_a_gateway", alike)];
+pub(crate) const CASES: &[Case] = &[("requests_get_the_answers_of_a_gateway", alike)];
 
 /// Scenario: An application reads, writes, deletes and sets conditions through the router and past it.
 fn alike(world: &World) -> Result<()> {

@@ -194,3 +194,14 @@ pub(crate) fn hang(servers: &[Server]) -> Hanging {
     }
     Hanging(hanging)
 }
+
+/// Everybody runs again.
+pub(crate) fn whole(world: &World) -> Result<()> {
+    world.run(until("all servers", async || {
+        let all = world.servers()?;
+        let mut all = [all.masters, all.volumes, all.filers, all.gateways]
+            .into_iter()
+            .flatten();
+        Ok(all.all(|server| server.pid.is_some()))
+    }))
+}

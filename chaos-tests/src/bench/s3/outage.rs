@@ -34,6 +34,8 @@ pub enum Fault {
     Kill,
     /// SIGSTOP; its parent runs.
     Freeze,
+    /// SIGSTOP for its parent too, until the writers have ended: only the supervisors and the router can help.
+    Hang,
 }
 
 /// The longest upload through the router, for each of `rounds` faults.
@@ -50,12 +52,9 @@ pub async fn outages(
     let name = match fault {
         Fault::Kill => "a volume server killed: longest upload",
         Fault::Freeze => "a volume server frozen: longest upload",
+        Fault::Hang => "a volume server silent: longest upload",
     };
-    let router = stage
-        .paths
-        .iter()
-        .find(|path| path.name == "router")
-        .context("no router")?;
+    let router = stage.router()?;
     let tasks = TaskTracker::new();
     let mut samples = Vec::new();
     for round in 1..=rounds {
@@ -66,22 +65,27 @@ pub async fn outages(
             .collect();
         sleep(AROUND).await;
         let volumes = lab.info()?.seaweedfs.context("no SeaweedFS")?.volumes;
-        let victim = volumes.get(round % volumes.len()).and_then(|server| server.pid);
-        let victim = victim.and_then(Pid::from_raw).context("a volume server does not run")?;
-        kill_process(
-            victim,
-            if fault == Fault::Kill {
-                Signal::KILL
-            } else {
-                Signal::STOP
-            },
-        )?;
+        let victim = volumes.get(round % volumes.len()).context("no volume server")?;
+        let parent = victim.agent_pid.filter(|_| fault == Fault::Hang);
+        let pids = parent
+            .into_iter()
+            .chain([victim.pid.context("a volume server does not run")?]);
+        let pids: Vec<Pid> = pids.filter_map(Pid::from_raw).collect();
+        let signal = if fault == Fault::Kill {
+            Signal::KILL
+        } else {
+            Signal::STOP
+        };
+        pids.iter().try_for_each(|pid| kill_process(*pid, signal))?;
         sleep(AFTER).await;
         stop.store(true, Ordering::Relaxed);
         let (mut longest, mut uploads) = (Duration::ZERO, 0);
         for writer in writers {
             let (own, count) = writer.await??;
             (longest, uploads) = (longest.max(own), uploads + count);
+        }
+        if fault == Fault::Hang {
+            pids.iter().rev().try_for_each(|pid| kill_process(*pid, Signal::CONT))?;
         }
         say(&format!(
             "  {round}/{rounds} {name}: {longest:.1?}, {uploads} uploads, none failed"

@@ -37,6 +37,14 @@ pub struct Stage {
 }
 
 impl Stage {
+    /// The way through the router.
+    pub(super) fn router(&self) -> Result<&Path> {
+        self.paths
+            .iter()
+            .find(|path| path.name == "router")
+            .context("no router")
+    }
+
     /// Starts whatever is installed; `say` is told what is not.
     ///
     /// # Errors

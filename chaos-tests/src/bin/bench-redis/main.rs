@@ -1,10 +1,11 @@
 //! `make bench-redis`: what the Redis router costs beside other proxies, and how long masters are missed, as one table and as JSON.
 
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::Result;
 use clap::{Parser, ValueEnum};
-use quorate_chaos::bench::redis::{Fault, Stage, loads, outages};
+use quorate_chaos::bench::redis::{Fault, Stage, loads, memory, outages, scale, stalls, unaided};
 use quorate_chaos::bench::{Program, say};
 use quorate_chaos::lab::Lab;
 
@@ -17,6 +18,9 @@ struct Arguments {
     /// Rounds.
     #[arg(long, default_value_t = 5)]
     rounds: usize,
+    /// How long `--only stalls` lasts.
+    #[arg(long, default_value_t = 10)]
+    minutes: u64,
     #[command(flatten)]
     program: Program,
 }
@@ -25,20 +29,50 @@ struct Arguments {
 enum Part {
     /// redis-benchmark: latency, throughput, CPU.
     Load,
+    /// The router's memory with a slow reader, and with idle clients.
+    Memory,
+    /// Servers that are slow but alive; only if it is named.
+    Stalls,
     /// Masters that are killed and frozen under load.
     Outage,
+    /// The same for servers without a parent, new addresses, and Redis alone.
+    Unaided,
+    /// One look at a thousand simulated nodes.
+    Scale,
 }
 
 fn main() -> Result<ExitCode> {
     let arguments = Arguments::parse();
     let wants = |part| arguments.only.is_empty() || arguments.only.contains(&part);
     arguments.program.run("redis.json", async |binary, report| {
+        if wants(Part::Scale) {
+            report.figures.extend(scale()?);
+        }
+        if wants(Part::Unaided) {
+            say("losing servers that have no parent …");
+            report.figures.extend(unaided(binary, arguments.rounds, say)?);
+        }
+        if ![Part::Memory, Part::Load, Part::Stalls, Part::Outage]
+            .into_iter()
+            .any(wants)
+        {
+            return Ok(true);
+        }
         say("booting the lab …");
         let lab = Lab::up_with(binary, &["--redis", "6", "--restart-delay", "1s"])?;
+        if wants(Part::Memory) {
+            say("reading 1 GB slowly, and connecting idle clients …");
+            report.figures.extend(memory(&lab)?);
+        }
         if wants(Part::Load) {
             let stage = Stage::set(&lab, say)?;
             say("running redis-benchmark; the last round of each path:");
             report.figures.extend(loads(&stage, arguments.rounds, say)?);
+        }
+        if arguments.only.contains(&Part::Stalls) {
+            say(&format!("stalling servers for {} min …", arguments.minutes));
+            let time = Duration::from_secs(60 * arguments.minutes);
+            report.figures.extend(stalls(&lab, time, say)?);
         }
         if wants(Part::Outage) {
             say("losing masters under load …");

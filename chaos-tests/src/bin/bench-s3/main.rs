@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use clap::{Parser, ValueEnum};
-use quorate_chaos::bench::s3::{Fault, Stage, large, outages, small, triton};
+use quorate_chaos::bench::s3::{Fault, Stage, clients, elections, large, memory, outages, repairs, small, triton};
 use quorate_chaos::bench::{Program, say};
 use quorate_chaos::lab::Lab;
 
@@ -24,6 +24,9 @@ struct Arguments {
     /// Rounds.
     #[arg(long, default_value_t = 5)]
     rounds: usize,
+    /// How long the masters are tried under stalls.
+    #[arg(long, default_value_t = 60)]
+    minutes: u64,
     #[command(flatten)]
     program: Program,
 }
@@ -36,6 +39,12 @@ enum Part {
     Outage,
     /// NVIDIA Triton while the whole store is away.
     Triton,
+    /// A thousand clients, and the router's memory.
+    Clients,
+    /// Copies of a lost server are made again, beside `volume.fix.replication`.
+    Repair,
+    /// Elections of the masters under stalls; only when asked for.
+    Elections,
 }
 
 fn main() -> Result<ExitCode> {
@@ -44,6 +53,20 @@ fn main() -> Result<ExitCode> {
     // Clients ask for one, although nothing here is encrypted.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     arguments.program.run("s3.json", async |binary, report| {
+        if wants(Part::Repair) {
+            report.figures.extend(apart(|| repairs(binary, arguments.rounds, say))?);
+        }
+        if arguments.only.contains(&Part::Elections) {
+            report
+                .figures
+                .extend(apart(|| elections(binary, Duration::from_mins(arguments.minutes)))?);
+        }
+        if ![Part::Load, Part::Outage, Part::Triton, Part::Clients]
+            .into_iter()
+            .any(wants)
+        {
+            return Ok(true);
+        }
         say("booting the lab …");
         let lab = Lab::up_with(binary, &["--seaweedfs", "4", "--restart-delay", "1s"])?;
         let stage = Stage::set(&lab, say)?;
@@ -53,17 +76,26 @@ fn main() -> Result<ExitCode> {
             report.figures.extend(large(&stage, arguments.rounds, say).await?);
         }
         if wants(Part::Outage) {
-            for fault in [Fault::Kill, Fault::Freeze] {
+            for fault in [Fault::Kill, Fault::Freeze, Fault::Hang] {
                 report
                     .figures
                     .extend(outages(&lab, &stage, fault, arguments.rounds, say).await?);
             }
+        }
+        if wants(Part::Clients) {
+            report.figures.extend(memory(&stage).await?);
+            report.figures.extend(clients(&stage).await?);
         }
         if wants(Part::Triton) {
             report.figures.extend(triton(&lab, &stage.kept, say).await?);
         }
         Ok(true)
     })
+}
+
+/// On a thread outside the runtime: these parts have one of their own.
+fn apart<T: Send>(part: impl FnOnce() -> Result<T> + Send) -> Result<T> {
+    std::thread::scope(|scope| scope.spawn(part).join()).unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
 async fn ready(stage: &Stage) -> Result<()> {

@@ -1,0 +1,285 @@
+//! The cluster: three masters, and replicas of theirs in turn.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use anyhow::{Result, bail, ensure};
+use quorate_model::redis::SLOTS;
+use tempfile::TempDir;
+
+use super::bus::Bus;
+use super::server::send;
+use super::{Control, Server, ask};
+use crate::standalone::Connection;
+use crate::wait::until;
+
+const MASTERS: usize = 3;
+/// Keys that every new cluster holds.
+const KEYS: usize = 300;
+
+/// The shape of a cluster. Servers 0, 1 and 2 are its masters; every further server `n` follows master `n % 3`.
+#[derive(Debug, Clone)]
+pub struct Layout {
+    /// The machine of each server, from 0.
+    pub machines: Vec<u8>,
+    /// Whether servers run under `quorate redis serve --fence-writes`.
+    pub parents: bool,
+    /// Whether the bus goes through relays, for [`Cluster::cut`].
+    pub relays: bool,
+    /// `cluster-node-timeout`. By default it is longer than any wait, so that Redis mends nothing by itself.
+    pub node_timeout_ms: u32,
+    /// `store` or `cache`.
+    pub policy: &'static str,
+}
+
+impl Layout {
+    /// So many servers on three machines, each round of three shifted by one machine.
+    #[must_use]
+    pub fn of(servers: u8) -> Self {
+        Self {
+            machines: (0..servers).map(|nth| (nth + nth / 3) % 3).collect(),
+            parents: false,
+            relays: false,
+            node_timeout_ms: 120_000,
+            policy: "store",
+        }
+    }
+}
+
+/// Everything ends with this. `QUORATE_KEEP=1` keeps the folder with the logs.
+#[derive(Debug)]
+pub struct Cluster {
+    /// As the layout counts them.
+    pub servers: Vec<Server>,
+    /// Supervisors and router.
+    pub control: Control,
+    bus: Bus,
+    _folder: TempDir,
+}
+
+impl Cluster {
+    /// Starts all of it and writes some keys, which the replicas have too. Returns when a supervisor leads and sees every slot served.
+    ///
+    /// # Errors
+    /// If something does not start.
+    pub fn up(binary: &Path, layout: &Layout) -> Result<Self> {
+        let keeps = std::env::var_os("QUORATE_KEEP").is_some();
+        let folder = tempfile::Builder::new()
+            .prefix("quorate-redis-")
+            .disable_cleanup(keeps)
+            .tempdir()?;
+        let (mut servers, mut bus) = (Vec::new(), Bus::default());
+        for (nth, machine) in layout.machines.iter().enumerate() {
+            let home = folder.path().join(format!("c{nth}"));
+            let mut server = Server::new(home, *machine, layout.node_timeout_ms, layout.parents.then_some(binary))?;
+            if layout.relays {
+                let relay = bus.relay(&server.id, &server.host, server.bus)?;
+                server.ask(&format!("CONFIG SET cluster-announce-bus-port {relay}"))?;
+                server.relay = Some(relay);
+            }
+            servers.push(server);
+        }
+        form(&servers)?;
+        // The second ports stand for names in DNS, which lead to a server wherever it is.
+        let later = servers
+            .iter()
+            .map(|server| format!("{}:{}", server.host, server.next_port));
+        let nodes: Vec<String> = servers.iter().map(Server::address).chain(later).collect();
+        let control = Control::start(binary, folder.path(), &nodes, layout.policy)?;
+        let cluster = Self {
+            servers,
+            control,
+            bus,
+            _folder: folder,
+        };
+        let pairs: String = (0..KEYS).map(|nth| format!(" kept{nth} {nth}")).collect();
+        until("the router", || Ok(cluster.ask(&format!("MSET{pairs}"))? == "OK"))?;
+        cluster.servers.iter().take(MASTERS).try_for_each(replicated)?;
+        until("a group of three", || cluster.control.is_formed())?;
+        until("a leading supervisor", || {
+            Ok(cluster.control.leader()?.1.served == u32::from(SLOTS))
+        })?;
+        Ok(cluster)
+    }
+
+    /// Sends a command through the router.
+    ///
+    /// # Errors
+    /// As [`ask`].
+    pub fn ask(&self, command: &str) -> Result<String> {
+        ask(&self.control.router, command)
+    }
+
+    /// Sends a command that must succeed to a server, after `ASKING`.
+    ///
+    /// # Errors
+    /// As [`ask`].
+    pub fn asking(server: &Server, command: &str) -> Result<String> {
+        let mut connection = Connection::open(&server.address())?;
+        send(&mut connection, "ASKING")?;
+        send(&mut connection, command)
+    }
+
+    /// How many of the first keys have their value, through the router; and how many there were.
+    ///
+    /// # Errors
+    /// If a shard does not answer.
+    pub fn kept(&self) -> Result<(usize, usize)> {
+        let keys: String = (0..KEYS).map(|nth| format!(" kept{nth}")).collect();
+        let values = self.ask(&format!("MGET{keys}"))?;
+        let right = values
+            .split(' ')
+            .enumerate()
+            .filter(|(nth, value)| nth.to_string() == *value);
+        Ok((right.count(), KEYS))
+    }
+
+    /// Waits until all servers that run agree and every replica receives from its master. All first keys must be there then.
+    ///
+    /// # Errors
+    /// If not.
+    pub fn heals(&self) -> Result<()> {
+        if let Err(error) = until("servers that agree", || agree(&self.servers)) {
+            bail!("{error:#}\n{}", self.control.says("status")?);
+        }
+        let (found, all) = self.kept()?;
+        ensure!(found == all, "{found} of {all} keys are there");
+        Ok(())
+    }
+
+    /// Waits until the leading supervisor names a trouble, and returns its problem and its repair.
+    ///
+    /// # Errors
+    /// If it does not.
+    pub fn finds(&self, code: &str) -> Result<String> {
+        let mut said = None;
+        until(code, || {
+            let troubles = self.control.leader()?.1.troubles;
+            said = troubles.into_iter().find(|trouble| trouble.code == code);
+            Ok(said.is_some())
+        })?;
+        Ok(said
+            .map(|it| format!("{}: {}", it.problem, it.repair))
+            .unwrap_or_default())
+    }
+
+    /// Kills all servers, and starts them on other ports.
+    ///
+    /// # Errors
+    /// If one does not start.
+    pub fn move_all(&mut self) -> Result<()> {
+        self.servers.iter_mut().try_for_each(Server::kill)?;
+        self.servers.iter_mut().try_for_each(Server::change_port)?;
+        self.servers.iter_mut().try_for_each(Server::start)
+    }
+
+    /// Drops all bus packets between one server and some others.
+    pub fn cut(&self, one: &Server, others: &[Server]) {
+        others.iter().for_each(|other| self.bus.cut(&one.id, &other.id));
+    }
+
+    /// Ends all cuts, and lets everybody speak: a ping that was dropped is repeated only after a node timeout.
+    ///
+    /// # Errors
+    /// If a server does not answer.
+    pub fn mend_cuts(&self) -> Result<()> {
+        self.bus.mend();
+        self.servers.iter().try_for_each(|server| self.announce(server))
+    }
+
+    /// Makes a server tell all others what it is. By itself it may take half a node timeout.
+    ///
+    /// # Errors
+    /// If it does not answer.
+    pub fn announce(&self, server: &Server) -> Result<()> {
+        announce(server, &self.servers)
+    }
+
+    /// Waits until the replicas that a master has have all that it wrote.
+    ///
+    /// # Errors
+    /// If they do not get it.
+    pub fn replicated(master: &Server) -> Result<()> {
+        replicated(master)
+    }
+}
+
+fn announce(server: &Server, all: &[Server]) -> Result<()> {
+    for other in all.iter().filter(|other| other.id != server.id && other.runs()) {
+        let bus = other.relay.unwrap_or(other.bus);
+        server.ask(&format!("CLUSTER MEET {} {} {bus}", other.host, other.port))?;
+    }
+    Ok(())
+}
+
+fn form(servers: &[Server]) -> Result<()> {
+    let (masters, replicas) = servers.split_at(MASTERS);
+    let bound = |nth: usize| nth * usize::from(SLOTS) / MASTERS;
+    for (nth, server) in servers.iter().enumerate() {
+        // The masters have the highest ones.
+        server.ask(&format!("CLUSTER SET-CONFIG-EPOCH {}", servers.len() - nth))?;
+    }
+    for (nth, master) in masters.iter().enumerate() {
+        master.ask(&format!("CLUSTER ADDSLOTSRANGE {} {}", bound(nth), bound(nth + 1) - 1))?;
+    }
+    servers.iter().try_for_each(|server| announce(server, servers))?;
+    for (replica, master) in replicas.iter().zip(masters.iter().cycle()) {
+        until("a replica", || {
+            Ok(replica.ask(&format!("CLUSTER REPLICATE {}", master.id))? == "OK")
+        })?;
+    }
+    replicas.iter().try_for_each(|server| announce(server, servers))?;
+    until("a new cluster", || agree(servers))
+}
+
+fn replicated(master: &Server) -> Result<()> {
+    let written: u64 = master.info("master_repl_offset")?.parse()?;
+    until("replication", || {
+        let role = master.ask("ROLE")?;
+        // `master OFFSET`, then host, port and offset of each replica.
+        let mut offsets = role.split(' ').skip(4).step_by(3);
+        Ok(offsets.all(|offset| offset.parse().is_ok_and(|offset: u64| offset >= written)))
+    })
+}
+
+/// Whether all that run serve, know each other with the same addresses, roles and slots, and copy from where their master is.
+fn agree(servers: &[Server]) -> Result<bool> {
+    let running: Vec<&Server> = servers.iter().filter(|server| server.runs()).collect();
+    let mut views = BTreeSet::new();
+    for server in &running {
+        ensure!(
+            server.ask("CLUSTER INFO")?.contains("cluster_state:ok"),
+            "{} is not ok",
+            server.address()
+        );
+        let (listed, mut view, mut slots) = (server.ask("CLUSTER NODES")?, Vec::new(), 0);
+        for other in &running {
+            let line = listed
+                .lines()
+                .find(|line| line.starts_with(&other.id))
+                .unwrap_or_default();
+            let [_, at, flags, master, _, _, _, _, ranges @ ..] = &line.split(' ').collect::<Vec<_>>()[..] else {
+                bail!("{} does not know {}", server.address(), other.address());
+            };
+            let is_sound = at.starts_with(&format!("{}@", other.address()))
+                && !flags.split(',').any(|flag| flag.starts_with("fail"))
+                && !line.contains('[');
+            ensure!(is_sound, "{} says: {line}", server.address());
+            if other.id == server.id && *master != "-" {
+                let master = running.iter().find(|it| it.id == *master);
+                let follows = master.map(|master| server.follows(master)).transpose()?;
+                ensure!(follows == Some(true), "{} does not receive", server.address());
+            }
+            slots += ranges.join(" ").parse::<quorate_model::redis::SlotSet>()?.len();
+            view.push(format!("{master} {ranges:?}"));
+        }
+        ensure!(
+            slots == usize::from(SLOTS),
+            "{} knows living owners of {slots} slots",
+            server.address()
+        );
+        views.insert(view);
+    }
+    ensure!(views.len() == 1, "their views differ: {views:#?}");
+    Ok(true)
+}

@@ -1,0 +1,190 @@
+//! One Redis server.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Result, ensure};
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::process::{Process, port};
+use crate::standalone::Connection;
+use crate::wait::until;
+
+/// A server with its folder, running or not.
+#[derive(Debug)]
+pub struct Server {
+    /// Its name in the cluster, from its first start.
+    pub id: String,
+    /// The address of its machine.
+    pub host: String,
+    /// For clients.
+    pub port: u16,
+    /// The port that it has after [`Server::change_port`].
+    pub(super) next_port: u16,
+    /// Where its bus listens, and the port of a relay before that.
+    pub(super) bus: u16,
+    pub(super) relay: Option<u16>,
+    /// Its files.
+    pub folder: PathBuf,
+    node_timeout_ms: u32,
+    /// The program that is its parent, if it has one.
+    parent: Option<PathBuf>,
+    process: Option<Process>,
+    pid: Option<Pid>,
+}
+
+impl Server {
+    pub(super) fn new(folder: PathBuf, machine: u8, node_timeout_ms: u32, parent: Option<&Path>) -> Result<Self> {
+        let host = format!("127.0.0.{}", machine + 2);
+        fs::create_dir_all(&folder)?;
+        let mut server = Self {
+            id: String::new(),
+            port: port(&host)?,
+            next_port: port(&host)?,
+            bus: port(&host)?,
+            relay: None,
+            host,
+            folder,
+            node_timeout_ms,
+            parent: parent.map(Path::to_owned),
+            process: None,
+            pid: None,
+        };
+        server.start()?;
+        server.id = server.ask("CLUSTER MYID")?;
+        Ok(server)
+    }
+
+    /// `host:port` for clients.
+    #[must_use]
+    pub fn address(&self) -> String {
+        format!("{}:{}", self.host, self.port)
+    }
+
+    /// Whether it was started and not killed.
+    #[must_use]
+    pub const fn runs(&self) -> bool {
+        self.process.is_some()
+    }
+
+    /// Starts it, and returns when it answers.
+    ///
+    /// # Errors
+    /// If it does not.
+    pub fn start(&mut self) -> Result<()> {
+        let Self {
+            host,
+            port,
+            bus,
+            node_timeout_ms,
+            ..
+        } = &self;
+        let (folder, announced) = (self.folder.display(), self.relay.unwrap_or(*bus));
+        let settings = format!(
+            "bind {host}\nbind-source-addr {host}\nport {port}\ncluster-port {bus}\ncluster-announce-ip {host}\n\
+             cluster-announce-bus-port {announced}\ndir \"{folder}\"\nsave \"\"\nappendonly yes\ncluster-enabled yes\n\
+             cluster-node-timeout {node_timeout_ms}\ncluster-require-full-coverage no\nrepl-diskless-sync-delay 0\n\
+             protected-mode no\nenable-debug-command yes\n"
+        );
+        let file = self.folder.join("redis.conf");
+        fs::write(&file, settings)?;
+        let parent = self.parent.iter().flat_map(|program| {
+            let words = ["redis", "serve", "--fence-writes", "--"].map(PathBuf::from);
+            [program.clone()].into_iter().chain(words)
+        });
+        let command = parent.chain(["redis-server".into(), file]);
+        self.process = Some(Process::start(command, &self.folder.with_extension("log"))?);
+        until("a server's start", || Ok(self.ask("PING")? == "PONG"))?;
+        self.pid = Pid::from_raw(self.info("process_id")?.parse()?);
+        Ok(())
+    }
+
+    /// SIGKILL, for its parent first. Returns when it is gone.
+    ///
+    /// # Errors
+    /// If it stays.
+    pub fn kill(&mut self) -> Result<()> {
+        (self.process, self.pid) = (None, None);
+        until("a server's end", || {
+            Ok(std::net::TcpStream::connect(self.address()).is_err())
+        })
+    }
+
+    /// Gives a server that does not run other ports. A second call brings the first client port back.
+    ///
+    /// # Errors
+    /// If no port is free.
+    pub fn change_port(&mut self) -> Result<()> {
+        std::mem::swap(&mut self.port, &mut self.next_port);
+        self.bus = port(&self.host)?;
+        Ok(())
+    }
+
+    /// The server's own process, not its parent's.
+    ///
+    /// # Errors
+    /// If it does not run.
+    pub fn pid(&self) -> Result<Pid> {
+        self.pid.context("the server does not run")
+    }
+
+    /// Sends it a signal.
+    ///
+    /// # Errors
+    /// If it does not run.
+    pub fn signal(&self, signal: Signal) -> Result<()> {
+        Ok(kill_process(self.pid()?, signal)?)
+    }
+
+    /// See [`ask`].
+    ///
+    /// # Errors
+    /// As there.
+    pub fn ask(&self, command: &str) -> Result<String> {
+        ask(&self.address(), command)
+    }
+
+    /// A field of `INFO`.
+    ///
+    /// # Errors
+    /// If it does not answer, or has no such field.
+    pub fn info(&self, field: &str) -> Result<String> {
+        let info = self.ask("INFO")?;
+        let value = info
+            .lines()
+            .find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
+        Ok(value.with_context(|| format!("no {field} in INFO"))?.to_owned())
+    }
+
+    /// Whether it says that it is a master.
+    ///
+    /// # Errors
+    /// If it does not answer.
+    pub fn leads(&self) -> Result<bool> {
+        Ok(self.info("role")? == "master")
+    }
+
+    /// Whether it has a whole copy from `master`, and receives.
+    ///
+    /// # Errors
+    /// If it does not answer.
+    pub fn follows(&self, master: &Self) -> Result<bool> {
+        let expected = format!("slave {} {} connected ", master.host, master.port);
+        Ok(self.ask("ROLE")?.starts_with(&expected))
+    }
+}
+
+/// Sends one command, given as words with blanks between, over a new connection. The reply's parts have blanks between too.
+///
+/// # Errors
+/// If there is no reply, or it is an error.
+pub fn ask(address: &str, command: &str) -> Result<String> {
+    send(&mut Connection::open(address)?, command).with_context(|| format!("`{command:.80}` at {address}"))
+}
+
+/// The same over a connection that stands.
+pub(super) fn send(connection: &mut Connection, command: &str) -> Result<String> {
+    let reply = connection.ask(command)?;
+    ensure!(!reply.starts_with('-'), "{reply}");
+    Ok(reply)
+}

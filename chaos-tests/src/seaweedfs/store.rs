@@ -1,0 +1,292 @@
+//! The cluster, and what Quorate says of it.
+
+use std::fs;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use anyhow::{Context as _, Result, ensure};
+use quorate_api::rest::SeaweedfsStatus;
+use quorate_model::seaweedfs::Topology;
+use quorate_seaweedfs::{Client, Tls};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tokio::runtime::Runtime;
+
+use super::server::{Server, weed};
+use crate::group::{Group, issue_certificates, succeeded};
+use crate::wait::until;
+
+/// What a cluster is made of.
+#[derive(Debug, Clone, Copy)]
+pub struct Layout<'a> {
+    /// The rack of each volume server.
+    pub racks: &'a [u8],
+    /// How many masters.
+    pub masters: usize,
+    /// Whether it has a filer.
+    pub filer: bool,
+    /// Whether its servers have a `security.toml`.
+    pub tls: bool,
+    /// Further flags of the masters.
+    pub master_flags: &'a [&'a str],
+    /// Further flags of the volume servers.
+    pub volume_flags: &'a [&'a str],
+}
+
+impl<'a> Layout<'a> {
+    /// Volume servers in these racks, and one master.
+    #[must_use]
+    pub const fn of(racks: &'a [u8]) -> Self {
+        Self {
+            racks,
+            masters: 1,
+            filer: false,
+            tls: false,
+            master_flags: &[],
+            volume_flags: &[],
+        }
+    }
+}
+
+/// The processes end with this, and their files go.
+#[derive(Debug)]
+pub struct Store {
+    /// Its masters.
+    pub masters: Vec<Server>,
+    /// Its volume servers.
+    pub servers: Vec<Server>,
+    /// Its filer.
+    pub filer: Option<Server>,
+    group: Option<Group>,
+    binary: PathBuf,
+    is_secure: bool,
+    pub(super) http: reqwest::Client,
+    runtime: Runtime,
+    folder: TempDir,
+}
+
+impl Store {
+    /// Starts it, and returns when the masters hear all volume servers.
+    pub fn up(binary: &Path, layout: &Layout<'_>) -> Result<Self> {
+        // The HTTP client asks for one, although it encrypts nothing.
+        let _another_test_was_first = rustls::crypto::aws_lc_rs::default_provider().install_default();
+        let folder = tempfile::Builder::new().prefix("quorate-weed-").tempdir()?;
+        let make = |verb: &str, nth: usize| Server::new(verb, folder.path().join(format!("{verb}{nth}")));
+        let mut store = Self {
+            masters: (0..layout.masters)
+                .map(|nth| make("master", nth))
+                .collect::<Result<_>>()?,
+            servers: (0..layout.racks.len())
+                .map(|nth| make("volume", nth))
+                .collect::<Result<_>>()?,
+            filer: layout.filer.then(|| make("filer", 0)).transpose()?,
+            group: None,
+            binary: binary.to_owned(),
+            is_secure: layout.tls,
+            http: reqwest::Client::builder().pool_max_idle_per_host(0).build()?,
+            runtime: tokio::runtime::Builder::new_multi_thread()
+                .worker_threads(1)
+                .enable_all()
+                .build()?,
+            folder,
+        };
+        store.configure(layout)?;
+        store.masters.iter_mut().try_for_each(Server::start)?;
+        let client = store.client();
+        until("a leading master", || Ok(store.run(client.look()).map(|_| true)?))?;
+        store
+            .servers
+            .iter_mut()
+            .chain(&mut store.filer)
+            .try_for_each(Server::start)?;
+        store.heard()?;
+        if layout.filer {
+            until("the filer", || Ok(store.run(client.wishes()).map(|_| true)?))?;
+        }
+        Ok(store)
+    }
+
+    fn configure(&mut self, layout: &Layout<'_>) -> Result<()> {
+        let masters = self.master_addresses().join(",");
+        let peers = if layout.masters > 1 { &masters } else { "none" };
+        let add = |server: &mut Server, flags: &str, further: &[&str]| {
+            server
+                .arguments
+                .extend(flags.split(' ').chain(further.iter().copied()).map(str::to_owned));
+        };
+        for master in &mut self.masters {
+            let flags = format!(
+                "-mdir=. -peers={peers} -defaultReplication=010 -volumeSizeLimitMB=1024 -telemetry=false -electionTimeout=3s -resumeState=true"
+            );
+            add(master, &flags, layout.master_flags);
+        }
+        for (server, rack) in self.servers.iter_mut().zip(layout.racks) {
+            // Without `readMode` a server that lacks a volume fetches the object elsewhere.
+            add(
+                server,
+                &format!("-dir=. -mserver={masters} -rack=r{rack} -max=40 -readMode=local -minFreeSpace=0"),
+                layout.volume_flags,
+            );
+        }
+        self.filer
+            .iter_mut()
+            .for_each(|filer| add(filer, &format!("-master={masters}"), &[]));
+        if layout.tls {
+            issue_certificates(&self.binary, self.folder.path())?;
+            let mut security = self.command("storage security --supervisor s1,s2,s3");
+            let text = succeeded(security.arg(self.folder.path().join("pki")).arg("w1").output()?)?;
+            for server in self.masters.iter().chain(&self.servers).chain(&self.filer) {
+                fs::write(server.dir.join("security.toml"), &text)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn master_addresses(&self) -> Vec<String> {
+        self.masters.iter().map(Server::both).collect()
+    }
+
+    /// The files of a certificate: `s1` to `s3`, or the router's `r1`. None without TLS.
+    #[must_use]
+    pub fn certificate(&self, id: &str) -> Option<Tls> {
+        let file = |name: String| self.folder.path().join("pki").join(name);
+        self.is_secure.then(|| Tls {
+            ca: file("ca.crt".to_owned()),
+            cert: file(format!("{id}.crt")),
+            key: file(format!("{id}.key")),
+            name: Some("seaweedfs.quorate".to_owned()),
+        })
+    }
+
+    /// Speaks to it as a supervisor does.
+    #[must_use]
+    pub fn client(&self) -> Client {
+        self.client_with(self.certificate("s1"))
+    }
+
+    /// Speaks to it as somebody else.
+    #[must_use]
+    pub fn client_with(&self, tls: Option<Tls>) -> Client {
+        Client::new(self.master_addresses(), tls)
+    }
+
+    /// Waits for a call.
+    pub fn run<T>(&self, call: impl Future<Output = T>) -> T {
+        self.runtime.block_on(call)
+    }
+
+    /// What the masters know.
+    pub fn topology(&self) -> Result<Topology> {
+        Ok(self.run(self.client().look())?)
+    }
+
+    /// Waits until the masters hear exactly the volume servers that run.
+    pub fn heard(&self) -> Result<()> {
+        let mut running: Vec<&String> = self
+            .servers
+            .iter()
+            .filter(|it| it.runs())
+            .map(|it| &it.address)
+            .collect();
+        running.sort_unstable();
+        until("the volume servers that run", || {
+            Ok(self.topology()?.servers.keys().eq(running.iter().copied()))
+        })
+    }
+
+    /// Kills a volume server, and waits until the masters miss it.
+    pub fn kill(&mut self, nth: usize) -> Result<()> {
+        self.servers[nth].kill();
+        self.heard()
+    }
+
+    /// Starts a volume server, and waits until the masters hear it.
+    pub fn start(&mut self, nth: usize) -> Result<()> {
+        self.servers[nth].start()?;
+        self.heard()
+    }
+
+    /// Starts three supervisors, with these settings for the cluster. Returns when the leading one has looked.
+    pub fn supervise(&mut self, settings: &Value) -> Result<()> {
+        let clusters = |id: &str| {
+            let mut own = settings.clone();
+            own["masters"] = json!(self.master_addresses());
+            if let Some(Tls { ca, cert, key, name }) = self.certificate(id) {
+                own["tls"] = json!({"ca": ca, "cert": cert, "key": key, "name": name});
+            }
+            json!({"store": own})
+        };
+        let group = Group::start(&self.binary, self.folder.path(), "seaweedfs", clusters)?;
+        until("a group of three", || group.is_formed())?;
+        self.group = Some(group);
+        until("a look", || Ok(self.status()?.volumes.is_some()))
+    }
+
+    /// Its supervisors.
+    pub fn group(&self) -> Result<&Group> {
+        self.group.as_ref().context("no supervisors were started")
+    }
+
+    /// What the leading supervisor sees.
+    pub fn status(&self) -> Result<SeaweedfsStatus> {
+        self.group()?
+            .status()?
+            .1
+            .seaweedfs
+            .pop()
+            .context("it has not looked yet")
+    }
+
+    /// Waits until the leading supervisor tells of a trouble.
+    pub fn told(&self, code: &str) -> Result<()> {
+        until(code, || Ok(self.status()?.troubles.iter().any(|it| it.code == code)))
+    }
+
+    /// The steps that supervisors have carried out, as their logs have them.
+    pub fn steps(&self) -> Result<Vec<String>> {
+        self.group()?.logged("repaired SeaweedFS")
+    }
+
+    /// The program with these words, pointed at the masters.
+    #[must_use]
+    pub fn command(&self, words: &str) -> Command {
+        let mut command = Command::new(&self.binary);
+        command
+            .args(words.split(' '))
+            .env("QUORATE_SEAWEEDFS_MASTER", self.master_addresses().join(","));
+        if let Some(Tls { ca, cert, key, name }) = self.certificate("s1") {
+            let values = [
+                ("CACERT", ca),
+                ("CERT", cert),
+                ("KEY", key),
+                ("TLS_NAME", name.unwrap_or_default().into()),
+            ];
+            command.envs(values.map(|(name, value)| (format!("QUORATE_SEAWEEDFS_{name}"), value)));
+        }
+        command
+    }
+
+    /// All that `quorate storage` prints with these words. It may find troubles, and must not fail otherwise.
+    pub fn storage(&self, words: &str) -> Result<String> {
+        let output = self.command(&format!("storage {words}")).output()?;
+        let said = String::from_utf8([output.stderr, output.stdout].concat())?;
+        ensure!(matches!(output.status.code(), Some(0 | 5)), "storage {words}: {said}");
+        Ok(said)
+    }
+
+    /// Runs commands of `weed shell` under its lock; what it prints.
+    pub fn shell(&self, commands: &str) -> Result<String> {
+        let mut shell = Command::new(weed()?);
+        shell
+            .args(["shell", "-master", &self.master_addresses().join(",")])
+            .current_dir(&self.masters[0].dir);
+        let mut shell = shell
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()?;
+        write!(shell.stdin.take().context("no input")?, "lock\n{commands}\nunlock\n")?;
+        succeeded(shell.wait_with_output()?)
+    }
+}

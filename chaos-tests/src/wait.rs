@@ -1,0 +1,46 @@
+//! Waits for levels, in tests without a runtime.
+
+use std::thread::sleep;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use quorate_api::clock::Clock;
+
+/// Far above what anything takes, since machines are shared.
+const WAIT_MAX: Duration = Duration::from_secs(90);
+const POLL: Duration = Duration::from_millis(20);
+
+/// Waits until something is so. An error counts as "not yet".
+///
+/// # Errors
+/// After a minute and a half.
+pub fn until(what: &str, mut is_so: impl FnMut() -> Result<bool>) -> Result<()> {
+    let begun = Clock.now();
+    loop {
+        let asked = Clock.now();
+        let last = match is_so() {
+            Ok(true) => return Ok(()),
+            Ok(false) => String::new(),
+            Err(error) => format!(": {error:#}"),
+        };
+        ensure!(
+            Clock.now().since(begun) < WAIT_MAX,
+            "{what}: not within {WAIT_MAX:?}{last}"
+        );
+        // A dear question is asked less often.
+        sleep(Clock.now().since(asked).clamp(POLL, 20 * POLL));
+    }
+}
+
+/// Fails unless something is so all the time.
+///
+/// # Errors
+/// If it is not, or cannot be told.
+pub fn stays(what: &str, time: Duration, mut is_so: impl FnMut() -> Result<bool>) -> Result<()> {
+    const LOOKS: u32 = 30;
+    for _ in 0..LOOKS {
+        ensure!(is_so()?, "not all the time: {what}");
+        sleep(time / LOOKS);
+    }
+    Ok(())
+}

@@ -1,0 +1,125 @@
+//! Masters that must take no writes, and those that take none.
+
+use anyhow::{Result, ensure};
+use quorate_chaos::redis::{Layout, Server, Writer};
+use quorate_chaos::wait::until;
+use rustix::process::{Resource, Rlimit, Signal, prlimit};
+
+use crate::{TAG, WATCHED, promoted, stays, up, write_many};
+
+fn needs_replicas(server: &Server, count: u8) -> Result<()> {
+    let expected = format!("min-replicas-to-write {count}");
+    until(&expected, || {
+        Ok(server.ask("CONFIG GET min-replicas-to-write")? == expected)
+    })
+}
+
+/// Scenario: A Redis master is cut off on the bus only, and clients still reach it. It is replaced, and no confirmed write is lost.
+#[test]
+fn s31_a_master_that_is_cut_off_on_the_bus_loses_no_write() -> Result<()> {
+    let cluster = up(&Layout {
+        relays: true,
+        parents: true,
+        node_timeout_ms: 5000,
+        ..Layout::of(6)
+    })?;
+    needs_replicas(&cluster.servers[0], 1)?;
+    let writer = Writer::start(&cluster.control.router)?;
+    cluster.cut(&cluster.servers[0], &cluster.servers);
+    promoted(&cluster.servers[3])?;
+    writer.goes_on()?;
+    cluster.mend_cuts()?;
+    cluster.heals()?;
+    writer.lost_nothing()
+}
+
+/// Scenario: A Redis master is replaced and does not hear of it. It takes no writes, also from clients that connect to it directly.
+#[test]
+fn s31_a_master_that_was_replaced_behind_its_back_is_fenced() -> Result<()> {
+    let cluster = up(&Layout {
+        relays: true,
+        parents: true,
+        ..Layout::of(6)
+    })?;
+    let (old, new) = (&cluster.servers[0], &cluster.servers[3]);
+    needs_replicas(old, 1)?;
+    cluster.cut(old, &cluster.servers);
+    new.ask("CLUSTER FAILOVER TAKEOVER")?;
+    until("the end of its stream", || Ok(old.info("connected_slaves")? == "0"))?;
+    let is_refused = || {
+        Ok(old
+            .ask(&format!("SET {TAG} lost"))
+            .is_err_and(|error| format!("{error:#}").contains("NOREPLICAS")))
+    };
+    stays("writes are refused", WATCHED, is_refused)?;
+    cluster.mend_cuts()?;
+    until("a replica", || old.follows(new))?;
+    cluster.announce(old)?;
+    cluster.heals()
+}
+
+/// Scenario: A Redis replica dies, hangs and takes over. `min-replicas-to-write` is 1 only while a master has a replica, and no client gets an error.
+#[test]
+fn s41_min_replicas_follows_the_replica() -> Result<()> {
+    let mut cluster = up(&Layout {
+        parents: true,
+        ..Layout::of(6)
+    })?;
+    for (nth, server) in cluster.servers.iter().enumerate() {
+        needs_replicas(server, u8::from(nth < 3))?;
+    }
+    let writer = Writer::start(&cluster.control.router)?;
+    cluster.servers[3].kill()?;
+    needs_replicas(&cluster.servers[0], 0)?;
+    cluster.servers[3].start()?;
+    needs_replicas(&cluster.servers[0], 1)?;
+    cluster.servers[3].signal(Signal::STOP)?;
+    needs_replicas(&cluster.servers[0], 0)?;
+    writer.goes_on()?;
+    cluster.servers[3].signal(Signal::CONT)?;
+    needs_replicas(&cluster.servers[0], 1)?;
+    cluster.servers[3].ask("CLUSTER FAILOVER")?;
+    needs_replicas(&cluster.servers[0], 0)?;
+    needs_replicas(&cluster.servers[3], 1)?;
+    writer.lost_nothing()?;
+    let (_, status) = cluster.control.leader()?;
+    ensure!(
+        status.troubles.iter().all(|it| it.code != "node.unattended"),
+        "{status:#?}"
+    );
+    Ok(())
+}
+
+/// Scenario: Somebody has paused the writes of a Redis master. It answers every question, and a test write shows it.
+#[test]
+fn a_master_whose_writes_are_paused_is_found() -> Result<()> {
+    let cluster = up(&Layout::of(6))?;
+    let keys = cluster.ask("DBSIZE")?;
+    cluster.servers[0].ask("CLIENT PAUSE 120000 WRITE")?;
+    let said = cluster.finds("master.refuses")?;
+    ensure!(said.contains("writes are paused"), "{said}");
+    cluster.servers[0].ask("CLIENT UNPAUSE")?;
+    until("its end", || {
+        Ok(!cluster.control.says("status")?.contains("master.refuses"))
+    })?;
+    ensure!(cluster.ask("DBSIZE")? == keys, "a test write has left a key");
+    Ok(())
+}
+
+/// Scenario: The disk of a Redis master takes no more of its log. It hands over to its replica, and no key is lost.
+#[test]
+fn a_master_whose_disk_is_full_hands_over() -> Result<()> {
+    /// Room for its `nodes.conf`, and less than the keys need.
+    const FILE_MAX: Option<u64> = Some(8192);
+    let cluster = up(&Layout::of(6))?;
+    let limit = Rlimit {
+        current: FILE_MAX,
+        maximum: FILE_MAX,
+    };
+    prlimit(Some(cluster.servers[0].pid()?), Resource::Fsize, limit)?;
+    let count = write_many(&cluster)?;
+    promoted(&cluster.servers[3])?;
+    cluster.ask(&format!("SET {TAG} 1"))?;
+    ensure!(cluster.ask(&count)? == "1000");
+    Ok(())
+}

@@ -1,0 +1,58 @@
+//! Slot healing on real Redis servers, each scenario with a cluster, supervisors and a router of its own.
+//!
+//! ```text
+//!   masters     a master dies, and the supervisors have troubles of their own
+//!   candidates  which replica may take over
+//!   policies    store and cache, where data is lost
+//!   members     addresses, forgotten nodes, placement
+//!   slots       slots that are half moved, or claimed twice
+//!   fencing     masters that must take no writes, and those that take none
+//! ```
+//! Unless a test says otherwise, servers have no parent and Redis's own timeout is longer than any wait: only supervisors can mend. Nothing here
+//! asserts a time.
+
+mod candidates;
+mod fencing;
+mod masters;
+mod members;
+mod policies;
+mod slots;
+
+use std::time::Duration;
+
+use anyhow::Result;
+use quorate_chaos::lab::binary;
+use quorate_chaos::redis::{Cluster, Layout, Server};
+use quorate_chaos::wait::{stays, until};
+
+/// Keys with this tag belong to server 0 at first, in this slot.
+const TAG: &str = "{b}";
+const SLOT: u16 = 3300;
+/// For as long as this it is watched that something does not happen. Supervisors act on an outage within half a second.
+const WATCHED: Duration = Duration::from_secs(3);
+
+fn up(layout: &Layout) -> Result<Cluster> {
+    Cluster::up(&binary()?, layout)
+}
+
+fn promoted(server: &Server) -> Result<()> {
+    until("a takeover", || server.leads())
+}
+
+/// Ends a replica's stream, and keeps it from beginning another one.
+fn break_replication(replica: &Server) -> Result<()> {
+    replica.ask("CONFIG SET masteruser nobody masterauth wrong")?;
+    replica.ask("CLIENT KILL TYPE master").map(drop)
+}
+
+/// Writes a thousand keys to the shard of server 0, and returns the command that counts them.
+fn write_many(cluster: &Cluster) -> Result<String> {
+    let keys: Vec<String> = (0..1000).map(|nth| format!("{TAG}many{nth}")).collect();
+    cluster.ask(&format!("MSET {} 1", keys.join(" 1 ")))?;
+    Ok(format!("EXISTS {}", keys.join(" ")))
+}
+
+fn takeovers(cluster: &Cluster) -> Result<usize> {
+    let steps = cluster.control.steps()?;
+    Ok(steps.iter().filter(|step| step.contains("takes over")).count())
+}

@@ -1,0 +1,159 @@
+//! A master dies, and the supervisors have troubles of their own.
+
+use std::net::TcpListener;
+use std::thread::sleep;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use quorate_chaos::redis::{Cluster, Layout, Writer, ask};
+use quorate_chaos::wait::until;
+use rustix::process::Signal;
+
+use crate::{TAG, WATCHED, promoted, stays, takeovers, up};
+
+/// Scenario: A Redis master without a parent is killed. The supervisors replace it before Redis notices, and report the offset gap.
+#[test]
+fn s01_a_killed_master_is_replaced_before_redis_notices() -> Result<()> {
+    let mut cluster = up(&Layout::of(6))?;
+    let forecast = format!(
+        "if {} died now: {} takes over",
+        cluster.servers[0].address(),
+        cluster.servers[3].address()
+    );
+    let said = cluster.control.says("explain")?;
+    ensure!(said.contains(&forecast), "{said}");
+    let writer = Writer::start(&cluster.control.router)?;
+    cluster.servers[0].kill()?;
+    promoted(&cluster.servers[3])?;
+    writer.finish()?;
+    cluster.heals()?;
+    until("the report", || {
+        Ok(cluster.control.says("events")?.contains("offset gap: 0 bytes"))
+    })?;
+    let said = cluster.finds("node.unattended")?;
+    ensure!(said.contains("empties its replicas"), "{said}");
+    Ok(())
+}
+
+/// Scenario: A Redis master takes no new connections, so that the supervisors lose it while the cluster does not. Nothing is done.
+#[test]
+fn s32_a_master_that_only_supervisors_miss_is_left_alone() -> Result<()> {
+    let cluster = up(&Layout::of(6))?;
+    let writer = Writer::start(&cluster.control.router)?;
+    let master = &cluster.servers[0];
+    // Connections that stand go on, and the bus has a port of its own.
+    master.ask(&format!("CONFIG SET cluster-announce-port {}", master.port))?;
+    let hidden = TcpListener::bind((master.host.as_str(), 0))?.local_addr()?;
+    master.ask(&format!("CONFIG SET port {}", hidden.port()))?;
+    cluster.finds("master.quiet")?;
+    stays("a replica", WATCHED, || Ok(!cluster.servers[3].leads()?))?;
+    writer.goes_on()?;
+    ask(&hidden.to_string(), &format!("CONFIG SET port {}", master.port))?;
+    writer.lost_nothing()?;
+    ensure!(cluster.control.steps()?.is_empty());
+    Ok(())
+}
+
+/// Scenario: The leading supervisor dies with a Redis master: before it has decided, or right after the takeover. The next one leaves one master.
+#[test]
+fn s33_the_leading_supervisor_dies_amid_a_takeover() -> Result<()> {
+    for is_after in [false, true] {
+        let mut cluster = up(&Layout::of(9))?;
+        let (leader, _) = cluster.control.leader()?;
+        let writer = Writer::start(&cluster.control.router)?;
+        cluster.servers[0].kill()?;
+        let leading = |cluster: &Cluster| {
+            anyhow::Ok(u8::from(cluster.servers[3].leads()?) + u8::from(cluster.servers[6].leads()?))
+        };
+        if is_after {
+            until("a takeover", || Ok(leading(&cluster)? > 0))?;
+        }
+        cluster.control.signal(leader, Signal::KILL)?;
+        writer.finish()?;
+        until("another leader", || Ok(cluster.control.leader()?.0 != leader))?;
+        cluster.heals()?;
+        ensure!(leading(&cluster)? == 1 && takeovers(&cluster)? <= 1);
+    }
+    Ok(())
+}
+
+/// Scenario: Two of three supervisors hang, and the one that led sees a Redis master die. It does nothing until a second one is back.
+#[test]
+fn s34_one_supervisor_alone_does_nothing() -> Result<()> {
+    let mut cluster = up(&Layout::of(6))?;
+    let (leader, _) = cluster.control.leader()?;
+    let others = [(leader + 1) % 3, (leader + 2) % 3];
+    others
+        .iter()
+        .try_for_each(|nth| cluster.control.signal(*nth, Signal::STOP))?;
+    cluster.servers[0].kill()?;
+    stays("a replica", WATCHED, || Ok(!cluster.servers[3].leads()?))?;
+    cluster.control.signal(others[0], Signal::CONT)?;
+    promoted(&cluster.servers[3])?;
+    cluster.heals()
+}
+
+/// Scenario: A Redis server that was a master is killed and started twenty times. There is one takeover, and it ends as a replica.
+#[test]
+fn s38_a_flapping_node_causes_one_takeover() -> Result<()> {
+    let mut cluster = up(&Layout {
+        parents: true,
+        ..Layout::of(6)
+    })?;
+    for _ in 0..20 {
+        cluster.servers[0].kill()?;
+        cluster.servers[0].start()?;
+        ensure!(cluster.servers[3].leads()?);
+        sleep(Duration::from_millis(500));
+    }
+    cluster.heals()?;
+    ensure!(cluster.servers[0].follows(&cluster.servers[3])? && takeovers(&cluster)? <= 1);
+    Ok(())
+}
+
+/// Redis's own election would be refused for ever: the replica asks with an epoch that is too low.
+///
+/// Scenario: A Redis master raises its epoch, all but its replica hear of it, and it dies. The replica takes over.
+#[test]
+fn s43_a_master_dies_with_an_epoch_that_its_replica_never_saw() -> Result<()> {
+    let mut cluster = up(&Layout {
+        relays: true,
+        ..Layout::of(6)
+    })?;
+    // The first master has the highest epoch already, and would not raise it.
+    let (master, replica) = (&cluster.servers[1], &cluster.servers[4]);
+    cluster.cut(master, std::slice::from_ref(replica));
+    let epoch = master.ask("CLUSTER BUMPEPOCH")?.replace("BUMPED", "");
+    cluster.announce(master)?;
+    let knows = |nth: usize| {
+        let listed = cluster.servers[nth].ask("CLUSTER NODES")?;
+        let mut lines = listed.lines().filter(|line| line.starts_with(&master.id));
+        anyhow::Ok(lines.any(|line| line.split(' ').nth(6) == Some(epoch.trim())))
+    };
+    until("the new epoch", || Ok(knows(0)? && knows(2)?))?;
+    ensure!(!knows(4)?, "the cut has not worked");
+    cluster.servers[1].kill()?;
+    promoted(&cluster.servers[4])?;
+    cluster.heals()
+}
+
+/// Scenario: In a Redis Cluster of 36 servers, of which supervisors ask only some for their view, a master is killed and replaced.
+#[test]
+fn a_large_cluster_is_sampled_and_mended() -> Result<()> {
+    let mut cluster = up(&Layout::of(36))?;
+    cluster.servers[0].kill()?;
+    cluster.ask(&format!("SET {TAG} 1"))?;
+    // Whom a replica follows spreads only by its own pings, and among so many nodes one may get none for minutes.
+    let dead = &cluster.servers[0].id;
+    for replica in cluster.servers.iter().skip(3).step_by(3) {
+        until("another master", || {
+            let nodes = replica.ask("CLUSTER NODES")?;
+            Ok(nodes.lines().any(|it| it.contains("myself") && !it.contains(dead)))
+        })?;
+        cluster.announce(replica)?;
+    }
+    cluster.heals()?;
+    let steps = cluster.control.steps()?;
+    ensure!(steps.len() == 1, "{steps:#?}");
+    Ok(())
+}

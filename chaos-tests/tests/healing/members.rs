@@ -1,0 +1,177 @@
+//! Addresses, forgotten nodes, and where replicas are.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use quorate_chaos::redis::{Cluster, Layout, Writer};
+use quorate_chaos::wait::until;
+
+use crate::{WATCHED, promoted, stays, up};
+
+/// Scenario: A Redis master comes back on other ports before anybody has replaced it. Its replica is told where it is.
+#[test]
+fn s13_one_node_comes_back_on_a_new_port() -> Result<()> {
+    let mut cluster = up(&Layout::of(6))?;
+    let pause = |cluster: &Cluster, signal| (0..3).try_for_each(|nth| cluster.control.signal(nth, signal));
+    pause(&cluster, rustix::process::Signal::STOP)?;
+    cluster.servers[0].kill()?;
+    cluster.servers[0].change_port()?;
+    cluster.servers[0].start()?;
+    pause(&cluster, rustix::process::Signal::CONT)?;
+    cluster.heals()?;
+    ensure!(cluster.servers[3].follows(&cluster.servers[0])?);
+    Ok(())
+}
+
+/// Scenario: All six Redis servers come back on other ports, three times. They find each other, and every replica its master.
+#[test]
+fn s14_all_nodes_come_back_on_new_ports() -> Result<()> {
+    let mut cluster = up(&Layout::of(6))?;
+    for _ in 0..3 {
+        cluster.move_all()?;
+        cluster.heals()?;
+    }
+    Ok(())
+}
+
+/// Valkey hands the order on, so some may have forgotten it before they are told.
+fn forget(cluster: &Cluster, nth: usize, on: &[usize]) -> Result<()> {
+    for on in on {
+        match cluster.servers[*on].ask(&format!("CLUSTER FORGET {}", cluster.servers[nth].id)) {
+            Err(error) if !format!("{error:#}").contains("Unknown node") => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// Scenario: All other Redis nodes but one forget a replica. They know it again.
+#[test]
+fn s15_a_replica_that_most_forgot_is_known_again() -> Result<()> {
+    let cluster = up(&Layout::of(6))?;
+    forget(&cluster, 3, &[0, 1, 2, 4])?;
+    cluster.heals()?;
+    ensure!(
+        !cluster.control.steps()?.is_empty(),
+        "Redis has mended it, after a minute"
+    );
+    Ok(())
+}
+
+/// Scenario: All other Redis nodes forget a replica. They know it again, and it takes over when its master dies.
+#[test]
+fn s16_a_replica_that_all_forgot_can_take_over() -> Result<()> {
+    let mut cluster = up(&Layout::of(6))?;
+    forget(&cluster, 3, &[0, 1, 2, 4, 5])?;
+    cluster.heals()?;
+    cluster.servers[0].kill()?;
+    promoted(&cluster.servers[3])?;
+    cluster.heals()
+}
+
+/// Redis brings a name back after sixty seconds if one node was not told.
+///
+/// Scenario: A Redis replica comes back on an empty disk under a new name. It joins, and its old name is gone for good.
+#[test]
+fn s17_the_name_of_a_replaced_node_stays_forgotten() -> Result<()> {
+    let mut cluster = up(&Layout::of(6))?;
+    let server = &mut cluster.servers[3];
+    server.kill()?;
+    std::fs::remove_dir_all(&server.folder)?;
+    std::fs::create_dir(&server.folder)?;
+    server.start()?;
+    let new = server.ask("CLUSTER MYID")?;
+    let ghost = std::mem::replace(&mut server.id, new);
+    until("a replica", || cluster.servers[3].follows(&cluster.servers[0]))?;
+    let is_gone = || {
+        let lists: Result<String> = cluster
+            .servers
+            .iter()
+            .map(|server| server.ask("CLUSTER NODES"))
+            .collect();
+        Ok(!lists?.contains(&ghost))
+    };
+    until("the end of the old name", is_gone)?;
+    stays("the old name is gone", Duration::from_secs(70), is_gone)?;
+    cluster.heals()
+}
+
+/// Scenario: A node of another Redis Cluster is to be added. That is refused, and both clusters keep their keys.
+#[test]
+fn s29_a_node_of_another_cluster_is_not_met() -> Result<()> {
+    let (one, other) = (up(&Layout::of(6))?, up(&Layout::of(6))?);
+    let (own, foreign) = (one.servers[0].address(), other.servers[3].address());
+    for words in [
+        format!("redis add {foreign} {own}"),
+        format!("redis fix {foreign} {own}"),
+    ] {
+        ensure!(!one.control.quorate(&words)?.status.success(), "{words}");
+    }
+    stays("six nodes", WATCHED, || {
+        Ok(one.servers[0].ask("CLUSTER NODES")?.lines().count() == 6)
+    })?;
+    one.heals()?;
+    other.heals()
+}
+
+/// Scenario: A Redis master and its replica are on one machine. Two replicas swap their masters, and no client notices.
+#[test]
+fn s36_a_replica_leaves_its_masters_machine() -> Result<()> {
+    let cluster = up(&Layout {
+        machines: vec![0, 1, 2, 0, 2, 1],
+        parents: true,
+        ..Layout::of(6)
+    })?;
+    let writer = Writer::start(&cluster.control.router)?;
+    let (masters, replicas) = cluster.servers.split_at(3);
+    for master in masters {
+        let mut apart = replicas.iter().filter(|replica| replica.host != master.host).cycle();
+        until("a replica elsewhere", || {
+            apart.next().map_or(Ok(false), |replica| replica.follows(master))
+        })?;
+    }
+    cluster.heals()?;
+    writer.lost_nothing()?;
+    let steps = cluster.control.steps()?;
+    ensure!(steps.len() == 2, "{steps:#?}");
+    Ok(())
+}
+
+/// Scenario: Of nine Redis servers both replicas of one master die. It gets a replica of another master.
+#[test]
+fn s42_an_orphaned_master_gets_a_spare_replica() -> Result<()> {
+    let mut cluster = up(&Layout::of(9))?;
+    cluster.servers[3].kill()?;
+    cluster.servers[6].kill()?;
+    until("a replica", || Ok(cluster.servers[0].info("connected_slaves")? == "1"))?;
+    cluster.heals()?;
+    let count = |nth: usize| cluster.servers[nth].info("connected_slaves");
+    let mut counts = [count(0)?, count(1)?, count(2)?];
+    counts.sort();
+    ensure!(counts == ["1", "1", "2"], "{counts:?}");
+    Ok(())
+}
+
+/// `add` waited for the other one to know the newcomer, and gave up.
+///
+/// Scenario: Two Redis servers are removed and keep running. One is added again while the other is among the addresses.
+#[test]
+fn a_server_is_added_beside_one_that_was_removed() -> Result<()> {
+    let cluster = up(&Layout::of(8))?;
+    let [any, first, second] = [0, 6, 7].map(|nth| cluster.servers[nth].address());
+    let verbs = [
+        format!("remove {first} {any}"),
+        format!("remove {second} {any}"),
+        format!("add {first} {any} {second}"),
+    ];
+    for verb in verbs {
+        let output = cluster.control.quorate(&format!("redis {verb}"))?;
+        ensure!(
+            output.status.success(),
+            "{verb}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
+    }
+    ensure!(!cluster.servers[6].leads()? && cluster.servers[7].ask("CLUSTER NODES")?.lines().count() == 1);
+    Ok(())
+}

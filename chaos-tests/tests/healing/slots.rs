@@ -1,0 +1,146 @@
+//! Slots that are half moved, or claimed twice.
+//!
+//! Supervisors leave a half moved slot alone for ten minutes unless clients suffer, so some tests ask for the repair.
+
+use anyhow::{Result, ensure};
+use quorate_chaos::redis::{Cluster, Layout, Server};
+use quorate_chaos::wait::until;
+
+use crate::{SLOT, TAG, promoted, up, write_many};
+
+fn set_slot(server: &Server, state: &str, other: &Server) -> Result<()> {
+    server
+        .ask(&format!("CLUSTER SETSLOT {SLOT} {state} {}", other.id))
+        .map(drop)
+}
+
+fn keys(server: &Server) -> Result<String> {
+    server.ask(&format!("CLUSTER COUNTKEYSINSLOT {SLOT}"))
+}
+
+fn fix(cluster: &Cluster) -> Result<()> {
+    cluster.finds("slot.open")?;
+    cluster
+        .control
+        .says(&format!("redis fix {}", cluster.servers[2].address()))?;
+    cluster.heals()
+}
+
+/// Half of a thousand keys have left server 0 for server 1, and whoever moved them is gone.
+fn half_moved() -> Result<(Cluster, String)> {
+    let cluster = up(&Layout::of(6))?;
+    let count = write_many(&cluster)?;
+    let (from, to) = (&cluster.servers[0], &cluster.servers[1]);
+    set_slot(to, "IMPORTING", from)?;
+    set_slot(from, "MIGRATING", to)?;
+    let half: String = (0..500).map(|nth| format!(" {TAG}many{nth}")).collect();
+    from.ask(&format!("MIGRATE {} {}  0 30000 KEYS{half}", to.host, to.port))?;
+    Ok((cluster, count))
+}
+
+/// Scenario: Whoever moved a Redis slot has died halfway. The move is finished, and every key is there once.
+#[test]
+fn s19_a_half_moved_slot_is_finished() -> Result<()> {
+    let (cluster, count) = half_moved()?;
+    let said = cluster
+        .finds("slot.open")
+        .and_then(|_| cluster.control.says("explain"))?;
+    ensure!(said.contains(&format!("holds back: slot {SLOT} moves on")), "{said}");
+    fix(&cluster)?;
+    ensure!(cluster.ask(&count)? == "1000" && keys(&cluster.servers[0])? == "0");
+    Ok(())
+}
+
+/// Scenario: The same, and then the slot's owner dies. No key is missing, and of a key that both sides have the owner's counts.
+#[test]
+fn s20_the_owner_of_a_half_moved_slot_dies() -> Result<()> {
+    let (mut cluster, count) = half_moved()?;
+    // A copy whose transfer was not confirmed, and a later write to the original.
+    Cluster::asking(&cluster.servers[1], &format!("SET {TAG}many999 stale"))?;
+    cluster.ask(&format!("SET {TAG}many999 newer"))?;
+    Cluster::replicated(&cluster.servers[0])?;
+    cluster.servers[0].kill()?;
+    promoted(&cluster.servers[3])?;
+    ensure!(
+        cluster.ask(&format!("GET {TAG}many0"))? == "1",
+        "a key that had left reads as missing"
+    );
+    cluster
+        .control
+        .says(&format!("redis fix {}", cluster.servers[2].address()))?;
+    cluster.heals()?;
+    ensure!(cluster.ask(&count)? == "1000" && cluster.ask(&format!("GET {TAG}many999"))? == "newer");
+    Ok(())
+}
+
+/// Scenario: A Redis slot is marked as leaving only, then as arriving only. Both are closed, and no key moves.
+#[test]
+fn s21_a_slot_that_is_open_on_one_side_is_closed() -> Result<()> {
+    let cluster = up(&Layout::of(6))?;
+    write_many(&cluster)?;
+    let (owner, other) = (&cluster.servers[0], &cluster.servers[1]);
+    let before = keys(owner)?;
+    for (server, state, peer) in [(owner, "MIGRATING", other), (other, "IMPORTING", owner)] {
+        set_slot(server, state, peer)?;
+        fix(&cluster)?;
+        ensure!(keys(owner)? == before && keys(other)? == "0");
+    }
+    Ok(())
+}
+
+/// `redis-cli --cluster fix` would give the slot to whoever has most of its keys.
+///
+/// Scenario: A Redis master starts with keys of another one's slot in its log. They go to the owner, whose own values count.
+#[test]
+fn s22_foreign_keys_go_to_the_slots_owner() -> Result<()> {
+    let mut cluster = up(&Layout::of(3))?;
+    cluster.ask(&format!("SET {TAG}0 own"))?;
+    let (owner, stray) = (&cluster.servers[0], &cluster.servers[1]);
+    set_slot(stray, "IMPORTING", owner)?;
+    (0..5).try_for_each(|nth| Cluster::asking(stray, &format!("SET {TAG}{nth} foreign")).map(drop))?;
+    stray.ask(&format!("CLUSTER SETSLOT {SLOT} STABLE"))?;
+    let valkey = stray.info("valkey_version").is_ok();
+    cluster.servers[1].kill()?;
+    cluster.servers[1].start()?;
+    if valkey {
+        // It deletes such keys when it starts.
+        cluster.heals()?;
+    } else {
+        fix(&cluster)?;
+        ensure!(cluster.servers[0].ask(&format!("GET {TAG}4"))? == "foreign");
+    }
+    ensure!(cluster.servers[0].ask(&format!("GET {TAG}0"))? == "own" && keys(&cluster.servers[1])? == "0");
+    Ok(())
+}
+
+/// The owner deletes the keys as soon as it hears of the claim, which takes up to a second on a sound bus. Here it does not hear of it.
+///
+/// Scenario: A Redis master claims a slot of another one with a higher epoch. It is made to give the slot up, and the keys stay.
+#[test]
+fn s24_a_wrong_claim_on_a_slot_is_withdrawn() -> Result<()> {
+    let cluster = up(&Layout {
+        relays: true,
+        ..Layout::of(6)
+    })?;
+    let count = write_many(&cluster)?;
+    let (owner, claimant) = (&cluster.servers[0], &cluster.servers[1]);
+    cluster.cut(claimant, &cluster.servers);
+    for words in [
+        format!("DELSLOTS {SLOT}"),
+        format!("ADDSLOTS {SLOT}"),
+        "BUMPEPOCH".to_owned(),
+    ] {
+        claimant.ask(&format!("CLUSTER {words}"))?;
+    }
+    until("the end of the claim", || {
+        Ok(cluster
+            .control
+            .steps()?
+            .iter()
+            .any(|step| step.contains("leaves slots")))
+    })?;
+    cluster.mend_cuts()?;
+    cluster.heals()?;
+    ensure!(owner.ask(&count)? == "1000" && cluster.ask(&count)? == "1000");
+    Ok(())
+}

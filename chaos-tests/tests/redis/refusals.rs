@@ -1,0 +1,116 @@
+//! A master refuses writes, because `min-replicas-to-write` is set and it has no replica.
+
+use anyhow::{Result, ensure};
+use quorate_chaos::lab::binary;
+use quorate_chaos::standalone::{Connection, Masters, Router, until};
+
+use crate::Case;
+use crate::world::World;
+
+pub(crate) const CASES: &[Case] = &[
+    ("s55_writes_wait_for_a_replica", wait),
+    ("s65_no_replica_comes_in_time", give_up),
+];
+
+const REFUSE: &str = "CONFIG SET min-replicas-to-write 1";
+const ACCEPT: &str = "CONFIG SET min-replicas-to-write 0";
+const COUNT: &str = "return(redis.call('incr',KEYS[1]))";
+
+/// How many writes the master has refused.
+fn refusals(master: &mut Connection) -> Result<u64> {
+    let info = master.ask("INFO errorstats")?;
+    let count = info
+        .lines()
+        .find_map(|line| line.strip_prefix("errorstat_NOREPLICAS:count="));
+    Ok(count.unwrap_or("0").parse()?)
+}
+
+/// Scenario: A Redis master refuses writes until it has a replica again: commands, pipelines, transactions and scripts wait, and each is executed once and in order.
+fn wait(_: &World) -> Result<()> {
+    let masters = Masters::start(1, &[])?;
+    let router = Router::start(&binary()?, &masters.addresses, |side| side.wait_ms = 600_000)?;
+    let (mut master, mut client) = (masters.open(0)?, router.open()?);
+    let digest = client.ask(&format!("SCRIPT LOAD {COUNT}"))?;
+    let library = "#!lua\tname=l\nredis.register_function('count',function(k)return(redis.call('incr',k[1]))end)";
+    client.must(&format!("FUNCTION LOAD {library}"), "l")?;
+    client.must("RPUSH queue job", "1")?;
+    let scripts = [
+        format!("EVAL {COUNT} 1 n"),
+        format!("EVALSHA {digest} 1 n"),
+        format!("EVAL #!lua\nredis.call('publish','c','m');{COUNT} 1 n"),
+    ];
+    let rounds: [(&[&str], &[&str]); 9] = [
+        (&["INCR n"], &["1"]),
+        (&["INCR n", "GET n", "INCR n", "GET n"], &["2", "2", "3", "3"]),
+        (
+            &["MULTI", "INCR n", "GET n", "EXEC"],
+            &["OK", "QUEUED", "QUEUED", "4 4"],
+        ),
+        (&[&scripts[0]], &["5"]),
+        (&[&scripts[1]], &["6"]),
+        (&[&scripts[2]], &["7"]),
+        (&["FCALL count 1 n"], &["8"]),
+        (&["BLPOP queue 0"], &["queue job"]),
+        // The master has forgotten the watched key: the client tries again.
+        (&["WATCH n", "MULTI", "INCR n", "EXEC"], &["OK", "OK", "QUEUED", "nil"]),
+    ];
+    for (commands, replies) in rounds {
+        master.must(REFUSE, "OK")?;
+        let before = refusals(&mut master)?;
+        client.send(commands)?;
+        until(&format!("further attempts at {commands:?}"), || {
+            Ok(refusals(&mut master)? > before + 4)
+        })?;
+        master.must(ACCEPT, "OK")?;
+        for expected in replies {
+            let found = client.reply()?;
+            ensure!(found == *expected, "{commands:?}: `{found}`, not `{expected}`");
+        }
+    }
+    client.must("GET n", "8")?;
+
+    // A script that has published must not run twice.
+    master.must(REFUSE, "OK")?;
+    client.must_fail(&format!("EVAL redis.call('publish','c','m');{COUNT} 1 n"), "NOREPLICAS")?;
+    // A later write is accepted first: the earlier one must not overwrite it.
+    client.send(&["SET n early", "GET n", ACCEPT, "SET n late"])?;
+    let replies = [client.reply()?, client.reply()?, client.reply()?, client.reply()?];
+    ensure!(
+        replies[0].starts_with("-NOREPLICAS") && replies[1..] == ["8", "OK", "OK"],
+        "{replies:?}"
+    );
+    client.must("GET n", "late")
+}
+
+/// Scenario: A Redis master goes on refusing writes for lack of a replica: the cache drops them, the store passes `NOREPLICAS` on after `wait_ms`, and reads work.
+fn give_up(_: &World) -> Result<()> {
+    let masters = Masters::start(1, &[])?;
+    let router = Router::start(&binary()?, &masters.addresses, |side| {
+        (side.wait_ms, side.cache_wait_ms) = (300, 600_000);
+    })?;
+    let (mut store, mut cache) = (router.open()?, Connection::open(&router.cache)?);
+    store.must("SET a 1", "OK")?;
+    masters.open(0)?.must(REFUSE, "OK")?;
+    let waited = router.metric("waited_total")?;
+    cache.must("HMSET tensor field value", "OK")?;
+    cache.must("HGETALL tensor", "")?;
+    cache.must_fail("INCR a", "CLUSTERDOWN")?;
+    cache.must_fail("BLPOP queue 0", "CLUSTERDOWN")?;
+    ensure!(router.metric("waited_total")? == waited, "the cache has waited");
+    ensure!(router.metric("missed_total")? == 2);
+
+    store.send(&["SET a 2", "GET a"])?;
+    let replies = [store.reply()?, store.reply()?];
+    ensure!(
+        replies[0].starts_with("-NOREPLICAS") && replies[1] == "1",
+        "{replies:?}"
+    );
+    store.must_fail("BLPOP queue 0", "NOREPLICAS")?;
+    for first in ["UNWATCH", "WATCH a"] {
+        store.must(first, "OK")?;
+        store.must("MULTI", "OK")?;
+        store.must("INCR a", "QUEUED")?;
+        store.must_fail("EXEC", "NOREPLICAS")?;
+    }
+    store.must("GET a", "1")
+}

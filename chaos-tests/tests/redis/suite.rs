@@ -1,0 +1,70 @@
+//! Commands that concern all masters or a busy one. Most of these faults were found by `make compat-redis`.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Result, ensure};
+use quorate_chaos::lab::binary;
+use quorate_chaos::standalone::{Masters, Router, until};
+
+use crate::Case;
+use crate::world::World;
+
+pub(crate) const CASES: &[Case] = &[
+    ("s45_rare_commands_work_as_at_one_server", rare),
+    ("s48_the_first_command_reaches_all_masters", first),
+];
+
+/// Scenario: A client asks a router that has just started for the number of keys, while one master is slow to answer: all masters are counted.
+fn first(_: &World) -> Result<()> {
+    let masters = Masters::start(2, &[])?;
+    masters.open(0)?.must("SET b 1", "OK")?;
+    masters.open(1)?.must("SET a 1", "OK")?;
+    // The router's first look waits for it.
+    masters.open(1)?.must("CLIENT PAUSE 1500", "OK")?;
+    let router = Router::start(&binary()?, &masters.addresses, |_| {})?;
+    ensure!(router.keys_at_start == 2, "{} keys were counted", router.keys_at_start);
+    Ok(())
+}
+
+/// Scenario: Through the router endless Redis functions and scripts are killed, flushed scripts are gone, a deleted stream ends its readers' wait, and `RANDOMKEY` finds the keys of all masters.
+fn rare(_: &World) -> Result<()> {
+    let masters = Masters::start(2, &["--busy-reply-threshold", "10"])?;
+    let router = Router::start(&binary()?, &masters.addresses, |_| {})?;
+    let (mut client, mut other, mut master) = (router.open()?, router.open()?, masters.open(0)?);
+
+    client.must("MSET a 1 b 1", "OK")?;
+    let keys: Result<BTreeSet<String>> = (0..64).map(|_| client.ask("RANDOMKEY")).collect();
+    ensure!(keys?.len() == 2, "one master's key never comes");
+
+    let digest = client.ask("SCRIPT LOAD return(1)")?;
+    client.must("SCRIPT FLUSH", "OK")?;
+    client.must_fail(&format!("EVALSHA {digest} 0"), "NOSCRIPT")?;
+
+    let library = "#!lua\tname=l\nredis.register_function('spin',function()while(true)do\tend\tend)";
+    client.must(&format!("FUNCTION LOAD {library}"), "l")?;
+    other.send(&["FCALL spin 1 b"])?;
+    until("a busy master", || Ok(master.ask("PING")?.starts_with("-BUSY")))?;
+    ensure!(client.ask("FUNCTION STATS")?.starts_with("running_script name spin"));
+    client.must("FUNCTION KILL", "OK")?;
+    ensure!(other.reply()?.contains("killed"));
+
+    other.send(&["EVAL while(true)do\tend 1 b"])?;
+    until("a busy master", || Ok(master.ask("PING")?.starts_with("-BUSY")))?;
+    client.must("SCRIPT KILL", "OK")?;
+    ensure!(other.reply()?.contains("killed"));
+
+    client.must("XGROUP CREATE {b}s g $ MKSTREAM", "OK")?;
+    other.send(&["XREADGROUP GROUP g c BLOCK 0 STREAMS {b}s >"])?;
+    until("a blocked client", || {
+        Ok(master.field("INFO clients", "blocked_clients")? == "1")
+    })?;
+    client.must("DEL {b}s", "1")?;
+    let said = other.reply()?;
+    // Later versions have another error for it, which the router never took for a failover.
+    let is_7_0 = master.field("INFO server", "redis_version")?.starts_with("7.0.");
+    ensure!(
+        said.starts_with(if is_7_0 { "-UNBLOCKED" } else { "-NOGROUP" }),
+        "{said}"
+    );
+    Ok(())
+}

@@ -1,0 +1,151 @@
+//! The servers' own ACL users with key prefixes, through shared connections.
+
+use anyhow::{Result, ensure};
+use quorate_chaos::lab::binary;
+use quorate_chaos::standalone::{Connection, Masters, Router, until};
+
+use crate::Case;
+use crate::world::World;
+
+pub(crate) const CASES: &[Case] = &[
+    ("s46_users_are_limited_to_their_prefixes", prefixes),
+    ("s63_a_user_is_changed_and_deleted", changed),
+];
+
+/// Enough for every master to have some.
+const KEYS: usize = 12;
+
+fn keys(prefix: &str) -> String {
+    let keys: Vec<String> = (0..KEYS).map(|nth| format!("{prefix}:{nth}")).collect();
+    keys.join(" ")
+}
+
+/// Three masters with the keys of `red` and `blue`, whose values are their colours, and a user for each.
+fn tenants() -> Result<(Masters, Router)> {
+    let masters = Masters::start(3, &[])?;
+    let router = Router::start(&binary()?, &masters.addresses, |side| side.cache_wait_ms = 600_000)?;
+    let mut admin = router.open()?;
+    for user in ["red", "blue"] {
+        let rules = format!("on >{user}-secret ~{user}:* &{user}:* +@all -@admin -@dangerous -scan");
+        admin.must(&format!("ACL SETUSER {user} {rules}"), "OK")?;
+        admin.must(
+            &format!("MSET {} {user}", keys(user).replace(' ', &format!(" {user} "))),
+            "OK",
+        )?;
+    }
+    Ok((masters, router))
+}
+
+fn log_in(address: &str, user: &str) -> Result<Connection> {
+    let mut client = Connection::open(address)?;
+    client.must(&format!("AUTH {user} {user}-secret"), "OK")?;
+    Ok(client)
+}
+
+/// Scenario: Two Redis users may each use one key prefix: through the router neither reads, changes or hears what is the other's.
+fn prefixes(_: &World) -> Result<()> {
+    let (_masters, router) = tenants()?;
+    let (mut admin, mut blue) = (router.open()?, log_in(&router.store, "blue")?);
+    let (own, foreign) = (keys("red"), keys("blue"));
+    for address in [&router.store, &router.cache] {
+        let mut red = log_in(address, "red")?;
+        red.must(&format!("MGET {own}"), &["red"; KEYS].join(" "))?;
+        for command in [
+            "GET blue:0",
+            &format!("MGET {own} blue:0"),
+            &format!("EXISTS {own} {foreign}"),
+            &format!("DEL {foreign}"),
+            "MSET red:new 1 blue:0 stolen",
+            "EVAL return(redis.call('get',KEYS[1])) 1 blue:0",
+            "BLPOP blue:queue 0",
+            "WATCH blue:0",
+            "KEYS *",
+            "SCAN 0",
+            "FLUSHALL",
+            "PUBLISH blue:news forged",
+        ] {
+            red.must_fail(command, "NOPERM")?;
+        }
+        for first in ["UNWATCH", "WATCH red:{t}"] {
+            red.must(first, "OK")?;
+            red.send(&["MULTI", "SET red:{t} 1", "SET blue:{t} 1"])?;
+            (0..3).try_for_each(|_| red.reply().map(drop))?;
+            red.must_fail("EXEC", "NOPERM")?;
+        }
+        blue.must(&format!("MGET {foreign}"), &["blue"; KEYS].join(" "))?;
+        admin.must("EXISTS red:{t} blue:{t}", "0")?;
+    }
+    // Each slot of a split command stands alone.
+    admin.must("GET red:new", "1")?;
+
+    let mut red = log_in(&router.store, "red")?;
+    for command in ["SUBSCRIBE red:news blue:news", "PSUBSCRIBE *", "SSUBSCRIBE blue:news"] {
+        red.must_fail(command, "NOPERM")?;
+        red.must("GET red:0", "red")?;
+    }
+    red.must("SUBSCRIBE red:news", "subscribe red:news 1")?;
+    red.must_fail("SUBSCRIBE red:news blue:news", "NOPERM")?;
+    admin.ask("PUBLISH blue:news secret")?;
+    admin.ask("PUBLISH red:news hello")?;
+    ensure!(red.reply()? == "message red:news hello");
+    red.must("UNSUBSCRIBE", "unsubscribe red:news 0")?;
+
+    // Redis does not filter names by a user's patterns.
+    admin.must("ACL SETUSER red +keys +scan", "OK")?;
+    red.must("KEYS blue:0", "blue:0")?;
+    let (mut cursor, mut found) = ("0".to_owned(), Vec::new());
+    loop {
+        let reply = red.ask(&format!("SCAN {cursor} MATCH *:? COUNT 100"))?;
+        let mut words = reply.split_whitespace().map(str::to_owned);
+        cursor = words.next().unwrap_or_default();
+        found.extend(words);
+        if cursor == "0" {
+            break;
+        }
+    }
+    ensure!(found.len() == 20, "{found:?}");
+    Ok(())
+}
+
+/// The client is told `code`, and then disconnected.
+fn must_end(mut listener: Connection, code: &str) -> Result<()> {
+    let said = listener.reply()?;
+    ensure!(said.starts_with(code), "{said}");
+    let after = listener.ask("PING");
+    ensure!(after.is_err(), "the connection is open: {after:?}");
+    Ok(())
+}
+
+/// Scenario: A Redis user loses a prefix, a channel and a password, and is deleted, while its clients share connections: each change counts, and only for that user.
+fn changed(_: &World) -> Result<()> {
+    let (masters, router) = tenants()?;
+    let mut admin = router.open()?;
+    let (mut red, mut blue) = (log_in(&router.store, "red")?, log_in(&router.store, "blue")?);
+    let (mut news, mut more) = (log_in(&router.store, "red")?, log_in(&router.store, "red")?);
+    news.must("SUBSCRIBE red:news", "subscribe red:news 1")?;
+    more.must("SUBSCRIBE red:more", "subscribe red:more 1")?;
+    let all = format!("EXISTS {}", keys("red"));
+    red.must(&all, &KEYS.to_string())?;
+
+    admin.must("ACL SETUSER red resetkeys ~red:0 resetchannels &red:more", "OK")?;
+    red.must("GET red:0", "red")?;
+    (1..KEYS).try_for_each(|nth| red.must_fail(&format!("GET red:{nth}"), "NOPERM"))?;
+    must_end(news, "-NOPERM")?;
+
+    admin.must("ACL SETUSER red ~red:* resetpass >another", "OK")?;
+    router.open()?.must_fail("AUTH red red-secret", "WRONGPASS")?;
+    red.must_fail("AUTH red red-secret", "WRONGPASS")?;
+    red.must("AUTH red another", "OK")?;
+    red.must(&all, &KEYS.to_string())?;
+
+    admin.must("ACL DELUSER red", "1")?;
+    (0..KEYS).try_for_each(|nth| red.must_fail(&format!("GET red:{nth}"), "WRONGPASS"))?;
+    must_end(more, "-WRONGPASS")?;
+    for nth in 0..masters.addresses.len() {
+        let mut master = masters.open(nth)?;
+        until("no connection of the user", || {
+            Ok(master.clients(|line| line.contains("user=red"))?.is_empty())
+        })?;
+    }
+    blue.must(&format!("EXISTS {}", keys("blue")), &KEYS.to_string())
+}

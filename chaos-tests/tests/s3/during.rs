@@ -1,0 +1,121 @@
+//! Something that takes a while is under way when a server is lost.
+
+use anyhow::{Context as _, Result, ensure};
+use reqwest::Method;
+use rustix::process::Signal;
+
+use crate::Case;
+use crate::load::Load;
+use crate::world::{World, hang, hang_parent, signal, until, whole};
+
+pub(crate) const CASES: &[Case] = &[
+    ("s38_an_upload_in_parts_outlives_a_volume_server", parts),
+    ("s39_a_model_is_loaded_while_a_volume_server_hangs", model),
+    ("s34_no_upload_fails_during_a_rolling_restart", rolling),
+    ("s29_a_filer_that_was_away_follows_a_new_policy", policy),
+];
+
+/// The least that S3 allows for a part, in bytes.
+const PART: usize = 5 << 20;
+
+/// Scenario: A SeaweedFS volume server hangs and another is killed between the parts of an upload: the object is whole, with the usual `ETag`.
+fn parts(world: &World) -> Result<()> {
+    let (client, volumes) = (world.plain()?, world.servers()?.volumes);
+    let part = |nth: u16| vec![u8::try_from(nth).unwrap_or_default(); PART];
+    let upload = async |key: &str, has_faults: bool| {
+        let (id, mut tags) = (client.begin_parts(key).await?, Vec::new());
+        for nth in 1..=3 {
+            let _hanging = (has_faults && nth == 2).then(|| hang(&volumes[..1]));
+            if has_faults && nth == 3 {
+                signal(&volumes[1], Signal::KILL)?;
+            }
+            tags.push(client.put_part(key, &id, nth, part(nth)).await?);
+        }
+        client.end_parts(key, &id, &tags).await?;
+        ensure!(
+            client.get(key).await? == [1, 2, 3].map(part).concat(),
+            "{key} has other content"
+        );
+        client
+            .ask(Method::HEAD, key)
+            .await?
+            .headers()
+            .get("etag")
+            .cloned()
+            .context("no ETag")
+    };
+    world.run(async {
+        ensure!(upload("parts/calm", false).await? == upload("parts/faults", true).await?);
+        Ok(())
+    })?;
+    whole(world)
+}
+
+/// Scenario: A model server loads the files of a model that the router has no copy of, while a SeaweedFS volume server hangs.
+fn model(world: &World) -> Result<()> {
+    let (client, volumes) = (world.plain()?, world.servers()?.volumes);
+    let files = || (0..12_u8).map(|nth| (format!("model/1/{nth}"), vec![nth; 100_000]));
+    world.run(async {
+        for (key, content) in files() {
+            client.put(&key, content).await?;
+        }
+        let _hanging = hang(&volumes[2..3]);
+        for (key, content) in files() {
+            ensure!(
+                client.head_bucket().await?.is_success() && client.ask(Method::HEAD, &key).await?.status().is_success()
+            );
+            ensure!(client.get(&key).await? == content, "{key} has other content");
+        }
+        Ok(())
+    })?;
+    whole(world)
+}
+
+/// Scenario: All SeaweedFS volume servers are restarted one after the other while applications write and read: no request fails.
+fn rolling(world: &World) -> Result<()> {
+    world.run(async {
+        let load = Load::start(&world.plain()?);
+        load.goes_on().await?;
+        for (nth, server) in world.servers()?.volumes.iter().enumerate() {
+            signal(server, Signal::KILL)?;
+            until("its return", async || {
+                let is_new = world.servers()?.volumes[nth]
+                    .pid
+                    .is_some_and(|pid| Some(pid) != server.pid);
+                Ok(is_new
+                    && reqwest::get(format!("http://{}/status", server.address)).await.is_ok()
+                    && world.volumes()?[0] == 4)
+            })
+            .await?;
+        }
+        load.goes_on().await?;
+        load.end().await
+    })?;
+    whole(world)
+}
+
+/// Scenario: A bucket gets a policy while one filer is down: what is written through that filer afterwards has those copies.
+fn policy(world: &World) -> Result<()> {
+    let away = &world.servers()?.filers[1];
+    let parent = hang_parent(away)?;
+    signal(away, Signal::KILL)?;
+    world.must(&["storage", "policy", "later", "--copies", "3", "--minimum", "3"])?;
+    drop(parent);
+    world.run(until("a write through that filer", async || {
+        let write = reqwest::Client::new().put(format!("http://{}/buckets/later/x", away.address));
+        Ok(write.body(vec![1; 9000]).send().await?.status().is_success())
+    }))?;
+    let said: serde_json::Value = serde_json::from_str(&world.must(&["--json", "storage", "policy"])?)?;
+    let copies = said[0]["copies_of_volumes"].as_array().context("no policy")?;
+    ensure!(!copies.is_empty() && copies.iter().all(|copies| *copies == 3), "{said}");
+    world.must(&["storage", "policy", "later", "--remove"])?;
+    // Three copies would not fit into what later tests leave.
+    world.run(async {
+        Ok(reqwest::Client::new()
+            .delete(format!("http://{}/buckets/later?recursive=true", away.address))
+            .send()
+            .await?
+            .error_for_status()?)
+    })?;
+    whole(world)
+}

@@ -1,0 +1,223 @@
+//! Something happens while a copy is made.
+
+use std::process::Stdio;
+
+use anyhow::Context as _;
+use quorate_model::seaweedfs::Step;
+use quorate_seaweedfs::Error;
+use rustix::process::{Pid, Signal, kill_process};
+
+use super::*;
+
+/// Objects of 1 MiB each: with `rate_mib: 1` a copy takes so many seconds.
+fn large(store: &Store, volume: u32, count: u64, at: &[usize]) -> Result<Vec<u64>> {
+    let objects: Vec<u64> = (10..10 + count).collect();
+    store.put(volume, &objects, 1 << 20, at)?;
+    Ok(objects)
+}
+
+/// Waits until a copy is under way; which server gets it.
+fn receiver(store: &Store, volume: u32) -> Result<usize> {
+    let mut found = None;
+    until("a copy under way", || {
+        found = store
+            .servers
+            .iter()
+            .position(|it| it.runs() && it.file(volume, "note").exists());
+        Ok(found.is_some())
+    })?;
+    found.context("no copy")
+}
+
+/// Scenario: A server has got a SeaweedFS volume since a copy to it was planned: it is not overwritten.
+#[test]
+fn s13_no_copy_goes_where_one_is() -> Result<()> {
+    let (store, volume, [a, b]) = with_a_volume()?;
+    store.put(volume, &[4], SMALL, &[b])?;
+    let [from, to] = [a, b].map(|nth| store.servers[nth].address.clone());
+    let (client, stale) = (
+        store.client(),
+        Step::Copy {
+            volume,
+            from,
+            to,
+            size: 0,
+        },
+    );
+    let mut lock = store.run(client.lock("test"))?;
+    let round = store.run(client.carry_out_all(vec![(stale, 0)], &store.topology()?, &mut lock));
+    ensure!(
+        matches!(round.ended[..], [(_, Err(Error::Present { .. }))]),
+        "{round:?}"
+    );
+    ensure!(store.has(volume, &[4], &[b])?);
+    Ok(())
+}
+
+/// Scenario: The source of a copy of a SeaweedFS volume dies half way: another copy is taken.
+#[test]
+fn s14_the_source_dies_during_a_copy() -> Result<()> {
+    let mut store = up(&Layout::of(&[1, 2, 3, 4, 5]))?;
+    let (volume, [a, b, c, d, e]) = store.volume("020")?;
+    let objects = large(&store, volume, 4, &[a, b, c])?;
+    // The largest copy is the source.
+    store.put(volume, &objects[..1], 1 << 20 | 1, &[b])?;
+    store.kill(a)?;
+    says(&store, "check", &format!("from {}", store.servers[b].address))?;
+    store.supervise(&json!({"grace_s": 0, "rate_mib": 1}))?;
+    receiver(&store, volume)?;
+    store.kill(b)?;
+    store.settles(volume, &[c, d, e])?;
+    ensure!(store.has(volume, &objects, &[c, d, e])?);
+    Ok(())
+}
+
+/// Scenario: The server that gets a copy of a SeaweedFS volume dies half way: another one gets it, and the half is never used.
+#[test]
+fn s15_the_destination_dies_during_a_copy() -> Result<()> {
+    let (mut store, volume, [a, b, c, d]) = with_a_volume()?;
+    let objects = large(&store, volume, 4, &[a, b])?;
+    store.supervise(&json!({"grace_s": 0, "rate_mib": 1}))?;
+    store.kill(a)?;
+    let first = receiver(&store, volume)?;
+    store.kill(first)?;
+    let other = if first == c { d } else { c };
+    store.settles(volume, &[b, other])?;
+    store.start(first)?;
+    ensure!(!store.holders(volume)?.contains(&first) && store.has(volume, &objects, &[b, other])?);
+    Ok(())
+}
+
+/// The server goes on with the copy. A second one would write the same files.
+///
+/// Scenario: The leading supervisor dies while a SeaweedFS volume is copied: its successor lets that copy end.
+#[test]
+fn s16_the_leading_supervisor_dies_during_a_copy() -> Result<()> {
+    let (mut store, volume, [a, b, c]) = with_a_volume()?;
+    let objects = large(&store, volume, 20, &[a, b])?;
+    store.supervise(&json!({"grace_s": 0, "rate_mib": 1}))?;
+    let (leader, _) = store.group()?.status()?;
+    store.kill(a)?;
+    receiver(&store, volume)?;
+    let begun = store.servers[c].file(volume, "note").metadata()?.modified()?;
+    store.group()?.signal(leader, Signal::KILL)?;
+    let mut notes = std::collections::BTreeSet::from([begun]);
+    until("the copy", || {
+        notes.extend(
+            store.servers[c]
+                .file(volume, "note")
+                .metadata()
+                .and_then(|it| it.modified()),
+        );
+        Ok(store.holders(volume)?.contains(&c))
+    })?;
+    ensure!(notes.len() == 1, "a second copy was begun beside the first");
+    store.settles(volume, &[b, c])?;
+    ensure!(store.has(volume, &objects, &[c])?);
+    Ok(())
+}
+
+/// Scenario: The leading supervisor has lost the other two: it copies no SeaweedFS volume until they are back.
+#[test]
+fn s17_a_supervisor_without_a_quorum_does_nothing() -> Result<()> {
+    let (mut store, volume, [a, b, c]) = with_a_volume()?;
+    store.supervise(&json!({"grace_s": 0}))?;
+    let (leader, _) = store.group()?.status()?;
+    let others = [1, 2].map(|nth| (leader + nth) % 3);
+    others
+        .iter()
+        .try_for_each(|nth| store.group()?.signal(*nth, Signal::STOP))?;
+    store.kill(a)?;
+    stays("one copy", WATCHED, || Ok(store.holders(volume)? == [b]))?;
+    others
+        .iter()
+        .try_for_each(|nth| store.group()?.signal(*nth, Signal::CONT))?;
+    store.settles(volume, &[b, c])
+}
+
+/// Scenario: SeaweedFS's leading master dies while a volume is copied, and the lock with it: the repair ends under the next one.
+#[test]
+fn s18_the_leading_master_dies_during_a_copy() -> Result<()> {
+    let mut store = up(&Layout {
+        masters: 3,
+        ..Layout::of(&[1, 2, 3])
+    })?;
+    let (volume, [a, b, c]) = store.volume("010")?;
+    let objects = large(&store, volume, 6, &[a, b])?;
+    store.supervise(&json!({"grace_s": 0, "rate_mib": 1}))?;
+    let leader = store.ask("/cluster/status")?["Leader"].clone();
+    store.kill(a)?;
+    receiver(&store, volume)?;
+    store
+        .masters
+        .iter_mut()
+        .find(|it| leader == it.both())
+        .context("no leader")?
+        .kill();
+    store.settles(volume, &[b, c])?;
+    ensure!(store.has(volume, &objects, &[c])?);
+    // The next leader hears of one server after the other, and none of that may have been taken for a surplus or a loss.
+    ensure!(store.steps()?.iter().all(|step| !step.contains("out of use")));
+    Ok(())
+}
+
+/// Scenario: Somebody holds the lock of `weed shell`: repairs wait and say so, and servers that hang are fenced all the same.
+#[test]
+fn s19_repairs_wait_for_the_lock_and_fences_do_not() -> Result<()> {
+    let (mut store, volume, [a, b, c, d]) = with_a_volume()?;
+    store.supervise(&json!({"grace_s": 0}))?;
+    let mut lock = store.run(store.client().lock("somebody"))?;
+    store.servers[a].signal(Signal::STOP)?;
+    until("the lock to be named", || {
+        store.run(lock.renew())?;
+        Ok(store.group()?.says("explain")?.contains("already locked by somebody"))
+    })?;
+    ensure!(!store.is_writable(volume)? && no_steps(&store)?);
+    store.kill(a)?;
+    store.run(lock.release());
+    until("a copy", || {
+        Ok(store.holders(volume)?.iter().any(|nth| [c, d].contains(nth)))
+    })?;
+    ensure!(store.has(volume, &FIRST, &[b])?);
+    Ok(())
+}
+
+/// Scenario: A repair of SeaweedFS stands still until its lock is somebody else's: when it goes on, it puts nothing aside.
+#[test]
+fn s20_a_repair_that_has_lost_its_lock_stops() -> Result<()> {
+    let (mut store, volume, [a, b, c]) = with_a_volume()?;
+    store.kill(a)?;
+    store.storage("repair")?;
+    // Each copy lacks three of these, whichever goes.
+    for (first, at) in [(10, b), (20, c)] {
+        store.put(volume, &[first, first + 1, first + 2], 1 << 20, &[at])?;
+    }
+    store.start(a)?;
+    let mut repair = store
+        .command("storage repair --rate 1")
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped())
+        .spawn()?;
+    let (pid, client) = (Pid::from_child(&repair), store.client());
+    let mut taken = None;
+    let paused = until("the first object", || {
+        Ok(store.has(volume, &[10], &[c])? || store.has(volume, &[20], &[b])?)
+    })
+    .and_then(|()| Ok(kill_process(pid, Signal::STOP)?))
+    .and_then(|()| {
+        until("the lock", || {
+            Ok(taken.insert(store.run(client.lock("somebody"))).is_ok())
+        })
+    });
+    if paused.is_err() {
+        repair.kill()?;
+    }
+    kill_process(pid, Signal::CONT)?;
+    let said = String::from_utf8(repair.wait_with_output()?.stderr)?;
+    paused?;
+    ensure!(
+        said.contains("lock cannot be had") && store.holders(volume)?.len() == 3,
+        "{said}"
+    );
+    Ok(())
+}

@@ -1,0 +1,321 @@
+//! Copies that are torn, corrupt or read-only.
+
+use std::fs;
+use std::os::unix::fs::FileExt as _;
+
+use super::*;
+
+/// What a death during a write leaves of a data file.
+type Tear = fn(&mut Vec<u8>);
+
+/// The process died between data and index.
+const LONGER: Tear = |data| data.extend([7; 4096]);
+/// The power went, and the index had reached the disk but the data had not.
+const SHORTER: Tear = |data| data.truncate(data.len() - 4096);
+const ZEROS: Tear = |data| data.iter_mut().rev().take(2 * SMALL).for_each(|byte| *byte = 0);
+/// No death: a bit of the first object.
+const FLIP: Tear = |data| data[SMALL / 2] ^= 1;
+
+/// Changes a data file while its server is down.
+fn change(store: &mut Store, volume: u32, at: usize, how: Tear) -> Result<Vec<u8>> {
+    store.kill(at)?;
+    let file = store.servers[at].file(volume, "dat");
+    let mut data = fs::read(&file)?;
+    how(&mut data);
+    fs::write(file, &data)?;
+    store.start(at)?;
+    Ok(data)
+}
+
+/// It was read-only for ever, and counted as complete.
+///
+/// Scenario: A SeaweedFS volume server dies during a write, and takes no writes for that volume after its start: the copy is replaced.
+#[test]
+fn a_torn_copy_is_replaced() -> Result<()> {
+    let (mut store, volume, [mut a, mut b, mut c]) = with_a_volume()?;
+    for tear in [LONGER, SHORTER] {
+        let torn = change(&mut store, volume, a, tear)?;
+        says(&store, "check", "volumes.torn")?;
+        store.storage("repair")?;
+        store.settles(volume, &[b, c])?;
+        ensure!(store.has(volume, &FIRST, &[b, c])?);
+        ensure!(
+            fs::read(store.servers[a].file(volume, "dat"))? == torn,
+            "the torn copy was changed"
+        );
+        (a, b, c) = (b, c, a);
+    }
+    change(&mut store, volume, a, ZEROS)?;
+    store.supervise(&json!({"grace_s": 0}))?;
+    store.settles(volume, &[b, c])?;
+    ensure!(store.has(volume, &FIRST, &[b, c])?);
+    Ok(())
+}
+
+/// What the returned copy alone had was written to the torn one, which refused it again and again.
+///
+/// Scenario: Of too many copies of a SeaweedFS volume one is torn and lacks an object: that one goes.
+#[test]
+fn of_too_many_copies_the_torn_one_goes() -> Result<()> {
+    let (mut store, volume, [a, b, c]) = with_a_volume()?;
+    store.put(volume, &[7], SMALL, &[a])?;
+    store.kill(a)?;
+    store.storage("repair")?;
+    store.put(volume, &[8, 9], SMALL, &[b, c])?;
+    change(&mut store, volume, b, LONGER)?;
+    store.start(a)?;
+    store.storage("repair")?;
+    store.settles(volume, &[a, c])?;
+    ensure!(store.has(volume, &[1, 2, 3, 7, 8, 9], &[a, c])?);
+    Ok(())
+}
+
+/// Scenario: A copy of a SeaweedFS volume is torn, and there is no further server: it is made anew in its place.
+#[test]
+fn a_torn_copy_is_made_anew_where_no_other_server_is() -> Result<()> {
+    let (mut store, volume, [a, b]) = with_a_volume()?;
+    store.put(volume, &[7], SMALL, &[a])?;
+    change(&mut store, volume, a, LONGER)?;
+    store.storage("repair")?;
+    store.settles(volume, &[a, b])?;
+    ensure!(store.has(volume, &[1, 2, 3, 7], &[a, b])?);
+    Ok(())
+}
+
+/// Scenario: All copies of a SeaweedFS volume are torn: nothing is changed, and the advice works.
+#[test]
+fn without_a_sound_copy_a_person_decides() -> Result<()> {
+    let (mut store, volume, [a, b, _]) = with_a_volume()?;
+    change(&mut store, volume, a, LONGER)?;
+    change(&mut store, volume, b, LONGER)?;
+    let said = store.storage("repair")?;
+    ensure!(store.holders(volume)?.len() == 2 && store.has(volume, &FIRST, &[a, b])?);
+    let commands: Vec<&str> = said.split('`').filter(|part| part.starts_with("volume.")).collect();
+    let [mark, vacuum] = commands[..] else {
+        anyhow::bail!("{said}")
+    };
+    for nth in [a, b] {
+        store.shell(&mark.replace("ADDRESS", &store.servers[nth].both()))?;
+    }
+    store.shell(vacuum)?;
+    store.settles(volume, &[a, b])?;
+    store.put(volume, &[4], SMALL, &[a, b])?;
+    ensure!(store.has(volume, &[1, 2, 3, 4], &[a, b])?);
+    Ok(())
+}
+
+/// Scenario: A bit flips in a copy of a SeaweedFS volume: it is found, that copy is not copied, and the object is restored.
+#[test]
+fn s40_a_flipped_bit_is_found_and_mended() -> Result<()> {
+    let mut store = up(&Layout::of(&[1, 2, 3, 4]))?;
+    let (volume, [a, b, c, d]) = store.volume("020")?;
+    store.put(volume, &FIRST, SMALL, &[a, b, c])?;
+    // The largest copy would be the source.
+    store.put(volume, &[3], 2 * SMALL, &[a])?;
+    change(&mut store, volume, a, FLIP)?;
+    store.kill(c)?;
+    let said = store.storage("check --scrub")?;
+    let copy = format!("copy volume {volume} from {}", store.servers[b].address);
+    ensure!(
+        said.contains("1 objects do not match") && said.contains(&copy),
+        "{said}"
+    );
+    store.supervise(&json!({"grace_s": 3600}))?;
+    until("the object", || store.has(volume, &FIRST, &[a]))?;
+    until("no trouble", || {
+        Ok(store.status()?.troubles.iter().all(|it| it.code != "volumes.corrupt"))
+    })?;
+    ensure!(!store.holders(volume)?.contains(&d));
+    Ok(())
+}
+
+/// Flips bits in the index entries of the first two objects while the server is down: one gets another number, and one a size below zero.
+fn flip_index(store: &mut Store, volume: u32, at: usize) -> Result<()> {
+    store.kill(at)?;
+    let file = store.servers[at].file(volume, "idx");
+    let mut index = fs::read(&file)?;
+    (index[6], index[28]) = (index[6] ^ 0x40, index[28] ^ 0x80);
+    fs::write(file, index)?;
+    store.start(at)?;
+    ensure!(!store.has(volume, &[1], &[at])? && !store.has(volume, &[2], &[at])?);
+    Ok(())
+}
+
+/// Scenario: Bits flip in the index of a SeaweedFS volume: a scrub finds the objects that can no longer be read there.
+#[test]
+fn s40_a_flipped_index_is_found_and_mended() -> Result<()> {
+    let (mut store, volume, [a, b]) = with_a_volume()?;
+    flip_index(&mut store, volume, a)?;
+    let said = store.storage("repair --scrub")?;
+    ensure!(
+        said.contains("restore 2 objects") && store.has(volume, &FIRST, &[a, b])?,
+        "{said}"
+    );
+    let said = store.storage("check --scrub")?;
+    ensure!(!said.contains("(volumes."), "{said}");
+    Ok(())
+}
+
+/// The two damaged copies agreed, so the sound one was put aside, and its objects could be read nowhere.
+///
+/// Scenario: A copy of a SeaweedFS volume with a damaged index is copied before anybody knows, and then the sound one comes back.
+#[test]
+fn s40_two_damaged_copies_do_not_outvote_a_sound_one() -> Result<()> {
+    let (mut store, volume, [a, b, _]) = with_a_volume()?;
+    flip_index(&mut store, volume, a)?;
+    store.kill(b)?;
+    store.storage("repair")?;
+    store.start(b)?;
+    let said = store.storage("repair")?;
+    let holders = store.holders(volume)?;
+    ensure!(holders.len() == 2 && store.has(volume, &FIRST, &holders)?, "{said}");
+    Ok(())
+}
+
+/// The advice was to upload the object again.
+///
+/// Scenario: An object is corrupt in both copies of a SeaweedFS volume, and sound in one that was put aside: it is restored from there.
+#[test]
+fn s40_a_copy_that_was_put_aside_restores_what_is_corrupt_in_all_others() -> Result<()> {
+    let (mut store, volume, [a, b, c]) = with_a_volume()?;
+    change(&mut store, volume, a, FLIP)?;
+    store.kill(b)?;
+    store.storage("repair")?;
+    store.put(volume, &[4], SMALL, &[a, c])?;
+    store.start(b)?;
+    store.storage("repair")?;
+    store.settles(volume, &[a, c])?;
+    ensure!(!store.has(volume, &[1], &[a])? && !store.has(volume, &[1], &[c])?);
+    store.storage("repair --scrub")?;
+    store.settles(volume, &[a, c])?;
+    ensure!(store.has(volume, &[1, 2, 3, 4], &[a, c])?);
+    Ok(())
+}
+
+/// Flips a bit in a file of a server that runs.
+fn flip(store: &Store, volume: u32, at: usize, (extension, byte): (&str, usize)) -> Result<()> {
+    let path = store.servers[at].file(volume, extension);
+    let flipped = fs::read(&path)?[byte] ^ 0x40;
+    Ok(fs::File::options()
+        .write(true)
+        .open(path)?
+        .write_all_at(&[flipped], byte as u64)?)
+}
+
+/// The first object's content, and its number in the index.
+const CONTENT: (&str, usize) = ("dat", SMALL / 2);
+const NUMBER: (&str, usize) = ("idx", 5);
+
+/// A volume at `a` and `c`. `b` has put a copy aside that lacks object 4.
+fn with_a_copy_aside() -> Result<(Store, u32, [usize; 3])> {
+    let (mut store, volume, [a, b, c]) = with_a_volume()?;
+    store.kill(b)?;
+    store.storage("repair")?;
+    store.put(volume, &[4], SMALL, &[a, c])?;
+    store.start(b)?;
+    store.storage("repair")?;
+    store.settles(volume, &[a, c])?;
+    Ok((store, volume, [a, b, c]))
+}
+
+/// The files were deleted before the new copy began: a damaged source, or one that died meanwhile, took the objects along.
+///
+/// Scenario: The next copy of a SeaweedFS volume goes to a server that has put one aside: that one is completed, and mends its damaged source.
+#[test]
+fn s40_a_copy_that_was_put_aside_is_used_again() -> Result<()> {
+    let (mut store, volume, [a, b, c]) = with_a_copy_aside()?;
+    let aside = fs::read(store.servers[b].file(volume, "dat"))?;
+    flip(&store, volume, a, CONTENT)?;
+    store.kill(c)?;
+    store.storage("repair")?;
+    store.settles(volume, &[a, b])?;
+    ensure!(
+        fs::read(store.servers[b].file(volume, "dat"))?.starts_with(&aside),
+        "it was overwritten"
+    );
+    ensure!(store.has(volume, &[1, 2, 3, 4], &[b])?);
+    store.storage("repair --scrub")?;
+    ensure!(store.has(volume, &[1, 2, 3, 4], &[a])?);
+    Ok(())
+}
+
+/// Scenario: A torn copy of a SeaweedFS volume was put aside, and has the last sound form of an object: that is saved before it is overwritten.
+#[test]
+fn s40_a_new_copy_does_not_overwrite_the_last_sound_object() -> Result<()> {
+    let (mut store, volume, [a, b, c]) = with_a_copy_aside()?;
+    let file = store.servers[b].file(volume, "dat");
+    let mut data = fs::read(&file)?;
+    LONGER(&mut data);
+    fs::write(file, data)?;
+    flip(&store, volume, a, CONTENT)?;
+    store.kill(c)?;
+    let said = store.storage("repair")?;
+    store.settles(volume, &[a, b])?;
+    ensure!(store.has(volume, &[1, 2, 3, 4], &[a, b])?, "{said}");
+    Ok(())
+}
+
+/// No scrub found it, and each repair failed on the object that the index had made up.
+///
+/// Scenario: A bit flips in the index of a SeaweedFS volume server that runs: it is mended before the server's next start, and holds up no repair.
+#[test]
+fn s40_an_index_that_flips_under_a_running_server_is_mended() -> Result<()> {
+    let (mut store, volume, [a, b, c]) = with_a_volume()?;
+    flip(&store, volume, a, NUMBER)?;
+    says(&store, "check --scrub", "1 objects do not match")?;
+    store.kill(b)?;
+    store.storage("repair")?;
+    store.start(b)?;
+    let said = store.storage("repair --scrub")?;
+    let holders = store.holders(volume)?;
+    ensure!(holders.len() == 2, "{said}");
+    for nth in [a, b, c].into_iter().filter(|nth| holders.contains(nth)) {
+        store.kill(nth)?;
+        store.start(nth)?;
+    }
+    ensure!(store.has(volume, &FIRST, &holders)?, "{said}");
+    Ok(())
+}
+
+/// Scenario: A SeaweedFS volume server has too little free space, and all its volumes turn read-only: they still count as copies.
+#[test]
+fn s24_copies_on_a_full_disk_still_count() -> Result<()> {
+    let (mut store, volume, [a, _, _]) = with_a_volume()?;
+    store.kill(a)?;
+    store.servers[a].arguments.push("-minFreeSpace=100".to_owned());
+    store.start(a)?;
+    until("a read-only copy", || {
+        Ok(store.topology()?.copies(volume).any(|(_, _, copy)| copy.read_only))
+    })?;
+    let said = store.storage("repair")?;
+    ensure!(
+        said.contains("1 of 1 volumes have all") && !said.contains("done"),
+        "{said}"
+    );
+    ensure!(store.has(volume, &FIRST, &[a])?);
+    Ok(())
+}
+
+/// Scenario: An operator has marked a copy of a SeaweedFS volume read-only: it stays so, and is not written to.
+#[test]
+fn s25_a_copy_that_an_operator_has_marked_is_left_alone() -> Result<()> {
+    let (mut store, volume, [a, b, c]) = with_a_volume()?;
+    store.kill(b)?;
+    store.storage("repair")?;
+    store.shell(&format!(
+        "volume.mark -readonly -volumeId {volume} -node {}",
+        store.servers[a].both()
+    ))?;
+    let marked = change(&mut store, volume, a, |_| {})?;
+    store.start(b)?;
+    store.storage("repair")?;
+    let holders = store.holders(volume)?;
+    ensure!(holders.len() == 2 && holders.contains(&a), "{holders:?}");
+    store.put(volume, &[4], SMALL, &[if holders.contains(&b) { b } else { c }])?;
+    until("the advice", || {
+        let said = store.command("storage repair").output()?.stderr;
+        Ok(String::from_utf8(said)?.contains("lacks objects and is read-only"))
+    })?;
+    ensure!(!store.is_writable(volume)? && fs::read(store.servers[a].file(volume, "dat"))? == marked);
+    Ok(())
+}

@@ -1,0 +1,91 @@
+//! What the masters forget, what they do by themselves, and who may call them.
+
+use std::fs;
+
+use quorate_chaos::seaweedfs::Server;
+
+use super::*;
+
+/// Scenario: SeaweedFS's master starts without its state while the servers of the last volume are away: new volumes get other ids.
+#[test]
+fn s31_a_master_that_has_forgotten_its_ids_skips_them() -> Result<()> {
+    let (mut store, volume, [a, b, _, _]) = with_a_volume()?;
+    store.supervise(&json!({"grace_s": 3600}))?;
+    store.masters[0].kill();
+    [a, b].into_iter().for_each(|nth| store.servers[nth].kill());
+    fs::remove_dir_all(&store.masters[0].dir)?;
+    fs::create_dir(&store.masters[0].dir)?;
+    store.masters[0].start()?;
+    store.heard()?;
+    until("the ids to be skipped", || {
+        Ok(!store.group()?.logged("new volumes get ids above")?.is_empty())
+    })?;
+    until("the placeholder to go", || Ok(store.topology()?.volumes().is_empty()))?;
+    let (next, _) = store.volume::<4>("010")?;
+    ensure!(next > volume, "{next} was given out again");
+    Ok(())
+}
+
+/// The lab and the manifests rely on `-resumeState`.
+///
+/// Scenario: All three masters of SeaweedFS start anew before any volume server: they still know their volume ids.
+#[test]
+fn s31_masters_that_resume_their_state_keep_their_ids() -> Result<()> {
+    let mut store = up(&Layout {
+        masters: 3,
+        ..Layout::of(&[1, 2])
+    })?;
+    let (volume, _) = store.volume::<2>("010")?;
+    store
+        .servers
+        .iter_mut()
+        .chain(&mut store.masters)
+        .for_each(Server::kill);
+    store.masters.iter_mut().try_for_each(Server::start)?;
+    says(&store, "check", "masters.new")?;
+    until("the highest id", || {
+        Ok(store.run(store.client().highest_id())? == volume)
+    })
+}
+
+/// Scenario: SeaweedFS's masters have maintenance scripts that repair and balance too: they are named.
+#[test]
+fn competing_scripts_are_found() -> Result<()> {
+    let mut store = up(&Layout::of(&[1]))?;
+    let scripts =
+        "lock\n ec.encode -fullPercent=95\n volume.deleteEmpty -quietFor=24h\n volume.fix.replication -apply\n unlock";
+    fs::write(
+        store.masters[0].dir.join("master.toml"),
+        format!("[master.maintenance]\nscripts = \"\"\"{scripts}\"\"\"\n"),
+    )?;
+    ensure!(!store.storage("check")?.contains("masters.scripts"));
+    store.masters[0].kill();
+    store.masters[0].start()?;
+    says(&store, "check", ": ec.encode, volume.fix.replication (masters.scripts)")
+}
+
+/// Scenario: SeaweedFS's servers have mutual TLS: supervisors repair, and neither a router's certificate nor none gets in.
+#[test]
+fn only_supervisors_and_servers_may_call_with_tls() -> Result<()> {
+    let mut store = up(&Layout {
+        tls: true,
+        filer: true,
+        ..Layout::of(&[1, 2, 3])
+    })?;
+    let (volume, [a, b, c]) = store.volume("010")?;
+    store.put(volume, &FIRST, SMALL, &[a, b])?;
+    let topology = store.topology()?;
+    for stranger in [None, store.certificate("r1")].map(|tls| store.client_with(tls)) {
+        ensure!(store.run(stranger.look()).is_err(), "a master has answered");
+        ensure!(
+            store.run(stranger.disks(&topology)).is_empty(),
+            "a volume server has answered"
+        );
+    }
+    ensure!(store.storage("policy")?.contains("no bucket has a policy"));
+    store.supervise(&json!({"grace_s": 0}))?;
+    store.kill(a)?;
+    store.settles(volume, &[b, c])?;
+    ensure!(store.has(volume, &FIRST, &[c])?);
+    Ok(())
+}

@@ -1,0 +1,172 @@
+//! Buckets and folders with a policy, through a filer.
+
+use anyhow::Context as _;
+use quorate_chaos::seaweedfs::content;
+use reqwest::Method;
+
+use super::*;
+
+fn with_policy(racks: &[u8], policy: &str) -> Result<Store> {
+    let mut store = up(&Layout {
+        filer: true,
+        ..Layout::of(racks)
+    })?;
+    store.storage(&format!("policy data {policy}"))?;
+    store.supervise(&json!({"grace_s": 3600}))?;
+    written(&store, 1)?;
+    Ok(store)
+}
+
+fn file(store: &Store, method: Method, path: &str, body: Vec<u8>) -> Result<Vec<u8>> {
+    let filer = &store.filer.as_ref().context("no filer")?.address;
+    let (status, said) = store.request(method, &format!("{filer}/{path}"), body)?;
+    ensure!(status.is_success(), "{status} {}", String::from_utf8_lossy(&said));
+    Ok(said)
+}
+
+fn written(store: &Store, object: u64) -> Result<()> {
+    until("a write", || {
+        file(
+            store,
+            Method::PUT,
+            &format!("buckets/data/{object}"),
+            content(object, SMALL),
+        )
+        .map(|_| true)
+    })
+}
+
+fn is_read(store: &Store, object: u64) -> Result<bool> {
+    Ok(file(store, Method::GET, &format!("buckets/data/{object}"), Vec::new())? == content(object, SMALL))
+}
+
+/// Waits until new data gets this replication.
+fn rule(store: &Store, replication: &str) -> Result<()> {
+    says(store, "policy", &format!(" {replication} "))
+}
+
+/// The volumes of a collection that the masters list now.
+fn volumes(store: &Store, collection: &str) -> Result<Vec<u32>> {
+    let topology = store.topology()?;
+    let is_own = |id: &u32| topology.volume(*id).is_some_and(|it| it.collection == collection);
+    Ok(topology.volumes().into_iter().filter(is_own).collect())
+}
+
+/// Waits until each of these has two copies. They are named beforehand: a volume is not listed while its replication is changed.
+fn have_two_copies(store: &Store, volumes: &[u32]) -> Result<()> {
+    ensure!(!volumes.is_empty());
+    until("two copies of everything", || {
+        let topology = store.topology()?;
+        Ok(volumes.iter().all(|id| topology.copies(*id).count() == 2))
+    })
+}
+
+/// Fewer servers are left than the minimum: objects are read, the rule is not lowered, and no place is given out.
+fn is_shut(store: &Store, replication: &str) -> Result<()> {
+    store.told("bucket.unwritable")?;
+    rule(store, replication)?;
+    until("the object", || is_read(store, 1))?;
+    for id in volumes(store, "data")? {
+        ensure!(!store.is_writable(id)?, "volume {id} takes writes");
+    }
+    Ok(())
+}
+
+/// Scenario: A bucket must have three copies, and one of three SeaweedFS volume servers dies: it is read, not written, and that is said.
+#[test]
+fn s04_a_bucket_that_needs_all_copies_takes_no_writes() -> Result<()> {
+    let mut store = with_policy(&[1, 2, 3], "--copies 3 --minimum 3")?;
+    store.kill(0)?;
+    is_shut(&store, "020")?;
+    store.start(0)?;
+    written(&store, 2)
+}
+
+/// Scenario: Two of three SeaweedFS volume servers die, and a bucket may go on with one copy: what is written gets the second one later.
+#[test]
+fn s05_data_that_was_written_with_one_copy_is_completed() -> Result<()> {
+    let mut store = with_policy(&[1, 2, 3], "--copies 2 --minimum 1")?;
+    [0, 1].into_iter().try_for_each(|nth| store.kill(nth))?;
+    rule(&store, "000")?;
+    written(&store, 2)?;
+    let mut all = volumes(&store, "data")?;
+    [0, 1].into_iter().try_for_each(|nth| store.start(nth))?;
+    all.extend(volumes(&store, "data")?);
+    rule(&store, "010")?;
+    have_two_copies(&store, &all)?;
+    store.kill(2)?;
+    until("the object from its second copy", || is_read(&store, 2))
+}
+
+/// Scenario: Two of three SeaweedFS volume servers die, and a bucket needs two copies: it is read, and not written.
+#[test]
+fn s06_below_the_minimum_nothing_is_written() -> Result<()> {
+    let mut store = with_policy(&[1, 2, 3], "--copies 3 --minimum 2")?;
+    [0, 1].into_iter().try_for_each(|nth| store.kill(nth))?;
+    is_shut(&store, "010")
+}
+
+/// Scenario: One of two racks is lost while somebody edits the filers' rules: a bucket goes on within the other rack, and that rule stays.
+#[test]
+fn s27_s33_a_rack_is_lost_and_rules_of_others_stay() -> Result<()> {
+    let mut store = with_policy(&[1, 1, 2], "--copies 2 --minimum 2")?;
+    store.kill(2)?;
+    rule(&store, "001")?;
+    store.shell("fs.configure -locationPrefix /tmp/ -ttl 1d -apply\nfs.configure -locationPrefix /buckets/data/ -replication 020 -apply")?;
+    rule(&store, "001")?;
+    written(&store, 2)?;
+    store.start(2)?;
+    rule(&store, "010")?;
+    let rules = store.shell("fs.configure")?;
+    ensure!(rules.contains("/tmp/") && rules.contains("1d"), "{rules}");
+    Ok(())
+}
+
+/// Scenario: A bucket has a grace period of its own: its SeaweedFS volumes are copied while the others still wait.
+#[test]
+fn a_policy_has_its_own_grace_period() -> Result<()> {
+    let mut store = with_policy(&[1, 2, 3], "--copies 2 --grace 0 --rate 50")?;
+    let (other, [a, b, _]) = store.volume("010")?;
+    store.ask(&format!(
+        "/vol/grow?count=1&collection=data&dataCenter=DefaultDataCenter&rack=r{}&dataNode={}",
+        a + 1,
+        store.servers[a].address
+    ))?;
+    let all = volumes(&store, "data")?;
+    store.kill(a)?;
+    have_two_copies(&store, &all)?;
+    ensure!(store.holders(other)? == [b]);
+    Ok(())
+}
+
+/// Scenario: A folder of the filers outside the buckets has a policy: it goes on with one copy, is completed later, and no other folder follows.
+#[test]
+fn a_folder_has_a_policy_of_its_own() -> Result<()> {
+    let mut store = with_policy(&[1, 2], "--copies 2 --minimum 2")?;
+    store.shell("fs.configure -locationPrefix /taken/ -collection theirs -apply")?;
+    for (path, why) in [("/buckets/data/a", "uploads in parts"), ("/taken", "`theirs`")] {
+        let refused = store.command(&format!("storage policy {path} --copies 2")).output()?;
+        let said = String::from_utf8(refused.stderr)?;
+        ensure!(refused.status.code() == Some(2) && said.contains(why), "{said}");
+    }
+    ensure!(
+        store
+            .storage("policy /logs/a_b --copies 2 --minimum 1")?
+            .contains("/logs/a_b/")
+    );
+    store.kill(0)?;
+    rule(&store, "000")?;
+    until("a write", || {
+        file(&store, Method::PUT, "logs/a_b/2", content(2, SMALL)).map(|_| true)
+    })?;
+    is_shut(&store, "010")?;
+    let own = volumes(&store, "_logs_a=b")?;
+    store.start(0)?;
+    have_two_copies(&store, &own)?;
+    store.storage("policy /logs/a_b/ --remove")?;
+    ensure!(!store.shell("fs.configure")?.contains("logs"));
+    store.kill(1)?;
+    until("the file from its second copy", || {
+        Ok(file(&store, Method::GET, "logs/a_b/2", Vec::new())? == content(2, SMALL))
+    })
+}
