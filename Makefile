@@ -24,8 +24,9 @@ SEED ?=
 ONLY ?=
 SUITES ?=
 FROM ?=
+MINUTES ?= 120
 
-.PHONY: help setup demo check debian13 test test-upgrade test-valkey test-kubernetes soak bundle verify bench bench-router bench-redis bench-s3 chaos compat fix clean
+.PHONY: help setup demo check debian13 test test-upgrade test-valkey test-kubernetes soak bundle verify bench bench-router bench-redis bench-s3 chaos compat compat-redis fuzz fix clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -60,7 +61,7 @@ test-valkey: ## The Redis tests on Valkey 9.1 (ONLY=s55)
 	@scripts/setup.sh --dev
 	@scripts/setup.sh --valkey
 	@$(CARGO) build --locked $(AS_TESTED)
-	@PATH="$(HOME)/.cache/quorate-valkey/bin:$$PATH" $(CARGO) test --locked --workspace --test redis -- $(ONLY)
+	@PATH="$(HOME)/.cache/quorate-valkey/bin:$$PATH" $(CARGO) test --locked --workspace --no-fail-fast --test redis --test healing -- $(ONLY)
 
 verify: ## The same checks without the set-up; changes nothing (ARGS="--skip-tests", "--only fmt", "--json")
 	@$(CARGO) xtask verify $(ARGS)
@@ -69,8 +70,9 @@ test-kubernetes: ## Install the bundle on a real three-node Kubernetes on this m
 	@CARGO="$(CARGO)" chaos-tests/kubernetes/test.sh $(SUITES)
 
 soak: ## Whatever is too long for CI, for some hours; the dated results go into docs/scenarios.md
-	@OUTAGE_S=4000 $(MAKE) --keep-going test-kubernetes test-upgrade test-valkey debian13 compat chaos SUITES="tier engines gitops" ROUNDS=$(ROUNDS) SEED=$(or $(SEED),$$RANDOM); \
-		status=$$?; $(CARGO) xtask scenarios; exit $$status
+	@OUTAGE_S=4000 $(MAKE) --keep-going test-kubernetes test-upgrade test-valkey debian13 compat compat-redis chaos fuzz SUITES="tier engines gitops" ROUNDS=$(ROUNDS) SEED=$(or $(SEED),$$RANDOM); \
+		status=$$?; $(MAKE) bench-redis ARGS="--only stalls" || status=$$?; \
+		$(MAKE) bench-s3 ARGS="--only elections" || status=$$?; $(CARGO) xtask scenarios; exit $$status
 
 bench: setup ## Measure write gaps and overheads on real servers; table, and JSON in target/bench (ARGS=...)
 	@$(CARGO) build --locked --release --package quorate
@@ -104,6 +106,14 @@ compat: ## Run a choice of MariaDB's own regression tests directly and through t
 	@$(CARGO) build --locked $(AS_TESTED) --bin compat
 	@"$(CARGO_TARGET_DIR)/debug/compat" \
 		$(if $(ONLY),--only $(ONLY)) $(if $(FROM),--from $(FROM)) $(ARGS)
+
+compat-redis: ## Run Redis's own test suite directly and through the router; what differs needs a reason (ONLY=unit/multi,unit/scan)
+	@scripts/setup.sh --compat-redis
+	@$(CARGO) build --locked $(AS_TESTED) --bin compat-redis
+	@"$(CARGO_TARGET_DIR)/debug/compat-redis" $(if $(ONLY),--only $(ONLY)) $(ARGS)
+
+fuzz: ## Feed the Redis parsers generated input for two hours (MINUTES=5 SEED=7)
+	@FUZZ_S=$$((60 * $(MINUTES))) PROPTEST_RNG_SEED=$(or $(SEED),$$RANDOM$$RANDOM) $(CARGO) xtask verify --only fuzz
 
 bundle: setup ## Write everything that a site without internet access needs as one archive: program, Debian package, image, scripts, guides
 	@$(CARGO) xtask bundle $(ARGS)

@@ -7,12 +7,19 @@ use super::find::Scenario;
 use super::results::Results;
 
 /// Where scenarios are shown, by the folder of their tests; the last one takes what is left.
-const SECTIONS: [(&str, &str); 7] = [
+const SECTIONS: [(&str, &str); 11] = [
     ("The whole tier", "chaos-tests/tests/lab"),
     ("One node: a server under its agent", "src/agent"),
     ("One server: MariaDB", "adapters/mariadb"),
     ("The supervisors", "raft"),
     ("Applications, through the router", "chaos-tests/tests/router"),
+    ("Redis Cluster: slot healing", "chaos-tests/tests/healing"),
+    (
+        "Redis Cluster: in the lab, through the router",
+        "chaos-tests/tests/redis",
+    ),
+    ("SeaweedFS: copies of volumes", "chaos-tests/tests/volumes"),
+    ("SeaweedFS: in the lab, through the router", "chaos-tests/tests/s3"),
     (
         "On Kubernetes: `tier` in CI, all in `make soak`",
         "chaos-tests/kubernetes",

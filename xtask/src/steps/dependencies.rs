@@ -75,7 +75,7 @@ const OWNED: [(&str, &str); 6] = [
     ("k8s-openapi", "quorate-kubernetes"),
 ];
 
-/// Of these, what tests of the tools may name too: they are clients.
+/// Of these, what the tests of any crate may name too: they are clients.
 const CLIENTS: [&str; 1] = ["redis"];
 
 /// Crates that must not be in the graph of the build target, and why.
@@ -143,11 +143,7 @@ impl Links {
 fn check_package(links: &Links) -> Vec<String> {
     let name = links.name.as_str();
     if UNBOUND.contains(&name) {
-        let mut links = links.clone();
-        links
-            .foreign_in_tests
-            .retain(|foreign| !CLIENTS.contains(&foreign.as_str()));
-        return owned(&links);
+        return owned(links);
     }
     let Some((_, allowed)) = ARROWS.iter().find(|(from, _)| *from == name) else {
         return vec![format!(
@@ -180,7 +176,8 @@ fn owned(links: &Links) -> Vec<String> {
     OWNED
         .iter()
         .filter(|(foreign, owner)| {
-            links.name != *owner && (links.foreign.contains(*foreign) || links.foreign_in_tests.contains(*foreign))
+            let in_tests = links.foreign_in_tests.contains(*foreign) && !CLIENTS.contains(foreign);
+            links.name != *owner && (links.foreign.contains(*foreign) || in_tests)
         })
         .map(|(foreign, owner)| format!("{} -> {foreign}: only {owner} may name it", links.name))
         .collect()

@@ -8,6 +8,7 @@ mod doctests;
 mod file_size;
 mod fmt;
 mod function_size;
+mod fuzz;
 mod generated;
 mod hygiene;
 mod links;
@@ -111,6 +112,7 @@ pub(crate) const ALL: &[Step] = &[
         unit::run,
     ),
     test("tests", "unit and integration tests, real servers included", tests::run),
+    test("fuzz", "a minute of generated input for the Redis parsers", fuzz::run),
     test("doctests", "the examples in the documentation run", doctests::run),
     test(
         "simulation",
