@@ -41,7 +41,12 @@ async fn left_out(how: &str, named: &str) {
     }
     // They wait for the applier, which is to leave them out.
     insert(&mut client).await;
-    door.query_drop("START SLAVE SQL_THREAD").await.unwrap();
+    // The agent may have seen the setting already, and ended the server to make it anew. The event below says whether it was that.
+    let started = door.query_drop("START SLAVE SQL_THREAD").await;
+    assert!(
+        matches!(started, Ok(()) | Err(mysql_async::Error::Io(_))),
+        "{started:?}"
+    );
     insert(&mut client).await;
     alone.lab.must_say(&["events"], named, RECOVERY).unwrap();
     alone.lab.wait_healthy(RECOVERY).unwrap();
