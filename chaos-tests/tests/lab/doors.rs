@@ -114,12 +114,20 @@ async fn a_node_with_an_unreachable_door_is_reported_and_does_not_stay_elected()
 /// Scenario: A replica freezes with its agent while it carries out a read. Another server answers.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_read_at_a_frozen_replica_is_answered_elsewhere() {
-    read_at_frozen_replica(&[]).await;
+    read_at_frozen_replica(nemesis::freeze, &[]).await;
     // Then no table says that it is gone.
-    read_at_frozen_replica(&["s1", "s2"]).await;
+    read_at_frozen_replica(nemesis::freeze, &["s1", "s2"]).await;
 }
 
-async fn read_at_frozen_replica(frozen_supervisors: &[&str]) {
+/// The router took the agent's refusal for a sign of life.
+///
+/// Scenario: A replica's server freezes without its agent while it carries out a read. Another server answers.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_read_at_a_frozen_server_whose_agent_runs_is_answered_elsewhere() {
+    read_at_frozen_replica(nemesis::freeze_server, &[]).await;
+}
+
+async fn read_at_frozen_replica(freeze: fn(&Lab, &str) -> anyhow::Result<()>, frozen_supervisors: &[&str]) {
     let alone = Alone::up(&[]);
     let mut conn = Conn::new(alone.options()).await.unwrap();
     let mut replicas = Vec::new();
@@ -145,7 +153,7 @@ async fn read_at_frozen_replica(frozen_supervisors: &[&str]) {
         for supervisor in frozen_supervisors {
             nemesis::freeze_supervisor(&alone.lab, supervisor).unwrap();
         }
-        nemesis::freeze(&alone.lab, &busy).unwrap();
+        freeze(&alone.lab, &busy).unwrap();
         is_frozen.set(true);
     };
     let ended = tokio::time::timeout(RECOVERY, async { tokio::join!(reading, freezing) }).await;

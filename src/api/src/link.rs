@@ -119,6 +119,10 @@ pub enum FromSupervisor {
     Doors(BTreeMap<NodeId, String>),
 }
 
+/// Why a door refuses with [`RefusalCode::Busy`] while its server is stuck. Routers take it for silence; older ones would not understand a
+/// code of its own.
+pub const STUCK: &str = "this replica does not answer, or its disk takes no writes";
+
 impl RefusalCode {
     /// Whether a router is refused for lack of contact with the supervisors: it has missed an epoch, or they do not know it.
     #[must_use]

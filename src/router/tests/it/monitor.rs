@@ -9,7 +9,36 @@ use crate::door::{Admits, Door};
 use crate::limits::get;
 use crate::pair::{ACCOUNT, Pair};
 use crate::supervisor::Supervisor;
-use crate::world::{Running, World, table, write_file};
+use crate::world::{Running, World, endpoint, table, write_file};
+
+fn account(world: &World) -> ServiceAccount {
+    write_file(&world.path("secrets/router"), ACCOUNT.1);
+    ServiceAccount {
+        user: ACCOUNT.0.to_owned(),
+        password_file: world.path("secrets/router"),
+        refresh_ms: 60_000,
+    }
+}
+
+/// Giving up the primary's statements ended the watch of every replica, for the rest of the epoch: none was read from again, and a
+/// switchover could pick one that no router reaches.
+#[tokio::test]
+async fn replicas_are_still_watched_after_the_primary_was_given_up() {
+    let world = World::new();
+    let supervisor = Supervisor::start(&world, "s1").await;
+    let mut config = world.config(&[&supervisor]);
+    config.service = Some(account(&world));
+    config.limits.hold_wait_ms = 50;
+    config.limits.dial_timeout_ms = 300;
+    let _router = Running::start(config).await;
+    // Its kernel takes connections, and nobody answers.
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let door = |node| endpoint(node, silent.local_addr().unwrap());
+    let mut routes = table(1, 5, None, &[]);
+    (routes.writable, routes.readable) = (Some(door("m1")), vec![door("m2")]);
+    supervisor.push(routes);
+    supervisor.report(|report| report.unreachable.len() == 2).await;
+}
 
 /// Waits until so many replicas are in this state.
 async fn replicas(router: &Running, state: &str, count: u32) {
@@ -39,12 +68,7 @@ async fn a_replica_is_fit_falls_behind_catches_up_dies_and_returns() {
     let m1 = Door::server(&world, "m1", Admits::Everyone(1), pair.primary.socket()).await;
     let m2 = Door::server(&world, "m2", Admits::Readers(1), pair.replica.socket()).await;
     let mut config = world.config(&[&supervisor]);
-    write_file(&world.path("secrets/router"), ACCOUNT.1);
-    config.service = Some(ServiceAccount {
-        user: ACCOUNT.0.to_owned(),
-        password_file: world.path("secrets/router"),
-        refresh_ms: 60_000,
-    });
+    config.service = Some(account(&world));
     config.reads.max_lag_ms = 1500;
     let router = Running::start(config).await;
     supervisor.push(table(1, 5, Some(&m1), &[&m2]));

@@ -165,7 +165,7 @@ impl Gate {
             return Err(Refusal {
                 code: RefusalCode::Busy,
                 epoch,
-                why: "this replica does not answer, or its disk takes no writes".to_owned(),
+                why: quorate_api::link::STUCK.to_owned(),
             });
         }
         if client && inner.clients >= self.clients_max {

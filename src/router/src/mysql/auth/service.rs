@@ -96,16 +96,22 @@ pub(crate) enum ServiceError {
 }
 
 impl ServiceError {
-    /// Whether nobody answered. A refusal is an answer.
-    pub(crate) const fn is_silence(&self) -> bool {
-        matches!(
-            self,
-            Self::TooSlow { .. }
-                | Self::Door {
-                    source: DoorError::TooSlow(_),
-                    ..
-                }
-        )
+    /// Whether the server did not answer. A refusal is an answer, unless its agent says just that.
+    pub(crate) fn is_silence(&self) -> bool {
+        match self {
+            Self::Door {
+                source: DoorError::Refused { why, .. },
+                ..
+            } => why == quorate_api::link::STUCK,
+            other => matches!(
+                other,
+                Self::TooSlow { .. }
+                    | Self::Door {
+                        source: DoorError::TooSlow(_),
+                        ..
+                    }
+            ),
+        }
     }
 
     pub(crate) fn door(endpoint: &Endpoint, source: DoorError) -> Self {

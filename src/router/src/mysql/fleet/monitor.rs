@@ -170,7 +170,8 @@ impl Shared {
             let trouble = tokio::select! {
                 biased;
                 () = stop.cancelled() => return,
-                () = seat.ended() => return,
+                // The epoch may go on: its connections are ended too when its primary has been silent for long.
+                () = seat.ended() => continue,
                 trouble = self.watch(&watch, &mut pause) => trouble,
             };
             drop(seat);
