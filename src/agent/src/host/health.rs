@@ -68,9 +68,13 @@ fn readiness(report: Option<&AgentReport>) -> (StatusCode, String) {
                 (StatusCode::SERVICE_UNAVAILABLE, text.to_owned())
             }
         }
-        Some(report) => (
+        Some(AgentReport {
+            server: ServerState::Down { exit: Some(exit) },
+            ..
+        }) => (StatusCode::SERVICE_UNAVAILABLE, format!("the server is down: {exit}\n")),
+        Some(_) => (
             StatusCode::SERVICE_UNAVAILABLE,
-            format!("the server is {:?}\n", report.server),
+            "the server has not started yet\n".to_owned(),
         ),
         None => (StatusCode::SERVICE_UNAVAILABLE, "the agent has just begun\n".to_owned()),
     }

@@ -118,7 +118,9 @@ fn would(plan: &RebuildPlan) -> String {
     }
     let much = match (plan.bytes, plan.copying_ms) {
         (Some(bytes), Some(ms)) => format!("{}, about {} if 64 MiB/s are allowed", Bytes(bytes), time::span(ms)),
-        _ => format!("how much is not known yet: the agent of {from} measures it in a while"),
+        _ => format!(
+            "how much is not known yet, nor whether {node} has room for it: the agent of {from} measures it in a while"
+        ),
     };
     format!("would replace the data directory of {node} by a copy of {from}'s: {much}")
 }

@@ -51,6 +51,10 @@ impl Ailment {
     /// What a report makes of what was known before it.
     pub(crate) fn after(before: Option<Self>, at: Moment, report: &AgentReport) -> Option<Self> {
         let position = facts(report).map(|facts| &facts.applied);
+        // No server starts on a full disk, which says nothing of its data. The count begins once there is room.
+        if position.is_none() && report.findings.iter().any(|finding| finding.code == "disk.full") {
+            return None;
+        }
         let moved = |before: &Self| position.is_some_and(|position| *position != before.applied);
         let before = before.filter(|before| !moved(before));
         let Some(kind) = Ailing::of(report, before.as_ref()) else {

@@ -109,7 +109,10 @@ pub(crate) fn adjust(view: &View<'_>, draft: &mut Draft) {
         return;
     }
     if view.state.paused.is_some() {
-        draft.hold("changes of the ack set", "resume: the cluster is paused", None);
+        let is_member = |node| view.state.ack_set.contains_key(node) && failure(view, node).is_none();
+        if !view.others().all(is_member) {
+            draft.hold("changes of the ack set", "resume: the cluster is paused", None);
+        }
         return;
     }
     if view.state.ack_set.is_empty() {

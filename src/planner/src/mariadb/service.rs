@@ -43,22 +43,25 @@ fn unacknowledged(view: &View<'_>) -> Option<String> {
     let Ok(leader) = last_one(view) else {
         return pass_over(view).or_else(|| way_out(view));
     };
-    let helps = |node: &&NodeId| *node != leader && view.fresh(node).and_then(facts).is_some();
+    let helps =
+        |node: &&NodeId| *node != leader && view.fresh(node).and_then(facts).is_some() && view.bad_disk(node).is_none();
     if view.degrades() || view.spec.nodes.keys().any(|node| helps(&node)) {
         return None;
     }
     // Of the old primary the rest may be sound.
     let first = view
         .others()
-        .find(|node| *node != leader)
+        .find(|node| *node != leader && view.bad_disk(node).is_none())
         .or(view.state.primary.as_ref())?;
     let lasts = if view.state.phase == Phase::Open {
         view.silence(view.state.primary.as_ref()?)
     } else {
         view.phase_age()
     };
+    let full = view.others().find(|node| view.bad_disk(node).is_some());
+    let room = full.map_or_else(String::new, |node| format!("make room on the disk of {node}, or "));
     Some(format!(
-        "{leader} has everything and could lead: get the server of another node running and reachable{}",
+        "{leader} has everything and could lead: {room}get the server of another node running and reachable{}",
         alone(lasts, leader, first)
     ))
 }
@@ -181,17 +184,30 @@ fn open(view: &View<'_>) -> Option<Blocked> {
             unknown: false,
         });
     }
+    Some(without_replicas(view, primary, stuck))
+}
+
+fn without_replicas(view: &View<'_>, primary: &NodeId, stuck: Duration) -> Blocked {
     let missing = |node: &NodeId| format!("{node} ({})", verdict(view, node).note);
-    let missing: Vec<String> = view.others().map(missing).collect();
-    Some(Blocked {
-        why: format!(
-            "no write is acknowledged for {}: {primary} leads, but every replica is missing: {}",
-            ms(stuck),
-            missing.join(", ")
-        ),
-        remedy: Some(bring_back(view, primary, stuck)),
+    let missing = view.others().map(missing).collect::<Vec<_>>().join(", ");
+    let (span, remedy) = (ms(stuck), bring_back(view, primary, stuck));
+    // This may be the small side of a cut.
+    let is_alone = !view.seen.voters.is_empty() && view.voters().next().is_none();
+    if is_alone && view.others().all(|node| view.fresh(node).is_none()) {
+        return Blocked {
+            why: format!(
+                "it is not known whether writes are acknowledged: {primary} confirms none for {span}, every replica is missing: {missing}, \
+                 and so are the other supervisors, which may have gone on with another primary"
+            ),
+            remedy: Some(format!("ask another supervisor (`--api`). If they are down: {remedy}")),
+            unknown: true,
+        };
+    }
+    Blocked {
+        why: format!("no write is acknowledged for {span}: {primary} leads, but every replica is missing: {missing}"),
+        remedy: Some(remedy),
         unknown: false,
-    })
+    }
 }
 
 /// What to do while every replica is missing.

@@ -111,7 +111,7 @@ pub(crate) fn precheck<'a>(view: &View<'a>, target: Option<&NodeId>) -> Result<&
     fit.first().map(|(node, _)| *node).ok_or_else(|| {
         Refused::new(
             format!("no replica could take over: {}", whys.join("; ")),
-            "bring a replica up and let it catch up first",
+            "mend that first: a replica must run, have caught up, and be reached by the routers",
         )
     })
 }

@@ -190,7 +190,9 @@ fn rebuilding(progress: &RebuildProgress) -> String {
         note.push_str(&format!(", about {} s left", left.as_secs()));
     }
     if let Some(trouble) = &progress.trouble {
-        note.push_str(&format!("; {trouble}"));
+        let is_past = step != RebuildStep::Waiting;
+        note.push_str(if is_past { "; the attempt before: " } else { "; " });
+        note.push_str(trouble);
     }
     note
 }

@@ -4,15 +4,29 @@ use quorate_model::{NodeId, Rebuild, ServerFacts};
 
 use super::view::{View, facts};
 
+const ROWS: &str = "(their rows in `quorate status` say what is missing)";
+
 pub(crate) fn consent<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a Rebuild> {
     view.state.rebuilds.get(node).filter(|rebuild| rebuild.accept_loss)
 }
 
 /// What to do about nodes that the others wait for, while no write is acknowledged; none if that is not what is missing.
 pub(crate) fn way_out(view: &View<'_>) -> Option<String> {
+    // Neither a restart nor a rebuild gets by without room.
+    let mut members = view.state.ack_set.keys();
+    let Some(full) = members.find(|node| view.bad_disk(node).is_some()) else {
+        return bring_up(view);
+    };
+    let then = bring_up(view).map_or_else(String::new, |rest| format!("; then {rest}"));
+    Some(format!("first make room on the disk of {full}, or mend it{then}"))
+}
+
+fn bring_up(view: &View<'_>) -> Option<String> {
     let waited_for = |node: &&NodeId| is_lost(view, node) && consent(view, node).is_none();
     let lost: Vec<&NodeId> = view.spec.nodes.keys().filter(waited_for).collect();
-    let leader = leader(view)?;
+    let Some(leader) = leader(view) else {
+        return (lost.len() == view.spec.nodes.len()).then(|| format!("get the servers running and reachable {ROWS}"));
+    };
     // The members of the ack set are enough. The old primary is only if it still runs: after a power cut it cannot say where its binlog ended.
     let is_missing = |member: &&NodeId| lost.contains(member) || view.hangs(member).is_some();
     let members: Vec<&NodeId> = view.state.ack_set.keys().filter(is_missing).collect();
@@ -23,7 +37,7 @@ pub(crate) fn way_out(view: &View<'_>) -> Option<String> {
         None => names(if members.is_empty() { &lost } else { &members }),
     };
     let first = format!(
-        "get the servers of {needed} running and reachable (their rows in `quorate status` say what is missing){}",
+        "get the servers of {needed} running and reachable {ROWS}{}",
         or_old.map_or_else(String::new, |old| format!(
             ", or mend the network to {old} if that still runs"
         ))

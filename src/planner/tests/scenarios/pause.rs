@@ -90,3 +90,16 @@ fn a_primary_that_lacks_something_stays_closed_in_a_pause() {
     scene.again("m1", |report| report.incarnation = Incarnation::new("new"));
     stays_closed(&scene, "another data directory");
 }
+
+/// Every pause was said to hold back changes of the ack set.
+#[test]
+fn a_pause_holds_nothing_back_while_all_is_well() {
+    let mut scene = Scene::open();
+    scene.commit(Change::Paused {
+        why: "maintenance".to_owned(),
+        until: None,
+    });
+    assert_eq!(scene.plan().held_back, []);
+    scene.crash("m2");
+    assert!(scene.plan().waits_for("paused"));
+}

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use quorate_model::{
-    Change, DiskSpace, EmptyAckSet, Epoch, Incarnation, NodeState, OperationId, Phase, Progress, RebuildPolicy,
-    RebuildProgress, RebuildStep, ServerState, Task,
+    Change, DiskSpace, EmptyAckSet, Epoch, Finding, Incarnation, NodeState, OperationId, Phase, Progress,
+    RebuildPolicy, RebuildProgress, RebuildStep, ServerState, Severity, Task,
 };
 use quorate_planner::rebuild_precheck;
 
@@ -328,6 +328,32 @@ fn a_server_that_ends_at_every_start_is_rebuilt_and_one_that_was_killed_is_not()
         scene.refresh();
     }
     assert_eq!(scene.plan().copies("m3"), Some("m2"));
+}
+
+/// It was given up after a minute, and then needed room for a second copy on that very disk.
+#[test]
+fn a_server_that_cannot_start_on_a_full_disk_is_not_rebuilt() {
+    let mut scene = Scene::open();
+    let full = Finding {
+        code: "disk.full".to_owned(),
+        severity: Severity::Critical,
+        problem: "disk full".to_owned(),
+        lost_guarantee: String::new(),
+        remedy: String::new(),
+    };
+    for start in 0..20 {
+        scene.crash("m3");
+        scene.again("m3", |report| {
+            report.boot_nonce += 1;
+            // The last start fails although room was made.
+            report.findings = (start < 19).then(|| full.clone()).into_iter().collect();
+        });
+        scene.hear(serving("m1", 1, "0-1-100", &["m2"]));
+        scene.step();
+        assert!(scene.state.rebuilds.is_empty(), "start {start}");
+        scene.pass(6_500);
+        scene.refresh();
+    }
 }
 
 #[test]

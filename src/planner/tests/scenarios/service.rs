@@ -38,6 +38,19 @@ fn two_lost_replicas_are_named_and_the_writes_wait() {
     assert_eq!(scene.plan().blocked, None, "commits go on unprotected, as declared");
 }
 
+/// It said that no write is acknowledged, while the other side had a new primary.
+#[test]
+fn the_small_side_of_a_cut_does_not_know() {
+    let mut scene = Scene::open();
+    scene.witness("m1", 0);
+    scene.pass(12_000);
+    scene.refresh_except(&["m2", "m3"]);
+    hangs(&mut scene, 11_500);
+    assert!(scene.plan().blocked.unwrap().unknown);
+    scene.witness("m1", 0);
+    assert!(!scene.plan().blocked.unwrap().unknown);
+}
+
 #[test]
 fn a_lost_primary_that_nobody_can_replace_blocks() {
     let mut scene = Scene::open();
@@ -215,6 +228,32 @@ fn members_that_hang_are_named_and_nothing_is_to_be_given_up() {
         remedy.contains("servers of m2 and m3") && !remedy.contains("accept-loss"),
         "{remedy}"
     );
+}
+
+/// The one with the full disk counted as somebody who will acknowledge.
+#[test]
+fn a_person_is_asked_for_room_when_only_one_could_lead() {
+    let mut scene = Scene::open();
+    scene.pass(15_000);
+    scene.refresh_except(&["m1"]);
+    scene.streams_end(&["m2", "m3"]);
+    scene.again("m3", |report| report.probes.disk_stalled = Duration::from_secs(15));
+    let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
+    assert!(remedy.contains("make room on the disk of m3"), "{remedy}");
+}
+
+/// The supervisors were said to act on it.
+#[test]
+fn a_person_is_asked_for_room_when_no_server_can_start() {
+    let mut scene = Scene::open();
+    scene.pass(15_000);
+    scene.refresh_except(&["m1"]);
+    for member in ["m2", "m3"] {
+        scene.crash(member);
+        scene.again(member, |report| report.probes.disk_stalled = Duration::from_secs(15));
+    }
+    let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
+    assert!(remedy.starts_with("first make room on the disk of m2"), "{remedy}");
 }
 
 /// The epoch was shown as open and writable for as long as the primary's disk was full.
