@@ -11,4 +11,4 @@ mod store;
 
 pub use objects::content;
 pub use server::Server;
-pub use store::{Layout, Store};
+pub use store::{Layout, Store, shell};

@@ -22,11 +22,38 @@ pub(crate) struct Server {
     pub(crate) address: String,
     channel: Channel,
     pool: Pool,
+    /// Calls end at once while a volume server of this name is said to hang.
+    name: Option<String>,
 }
 
 impl Server {
     pub(crate) const fn new(address: String, channel: Channel, pool: Pool) -> Self {
-        Self { address, channel, pool }
+        Self {
+            address,
+            channel,
+            pool,
+            name: None,
+        }
+    }
+
+    /// One that is not waited for while it hangs. `name`: as the topology has it.
+    pub(crate) fn named(self, name: &str) -> Self {
+        Self {
+            name: Some(name.to_owned()),
+            ..self
+        }
+    }
+
+    /// Waits for the next answer of a call.
+    async fn within<T>(
+        &self,
+        call: &'static str,
+        limit: Duration,
+        answer: impl Future<Output = T>,
+    ) -> Result<T, Error> {
+        let limited = async { timeout(limit, answer).await.map_err(|_| self.silent(call, limit)) };
+        // Boxed, or each layer would double the size of every repair's future.
+        self.pool.unless_hangs(self.name.as_deref(), Box::pin(limited)).await
     }
 
     /// tonic reports its own transport errors as a status too. Only those have a source.
@@ -76,13 +103,9 @@ impl Server {
     {
         let (path, codec) = (PathAndQuery::from_static(call), ProstCodec::<Q, A>::default());
         let asking = async { self.client().await?.unary(Request::new(question), path, codec).await };
-        match timeout(limit, asking).await {
-            Ok(answer) => {
-                self.pool.note(&self.address, None);
-                Ok(answer.map_err(|status| self.failed(call, &status))?.into_inner())
-            }
-            Err(_) => Err(self.silent(call, limit)),
-        }
+        let answer = self.within(call, limit, asking).await?;
+        self.pool.note(&self.address, None);
+        Ok(answer.map_err(|status| self.failed(call, &status))?.into_inner())
     }
 
     /// One question, many answers, none of which may take longer than `limit`.
@@ -104,12 +127,10 @@ impl Server {
                 .server_streaming(Request::new(question), path, codec)
                 .await
         };
-        let answers = timeout(limit, asking).await.map_err(|_| self.silent(call, limit))?;
+        let answers = self.within(call, limit, asking).await?;
         let mut answers: Streaming<A> = answers.map_err(|status| self.failed(call, &status))?.into_inner();
         loop {
-            let next = timeout(limit, answers.message())
-                .await
-                .map_err(|_| self.silent(call, limit))?;
+            let next = self.within(call, limit, answers.message()).await?;
             match next.map_err(|status| self.failed(call, &status))? {
                 Some(answer) => each(answer),
                 None => return Ok(()),

@@ -89,13 +89,19 @@ impl Client {
         comparing.filter_map(ready).collect().await
     }
 
-    /// Whether the copy `at` a server is torn. It reads its index.
+    /// Whether the copy `at` a server is torn, or has lost its files. Of one that is read-only it reads the index.
     ///
     /// # Errors
-    /// The server does not answer, or has no such copy.
+    /// The server does not answer.
     pub async fn check_tail(&self, seen: &Topology, volume: VolumeId, at: &str) -> Result<Option<Damage>, Error> {
-        let objects = self.replicas(seen, volume, 0).objects(at).await?;
-        Ok((objects.access == Access::Torn).then_some(Damage::Torn))
+        let replicas = self.replicas(seen, volume, 0);
+        let is_torn = match replicas.status_if_any(at).await? {
+            Some(status) if status.read_only => replicas.objects(at).await?.access == Access::Torn,
+            Some(_) => replicas.index_file(at, 1).await?.is_none(),
+            // Put aside since the masters were asked.
+            None => false,
+        };
+        Ok(is_torn.then_some(Damage::Torn))
     }
 
     /// Whether objects of that copy are corrupt. Its server reads all of them, so many bytes a second at most; 0: no limit.

@@ -60,6 +60,9 @@ pub enum Error {
         /// How long it had.
         after: Duration,
     },
+    /// A call was broken off, since [`crate::Client::give_up_on`] names a server that it needs.
+    #[error("given up: {0} hangs")]
+    Hangs(String),
     /// No master leads, or none of those that were named answers.
     #[error("no master answers as their leader: {0}")]
     NoLeader(String),
@@ -100,6 +103,19 @@ pub enum Error {
         volume: u32,
         /// Where.
         at: String,
+    },
+    /// A copy without files cannot give objects to others, and they would end with it.
+    #[error(
+        "the files of volume {volume} at {at} are deleted, and only that server still serves {objects} of its objects: do not restart it \
+         before these were read and uploaded again"
+    )]
+    Unlinked {
+        /// Which volume.
+        volume: u32,
+        /// Where.
+        at: String,
+        /// How many.
+        objects: usize,
     },
     /// A copy would overwrite another one.
     #[error("{at} has a copy of volume {volume} already, or is getting one")]

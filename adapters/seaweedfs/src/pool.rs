@@ -1,10 +1,11 @@
 //! Connections, kept from one call to the next.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use quorate_model::seaweedfs::Topology;
+use tokio::sync::watch;
 use tokio::time::timeout;
 use tonic::transport::{Channel, Endpoint};
 
@@ -27,6 +28,8 @@ type Open = BTreeMap<String, (Channel, Duration)>;
 pub(crate) struct Pool {
     pub(crate) tls: Option<Arc<Tls>>,
     open: Arc<Mutex<Open>>,
+    /// Volume servers that repairs do not wait for, as the topology has them.
+    pub(crate) hanging: watch::Sender<BTreeSet<String>>,
 }
 
 impl Pool {
@@ -43,6 +46,22 @@ impl Pool {
     /// `address`: `host:port` as the topology has it.
     pub(crate) async fn volume_server(&self, seen: &Topology, address: &str) -> Result<Server, Error> {
         self.server(grpc_address(&with_grpc(seen, address))?).await
+    }
+
+    /// Breaks `call` off as soon as the volume server `at` is said to hang.
+    pub(crate) async fn unless_hangs<T>(
+        &self,
+        at: Option<&str>,
+        call: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        let Some(at) = at else { return call.await };
+        let mut hanging = self.hanging.subscribe();
+        let hangs = async { hanging.wait_for(|all| all.contains(at)).await.is_ok() };
+        tokio::select! {
+            biased;
+            true = hangs => Err(Error::Hangs(at.to_owned())),
+            result = call => result,
+        }
     }
 
     /// Notes how long a call has waited in vain; none if it got an answer. The machine may come back under another IP address, and the

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use quorate_model::seaweedfs::{Access, Copies, Missing, Objects, Stored, Topology, VolumeId, missing};
+use quorate_model::seaweedfs::{Access, Copies, Missing, ObjectId, Objects, Stored, Topology, VolumeId, missing};
 use tokio::time::sleep;
 
 use crate::Error;
@@ -12,8 +12,8 @@ use crate::call::Server;
 use crate::index::{self, Index};
 use crate::messages::Nothing;
 use crate::messages::volume::{
-    CopyFile, Delete, FilePiece, FileStatus, ObjectMeta, ObjectRead, OneObject, OneVolume, ReadObject, VolumeStatus,
-    WriteObject,
+    CopyFile, Delete, FilePiece, FileStatus, ObjectMeta, ObjectRead, OneObject, OneVolume, ReadObject, Served,
+    VolumeStatus, Volumes, WriteObject,
 };
 use crate::pool::Pool;
 use crate::scrub::Reading;
@@ -37,7 +37,7 @@ pub(crate) struct Replicas<'a> {
 
 impl Replicas<'_> {
     pub(crate) async fn server(&self, at: &str) -> Result<Server, Error> {
-        self.pool.volume_server(self.seen, at).await
+        Ok(self.pool.volume_server(self.seen, at).await?.named(at))
     }
 
     /// A call that names the volume and nothing else.
@@ -52,6 +52,14 @@ impl Replicas<'_> {
 
     pub(crate) async fn status(&self, at: &str) -> Result<VolumeStatus, Error> {
         self.ask(at, "/volume_server_pb.VolumeServer/VolumeStatus").await
+    }
+
+    /// None if the server has no copy in use.
+    pub(crate) async fn status_if_any(&self, at: &str) -> Result<Option<VolumeStatus>, Error> {
+        match self.status(at).await {
+            Err(Error::Refused { reason, .. }) if reason.contains("not found") => Ok(None),
+            status => status.map(Some),
+        }
     }
 
     /// Up to `stop` bytes of the file with this extension. `by_name`: also of a copy that is not in use, and nothing if there is none.
@@ -89,7 +97,17 @@ impl Replicas<'_> {
             info,
         } = self.ask(at, call).await?;
         let info = info.unwrap_or_default();
-        let log = self.file(at, ".idx", i64::MAX as u64, false).await?.content;
+        let Some(log) = self.index_file(at, i64::MAX as u64).await? else {
+            let objects = Objects {
+                revision,
+                access: Access::Torn,
+                ..Objects::default()
+            };
+            return Ok(Index {
+                objects,
+                ..Index::default()
+            });
+        };
         let offset_bytes = Some(info.offset_bytes)
             .filter(|bytes| *bytes > 0)
             .unwrap_or(OFFSET_BYTES);
@@ -108,6 +126,27 @@ impl Replicas<'_> {
         };
         (index.objects.access, index.objects.revision) = (access, revision);
         Ok(index)
+    }
+
+    /// Up to `stop` bytes of the index of a copy that is in use; none if its files are gone. A server whose caller has left during a copy
+    /// takes that copy into use, and then deletes its files (decision 0058).
+    pub(crate) async fn index_file(&self, at: &str, stop: u64) -> Result<Option<Vec<u8>>, Error> {
+        match self.file(at, ".idx", stop, false).await {
+            Err(Error::Refused { reason, .. }) if reason.ends_with("no such file or directory") => Ok(None),
+            piece => Ok(Some(piece?.content)),
+        }
+    }
+
+    /// Has the server read all objects that it serves, without the index file.
+    pub(crate) async fn served(&self, at: &str) -> Result<Vec<ObjectId>, Error> {
+        let (mut objects, volumes) = (Vec::new(), vec![self.volume]);
+        let call = "/volume_server_pb.VolumeServer/ReadAllNeedles";
+        let add = |Served { object }| objects.push(object);
+        self.server(at)
+            .await?
+            .follow(call, Volumes { volumes }, OBJECT_MAX, add)
+            .await?;
+        Ok(objects)
     }
 
     /// As SeaweedFS judges it when it loads a copy. After a power cut the file may have its length, and zeros at its end.
@@ -183,10 +222,15 @@ impl Replicas<'_> {
     /// A server that still knows an object which its index file has lost would take a write for a repetition. So it reads that file anew.
     async fn forget_unindexed(&self, &Missing { object, at, .. }: &Missing<'_>) -> Result<(), Error> {
         if self.read(at, object).await? == Reading::Sound && !self.objects(at).await?.live.contains_key(&object) {
-            self.unmount(at).await?;
-            self.mount(at).await?;
+            self.reload(at).await?;
         }
         Ok(())
+    }
+
+    /// The server reads the copy's files anew, and forgets all else.
+    pub(crate) async fn reload(&self, at: &str) -> Result<(), Error> {
+        self.unmount(at).await?;
+        self.mount(at).await
     }
 
     pub(crate) async fn mount(&self, at: &str) -> Result<(), Error> {

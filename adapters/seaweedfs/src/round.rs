@@ -1,5 +1,6 @@
 //! One round of repairs: as many at a time as the servers can do, under SeaweedFS's lock.
 
+use std::collections::BTreeSet;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -25,6 +26,12 @@ pub struct Round {
 }
 
 impl Client {
+    /// Says which volume servers hang now. The calls of repairs and scrubs to them fail at once, also those under way. A step then takes
+    /// back what it had begun at the other servers, as after any failure.
+    pub fn give_up_on(&self, hanging: BTreeSet<String>) {
+        self.pool.hanging.send_replace(hanging);
+    }
+
     /// Carries out steps in their order, each as soon as its servers are free. With each comes the most that it may copy, in bytes a second;
     /// 0: no limit.
     pub async fn carry_out_all(&self, mut steps: Vec<(Step, u64)>, seen: &Topology, lock: &mut Lock) -> Round {

@@ -139,7 +139,10 @@ impl Replicas<'_> {
         let limit =
             PROGRESS_MAX + Duration::from_secs(PROGRESS_EVERY.checked_div(self.bytes_per_second).unwrap_or_default());
         let call = "/volume_server_pb.VolumeServer/VolumeCopy";
-        self.server(to).await?.follow(call, copy, limit, |_: Copied| {}).await
+        let server = self.server(to).await?;
+        // Half a copy is thrown away by whoever made it.
+        let copying = server.follow(call, copy, limit, |_: Copied| {});
+        self.pool.unless_hangs(Some(from), copying).await
     }
 
     /// A copy counts once it has all that its source has. Places that were given out before may still have been written to.
@@ -172,11 +175,7 @@ impl Replicas<'_> {
             }
             sleep(ORPHAN_LOOK).await;
         }
-        match self.status(at).await {
-            Ok(_) => Ok(true),
-            Err(Error::Refused { reason, .. }) if reason.contains("not found") => Ok(false),
-            Err(error) => Err(error),
-        }
+        Ok(self.status_if_any(at).await?.is_some())
     }
 
     async fn configure(&self, at: &str, placement: Placement) -> Result<(), Error> {
@@ -206,8 +205,7 @@ impl Replicas<'_> {
             any_of: &only,
             ..surplus
         };
-        let lacks = self.needed(last).await.map(|found| self.first(&found, last).len());
-        let error = match lacks {
+        let error = match self.lacking_without(at, last).await {
             Ok(0) => return self.unmount(at).await.map(|()| only.to_vec()),
             Ok(objects) => Error::WrittenTo {
                 volume: self.volume,
@@ -223,6 +221,30 @@ impl Replicas<'_> {
                 .await?;
         }
         Err(error)
+    }
+
+    /// How many objects the others would have to get before the copy `at` can go.
+    async fn lacking_without(&self, at: &str, surplus: Surplus<'_>) -> Result<usize, Error> {
+        let is_unlinked = self.index_file(at, 1).await?.is_none();
+        let mut alone = if is_unlinked {
+            self.served(at).await?
+        } else {
+            Vec::new()
+        };
+        let copies = self.needed(surplus).await?;
+        alone.retain(|object| {
+            !copies
+                .values()
+                .any(|copy| copy.live.contains_key(object) || copy.deleted.contains(object))
+        });
+        match alone.len() {
+            0 => Ok(self.first(&copies, surplus).len()),
+            objects => Err(Error::Unlinked {
+                volume: self.volume,
+                at: at.to_owned(),
+                objects,
+            }),
+        }
     }
 
     /// The copies, without corrupt objects that would have to be brought before one can go.
@@ -244,12 +266,20 @@ impl Replicas<'_> {
     /// Gives each copy the objects and the deletions that it has missed.
     async fn reconcile(&self, holders: &[String]) -> Result<bool, Error> {
         let copies = self.settled(holders).await?;
-        let (missing, undeleted) = (missing(&copies), undeleted(&copies));
-        self.complete(&copies, &missing).await?;
+        let (lacking, undeleted) = (missing(&copies), undeleted(&copies));
+        match self.complete(&copies, &lacking).await {
+            // The mark of a repair that died. Whoever else sets one that does not last holds the lock meanwhile.
+            Err(Error::ReadOnly { at, .. }) if copies.get(&at).is_some_and(|copy| copy.access == Access::ReadOnly) => {
+                self.reload(&at).await?;
+                let copies = self.settled(holders).await?;
+                self.complete(&copies, &missing(&copies)).await?;
+            }
+            completed => completed?,
+        }
         for missed in &undeleted {
             self.delete(missed).await?;
         }
-        Ok(!missing.is_empty() || !undeleted.is_empty())
+        Ok(!lacking.is_empty() || !undeleted.is_empty())
     }
 
     /// From the copies in use; what none of them has, from those that were put aside.

@@ -85,10 +85,33 @@ impl Store {
                 "it is at {holders:?}; {:?}",
                 self.status().map(|it| it.troubles)
             );
-            let is_copied = self
-                .steps()
-                .is_ok_and(|steps| steps.iter().any(|step| step.contains("copy volume")));
+            let has_files = |nth: &usize| self.servers[*nth].file(volume, "dat").exists();
+            ensure!(holders.iter().all(has_files), "a copy has no files");
+            let is_copied = self.steps().is_ok_and(|steps| {
+                steps
+                    .iter()
+                    .any(|step| step.contains("copy volume") || step.contains("replace the"))
+            });
             Ok(self.is_writable(volume)? || is_copied && self.topology()?.takes_writes(volume))
+        })
+    }
+
+    /// Marks a copy read-only until it is loaded again, as a repair does before it puts one aside. `weed shell` only sets marks that last.
+    pub fn mark(&self, volume: u32, at: usize) -> Result<()> {
+        // One gRPC message of two bytes: field 1, a small number.
+        let message = vec![0, 0, 0, 0, 2, 8, i8::try_from(volume)?.cast_unsigned()];
+        let url = format!(
+            "http://{}/volume_server_pb.VolumeServer/VolumeMarkReadonly",
+            self.servers[at].grpc()
+        );
+        let client = reqwest::Client::builder().no_proxy().http2_prior_knowledge().build()?;
+        let request = client
+            .post(url)
+            .header("content-type", "application/grpc")
+            .body(message);
+        self.run(async { request.send().await?.bytes().await })?;
+        until("the mark", || {
+            Ok(self.topology()?.copies(volume).any(|(_, _, copy)| copy.read_only))
         })
     }
 

@@ -53,6 +53,11 @@ impl Server {
         format!("{}.{}", self.address, self.grpc)
     }
 
+    /// `host:port` for gRPC.
+    pub(super) fn grpc(&self) -> String {
+        format!("{HOST}:{}", self.grpc)
+    }
+
     /// Starts it, and does not wait.
     pub fn start(&mut self) -> Result<()> {
         let text = |path: &Path| path.display().to_string();

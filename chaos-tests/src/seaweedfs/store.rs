@@ -277,16 +277,19 @@ impl Store {
 
     /// Runs commands of `weed shell` under its lock; what it prints.
     pub fn shell(&self, commands: &str) -> Result<String> {
-        let mut shell = Command::new(weed()?);
-        shell
-            .args(["shell", "-master", &self.master_addresses().join(",")])
-            .current_dir(&self.masters[0].dir);
-        let mut shell = shell
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()?;
-        write!(shell.stdin.take().context("no input")?, "lock\n{commands}\nunlock\n")?;
-        succeeded(shell.wait_with_output()?)
+        shell(&self.master_addresses(), &self.masters[0].dir, commands)
     }
+}
+
+/// Carries out commands in `weed shell`, under its lock, in the folder `dir`.
+pub fn shell(masters: &[String], dir: &Path, commands: &str) -> Result<String> {
+    let mut shell = Command::new(weed()?)
+        .args(["shell", "-master", &masters.join(",")])
+        .current_dir(dir)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()?;
+    write!(shell.stdin.take().context("no input")?, "lock\n{commands}\nunlock\n")?;
+    succeeded(shell.wait_with_output()?)
 }

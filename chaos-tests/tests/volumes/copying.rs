@@ -88,9 +88,28 @@ fn s15_the_destination_dies_during_a_copy() -> Result<()> {
     Ok(())
 }
 
+/// The whole round was dropped: without a word, with the lock held, and with the marks that other steps had set.
+///
+/// Scenario: The server that gets a copy of a SeaweedFS volume hangs half way: that is told, and another one gets it.
+#[test]
+fn a_copy_to_a_server_that_hangs_is_given_up() -> Result<()> {
+    let (mut store, volume, [a, b, c, d]) = with_a_volume()?;
+    let objects = large(&store, volume, 4, &[a, b])?;
+    store.supervise(&json!({"grace_s": 0, "rate_mib": 1}))?;
+    store.kill(a)?;
+    let first = receiver(&store, volume)?;
+    store.servers[first].signal(Signal::STOP)?;
+    let told = format!("given up: {} hangs", store.servers[first].address);
+    until(&told, || Ok(store.group()?.says("events")?.contains(&told)))?;
+    let other = if first == c { d } else { c };
+    until("another copy", || Ok(store.holders(volume)?.contains(&other)))?;
+    ensure!(store.has(volume, &objects, &[other])?);
+    Ok(())
+}
+
 /// The server goes on with the copy. A second one would write the same files.
 ///
-/// Scenario: The leading supervisor dies while a SeaweedFS volume is copied: its successor lets that copy end.
+/// Scenario: The leading supervisor dies while a SeaweedFS volume is copied: its successor lets that copy end, and makes it again.
 #[test]
 fn s16_the_leading_supervisor_dies_during_a_copy() -> Result<()> {
     let (mut store, volume, [a, b, c]) = with_a_volume()?;
@@ -112,6 +131,7 @@ fn s16_the_leading_supervisor_dies_during_a_copy() -> Result<()> {
         Ok(store.holders(volume)?.contains(&c))
     })?;
     ensure!(notes.len() == 1, "a second copy was begun beside the first");
+    // Its server has deleted the files of that one, since nobody took the answer. It counted as a copy all the same.
     store.settles(volume, &[b, c])?;
     ensure!(store.has(volume, &objects, &[c])?);
     Ok(())

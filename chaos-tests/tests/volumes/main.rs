@@ -6,6 +6,7 @@
 //!   damage    torn, corrupt and read-only copies
 //!   copying   somebody dies during a repair, or holds the lock
 //!   layout    placement, room, shards, and volumes that share a number
+//!   leftovers what a repair that was broken off leaves behind
 //!   masters   volume ids, scripts and TLS
 //!   policies  buckets that go on with fewer copies, or do not
 //! ```
@@ -15,6 +16,7 @@ mod absence;
 mod copying;
 mod damage;
 mod layout;
+mod leftovers;
 mod masters;
 mod policies;
 mod returns;

@@ -97,6 +97,8 @@ impl Keeper {
         let mut ids = Ids::load(&self.data_dir, &self.name);
         loop {
             let hanging = guard.hanging();
+            // One of them would hold up its repair until it wakes up, and all later ones with it.
+            client.give_up_on(hanging.clone());
             let seen = match survey.look(client, latest, &hanging, scrubber).await {
                 Ok(seen) => seen,
                 Err(error) => {
@@ -106,7 +108,6 @@ impl Keeper {
                 }
             };
             guard.measured(seen.exhausted.clone());
-            repairs.give_up(&hanging);
             let (due, waiting) = repairs.sort(self.limits(), &seen, &survey.keeping, Clock.now());
             self.show(view::status(self, &seen, (&due, &waiting), &repairs));
             repairs.note(ids.keep(self, client, &seen.living).await);
@@ -116,12 +117,7 @@ impl Keeper {
             }
             let is_idle = repairs.are_possible(Clock.now());
             if is_idle && !due.is_empty() && self.may_act().await {
-                let servers = due
-                    .iter()
-                    .flat_map(|(step, _)| step.servers())
-                    .map(str::to_owned)
-                    .collect();
-                repairs.begin(servers, Box::pin(mend(&self.name, client, due, seen)));
+                repairs.begin(Box::pin(mend(&self.name, client, due, seen)));
             } else if is_idle && waiting.is_empty() && hanging.is_empty() && seen.is_calm(&survey.keeping) {
                 repairs.note(
                     self.grow(client, &seen.living, survey.keeping.policies(), &mut survey.grown)

@@ -183,3 +183,17 @@ pub(crate) struct VolumeStatus {
     #[prost(bool, tag = "1")]
     pub(crate) read_only: bool,
 }
+
+/// `ReadAllNeedles`.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Volumes {
+    #[prost(uint32, repeated, tag = "1")]
+    pub(crate) volumes: Vec<u32>,
+}
+
+/// One answer of `ReadAllNeedles`, without its content.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct Served {
+    #[prost(uint64, tag = "2")]
+    pub(crate) object: u64,
+}

@@ -41,7 +41,7 @@ pub(super) fn torn<'a>(
         code: "volumes.torn",
         severity: Severity::Warning,
         problem: format!(
-            "{} volumes take no writes since a server died during one, for example {example} at {}",
+            "{} volumes have a copy whose files are broken or gone, after a crash or on a bad disk, for example {example} at {}",
             volumes.len(),
             torn_copies(topology, example).join(", ")
         ),

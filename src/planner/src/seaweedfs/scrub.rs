@@ -1,6 +1,6 @@
 //! Which copy is checked next, and what the checks have found.
 //!
-//! A copy that is read-only may be torn; its index tells. Bits that flip show only when an object is read, so all are read once a week.
+//! A new copy may have lost its files, and one that has become read-only may be torn; the index tells. Bits that flip show only when an object is read, so all are read once a week.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +18,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(10);
 /// How far a check goes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Depth {
-    /// Whether data and index end alike.
+    /// Whether data and index are there, and end alike.
     Tail,
     /// Whether every object matches its checksum.
     Objects,
@@ -34,6 +34,7 @@ pub struct Check {
     /// How far.
     pub depth: Depth,
     size: u64,
+    read_only: bool,
 }
 
 /// What is known of the files of each copy.
@@ -43,6 +44,7 @@ pub struct Scrub(BTreeMap<(VolumeId, String, Depth), Checked>);
 #[derive(Debug, Clone)]
 struct Checked {
     size: u64,
+    read_only: bool,
     again: Moment,
     damage: Option<Damage>,
 }
@@ -55,7 +57,7 @@ impl Scrub {
                 .servers
                 .get_mut(at)
                 .and_then(|server| server.volumes.get_mut(volume));
-            let Some(copy) = copy.filter(|copy| copy.read_only || *depth == Depth::Objects) else {
+            let Some(copy) = copy.filter(|copy| copy.read_only == checked.read_only || *depth == Depth::Objects) else {
                 return false;
             };
             // `Tail` comes first: a torn copy goes, whatever else is wrong with it.
@@ -71,12 +73,12 @@ impl Scrub {
             let last = self.0.get(&(volume, at.clone(), depth));
             let is_due = last.is_none_or(|last| now >= last.again || copy.size > last.size.saturating_mul(2));
             // Also one that seems empty: the masters hear the numbers of a new copy five seconds late.
-            let can_tell = depth == Depth::Objects || copy.read_only;
-            (is_due && can_tell).then(|| Check {
+            is_due.then(|| Check {
                 volume,
                 at: at.clone(),
                 depth,
                 size: copy.size,
+                read_only: copy.read_only,
             })
         };
         let copies = topology
@@ -112,17 +114,13 @@ impl Scrub {
         }
     }
 
-    fn keep(
-        &mut self,
-        Check {
-            volume,
-            at,
-            depth,
-            size,
-        }: Check,
-        damage: Option<Damage>,
-        again: Moment,
-    ) {
-        self.0.insert((volume, at, depth), Checked { size, again, damage });
+    fn keep(&mut self, check: Check, damage: Option<Damage>, again: Moment) {
+        let checked = Checked {
+            size: check.size,
+            read_only: check.read_only,
+            again,
+            damage,
+        };
+        self.0.insert((check.volume, check.at, check.depth), checked);
     }
 }

@@ -1,6 +1,6 @@
 //! Repairs: those that wait, the round that is under way, and those that are done.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_api::rest::RepairView;
 use quorate_model::Moment;
-use quorate_model::seaweedfs::{Step, Topology, VolumeId};
+use quorate_model::seaweedfs::{Step, Topology, Trouble, VolumeId};
 use quorate_planner::seaweedfs::{Grace, Limits};
 use quorate_seaweedfs::{Client, Round};
 use tokio::time::sleep;
@@ -39,8 +39,8 @@ pub(super) struct Done {
     pub(super) failed: Vec<(Step, String)>,
     /// Why the lock could not be had, or kept.
     unlocked: Option<String>,
-    /// Nothing if there was nothing to mend.
-    view: Option<RepairView>,
+    /// What was mended, and what failed; nothing if there was nothing to do.
+    views: [Option<RepairView>; 2],
 }
 
 /// Why a step is not begun.
@@ -70,8 +70,7 @@ struct Rest {
 /// One round at a time.
 #[derive(Default)]
 pub(super) struct Repairs<'a> {
-    /// With the servers that it needs.
-    under_way: Option<(BTreeSet<String>, Mending<'a>)>,
+    under_way: Option<Mending<'a>>,
     /// Newest last.
     pub(super) done: VecDeque<RepairView>,
     /// Why the last round had no lock.
@@ -118,23 +117,13 @@ impl<'a> Repairs<'a> {
         (due, waiting)
     }
 
-    pub(super) fn begin(&mut self, servers: BTreeSet<String>, mending: Mending<'a>) {
-        self.under_way = Some((servers, mending));
-    }
-
-    /// A server that hangs would hold up the repair until it wakes up, and all others with it. Half a copy is thrown away by whoever made it.
-    pub(super) fn give_up(&mut self, hanging: &BTreeSet<String>) {
-        let hangs = |(servers, _): &(BTreeSet<String>, Mending<'a>)| !servers.is_disjoint(hanging);
-        if self.under_way.as_ref().is_some_and(hangs) {
-            warn!("a repair was given up: a volume server that it needs hangs");
-            self.under_way = None;
-            self.not_before = Clock.now().after(RETRY_AFTER);
-        }
+    pub(super) fn begin(&mut self, mending: Mending<'a>) {
+        self.under_way = Some(mending);
     }
 
     /// Goes on for so long at most. What became of it, if it ended.
     pub(super) async fn go_on(&mut self, limit: Duration) -> Option<Done> {
-        let Some((_, mending)) = &mut self.under_way else {
+        let Some(mending) = &mut self.under_way else {
             sleep(limit).await;
             return None;
         };
@@ -163,7 +152,9 @@ impl<'a> Repairs<'a> {
         if self.unlocked.is_some() {
             self.not_before = now.after(RETRY_AFTER);
         }
-        self.note(done.view.take());
+        for view in &mut done.views {
+            self.note(view.take());
+        }
         Some(done)
     }
 
@@ -193,7 +184,6 @@ fn key(step: &Step) -> Key {
 
 /// One round.
 pub(super) async fn mend(cluster: &str, client: &Client, due: Vec<Due>, Seen { living, found, .. }: Seen) -> Done {
-    let at_unix_ms = Clock.unix().0;
     let round = match client.lock("quorate").await {
         Ok(mut lock) => {
             let round = client.carry_out_all(due, &living, &mut lock).await;
@@ -222,31 +212,41 @@ pub(super) async fn mend(cluster: &str, client: &Client, due: Vec<Due>, Seen { l
     if let Some(why) = failure {
         warn!(cluster, why, "a repair of SeaweedFS failed");
     }
-    let tried: Vec<&Step> = changed.iter().chain(failed.iter().map(|(step, _)| step)).collect();
-    let is_tried = |step: &Step| tried.iter().any(|it| key(it) == key(step));
-    let mended = found
-        .troubles
-        .iter()
-        .filter(|trouble| trouble.steps.iter().any(is_tried));
-    let mut problems: Vec<&str> = mended.map(|trouble| trouble.problem.as_str()).collect();
-    if tried.iter().any(|step| matches!(step, Step::Reconcile { .. })) {
-        problems.push("copies differed: a server was away, or they had moved a moment ago");
-    }
-    let view = (failure.is_some() || !changed.is_empty()).then(|| RepairView {
-        at_unix_ms,
-        problem: if problems.is_empty() {
-            "repairs need SeaweedFS's lock".to_owned()
-        } else {
-            problems.join("; ")
-        },
+    let mended = (!changed.is_empty()).then(|| RepairView {
         steps: super::view::first(&changed, STEPS_TOLD),
-        failed: failure.cloned(),
+        ..view(&found.troubles, &changed.iter().collect::<Vec<_>>())
+    });
+    let failure = failure.map(|why| RepairView {
+        failed: Some(why.clone()),
+        ..view(
+            &found.troubles,
+            &failed.iter().map(|(step, _)| step).collect::<Vec<_>>(),
+        )
     });
     Done {
         topology: living,
         steps,
         failed,
         unlocked,
-        view,
+        views: [mended, failure],
+    }
+}
+
+/// Which problems steps were for that have just ended.
+fn view(troubles: &[Trouble], tried: &[&Step]) -> RepairView {
+    let is_tried = |step: &Step| tried.iter().any(|it| key(it) == key(step));
+    let mended = troubles.iter().filter(|trouble| trouble.steps.iter().any(is_tried));
+    let mut problems: Vec<&str> = mended.map(|trouble| trouble.problem.as_str()).collect();
+    if tried.iter().any(|step| matches!(step, Step::Reconcile { .. })) {
+        problems.push("copies differed: a server was away, or they had moved a moment ago");
+    }
+    if problems.is_empty() {
+        problems.push("repairs need SeaweedFS's lock");
+    }
+    RepairView {
+        at_unix_ms: Clock.unix().0,
+        problem: problems.join("; "),
+        steps: Vec::new(),
+        failed: None,
     }
 }

@@ -100,7 +100,10 @@ fn held_back(waiting: &[Waiting]) -> Vec<HeldBackView> {
         .filter_map(|(wait, (steps, left))| {
             let waiting_for = match wait {
                 Wait::Grace => "the end of the grace period: a server that restarts costs no copies".to_owned(),
-                Wait::Calm => "ten seconds in which no volume server comes or goes".to_owned(),
+                Wait::Calm => {
+                    "ten seconds in which no volume server comes or goes, and a filer that tells the policies"
+                        .to_owned()
+                }
                 Wait::Failed { why, .. } => format!("the next try; the last one failed ({why})"),
             };
             held(&steps, waiting_for, left)

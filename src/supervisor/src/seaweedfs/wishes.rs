@@ -89,9 +89,14 @@ impl Keeping {
         self.failures.first().filter(|_| lasts)
     }
 
-    /// Whether the same servers have been there for a while.
+    /// Whether copies may be added: the same servers have been there for a while, and the policies are current.
     pub(super) fn settled(&self, now: Moment) -> bool {
-        now.since(self.changed) >= SETTLED_AFTER
+        now.since(self.changed) >= SETTLED_AFTER && self.are_current()
+    }
+
+    /// A policy that could not be read again may have been removed meanwhile.
+    fn are_current(&self) -> bool {
+        self.failures.is_empty() || self.wishes.policies.is_empty()
     }
 
     /// The rules that must change: down at once, so that writes go on, and up once the servers stay.
@@ -107,7 +112,7 @@ impl Keeping {
             .filter(|(bucket, rule)| {
                 let present = present(bucket);
                 let lowers = present.as_ref().is_some_and(|present| rule.copies() < copies(present));
-                present != Some(rule.to_string()) && (settled || lowers || present.is_none())
+                present != Some(rule.to_string()) && (settled || lowers || (present.is_none() && self.are_current()))
             });
         due.map(|(bucket, rule)| (bucket, Some(rule))).collect()
     }

@@ -1,0 +1,46 @@
+//! What a repair that was broken off leaves behind.
+
+use std::fs;
+
+use super::*;
+
+/// As a server does with a copy whose caller has left: it stays in use, and ends with the process.
+fn unlink(store: &Store, volume: u32, at: usize) -> Result<()> {
+    let remove = |extension| fs::remove_file(store.servers[at].file(volume, extension));
+    Ok(["dat", "idx", "vif"].into_iter().try_for_each(remove)?)
+}
+
+/// It counted as a copy, and every repair of its volume failed.
+///
+/// Scenario: The files of a copy of a SeaweedFS volume are deleted under its server: it is replaced, unless it alone still has an object.
+#[test]
+fn a_copy_without_files_is_replaced() -> Result<()> {
+    let (store, volume, [a, b, c]) = with_a_volume()?;
+    unlink(&store, volume, a)?;
+    says(&store, "check", "volumes.torn")?;
+    store.storage("repair")?;
+    store.settles(volume, &[b, c])?;
+    ensure!(store.has(volume, &FIRST, &[b, c])?);
+
+    store.put(volume, &[4], SMALL, &[b])?;
+    unlink(&store, volume, b)?;
+    until("the advice", || {
+        let said = store.command("storage repair").output()?.stderr;
+        Ok(String::from_utf8(said)?.contains("still serves 1 of its objects"))
+    })?;
+    ensure!(store.has(volume, &[4], &[b])?);
+    Ok(())
+}
+
+/// It never got what it lacked, and those objects stayed on one server.
+///
+/// Scenario: A copy of a SeaweedFS volume that lacks an object still has the read-only mark of a repair that died: it is completed.
+#[test]
+fn the_mark_of_a_repair_that_died_is_lifted() -> Result<()> {
+    let (mut store, volume, [a, b]) = with_a_volume()?;
+    store.put(volume, &[4], SMALL, &[b])?;
+    store.mark(volume, a)?;
+    store.supervise(&json!({"grace_s": 0}))?;
+    until("the object", || store.has(volume, &[4], &[a]))?;
+    store.settles(volume, &[a, b])
+}
