@@ -7,7 +7,8 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{Request, Response};
+use http::header::HOST;
+use http::{HeaderValue, Method, Request, Response, Uri};
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 use hyper::client::conn::http1::{Builder, SendRequest};
 use hyper_util::rt::TokioIo;
@@ -18,7 +19,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::payload::Payload;
+use super::payload::{Payload, empty};
 
 /// A gateway closes idle connections after two minutes; whoever closes first never sends into a closed one.
 const IDLE_MAX: Duration = Duration::from_secs(30);
@@ -61,6 +62,16 @@ impl Connections {
 
     pub(super) fn address(&self) -> &str {
         &self.address
+    }
+
+    /// Sends a request of the router's own, without a body.
+    pub(super) async fn ask(self: &Arc<Self>, method: Method, path: Uri) -> Result<Response<Answered>, Failure> {
+        let mut request = Request::new(empty());
+        (*request.method_mut(), *request.uri_mut()) = (method, path);
+        if let Ok(host) = HeaderValue::from_str(&self.address) {
+            request.headers_mut().insert(HOST, host);
+        }
+        self.send(request).await
     }
 
     /// Sends a request. One that met a connection that was closed meanwhile goes over another one.

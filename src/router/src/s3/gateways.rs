@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use http::header::{HOST, SERVER};
-use http::{HeaderMap, HeaderValue, Request, Response, Uri};
+use http::header::SERVER;
+use http::{HeaderMap, Method, Request, Response, Uri};
 use quorate_api::clock::Clock;
 use quorate_model::{Moment, UnixMillis};
 use tokio::time::{sleep, timeout};
@@ -18,7 +18,7 @@ use super::clock::Offset;
 use super::connections::Answered;
 use super::connections::{Connections, Failure};
 use super::late::Late;
-use super::payload::{Payload, empty};
+use super::payload::Payload;
 
 /// After a failure a gateway is asked only if the others fail as well, for so long; twice as long after each further one. One whose
 /// filer is lost goes on reading and cannot write any more.
@@ -102,7 +102,7 @@ pub(super) struct Gateways {
     turn: AtomicUsize,
     pub(super) late: Late,
     /// Behind the gateways, if they are known.
-    filers: Vec<Arc<Connections>>,
+    pub(super) filers: Vec<Arc<Connections>>,
     reads: Successes,
     writes: Successes,
 }
@@ -294,12 +294,7 @@ impl Gateway {
 }
 
 async fn look(connections: &Arc<Connections>, path: &'static str) -> Result<Response<Answered>, Failure> {
-    let mut look = Request::new(empty());
-    *look.uri_mut() = Uri::from_static(path);
-    if let Ok(host) = HeaderValue::from_str(connections.address()) {
-        look.headers_mut().insert(HOST, host);
-    }
-    connections.send(look).await
+    connections.ask(Method::GET, Uri::from_static(path)).await
 }
 
 /// From `Server: SeaweedFS 30GB 4.18`.

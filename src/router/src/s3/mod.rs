@@ -14,6 +14,7 @@
 
 mod cache;
 mod clock;
+mod completion;
 mod connections;
 mod gateways;
 mod late;

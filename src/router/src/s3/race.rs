@@ -7,6 +7,7 @@
 //! time: whatever is written after the answer makes the late one fail.
 
 use std::future::Future;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,8 +21,8 @@ use quorate_model::Moment;
 use tokio::time::sleep;
 
 use super::clock::http_date;
-use super::connections::Answered;
-use super::connections::Failure;
+use super::completion::Completion;
+use super::connections::{Answered, Failure};
 use super::gateways::{Gateway, Gateways};
 use super::late::Open;
 use super::metrics::S3Metrics;
@@ -214,6 +215,8 @@ impl Race<'_> {
         past.asked.push(gateway.clone());
         past.open.add(nth, condition);
         let (writes, begun) = (self.upload.is_some(), Clock.now());
+        let completion = Completion::of(self.ask).map(|it| (it, self.gateways.filers.clone()));
+        let was_sent = past.unclear || past.last.is_some();
         tracing::debug!(
             path = self.ask.head.uri.path(),
             nth,
@@ -222,7 +225,18 @@ impl Race<'_> {
             "S3 request"
         );
         Some(async move {
-            let result = gateway.send(writes, request).await;
+            let is_safe = match completion {
+                // The first one may be the client's repetition. If that cannot be found out, it goes as it would without a router.
+                Some((completion, filers)) => Box::pin(completion.make_safe(&filers)).await || !was_sent,
+                None => true,
+            };
+            let result = if is_safe {
+                gateway.send(writes, request).await
+            } else {
+                Err(Failure::NotSent(io::Error::other(
+                    "no filer tells whether the upload is complete",
+                )))
+            };
             Attempt { nth, begun, result }
         })
     }

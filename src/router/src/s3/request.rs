@@ -28,7 +28,7 @@ pub(super) enum Kind {
     Put,
     /// A part of an upload in several parts.
     Part,
-    /// Whatever else changes something; it does the same when it is carried out twice.
+    /// Whatever else changes something; it does the same when it is carried out twice, but see [`super::completion`].
     Change,
 }
 
