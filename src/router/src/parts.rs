@@ -18,7 +18,7 @@ use crate::config::Live;
 use crate::core::admin::Admin;
 use crate::core::balance::Balance;
 use crate::core::connections::Connections;
-use crate::core::driver::{Driver, Inputs, write_tables};
+use crate::core::driver::{Driver, Inputs, Writer};
 use crate::core::handover::{Predecessor, Successor, lower_of, obey};
 use crate::core::hold::Hold;
 use crate::core::links::Links;
@@ -148,6 +148,7 @@ impl Parts {
         let (reports, latest_report) = watch::channel(None);
         let (to_disk, for_disk) = watch::channel(None);
         let (written, on_disk) = watch::channel(Epoch::ZERO);
+        let (fault, disk_fault) = watch::channel(None);
         let mut driver = Driver {
             machine: Machine::new(config.router.clone(), config.cluster.clone()),
             clock: self.clock,
@@ -157,6 +158,7 @@ impl Parts {
             metrics: self.metrics.clone(),
             reports,
             to_disk,
+            disk_fault,
         };
         if let Some(table) = start.on_disk {
             tracing::info!(epoch = %table.epoch, "following the table on disk until a supervisor sends a newer one");
@@ -173,14 +175,14 @@ impl Parts {
             on_disk,
         };
         self.tasks.spawn(driver.run(inputs, self.stop.clone()));
-        let writing = write_tables(
-            start.file,
-            for_disk,
-            written,
-            self.metrics.clone(),
-            self.yielded.clone(),
-        );
-        self.outward.spawn(writing);
+        let writer = Writer {
+            file: start.file,
+            tables: for_disk,
+            on_disk: written,
+            fault,
+            metrics: self.metrics.clone(),
+        };
+        self.outward.spawn(writer.run(self.yielded.clone()));
         let links = Links {
             config: self.config.clone(),
             tables: self.tables.clone(),

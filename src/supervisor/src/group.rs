@@ -188,6 +188,7 @@ mod tests {
             disconnected: Vec::new(),
             unheard: BTreeMap::new(),
             disk: None,
+            routers: None,
             disk_hangs: false,
             outdated: None,
             understands: 0,

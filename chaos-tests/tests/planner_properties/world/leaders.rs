@@ -131,6 +131,7 @@ impl World {
                 disconnected: Vec::new(),
                 unheard: BTreeMap::new(),
                 disk: None,
+                routers: None,
                 disk_hangs: false,
                 outdated: None,
                 understands: 0,

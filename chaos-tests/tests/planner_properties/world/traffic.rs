@@ -201,6 +201,7 @@ impl World {
             connections: 0,
             held: 0,
             unreachable: [].into(),
+            disk_fault: None,
         };
         let at = self.now;
         for leader in &mut self.leaders {

@@ -45,6 +45,9 @@ pub struct VoterView {
     /// their link came up.
     #[serde(default)]
     pub unheard: BTreeMap<NodeId, Duration>,
+    /// How many routers report there; none from a build that does not tell.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub routers: Option<usize>,
     /// The room on the disk that holds its log; none until it was measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk: Option<DiskSpace>,

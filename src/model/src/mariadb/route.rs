@@ -64,6 +64,9 @@ pub struct RouterReport {
     /// Nodes whose door it has been dialling in vain for seconds, with the last error.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unreachable: BTreeMap<NodeId, String>,
+    /// Why it cannot write its state file, and so could not confirm the next epoch.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_fault: Option<String>,
 }
 
 impl RouterReport {

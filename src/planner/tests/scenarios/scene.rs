@@ -259,6 +259,7 @@ impl Scene {
                     connections: 0,
                     held: 0,
                     unreachable: [].into(),
+                    disk_fault: None,
                 },
             },
         );
@@ -315,6 +316,7 @@ impl Scene {
                 disconnected: Vec::new(),
                 unheard: BTreeMap::new(),
                 disk: None,
+                routers: None,
                 disk_hangs: false,
                 outdated: None,
                 understands: 0,

@@ -19,6 +19,8 @@ use crate::core::state_file::StateFile;
 
 /// Pause after a failure to write the state file.
 const DISK_PAUSE: Duration = Duration::from_secs(1);
+/// Tables are rare, and a disk that is full shall be known before a failover needs it.
+const PROBE_EVERY: Duration = Duration::from_secs(5);
 
 /// The machine and everything that its effects act on.
 #[derive(Debug)]
@@ -33,6 +35,8 @@ pub(crate) struct Driver {
     pub(crate) reports: watch::Sender<Option<RouterReport>>,
     /// To the disk.
     pub(crate) to_disk: watch::Sender<Option<RouteTable>>,
+    /// From the disk.
+    pub(crate) disk_fault: watch::Receiver<Option<String>>,
 }
 
 /// What the driver listens to.
@@ -96,7 +100,8 @@ impl Driver {
                 }
                 Effect::Report(report) => {
                     self.metrics.confirmed.set(gauge_value(report.confirmed.0));
-                    self.reports.send_replace(Some(report));
+                    let disk_fault = self.disk_fault.borrow().clone();
+                    self.reports.send_replace(Some(RouterReport { disk_fault, ..report }));
                 }
             }
         }
@@ -114,41 +119,63 @@ impl Driver {
     }
 }
 
-/// Writes the latest table, again and again until it is on disk, and says which epoch is.
-pub(crate) async fn write_tables(
-    file: StateFile,
-    mut tables: watch::Receiver<Option<RouteTable>>,
-    on_disk: watch::Sender<Epoch>,
-    metrics: Arc<Metrics>,
-    stop: CancellationToken,
-) {
-    loop {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            changed = tables.changed() => if changed.is_err() { return },
+/// Puts tables on disk.
+#[derive(Debug)]
+pub(crate) struct Writer {
+    pub(crate) file: StateFile,
+    pub(crate) tables: watch::Receiver<Option<RouteTable>>,
+    /// The epoch that is on disk.
+    pub(crate) on_disk: watch::Sender<Epoch>,
+    /// Why the last write or probe failed.
+    pub(crate) fault: watch::Sender<Option<String>>,
+    pub(crate) metrics: Arc<Metrics>,
+}
+
+impl Writer {
+    /// Writes the latest table, again and again until it is on disk, and probes the disk between tables.
+    pub(crate) async fn run(mut self, stop: CancellationToken) {
+        loop {
+            let table = tokio::select! {
+                () = stop.cancelled() => return,
+                () = tokio::time::sleep(PROBE_EVERY) => None,
+                changed = self.tables.changed() => match changed {
+                    Ok(()) => self.tables.borrow_and_update().clone(),
+                    Err(_) => return,
+                },
+            };
+            let epoch = table.as_ref().map(|table| table.epoch);
+            match (self.write(table).await, epoch) {
+                (true, Some(epoch)) => {
+                    self.on_disk.send_replace(epoch);
+                }
+                (false, Some(_)) => {
+                    self.tables.mark_changed();
+                    stop.run_until_cancelled(tokio::time::sleep(DISK_PAUSE)).await;
+                }
+                (_, None) => {}
+            }
         }
-        let Some(table) = tables.borrow_and_update().clone() else {
-            continue;
+    }
+
+    /// Without a table it is a probe. Says whether it worked.
+    async fn write(&self, table: Option<RouteTable>) -> bool {
+        let file = self.file.clone();
+        let write = move || table.map_or_else(|| file.probe(), |table| file.replace(&table));
+        let fault = match tokio::task::spawn_blocking(write).await {
+            Ok(written) => written.err().map(|error| error.to_string()),
+            Err(_) => Some("the writer was aborted".to_owned()),
         };
-        let (epoch, target) = (table.epoch, file.clone());
-        let written = tokio::task::spawn_blocking(move || target.replace(&table)).await;
-        if let Ok(Ok(())) = written {
-            on_disk.send_replace(epoch);
-            continue;
-        }
-        metrics.disk_failures.increment(1);
-        let why = match written {
-            Ok(Err(error)) => error.to_string(),
-            Ok(Ok(())) | Err(_) => "the writer was aborted".to_owned(),
+        let before = self.fault.send_replace(fault.clone());
+        let Some(why) = fault else {
+            return true;
         };
-        tracing::error!(
-            why,
-            "route table cannot be put on disk; serving goes on, but epochs are not confirmed"
-        );
-        tables.mark_changed();
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = tokio::time::sleep(DISK_PAUSE) => {}
+        self.metrics.disk_failures.increment(1);
+        if before.as_ref() != Some(&why) {
+            tracing::error!(
+                why,
+                "route table cannot be put on disk; serving goes on, but epochs are not confirmed"
+            );
         }
+        false
     }
 }

@@ -184,8 +184,9 @@ impl Machine {
             index: self.table.as_ref().map_or(0, |table| table.index),
             connections: self.load.connections,
             held: self.load.held,
-            // Filled in by the links: no decision here depends on it.
+            // Filled in by the links and the driver: no decision here depends on them.
             unreachable: [].into(),
+            disk_fault: None,
         };
         // Ten thousand that confirm within the same instant would keep the supervisor from sending the next table.
         let awaited = self.table.as_ref().is_none_or(|table| !table.nobody_waits);

@@ -15,6 +15,8 @@ use crate::Error;
 
 /// Version of the file; another one is set aside like a damaged file.
 const VERSION: u32 = 1;
+/// One block, which a table fits into; less might find room in the inode.
+const PROBE_BYTES: usize = 4096;
 
 #[derive(Debug, Serialize, Deserialize)]
 struct Header {
@@ -72,6 +74,15 @@ impl StateFile {
         fs::rename(&draft, &self.path)?;
         let folder = self.path.parent().filter(|folder| !folder.as_os_str().is_empty());
         File::open(folder.unwrap_or_else(|| Path::new(".")))?.sync_all()
+    }
+
+    /// Tries whether there is room for another table. Nothing is flushed, and nothing stays.
+    pub(crate) fn probe(&self) -> io::Result<()> {
+        let probe = beside(&self.path, ".probe");
+        let written = fs::write(&probe, [0; PROBE_BYTES]);
+        // A router that takes over may have been quicker.
+        let _ = fs::remove_file(&probe);
+        written
     }
 
     fn write_draft(&self, bytes: &[u8]) -> io::Result<PathBuf> {

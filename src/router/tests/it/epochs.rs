@@ -74,6 +74,22 @@ async fn an_epoch_is_not_confirmed_before_it_is_on_disk_but_followed_at_once() {
     supervisor.confirmed(2).await;
 }
 
+/// It was first noticed by the failover that it slowed.
+#[tokio::test]
+async fn a_disk_that_takes_no_table_is_reported_before_the_next_one_comes() {
+    let world = World::new();
+    let supervisor = Supervisor::start(&world, "s1").await;
+    let _router = world.router(&[&supervisor]).await;
+    supervisor.push(table(1, 5, None, &[]));
+    assert_eq!(supervisor.confirmed(1).await.disk_fault, None);
+
+    // It has no room for anything.
+    std::os::unix::fs::symlink("/dev/full", world.path("state/r1.routes.probe")).unwrap();
+    let report = supervisor.report(|report| report.disk_fault.is_some()).await;
+    assert!(report.disk_fault.unwrap().contains("No space left"));
+    supervisor.report(|report| report.disk_fault.is_none()).await;
+}
+
 #[tokio::test]
 async fn serves_from_disk_with_no_supervisor_and_never_goes_back() {
     let world = World::new();

@@ -73,7 +73,7 @@ impl Core {
         }
     }
 
-    /// Hands the leadership to a supervisor that hears more agents. Each handover is to a better place, so they come to an end.
+    /// Hands the leadership to a supervisor that hears more agents, or as many and more routers. Each handover is to a better place, so they come to an end.
     pub(super) fn yield_if_cut_off(&mut self) {
         let Some((id, name)) = self.term.and_then(|_| self.better_placed()) else {
             self.outheard = 0;
@@ -83,7 +83,7 @@ impl Core {
         if self.outheard.is_multiple_of(OUTHEARD_CHECKS) {
             warn!(
                 to = name,
-                "handing over the leadership: that supervisor hears agents that this one does not"
+                "handing over the leadership: that supervisor hears agents or routers that this one does not"
             );
             let node = self.node.clone();
             self.tasks.spawn(async move {
@@ -105,11 +105,18 @@ impl Core {
                 .machines()
                 .map(|machine| machine.agents_heard_by(&voter, now))
                 .sum();
-            Some((there?, id, member.name))
+            let routers: Vec<_> = self
+                .lanes
+                .machines()
+                .map(|it| it.compare_routers(&voter, now))
+                .collect();
+            // Not at the expense of another cluster's routers, which would hand it back.
+            let more_routers = routers.iter().any(|it| it.is_lt()) && routers.iter().all(|it| it.is_le());
+            Some(((there?, more_routers), id, member.name))
         });
         others
             .max()
-            .filter(|(there, ..)| *there > here)
+            .filter(|(there, ..)| *there > (here, false))
             .map(|(_, id, name)| (id, name))
     }
 

@@ -215,6 +215,7 @@ impl Machine {
                 .collect(),
             unheard,
             disk: self.disk,
+            routers: Some(self.routers_heard(now, RouterReport::AGE_MAX)),
             disk_hangs: self.disk_hangs,
             outdated: self.outdated.clone(),
             understands: FORMAT,

@@ -88,7 +88,7 @@ impl Machine {
         };
         let node = wanted.difference(&allowed).next()?;
         Some(Change::Noted {
-            what: format!("{node} acknowledges again"),
+            what: format!("{node} may acknowledge again"),
             why: "its removal from the ack set was called off".to_owned(),
         })
     }

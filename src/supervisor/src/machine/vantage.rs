@@ -1,6 +1,7 @@
-//! Which supervisor hears most agents. Raft elects by the links between supervisors alone, so a leader may be cut off from the databases.
+//! Which supervisor hears most agents and routers. Raft elects by the links between supervisors alone, so a leader may be cut off from the databases.
 //! Routers may be cut off from them too.
 
+use std::cmp::Ordering;
 use std::time::Duration;
 
 use quorate_model::{Moment, NodeId, RouterReport, SupervisorId};
@@ -14,6 +15,8 @@ const HEARD_WITHIN: Duration = Duration::from_secs(1);
 const HEARD_HERE_WITHIN: Duration = Duration::from_secs(2);
 /// An agent that was restarted has dialled every supervisor by then.
 const CUT_AFTER: Duration = Duration::from_secs(5);
+/// Counts of routers that differ by no more than one in so many are alike.
+const ROUTERS_MARGIN: usize = 16;
 
 impl Machine {
     /// Doors that routers cannot reach although their agents report, in words.
@@ -24,19 +27,33 @@ impl Machine {
             .iter()
             .filter(|(_, heard)| now.since(heard.at) < SILENT_AFTER);
         let doors = running.filter_map(|(node, _)| {
-            let routers = seen
-                .routers
-                .iter()
-                .filter(|(_, heard)| now.since(heard.at) <= RouterReport::AGE_MAX);
-            let mut failing = routers.filter_map(|(router, heard)| Some((router, heard.value.unreachable.get(node)?)));
-            let (router, why) = failing.next()?;
-            let others = match failing.count() {
-                0 => String::new(),
-                more => format!(" and {more} more"),
-            };
-            Some(format!("router {router}{others} cannot connect to {node} at {why}"))
+            let (who, why) = self.routers_that_say(now, |report| report.unreachable.get(node))?;
+            Some(format!("{who} cannot connect to {node} at {why}"))
         });
         doors.collect()
+    }
+
+    /// Routers that cannot write their state file, in words.
+    pub(crate) fn router_disks(&self, now: Moment) -> Option<String> {
+        let (who, why) = self.routers_that_say(now, |report| report.disk_fault.as_ref())?;
+        Some(format!("{who} cannot write the state file: {why}"))
+    }
+
+    /// The routers whose present report has a complaint, in words, and the complaint of the first.
+    fn routers_that_say<'a>(
+        &'a self,
+        now: Moment,
+        complaint: impl Fn(&'a RouterReport) -> Option<&'a String>,
+    ) -> Option<(String, &'a String)> {
+        let routers = self.observations().routers.iter();
+        let heard = routers.filter(|(_, heard)| now.since(heard.at) <= RouterReport::AGE_MAX);
+        let mut complaints = heard.filter_map(|(router, heard)| Some((router, complaint(&heard.value)?)));
+        let (router, why) = complaints.next()?;
+        let who = match complaints.count() {
+            0 => format!("router {router}"),
+            more => format!("router {router} and {more} more"),
+        };
+        Some((who, why))
     }
 
     /// Each supervisor that is there, with each agent that it misses while another supervisor hears it.
@@ -95,5 +112,29 @@ impl Machine {
             .values()
             .filter(|silence| silence.saturating_add(now.since(view.at)) < HEARD_WITHIN);
         (view.value.outdated.is_none() && self.disk_fault(voter).is_none()).then(|| heard.count())
+    }
+
+    /// How many routers have reported here within this time.
+    pub(super) fn routers_heard(&self, now: Moment, within: Duration) -> usize {
+        let heard = self.seen.routers.values();
+        heard.filter(|seen| now.since(seen.at) <= within).count()
+    }
+
+    /// How this supervisor is placed for routers, beside another one. Only the leader sends route tables, so a router that does not reach
+    /// it stays in its epoch. Among many a few do not count: they come and go.
+    #[must_use]
+    pub fn compare_routers(&self, voter: &SupervisorId, now: Moment) -> Ordering {
+        let Some(there) = self.seen.voters.get(voter).and_then(|view| view.value.routers) else {
+            return Ordering::Equal;
+        };
+        // For longer here, so that routers which have just died speak for nobody.
+        let here = self.routers_heard(now, RouterReport::AGE_MAX.saturating_add(HEARD_HERE_WITHIN));
+        if there > here.saturating_add(here / ROUTERS_MARGIN) {
+            Ordering::Less
+        } else if here > there.saturating_add(there / ROUTERS_MARGIN) {
+            Ordering::Greater
+        } else {
+            Ordering::Equal
+        }
     }
 }

@@ -37,7 +37,10 @@ pub(super) fn successor(
         .iter()
         .all(|it| it.troubles.is_empty() && it.repairs.iter().all(|repair| repair.at_unix_ms < lately));
     let is_paused = lanes.machines().any(|machine| machine.state().paused.is_some());
-    (heard >= agents && is_calm && !is_paused).then(|| better.to_owned())
+    let has_routers = lanes
+        .machines()
+        .all(|machine| machine.compare_routers(&voter, now).is_le());
+    (heard >= agents && has_routers && is_calm && !is_paused).then(|| better.to_owned())
 }
 
 /// A voter whose machine has fewer primaries than this one's, so that handovers come to an end. All voters must be ready.

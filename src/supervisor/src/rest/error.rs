@@ -55,7 +55,7 @@ impl ApiError {
             Denied::NoQuorum => Self::new(
                 ErrorCode::NoQuorum,
                 "no quorum of supervisors answers",
-                "writes go on meanwhile; bring supervisors back, then try again",
+                "bring supervisors back, then try again; `quorate status` says whether writes go on meanwhile",
             ),
             Denied::LeadershipLost => Self::new(
                 ErrorCode::Uncertain,

@@ -115,7 +115,7 @@ pub(super) fn explain(machine: &mut Machine, now: Moment, group: Group) -> Expla
             })
             .chain(reasons(&plan))
             .collect(),
-        held_back: plan.held_back.iter().map(|it| held_back(it, now)).collect(),
+        held_back: plan.held_back.iter().map(|it| held_back(it, now, &group)).collect(),
         violations: violations
             .map(|it| ViolationView {
                 problem: format!("{}: {}", it.invariant, it.what),
@@ -187,10 +187,16 @@ fn task(task: &Task) -> String {
     }
 }
 
-fn held_back(held: &HeldBack, now: Moment) -> HeldBackView {
+fn held_back(held: &HeldBack, now: Moment, group: &Group) -> HeldBackView {
+    // The planner counts on its orders being sent.
+    let first = if group.view.quorum {
+        ""
+    } else {
+        "a majority of the supervisors, and then for "
+    };
     HeldBackView {
         what: held.what.clone(),
-        waiting_for: held.waiting_for.clone(),
+        waiting_for: format!("{first}{}", held.waiting_for),
         until_ms: held.until.map(|until| millis(now.until(until))),
     }
 }

@@ -240,3 +240,23 @@ async fn a_supervisor_that_is_cut_off_does_not_answer_for_the_others() {
     assert!(client.explain().await.unwrap().epoch >= epoch);
     group.stop().await;
 }
+
+/// It never learned of a new epoch, although it was linked to both other supervisors.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_no_router_reaches_gives_way() {
+    let mut group = Group::new(3);
+    group.start();
+    let _agents = Agents::start(&group);
+    let leader = group.until_open(1).await.answered_by;
+    let follower = group.configs.keys().position(|id| *id != leader).unwrap();
+    let (tables, mut seen) = watch::channel(None);
+    let (tls, link) = (group.issue(Role::Router, "r1"), group.links().swap_remove(follower));
+    let has_table = async { seen.wait_for(Option::is_some).await.is_ok() };
+    let told = tokio::select! {
+        () = route(tls, link, "r1".to_owned(), tables) => false,
+        () = sleep(Duration::from_secs(60)) => false,
+        told = has_table => told,
+    };
+    assert!(told, "the router got no table");
+    group.stop().await;
+}

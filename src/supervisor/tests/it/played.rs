@@ -355,6 +355,7 @@ pub(crate) async fn route(
                 connections: 1,
                 held: 0,
                 unreachable: [].into(),
+                disk_fault: None,
             };
             if send(&mut to, &ToSupervisor::Router(report)).await.is_err() {
                 return;

@@ -172,9 +172,30 @@ fn the_silence_of_the_last_router_is_remembered() {
         connections: 0,
         held: 0,
         unreachable: [].into(),
+        disk_fault: None,
     }));
     rig.wait(Duration::from_secs(600));
     rig.run(Duration::from_secs(1), &["m1", "m2", "m3"]);
     assert!(rig.machine.seen.routers.is_empty());
     assert!(rig.machine.routers_silence(rig.now) > Some(Duration::from_secs(600)));
+}
+
+#[test]
+fn routers_with_a_full_disk_are_named_for_as_long_as_they_say_so() {
+    let mut rig = Rig::following();
+    for (router, fault) in [("r1", None), ("r2", Some("full")), ("r3", Some("full"))] {
+        rig.feed(Event::RouterReport(quorate_model::RouterReport {
+            router: router.into(),
+            confirmed: rig.state.epoch,
+            index: 0,
+            connections: 0,
+            held: 0,
+            unreachable: [].into(),
+            disk_fault: fault.map(str::to_owned),
+        }));
+    }
+    let said = rig.machine.router_disks(rig.now).unwrap();
+    assert_eq!(said, "router r2 and 1 more cannot write the state file: full");
+    rig.wait(Duration::from_secs(6));
+    assert_eq!(rig.machine.router_disks(rig.now), None);
 }

@@ -193,6 +193,7 @@ fn routers_that_are_gone_are_forgotten() {
             connections: 0,
             held: 0,
             unreachable: [].into(),
+            disk_fault: None,
         }));
     }
     assert_eq!(rig.machine.observations().routers.len(), 1000);

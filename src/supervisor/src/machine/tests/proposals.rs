@@ -37,6 +37,7 @@ fn a_declaration_counts_once_most_supervisors_have_it() {
             disconnected: Vec::new(),
             unheard: [].into(),
             disk: None,
+            routers: None,
             disk_hangs: false,
             outdated: None,
             understands: 0,

@@ -195,6 +195,7 @@ impl Rig {
         self.feed(Event::VoterView(VoterView {
             unheard: BTreeMap::new(),
             disk: None,
+            routers: None,
             disk_hangs: false,
             outdated: None,
             understands: 0,

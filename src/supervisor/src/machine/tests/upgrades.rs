@@ -26,6 +26,7 @@ fn what_is_new_is_written_once_all_have_understood_it_for_a_while() {
                     disconnected: Vec::new(),
                     unheard: [].into(),
                     disk: None,
+                    routers: None,
                     disk_hangs: false,
                     outdated: None,
                     understands,

@@ -33,28 +33,7 @@ pub(in crate::rest) fn doctor(machine: &mut Machine, now: Moment, group: Group) 
         .collect();
     let mut cluster = of_supervisors(machine, &group);
     cluster.extend(machine.declaration_finding().as_ref().map(finding));
-    cluster.extend(machine.unreachable_doors(now).into_iter().map(|problem| {
-        found("door.unreachable", SeverityView::Critical, problem, "availability: their clients cannot use this node, also when it is the primary",
-            "compare its `door` in the supervisors' configuration with the agent's, and check `door.routers` and the firewalls; if it leads, `quorate switchover --to` a node that the routers reach")
-    }));
-    cluster.extend(status::cuts(machine, now).into_iter().map(|problem| {
-        found(
-            "supervisor.cut_off",
-            SeverityView::Warning,
-            problem,
-            "failover: it cannot tell whether these nodes live",
-            "check the network between them, and `supervisors` in the agents' configuration",
-        )
-    }));
-    cluster.extend(status::all_silent(machine, now).map(|problem| {
-        found(
-            "routers.silent",
-            SeverityView::Critical,
-            problem,
-            "availability: no application follows a failover",
-            "see the routers' logs",
-        )
-    }));
+    cluster.extend(of_links(machine, now));
     cluster.extend(of_plan(machine, &plan, now, &group));
     cluster.extend(known::of_cluster(&shown));
     let told = nodes.iter().flat_map(|node| &node.findings).chain(&cluster);
@@ -68,6 +47,43 @@ pub(in crate::rest) fn doctor(machine: &mut Machine, now: Moment, group: Group) 
         nodes,
         forecast: forecast(&plan.forecast, &group),
     }
+}
+
+/// What is wrong with routers, and between the parts.
+fn of_links(machine: &Machine, now: Moment) -> Vec<FindingView> {
+    let mut findings = Vec::new();
+    findings.extend(machine.unreachable_doors(now).into_iter().map(|problem| {
+        found("door.unreachable", SeverityView::Critical, problem, "availability: their clients cannot use this node, also when it is the primary",
+            "compare its `door` in the supervisors' configuration with the agent's, and check `door.routers` and the firewalls; if it leads, `quorate switchover --to` a node that the routers reach")
+    }));
+    findings.extend(status::cuts(machine, now).into_iter().map(|problem| {
+        found(
+            "supervisor.cut_off",
+            SeverityView::Warning,
+            problem,
+            "failover: it cannot tell whether these nodes live",
+            "check the network between them, and `supervisors` in the agents' configuration",
+        )
+    }));
+    findings.extend(status::all_silent(machine, now).map(|problem| {
+        found(
+            "routers.silent",
+            SeverityView::Critical,
+            problem,
+            "availability: no application follows a failover",
+            "see the routers' logs",
+        )
+    }));
+    findings.extend(machine.router_disks(now).map(|problem| {
+        found(
+            "router.disk",
+            SeverityView::Warning,
+            problem,
+            "availability: failovers wait for the old primary's lease, and restarted without supervisors it may serve nobody",
+            "make room on the disk with the router's `state_file`, or mend it",
+        )
+    }));
+    findings
 }
 
 /// Clusters that are in another supervisor's file and not in this one's.
@@ -262,7 +278,7 @@ fn of_plan(machine: &Machine, plan: &Plan, now: Moment, group: &Group) -> Vec<Fi
             SeverityView::Critical,
             problem,
             "durability: what it confirms alone is gone if its disk or its machine is lost",
-            "bring another replica back; `quorate status` shows what each of them waits for",
+            "get the other nodes healthy; `quorate status` shows what each of them waits for",
         )
     }));
     for peer in machine.rivals(now) {

@@ -74,7 +74,7 @@ pub(super) fn cluster(machine: &Machine, plan: &Plan, now: Moment, group: &Group
             at_unix_ms: pause.at.0,
             until_unix_ms: pause.until.map(|until| until.0),
         }),
-        held_back: plan.held_back.iter().map(|held| held_back(held, now)).collect(),
+        held_back: plan.held_back.iter().map(|held| held_back(held, now, group)).collect(),
         alarms: service(plan.blocked.as_ref(), group, state.paused.is_some())
             .chain(alarms(machine, now))
             .chain(cut_off)
@@ -324,6 +324,7 @@ fn alarms(machine: &Machine, now: Moment) -> Vec<String> {
     violations
         .chain(refused.map(|found| found.problem))
         .chain(machine.unreachable_doors(now))
+        .chain(machine.router_disks(now))
         .chain(cuts(machine, now))
         .chain(alone)
         .chain(twice)
@@ -351,7 +352,9 @@ pub(super) fn alone(state: &State) -> Option<String> {
     let primary = state.primary.as_ref()?;
     let is_alone = state.phase == Phase::Open && state.unprotected && state.ack_set.is_empty();
     if is_alone {
-        return Some(format!("{primary} alone has the writes that it confirms now"));
+        return Some(format!(
+            "{primary} leads without a replica: it alone has the writes that it confirms"
+        ));
     }
     let (node, _) = state.rebuilds.iter().find(|(_, rebuild)| rebuild.unprotected)?;
     Some(format!(

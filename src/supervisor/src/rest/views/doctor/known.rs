@@ -3,8 +3,8 @@
 //! Every field of the status is named here, without `..`: a new one does not compile until it is clear what the doctor says of it.
 
 use quorate_api::rest::{
-    ClusterStatus, FindingView, HeldBackView, MemberRole, NodeStateView, NodeStatus, PauseView, PhaseView,
-    RouterStatus, SeverityView, SupervisorStatus,
+    ClusterStatus, FindingView, HeldBackView, MemberRole, NodeRoleView, NodeStateView, NodeStatus, PauseView,
+    PhaseView, RebuildStepView, RouterStatus, SeverityView, SupervisorStatus,
 };
 use quorate_model::{Epoch, GtidSet, HISTORY_DOMAIN};
 
@@ -60,7 +60,11 @@ pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
             .iter()
             .filter_map(|router| of_router(router, *epoch, *phase, settled)),
     );
-    findings.extend(held_back.iter().map(|held| of_held_back(held, paused.is_some())));
+    findings.extend(
+        held_back
+            .iter()
+            .map(|held| of_held_back(held, *phase, paused.is_some())),
+    );
     findings
 }
 
@@ -88,7 +92,7 @@ fn foreign_numbers(status: &ClusterStatus) -> Option<FindingView> {
 pub(super) fn of_node(node: &NodeStatus) -> Option<FindingView> {
     let NodeStatus {
         id,
-        role: _,
+        role,
         state,
         gtid: _,
         lag_ms: _,
@@ -97,7 +101,8 @@ pub(super) fn of_node(node: &NodeStatus) -> Option<FindingView> {
         door: _,
         rebuild,
     } = node;
-    let trouble = rebuild.as_ref().and_then(|rebuild| rebuild.trouble.as_deref());
+    let waiting = rebuild.as_ref().filter(|it| it.step == RebuildStepView::Waiting);
+    let trouble = waiting.and_then(|rebuild| rebuild.trouble.as_deref());
     let (word, remedy) = match state {
         NodeStateView::Healthy => return None,
         NodeStateView::Silent => (
@@ -111,6 +116,10 @@ pub(super) fn of_node(node: &NodeStatus) -> Option<FindingView> {
         NodeStateView::Stuck if note.contains("Access denied") => (
             "stuck",
             "the primary refuses the replicas' account: `quorate doctor` says there what it lacks, and the statement that mends it",
+        ),
+        NodeStateView::Stuck if note.contains("not ready under epoch") => (
+            "stuck",
+            "its server was restarted, and waits for the next epoch; `quorate explain` says what that waits for",
         ),
         NodeStateView::Stuck if note.starts_with("cannot connect") => {
             ("stuck", "check the network between the two nodes")
@@ -126,7 +135,7 @@ pub(super) fn of_node(node: &NodeStatus) -> Option<FindingView> {
         NodeStateView::Diverged => ("diverged", "see docs/runbooks/node-diverged.md"),
         NodeStateView::Rebuilding if trouble.is_some() => (
             "rebuilding",
-            "mend what ended the last attempt; the next one begins by itself",
+            "mend that, and the next attempt begins by itself; `quorate rebuild --cancel` with its name lets it go on with the data that it has",
         ),
         NodeStateView::Rebuilding => ("rebuilding", "wait; `quorate status` shows how far it is"),
         NodeStateView::Joining | NodeStateView::Unknown => (
@@ -134,24 +143,38 @@ pub(super) fn of_node(node: &NodeStatus) -> Option<FindingView> {
             "wait a moment; if it lasts, `quorate explain` says what it waits for",
         ),
     };
-    let trouble = trouble.map_or_else(String::new, |trouble| format!("; the last attempt: {trouble}"));
+    let trouble = trouble
+        .filter(|trouble| !note.contains(trouble))
+        .map_or_else(String::new, |trouble| format!("; the last attempt: {trouble}"));
     Some(found(
         &format!("node.{word}"),
         SeverityView::Warning,
         format!("{id} is {word}: {note}{trouble}"),
-        match state {
-            NodeStateView::Lagging => {
-                "speed: reads go to other nodes, and if it took over it would first have to apply what it lacks"
-            }
-            // What it has received counts, applied or not.
-            NodeStateView::Stuck => {
-                "availability: it serves nobody; a replica could take over only once it has applied what it received"
-            }
-            NodeStateView::Joining | NodeStateView::Unknown => "availability: it does not acknowledge writes yet",
-            _ => "availability: the node neither takes over nor acknowledges writes meanwhile",
-        },
+        lost_with(*role, *state),
         remedy,
     ))
+}
+
+/// What a node's condition costs.
+const fn lost_with(role: NodeRoleView, state: NodeStateView) -> &'static str {
+    match (role, state) {
+        (NodeRoleView::Primary, NodeStateView::Silent) => {
+            "availability: if it is gone, writes wait for a successor; they go on if it is only cut off from the supervisors"
+        }
+        (NodeRoleView::Primary, _) => "availability: writes wait until it serves, or another node has taken over",
+        (_, NodeStateView::Lagging) => {
+            "speed: reads go to other nodes, and if it took over it would first have to apply what it lacks"
+        }
+        // What it has received counts, applied or not.
+        (_, NodeStateView::Stuck) => {
+            "availability: it serves nobody; a replica could take over only once it has applied what it received"
+        }
+        (_, NodeStateView::Silent) => {
+            "availability: it cannot take over, and acknowledges no writes unless it is only cut off from the supervisors"
+        }
+        (_, NodeStateView::Joining | NodeStateView::Unknown) => "availability: it does not acknowledge writes yet",
+        _ => "availability: the node neither takes over nor acknowledges writes meanwhile",
+    }
 }
 
 /// Alarms that none of the findings explains.
@@ -270,24 +293,24 @@ fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView, settled: bool)
     ))
 }
 
-fn of_held_back(held: &HeldBackView, paused: bool) -> FindingView {
+fn of_held_back(held: &HeldBackView, phase: PhaseView, paused: bool) -> FindingView {
     let HeldBackView {
         what,
         waiting_for,
-        until_ms: _,
+        until_ms,
     } = held;
+    let lost = match (paused, phase) {
+        (true, _) => "whatever it is for: nothing is done in a pause",
+        (false, PhaseView::Open) => "whatever it is for; it is done as soon as it can be",
+        (false, _) => "availability: clients that write wait until the epoch is open",
+    };
+    let remedy = match (paused, until_ms) {
+        (true, _) => "`quorate resume`",
+        (false, Some(_)) => "`quorate explain` says until when",
+        (false, None) => "if it lasts, mend what it waits for",
+    };
     let problem = format!("{what} waits for {waiting_for}");
-    if paused {
-        let lost = "whatever it is for: nothing is done in a pause";
-        return found("held_back", SeverityView::Notice, problem, lost, "`quorate resume`");
-    }
-    found(
-        "held_back",
-        SeverityView::Notice,
-        problem,
-        "none; it is done as soon as it can be",
-        "`quorate explain` says until when",
-    )
+    found("held_back", SeverityView::Notice, problem, lost, remedy)
 }
 
 #[cfg(test)]

@@ -103,3 +103,23 @@ fn an_alarm_is_told_once() {
     let alarms = ["m1: disk full: /data; it takes no writes".to_owned()];
     assert_eq!(untold(&alarms, &[&told]), []);
 }
+
+/// A silent primary was described as a replica, and what an election waited for was said to cost nothing.
+#[test]
+fn what_is_lost_depends_on_the_role_and_the_phase() {
+    let mut status = well();
+    status["nodes"][0]["state"] = json!("silent");
+    assert!(
+        findings(status)[0]
+            .lost_guarantee
+            .contains("writes wait for a successor")
+    );
+    let mut status = well();
+    status["phase"] = json!("revoking");
+    status["held_back"] = json!([{"what": "election", "waiting_for": "m3"}]);
+    let held = findings(status).pop().unwrap();
+    assert!(
+        held.lost_guarantee.starts_with("availability") && !held.remedy.contains("until when"),
+        "{held:?}"
+    );
+}
