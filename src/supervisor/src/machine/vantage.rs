@@ -124,7 +124,9 @@ impl Machine {
     /// it stays in its epoch. Among many a few do not count: they come and go.
     #[must_use]
     pub fn compare_routers(&self, voter: &SupervisorId, now: Moment) -> Ordering {
-        let Some(there) = self.seen.voters.get(voter).and_then(|view| view.value.routers) else {
+        let view = self.seen.voters.get(voter);
+        let present = view.filter(|view| now.since(view.at) < HEARD_WITHIN);
+        let Some(there) = present.and_then(|view| view.value.routers) else {
             return Ordering::Equal;
         };
         // For longer here, so that routers which have just died speak for nobody.

@@ -199,3 +199,13 @@ fn routers_with_a_full_disk_are_named_for_as_long_as_they_say_so() {
     rig.wait(Duration::from_secs(6));
     assert_eq!(rig.machine.router_disks(rig.now), None);
 }
+
+#[test]
+fn the_routers_of_a_supervisor_that_is_gone_do_not_count() {
+    let (mut rig, s2) = (Rig::leading(), "s2".into());
+    rig.view("s2", Duration::ZERO);
+    rig.machine.seen.voters.get_mut(&s2).unwrap().value.routers = Some(100);
+    assert!(rig.machine.compare_routers(&s2, rig.now).is_lt());
+    rig.wait(Duration::from_secs(2));
+    assert!(rig.machine.compare_routers(&s2, rig.now).is_eq());
+}
