@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use quorate_api::rest::DoctorView;
+use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
 mod disk;
@@ -292,6 +293,10 @@ impl Drop for Lab {
     fn drop(&mut self) {
         // The folder goes with us, so whatever is left must be stopped first; there is nobody to tell of a failure.
         if self.folder.is_some() {
+            // It would take five seconds to stop the servers in order. Without it `lab down` kills them.
+            if let Some(runner) = self.info().ok().and_then(|info| Pid::from_raw(info.runner_pid)) {
+                let _ = kill_process(runner, Signal::KILL);
+            }
             let _ = self.run(&["lab", "down"]);
         }
     }

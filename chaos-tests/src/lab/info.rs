@@ -8,6 +8,8 @@ use serde::Deserialize;
 /// The parts of `lab.json` that a harness needs.
 #[derive(Debug, Clone, Deserialize)]
 pub struct Info {
+    /// The process that starts all others, and starts them again.
+    pub runner_pid: i32,
     /// Accounts by name (`app`, `admin`).
     pub accounts: BTreeMap<String, Account>,
     /// The supervisors.
