@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use mysql_async::prelude::Queryable as _;
 use mysql_async::{Conn, OptsBuilder};
-use quorate_chaos::nemesis;
 
 use super::{Alone, RECOVERY};
 
@@ -84,8 +83,7 @@ async fn exactly_the_enabled_events_run_on_exactly_the_primary_after_each_failov
     conn.query_drop(event("late", "")).await.unwrap();
     for _ in 0..2 {
         let old = alone.primary();
-        nemesis::kill_server(&alone.lab, &old).unwrap();
-        let status = alone.lab.wait_healthy(RECOVERY).unwrap();
+        let status = alone.loses_its_primary();
         assert_ne!(status.primary.as_ref(), Some(&old));
         let ran = ran(&alone, &["late", "runs"]).await;
         assert_eq!(names(&ran), ["late", "runs"].into(), "after {old} was killed");

@@ -31,7 +31,8 @@ use std::time::Duration;
 
 use mysql_async::{Conn, OptsBuilder};
 use quorate_chaos::checkers::{lost_writes, stored_ids};
-use quorate_chaos::lab::{Lab, binary};
+use quorate_chaos::lab::{ClusterStatus, Lab, binary};
+use quorate_chaos::nemesis;
 use quorate_chaos::workloads::SetWorkload;
 
 /// Longest wait for the tier to be whole again; far above what it takes, since machines are shared.
@@ -92,6 +93,16 @@ impl Alone {
         let history = workload.finish().await.unwrap();
         let loss = lost_writes(&history, &stored_ids(&self.options()).await.unwrap());
         assert!(loss.lost.is_empty(), "{loss:?}");
+    }
+
+    /// Kills the primary's server, and waits until the tier is whole again. For a moment after the kill it still looks so.
+    fn loses_its_primary(&self) -> ClusterStatus {
+        let before = self.lab.status().unwrap();
+        nemesis::kill_server(&self.lab, before.primary.as_ref().unwrap()).unwrap();
+        let healed = |status: &ClusterStatus| status.epoch > before.epoch && status.is_whole();
+        self.lab
+            .wait("a whole tier in a later epoch", RECOVERY, healed)
+            .unwrap()
     }
 
     fn primary(&self) -> String {

@@ -88,8 +88,7 @@ async fn tables_in_memory_survive_the_end_of_any_server() {
             .unwrap();
         assert_eq!(the_same(&alone).await, before, "after changes");
     }
-    nemesis::kill_server(&alone.lab, &alone.primary()).unwrap();
-    alone.lab.wait_healthy(RECOVERY).unwrap();
+    alone.loses_its_primary();
     assert_eq!(the_same(&alone).await, before, "after a crash of the primary");
     change(&alone).await;
     the_same(&alone).await;

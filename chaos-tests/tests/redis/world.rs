@@ -201,7 +201,9 @@ impl World {
         })
     }
 
+    /// By the servers' own word: a supervisor that has just woken up tells what it saw before.
     fn in_sync(&self) -> Result<bool> {
+        let mut followed = 0;
         for server in self.lab.info()?.redis {
             let Value::Array(role) = Wire::open(&server.address)?.ask("ROLE")? else {
                 return Ok(false);
@@ -209,8 +211,9 @@ impl World {
             if role.first() == Some(&text("slave")) && role.get(3) != Some(&text("connected")) {
                 return Ok(false);
             }
+            followed += usize::from(matches!(role.get(2), Some(Value::Array(replicas)) if !replicas.is_empty()));
         }
-        Ok(true)
+        Ok(followed == 3)
     }
 
     /// All of them.
