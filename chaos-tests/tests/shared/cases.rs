@@ -2,28 +2,33 @@
 
 use std::io::Write as _;
 use std::process::ExitCode;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::Result;
 use libtest_mimic::{Arguments, Failed, Trial};
 use quorate_api::clock::Clock;
 
-/// Runs them; `up` makes what they share, when the first one needs it.
-pub(crate) fn run<W: Send + Sync + 'static>(
+/// Runs them; `up` makes what they share, when the first one needs it. It is made anew after a failure: in what that leaves, each
+/// further test would fail too, and only after minutes.
+pub(crate) fn run<W: Send + 'static>(
     cases: impl Iterator<Item = (&'static str, fn(&W) -> Result<()>)>,
     up: fn() -> Result<W>,
 ) -> ExitCode {
     let mut arguments = Arguments::from_args();
     // One lab, and tests that kill its servers.
     arguments.test_threads = Some(1);
-    let world: Arc<OnceLock<Result<W, String>>> = Arc::new(OnceLock::new());
+    let shared: Arc<Mutex<Option<Result<W, String>>>> = Arc::default();
     let trials = cases.map(|(name, run)| {
-        let world = world.clone();
+        let shared = shared.clone();
         Trial::test(name, move || {
-            let world = world.get_or_init(|| up().map_err(|error| format!("{error:#}")));
-            let world = world.as_ref().map_err(Failed::from)?;
+            let mut shared = shared.lock().unwrap_or_else(PoisonError::into_inner);
+            let made = shared
+                .take()
+                .unwrap_or_else(|| up().map_err(|error| format!("{error:#}")));
+            let world = made.inspect_err(|why| *shared = Some(Err(why.clone())))?;
             let begun = Clock.now();
-            let result = run(world).map_err(|error| format!("{error:#}"));
+            let result = run(&world).map_err(|error| format!("{error:#}"));
+            *shared = result.is_ok().then_some(Ok(world));
             // Beside the harness's own line: which tests are dear, and at once what went wrong.
             let said = result
                 .as_ref()
