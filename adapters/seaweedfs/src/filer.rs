@@ -67,6 +67,16 @@ impl Client {
         })
     }
 
+    /// The `replication` that new data of a bucket gets by rule, with or without a policy; none by the masters' default.
+    ///
+    /// # Errors
+    /// No filer answers, or its rules cannot be read.
+    pub async fn rule(&self, bucket: &str) -> Result<Option<String>, Error> {
+        let filer = self.filer().await?;
+        let buckets = buckets_folder(&filer).await?;
+        Ok(rules(&filer).await?.replication(&prefix(&buckets, bucket)))
+    }
+
     /// Replaces the wishes. The rules are another matter: [`Client::set_rules`].
     ///
     /// # Errors

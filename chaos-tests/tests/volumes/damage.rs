@@ -172,7 +172,7 @@ fn s40_two_damaged_copies_do_not_outvote_a_sound_one() -> Result<()> {
     Ok(())
 }
 
-/// The advice was to upload the object again.
+/// The advice was to upload the object again. Later a repair left it unreadable until the next scrub.
 ///
 /// Scenario: An object is corrupt in both copies of a SeaweedFS volume, and sound in one that was put aside: it is restored from there.
 #[test]
@@ -183,12 +183,10 @@ fn s40_a_copy_that_was_put_aside_restores_what_is_corrupt_in_all_others() -> Res
     store.storage("repair")?;
     store.put(volume, &[4], SMALL, &[a, c])?;
     store.start(b)?;
-    store.storage("repair")?;
-    store.settles(volume, &[a, c])?;
     ensure!(!store.has(volume, &[1], &[a])? && !store.has(volume, &[1], &[c])?);
-    store.storage("repair --scrub")?;
+    let said = store.storage("repair")?;
     store.settles(volume, &[a, c])?;
-    ensure!(store.has(volume, &[1, 2, 3, 4], &[a, c])?);
+    ensure!(store.has(volume, &[1, 2, 3, 4], &[a, c])?, "{said}");
     Ok(())
 }
 

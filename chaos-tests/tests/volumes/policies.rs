@@ -170,3 +170,40 @@ fn a_folder_has_a_policy_of_its_own() -> Result<()> {
         Ok(file(&store, Method::GET, "logs/a_b/2", Vec::new())? == content(2, SMALL))
     })
 }
+
+fn has_rule(store: &Store) -> Result<bool> {
+    let rules = file(store, Method::GET, "etc/seaweedfs/filer.conf", Vec::new())?;
+    Ok(String::from_utf8(rules)?.contains("/buckets/data/"))
+}
+
+/// The supervisors wrote a rule by the policy that they had read before. It stayed for ever, and later kept the bucket from taking writes.
+///
+/// Scenario: A bucket's policy is removed, and a SeaweedFS volume server dies at the same moment: no rule is left.
+#[test]
+fn a_policy_that_is_removed_leaves_no_rule() -> Result<()> {
+    let mut store = with_policy(&[1, 2, 3], "--copies 3 --minimum 1")?;
+    store.kill(0)?;
+    rule(&store, "010")?;
+    // They read the policies a second after they wrote a rule, and then not for five.
+    std::thread::sleep(WATCHED / 2);
+    store.storage("policy data --remove")?;
+    store.kill(1)?;
+    std::thread::sleep(WATCHED);
+    until("no rule", || Ok(!has_rule(&store)?))
+}
+
+/// It said that there is no policy.
+///
+/// Scenario: The removal of a bucket's policy was broken off, and its rule is left: the same command removes it.
+#[test]
+fn a_removal_that_was_broken_off_can_be_repeated() -> Result<()> {
+    let store = up(&Layout {
+        filer: true,
+        ..Layout::of(&[1, 2])
+    })?;
+    store.shell("fs.configure -locationPrefix /buckets/data/ -replication 010 -apply")?;
+    ensure!(has_rule(&store)?);
+    store.storage("policy data --remove")?;
+    ensure!(!has_rule(&store)?);
+    Ok(())
+}

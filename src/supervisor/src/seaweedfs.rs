@@ -153,12 +153,16 @@ impl Keeper {
         }
         let unix_s = i64::try_from(Clock.unix().0 / 1000).unwrap_or_default();
         let outcome = client.set_rules(&rules, unix_s).await;
-        keeping.stale();
-        let told = |(bucket, rule): (&String, &Option<Placement>)| {
-            rule.map(|rule| format!("new data of {} gets {} copies ({rule})", label(bucket), rule.copies()))
+        keeping.wrote(outcome.is_ok());
+        let told = |(bucket, rule): (&String, &Option<Placement>)| match rule {
+            Some(rule) => format!("new data of {} gets {} copies ({rule})", label(bucket), rule.copies()),
+            None => format!(
+                "new data of {} gets the masters' default: its policy was removed",
+                label(bucket)
+            ),
         };
         let problem = "a rule at the filers did not fit the servers that are there".to_owned();
-        Some(self.record(problem, rules.iter().filter_map(told).collect(), outcome))
+        Some(self.record(problem, rules.iter().map(told).collect(), outcome))
     }
 
     /// Makes a volume that writes would need after a loss. `not_before` keeps masters that refuse from being asked at every look.

@@ -2,7 +2,7 @@
 //!
 //! A new copy may have lost its files, and one that has become read-only may be torn; the index tells. Bits that flip show only when an object is read, so all are read once a week.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_model::Moment;
@@ -33,13 +33,19 @@ pub struct Check {
     pub at: String,
     /// How far.
     pub depth: Depth,
+    /// Another copy was put aside, which may have been the only sound one.
+    pub is_urgent: bool,
     size: u64,
     read_only: bool,
 }
 
 /// What is known of the files of each copy.
 #[derive(Debug, Clone, Default)]
-pub struct Scrub(BTreeMap<(VolumeId, String, Depth), Checked>);
+pub struct Scrub {
+    checked: BTreeMap<(VolumeId, String, Depth), Checked>,
+    /// Copies that stayed when another one was put aside, until their objects were read.
+    urgent: BTreeSet<(VolumeId, String)>,
+}
 
 #[derive(Debug, Clone)]
 struct Checked {
@@ -52,7 +58,7 @@ struct Checked {
 impl Scrub {
     /// Writes what was found into a new topology, and forgets what no longer holds.
     pub fn mark(&mut self, topology: &mut Topology) {
-        self.0.retain(|(volume, at, depth), checked| {
+        self.checked.retain(|(volume, at, depth), checked| {
             let copy = topology
                 .servers
                 .get_mut(at)
@@ -64,19 +70,25 @@ impl Scrub {
             copy.damage = copy.damage.take().or_else(|| checked.damage.clone());
             true
         });
+        let is_there = |(volume, at): &(VolumeId, String)| {
+            let server = topology.servers.get(at);
+            server.is_some_and(|server| server.volumes.contains_key(volume))
+        };
+        self.urgent.retain(is_there);
     }
 
     /// The checks that are due.
     #[must_use]
     pub fn due(&self, topology: &Topology, depth: Depth, now: Moment) -> Vec<Check> {
         let check = |at: &String, volume: VolumeId, copy: &Volume| {
-            let last = self.0.get(&(volume, at.clone(), depth));
+            let last = self.checked.get(&(volume, at.clone(), depth));
             let is_due = last.is_none_or(|last| now >= last.again || copy.size > last.size.saturating_mul(2));
             // Also one that seems empty: the masters hear the numbers of a new copy five seconds late.
             is_due.then(|| Check {
                 volume,
                 at: at.clone(),
                 depth,
+                is_urgent: depth == Depth::Objects && self.urgent.contains(&(volume, at.clone())),
                 size: copy.size,
                 read_only: copy.read_only,
             })
@@ -92,10 +104,13 @@ impl Scrub {
 
     /// Notes what a check has found. New damage may have been copied from another server, so the other copies are due at once.
     pub fn note(&mut self, check: Check, damage: Option<Damage>, now: Moment) {
-        let before = self.0.get(&(check.volume, check.at.clone(), check.depth));
+        let before = self.checked.get(&(check.volume, check.at.clone(), check.depth));
         if damage.is_some() && check.depth == Depth::Objects && before.is_none_or(|it| it.damage.is_none()) {
-            self.0
+            self.checked
                 .retain(|(id, _, _), other| *id != check.volume || other.damage.is_some());
+        }
+        if check.is_urgent {
+            self.urgent.remove(&(check.volume, check.at.clone()));
         }
         let again = now.after(if damage.is_some() { DAMAGED_EVERY } else { READ_EVERY });
         self.keep(check, damage, again);
@@ -103,14 +118,30 @@ impl Scrub {
 
     /// Notes that a check has failed. What was found before still holds.
     pub fn postpone(&mut self, check: Check, now: Moment) {
-        let before = self.0.remove(&(check.volume, check.at.clone(), check.depth));
+        let before = self.checked.remove(&(check.volume, check.at.clone(), check.depth));
         self.keep(check, before.and_then(|before| before.damage), now.after(RETRY_AFTER));
     }
 
-    /// A copy that a step has mended is checked again.
+    /// A copy that a step has mended is checked again. So are those that stay when one was put aside: their indexes were compared, and not
+    /// their objects. To read them beforehand would keep the volume from taking writes for as long.
     pub fn mended(&mut self, step: &Step) {
         if let Step::Restore { volume, at, .. } | Step::Replace { volume, at, .. } = step {
-            self.0.retain(|(id, server, _), _| (id, server) != (volume, at));
+            self.checked.retain(|(id, server, _), _| (id, server) != (volume, at));
+        }
+        if let Step::PutAside {
+            volume,
+            holders,
+            any_of: gone,
+            ..
+        } = step
+            && !gone.is_empty()
+        {
+            for at in holders.iter().filter(|at| !gone.contains(at)) {
+                if let Some(checked) = self.checked.get_mut(&(*volume, at.clone(), Depth::Objects)) {
+                    checked.again = Moment::default();
+                }
+                self.urgent.insert((*volume, at.clone()));
+            }
         }
     }
 
@@ -121,6 +152,6 @@ impl Scrub {
             again,
             damage,
         };
-        self.0.insert((check.volume, check.at, check.depth), checked);
+        self.checked.insert((check.volume, check.at, check.depth), checked);
     }
 }

@@ -4,6 +4,7 @@
 
 mod irregular;
 mod schedules;
+mod scrub;
 mod silence;
 
 use std::collections::{BTreeMap, BTreeSet};

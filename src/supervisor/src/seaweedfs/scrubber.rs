@@ -50,6 +50,9 @@ impl Scrubber {
                 sleep(LOOK_EVERY).await;
                 continue;
             }
+            if due.iter().any(|check| check.is_urgent) {
+                due.retain(|check| check.is_urgent);
+            }
             // What was read is forgotten with each change of leader. If all began with the same copy, the last ones would never have their turn.
             let first = usize::try_from(Clock.unix().0).unwrap_or_default() % due.len();
             due.rotate_left(first);

@@ -34,6 +34,10 @@ pub(super) struct Keeping {
     changed: Moment,
     /// Which master says who is there, and since when.
     leader: (String, Moment),
+    /// Buckets whose rules were written since the last read. Their policies may have been removed before that.
+    written: BTreeSet<String>,
+    /// Those whose policies were: nobody would lower their rules any more.
+    orphans: BTreeSet<String>,
 }
 
 impl Keeping {
@@ -48,6 +52,8 @@ impl Keeping {
             servers: BTreeSet::new(),
             changed: now,
             leader: (String::new(), now),
+            written: BTreeSet::new(),
+            orphans: BTreeSet::new(),
         }
     }
 
@@ -70,6 +76,8 @@ impl Keeping {
         self.read = Some(now);
         let failure = match timeout(READ_MAX, client.wishes()).await {
             Ok(Ok(wishes)) => {
+                self.orphans.append(&mut self.written);
+                self.orphans.retain(|bucket| !wishes.policies.contains_key(bucket));
                 self.wishes = wishes;
                 self.failures.clear();
                 return;
@@ -114,11 +122,17 @@ impl Keeping {
                 let lowers = present.as_ref().is_some_and(|present| rule.copies() < copies(present));
                 present != Some(rule.to_string()) && (settled || lowers || (present.is_none() && self.are_current()))
             });
-        due.map(|(bucket, rule)| (bucket, Some(rule))).collect()
+        let orphans = self.orphans.iter().map(|bucket| (bucket.clone(), None));
+        due.map(|(bucket, rule)| (bucket, Some(rule))).chain(orphans).collect()
     }
 
-    /// They were changed: read them again at the next look.
-    pub(super) const fn stale(&mut self) {
+    /// What was due has been written, or that was tried: the wishes are read again at the next look.
+    pub(super) fn wrote(&mut self, succeeded: bool) {
         self.read = None;
+        // All rules are in one file.
+        self.written.extend(self.wishes.policies.keys().cloned());
+        if succeeded {
+            self.orphans.clear();
+        }
     }
 }

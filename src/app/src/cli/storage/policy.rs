@@ -83,7 +83,8 @@ pub(super) async fn policy(console: Console, options: PolicyOptions) -> anyhow::
     let mut policies = wishes.policies;
     match wanted {
         Some(policy) => drop(policies.insert(bucket.clone(), policy)),
-        None if policies.remove(bucket).is_none() => {
+        // A removal that was broken off has left the rule.
+        None if policies.remove(bucket).is_none() && client.rule(bucket).await.map_err(no_filer)?.is_none() => {
             let what = format!("{name} has no policy");
             return Err(Problem::usage(what, "`quorate storage policy` without a name shows all").into());
         }
@@ -132,12 +133,19 @@ fn below_the_others(topology: &Topology, bucket: &str, rule: Option<Placement>) 
     let usual = others.map(|volume| volume.placement.copies()).max()?;
     if let Some(rule) = rule {
         let copies = rule.copies();
+        let risk = if copies == 1 {
+            ": a lost server can take it along"
+        } else {
+            ""
+        };
         return (copies < usual).then(|| {
-            format!("warning: new data of {name} gets {copies} copies, that of other buckets up to {usual}: a lost server can take it along")
+            format!("warning: new data of {name} gets {copies} copies, that of other buckets up to {usual}{risk}")
         });
     }
-    let own = volumes().filter(|volume| volume.collection == bucket);
-    let few = own.filter(|volume| volume.placement.copies() < usual).count();
+    let all = topology.volumes().into_iter().filter_map(|id| topology.volume(id));
+    let few = all
+        .filter(|volume| volume.collection == bucket && volume.placement.copies() < usual)
+        .count();
     (few > 0).then(|| {
         format!(
             "warning: {few} volumes of {name} keep fewer copies than those of other buckets. To complete them: \
@@ -156,7 +164,10 @@ fn no_filer(error: quorate_seaweedfs::Error) -> anyhow::Error {
 async fn set(client: &Client, bucket: &str, rule: Option<Placement>, unix_s: i64) -> anyhow::Result<()> {
     let rules = [(bucket.to_owned(), rule)].into();
     client.set_rules(&rules, unix_s).await.map_err(|error| {
-        let remedy = "it is kept, and the supervisors try again; without them repeat the command";
+        let remedy = match rule {
+            Some(_) => "it is kept, and the supervisors try again; without them repeat the command",
+            None => "repeat the command",
+        };
         Problem::new("the policy has no effect yet", remedy)
             .because(error)
             .into()

@@ -77,9 +77,7 @@ impl Survey {
         let (servers, silent) = (topology.servers.len(), hanging(&self.client, &topology).await);
         topology.servers.retain(|server, _| !silent.contains(server));
         let mut unchecked = self.check(&topology, Depth::Tail).await;
-        if self.options.scrub {
-            unchecked.extend(self.check(&topology, Depth::Objects).await);
-        }
+        unchecked.extend(self.check(&topology, Depth::Objects).await);
         self.scrub.mark(&mut topology);
         let (client, mut compared) = (&self.client, Compared::default());
         let (wishes, room, text) = tokio::join!(client.wishes(), client.disks(&topology), client.scripts());
@@ -131,10 +129,9 @@ impl Survey {
 
     /// All servers at once, each one copy after the other. Why some could not be checked.
     async fn check(&mut self, topology: &Topology, depth: Depth) -> Vec<String> {
-        let (due, rate) = (
-            self.scrub.due(topology, depth, Clock.now()),
-            u64::from(self.options.rate) << 20,
-        );
+        let mut due = self.scrub.due(topology, depth, Clock.now());
+        due.retain(|check| depth == Depth::Tail || self.options.scrub || check.is_urgent);
+        let rate = u64::from(self.options.rate) << 20;
         let of_server = async |server: &String| {
             let own: Vec<&Check> = due.iter().filter(|check| check.at == *server).collect();
             let mut found = Vec::new();

@@ -1,0 +1,34 @@
+//! Which copies are read before all others.
+
+use quorate_planner::seaweedfs::{Depth, Scrub};
+
+use super::*;
+
+#[test]
+fn copies_that_stay_when_another_is_put_aside_are_read_first_and_once() {
+    let mut topology = servers(&[1, 2, 3], 5);
+    put(&mut topology, 1, 10, &["1", "2", "3"]);
+    put(&mut topology, 2, 10, &["1", "2"]);
+    let mut scrub = Scrub::default();
+    let read = |scrub: &mut Scrub| {
+        let due = scrub.due(&topology, Depth::Objects, Moment::ZERO);
+        let urgent = due.iter().filter(|check| check.is_urgent);
+        let urgent: Vec<_> = urgent
+            .map(|check| format!("{} at {}", check.volume, check.at))
+            .collect();
+        due.into_iter().for_each(|check| scrub.note(check, None, Moment::ZERO));
+        urgent
+    };
+    let put_aside = |gone: &[&str]| Step::PutAside {
+        volume: 1,
+        holders: topology.holders(1),
+        any_of: gone.iter().map(ToString::to_string).collect(),
+        valued: Vec::new(),
+    };
+    assert!(read(&mut scrub).is_empty());
+    scrub.mended(&put_aside(&[]));
+    assert!(read(&mut scrub).is_empty());
+    scrub.mended(&put_aside(&["2"]));
+    assert_eq!(read(&mut scrub), ["1 at 1", "1 at 3"]);
+    assert!(scrub.due(&topology, Depth::Objects, Moment::ZERO).is_empty());
+}
