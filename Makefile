@@ -45,9 +45,9 @@ check: ## For whoever changes the code: format, lints and all tests that need no
 debian13: ## The essential tests on Debian 13 and its MariaDB 11.8, in a folder that is made once; needs root
 	@CARGO="$(CARGO)" scripts/debian13.sh test
 
-test: ## Install what is missing and run everything: the static checks, all tests, real servers included
+test: ## Install what is missing and run the static checks and the tests, real servers included, but for those of chaos-tests/long.txt
 	@scripts/setup.sh --dev
-	@[ -d "$(CARGO_TARGET_DIR)/debug" ] || echo "test: first run, about twenty minutes on two cores, most of it building"
+	@[ -d "$(CARGO_TARGET_DIR)/debug" ] || echo "test: first run, about an hour on two cores, half of it building"
 	@$(CARGO) xtask test
 
 test-upgrade: setup ## This version and one that stands for the next in one tier, upgraded and taken back in every order under load
@@ -63,15 +63,16 @@ test-valkey: ## The Redis tests on Valkey 9.1 (ONLY=s55)
 	@$(CARGO) build --locked $(AS_TESTED)
 	@PATH="$(HOME)/.cache/quorate-valkey/bin:$$PATH" $(CARGO) test --locked --workspace --no-fail-fast --test redis --test healing -- $(ONLY)
 
-verify: ## The same checks without the set-up; changes nothing (ARGS="--skip-tests", "--only fmt", "--json")
+verify: ## The same and the long tests, without the set-up; changes nothing (ARGS="--skip-tests", "--only fmt", "--json")
 	@$(CARGO) xtask verify $(ARGS)
 
 test-kubernetes: ## Install the bundle on a real three-node Kubernetes on this machine and take machines away (SUITES="tier engines gitops" ONLY=drain KEEP=1); needs root
 	@CARGO="$(CARGO)" chaos-tests/kubernetes/test.sh $(SUITES)
 
 soak: ## Whatever is too long for CI, for some hours; the dated results go into docs/scenarios.md
+	@scripts/setup.sh --dev
 	@OUTAGE_S=4000 $(MAKE) --keep-going test-kubernetes test-upgrade test-valkey debian13 compat compat-redis chaos fuzz SUITES="tier engines gitops" ROUNDS=$(ROUNDS) SEED=$(or $(SEED),$$RANDOM); \
-		status=$$?; $(MAKE) bench-redis ARGS="--only stalls" || status=$$?; \
+		status=$$?; $(MAKE) verify ARGS="--only long-tests" || status=$$?; $(MAKE) bench-redis ARGS="--only stalls" || status=$$?; \
 		$(MAKE) bench-s3 ARGS="--only elections" || status=$$?; $(CARGO) xtask scenarios; exit $$status
 
 bench: setup ## Measure write gaps and overheads on real servers; table, and JSON in target/bench (ARGS=...)

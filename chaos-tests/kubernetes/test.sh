@@ -4,7 +4,7 @@
 #   test.sh [SUITE...]     tier (the default), engines, gitops: the modules of proof/
 #   ONLY=cut,drain         only the scenarios with one of these in their names
 #   SEED=7 ROUNDS=20       for the random faults
-#   PROFILE=release        Cargo profile; `quick` unless set
+#   PROFILE=release        Cargo profile; `quick` unless set. `tested`: the program of `make test`, which is slow and needs no second build
 #   BUNDLE=FILE            a bundle that is there, instead of building one
 #   KEEP=1                 leaves the last cluster running: lab/cluster.sh k get pods -A
 set -euo pipefail

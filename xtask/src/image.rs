@@ -16,6 +16,8 @@ use crate::context::Context;
 
 /// Statically linked, so that it also runs in images with another C library, or none.
 const STATIC: &str = "-C target-feature=+crt-static";
+/// Stands in the place of a profile for the program that the tests run.
+const TESTED: &str = "tested";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ImageOptions {
@@ -25,7 +27,7 @@ pub(crate) struct ImageOptions {
     /// Where to write the archive [default: quorate-VERSION.tar in the target directory]
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
-    /// Cargo profile; `quick` builds in half the time
+    /// Cargo profile; `quick` builds in half the time, and `tested` only links the unoptimised program of the tests again
     #[arg(long, default_value = "release")]
     profile: String,
 }
@@ -53,6 +55,9 @@ pub(crate) fn image(context: &Context, options: &ImageOptions) -> anyhow::Result
 
 /// Builds the static program and tells where it is.
 pub(crate) fn build(context: &Context, profile: &str, target: &Path) -> anyhow::Result<PathBuf> {
+    if profile == TESTED {
+        return link_tested(context, target);
+    }
     let triple = format!("{}-unknown-linux-gnu", std::env::consts::ARCH);
     let status = context
         .cargo(&["build", "--locked", "--package", "quorate", "--target", &triple])
@@ -66,6 +71,20 @@ pub(crate) fn build(context: &Context, profile: &str, target: &Path) -> anyhow::
     }
     let folder = if profile == "dev" { "debug" } else { profile };
     Ok(target.join(triple).join(folder).join("quorate"))
+}
+
+/// Cargo has no flags for one crate of a workspace, and with flags for all it compiles everything again. So a wrapper adds the flag. Cargo
+/// does not notice a wrapper; `strip` makes it keep this program apart from the one of the tests.
+fn link_tested(context: &Context, target: &Path) -> anyhow::Result<PathBuf> {
+    let mut cargo = context.cargo(&["build", "--locked", "--workspace", "--bin", "quorate", "--examples"]);
+    cargo
+        .args(["--config", "profile.dev.package.quorate.strip='symbols'"])
+        .env("RUSTC_WRAPPER", context.root().join("scripts/link-static.sh"))
+        .env("CARGO_TARGET_DIR", target);
+    if !context.run(cargo)?.success() {
+        bail!("the program does not build");
+    }
+    Ok(target.join("debug/quorate"))
 }
 
 /// The archive: a layer, the image's configuration, and the list of both.

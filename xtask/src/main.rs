@@ -27,6 +27,7 @@ use std::process::ExitCode;
 use clap::{Args, Parser, Subcommand};
 
 use crate::context::Context;
+use crate::verify::Gate;
 
 /// Checks of the Quorate repository.
 #[derive(Debug, Parser)]
@@ -40,7 +41,7 @@ struct Cli {
 enum Verb {
     /// Run every check of the gate; nothing is written outside the target directory.
     Verify(Selection),
-    /// Run the gate and close with one line: `N passed, N failed, N skipped`.
+    /// Run the gate without the long tests and close with one line: `N passed, N failed, N skipped`.
     Test(Selection),
     /// List the steps and what each one holds.
     Steps,
@@ -81,8 +82,8 @@ fn main() -> ExitCode {
 /// Whether everything that was asked for holds.
 fn run(verb: &Verb) -> anyhow::Result<bool> {
     match verb {
-        Verb::Verify(selection) => verify::run(&Context::discover(selection.json)?, selection, false),
-        Verb::Test(selection) => verify::run(&Context::discover(selection.json)?, selection, true),
+        Verb::Verify(selection) => verify::run(&Context::discover(selection.json)?, selection, Gate::Verify),
+        Verb::Test(selection) => verify::run(&Context::discover(selection.json)?, selection, Gate::Test),
         Verb::Image(options) => image::image(&Context::discover(false)?, options).map(|()| true),
         Verb::Bundle(options) => bundle::bundle(&Context::discover(false)?, options).map(|()| true),
         Verb::Scenarios => scenarios::write(&Context::discover(false)?).map(|()| true),

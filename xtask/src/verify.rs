@@ -18,16 +18,27 @@ struct Done {
     took: Duration,
 }
 
-/// True when no step failed. `closing_line` ends the report with the sum of all checks.
-pub(crate) fn run(context: &Context, selection: &Selection, closing_line: bool) -> anyhow::Result<bool> {
+/// Who asks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Gate {
+    /// Everything.
+    Verify,
+    /// What a build server has time for. The report ends with the sum of all checks.
+    Test,
+}
+
+/// True when no step failed.
+pub(crate) fn run(context: &Context, selection: &Selection, gate: Gate) -> anyhow::Result<bool> {
     let mut done = Vec::new();
     for step in steps::ALL.iter().filter(|step| chosen(step, selection)) {
         if !selection.json {
             writeln!(io::stdout(), "\n==> {}: {}", step.name, step.about)?;
         }
         let watch = Stopwatch::start();
-        let outcome = (step.run)(context)
-            .unwrap_or_else(|error| Outcome::from_findings(vec![format!("{error:#}")], "could not run"));
+        let left_out = step.kind == Kind::Long && gate == Gate::Test && selection.only.is_empty();
+        let run = if left_out { steps::left_out } else { step.run };
+        let outcome =
+            run(context).unwrap_or_else(|error| Outcome::from_findings(vec![format!("{error:#}")], "could not run"));
         let entry = Done {
             name: step.name,
             outcome,
@@ -41,7 +52,7 @@ pub(crate) fn run(context: &Context, selection: &Selection, closing_line: bool) 
     if selection.json {
         writeln!(io::stdout(), "{:#}", document(&done))?;
     } else {
-        report_summary(&done, closing_line)?;
+        report_summary(&done, gate == Gate::Test)?;
     }
     Ok(!done
         .iter()
@@ -61,7 +72,7 @@ fn chosen(step: &Step, selection: &Selection) -> bool {
     if selection.only.is_empty() {
         return match step.kind {
             Kind::Static => true,
-            Kind::Test => !selection.skip_tests,
+            Kind::Test | Kind::Long => !selection.skip_tests,
             Kind::Part => false,
         };
     }

@@ -1,4 +1,4 @@
-"""The overlay of the repository, installed as docs/kubernetes.md says. Runs in CI."""
+"""The overlay of the repository, installed as docs/kubernetes.md says. CI runs a part of it."""
 import os
 import threading
 import time

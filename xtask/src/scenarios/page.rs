@@ -21,7 +21,7 @@ const SECTIONS: [(&str, &str); 11] = [
     ("SeaweedFS: copies of volumes", "chaos-tests/tests/volumes"),
     ("SeaweedFS: in the lab, through the router", "chaos-tests/tests/s3"),
     (
-        "On Kubernetes: `tier` in CI, all in `make soak`",
+        "On Kubernetes: some in CI, all in `make soak`",
         "chaos-tests/kubernetes",
     ),
     ("Everything else", ""),

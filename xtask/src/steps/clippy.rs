@@ -5,7 +5,15 @@ use crate::outcome::Outcome;
 
 const PARTS: [&[&str]; 2] = [
     &["--workspace", "--all-targets"],
-    &["--package", "quorate", "--features", "next"],
+    // With an example, dependencies have the features of the first part and are not checked again.
+    &[
+        "--workspace",
+        "--bin",
+        "quorate",
+        "--examples",
+        "--features",
+        "quorate/next",
+    ],
 ];
 
 pub(super) fn run(context: &Context) -> anyhow::Result<Outcome> {

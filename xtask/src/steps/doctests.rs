@@ -5,5 +5,6 @@ use crate::context::Context;
 use crate::outcome::Outcome;
 
 pub(super) fn run(context: &Context) -> anyhow::Result<Outcome> {
-    cargo_test(context, &["test", "--locked", "--workspace", "--no-fail-fast", "--doc"])
+    let args = ["test", "--locked", "--workspace", "--no-fail-fast", "--doc"];
+    cargo_test(context, &args, "make test").map(|run| run.outcome)
 }

@@ -12,6 +12,7 @@ mod fuzz;
 mod generated;
 mod hygiene;
 mod links;
+mod long;
 mod purity;
 mod rustdoc;
 mod scenarios;
@@ -22,11 +23,15 @@ mod unit;
 use crate::context::Context;
 use crate::outcome::Outcome;
 
+pub(crate) use long::left_out;
+
 /// What a step is; steps that run tests can be left out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     Static,
     Test,
+    /// Tests that `cargo xtask test` runs only if the step is named.
+    Long,
     /// A part of another step, for whoever changes the code: it runs only if it is named.
     Part,
 }
@@ -111,7 +116,11 @@ pub(crate) const ALL: &[Step] = &[
         "of the tests, those that start no server (only if named)",
         unit::run,
     ),
-    test("tests", "unit and integration tests, real servers included", tests::run),
+    test(
+        "tests",
+        "unit and integration tests, real servers included, but for the long ones",
+        tests::run,
+    ),
     test("fuzz", "a minute of generated input for the Redis parsers", fuzz::run),
     test("doctests", "the examples in the documentation run", doctests::run),
     test(
@@ -119,6 +128,12 @@ pub(crate) const ALL: &[Step] = &[
         "seeded schedules of faults in the deterministic simulation",
         simulation::run,
     ),
+    Step {
+        name: "long-tests",
+        about: "the tests on real servers that `make test` has no time for",
+        kind: Kind::Long,
+        run: long::run,
+    },
 ];
 
 /// Names of all steps, for the command line.

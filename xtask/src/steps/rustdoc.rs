@@ -5,6 +5,8 @@ use crate::outcome::Outcome;
 
 pub(super) fn run(context: &Context) -> anyhow::Result<Outcome> {
     let mut command = context.cargo(&["doc", "--locked", "--no-deps", "--workspace"]);
+    // With the examples, dependencies have the features that clippy has checked them with.
+    command.args(["--lib", "--bins", "--examples"]);
     command.env("RUSTDOCFLAGS", "-D warnings");
     let status = context.run(command)?;
     let findings = if status.success() {

@@ -1,36 +1,58 @@
 //! Unit and integration tests, counted from what libtest prints.
 
+use super::long;
 use crate::context::Context;
 use crate::outcome::{Outcome, Tally};
 use crate::scenarios;
 
+/// Cargo's arguments for every test but those in the documentation.
+pub(super) const ALL_TESTS: &[&str] = &[
+    "test",
+    "--locked",
+    "--workspace",
+    "--no-fail-fast",
+    "--lib",
+    "--bins",
+    "--tests",
+];
+
+/// How a run of tests ended.
+pub(super) struct Run {
+    pub(super) outcome: Outcome,
+    /// Tests that its arguments left out.
+    filtered: u64,
+}
+
 pub(super) fn run(context: &Context) -> anyhow::Result<Outcome> {
-    // `cargo test` builds examples only as tests.
-    let build = context.build_programs()?;
-    if !build.success() {
-        return Ok(Outcome::from_tests(Tally::default(), false));
-    }
-    cargo_test(
-        context,
-        &[
-            "test",
-            "--locked",
-            "--workspace",
-            "--no-fail-fast",
-            "--lib",
-            "--bins",
-            "--tests",
-        ],
-    )
+    let long = long::listed(context)?;
+    let mut args = [ALL_TESTS, &["--", "--exact"]].concat();
+    args.extend(long.iter().flat_map(|name| ["--skip", name]));
+    let Run { outcome, filtered } = with_programs(context, &args, "make test")?;
+    anyhow::ensure!(
+        outcome.tally.failed > 0 || usize::try_from(filtered) == Ok(long.len()),
+        "{} has {} names, and {filtered} tests were left out: each name must be that of exactly one test",
+        long::LIST,
+        long.len()
+    );
+    Ok(outcome)
+}
+
+/// As [`cargo_test`], for tests that start programs: `cargo test` builds examples only as tests.
+pub(super) fn with_programs(context: &Context, args: &[&str], how: &str) -> anyhow::Result<Run> {
+    anyhow::ensure!(
+        context.build_programs()?.success(),
+        "the programs do not build; see above"
+    );
+    cargo_test(context, args, how)
 }
 
 /// Generated cases are the same in every run: what a change broke is told from what luck found. `PROPTEST_RNG_SEED` asks for others, and
 /// `cargo test` alone for new ones each time.
 const CASES: (&str, &str) = ("PROPTEST_RNG_SEED", "1");
 
-/// Runs `cargo` with `args` and sums its result lines.
-pub(super) fn cargo_test(context: &Context, args: &[&str]) -> anyhow::Result<Outcome> {
-    let mut tally = Tally::default();
+/// Runs `cargo` with `args` and sums its result lines. `how` is the command that docs/scenarios.md names for these tests.
+pub(super) fn cargo_test(context: &Context, args: &[&str], how: &str) -> anyhow::Result<Run> {
+    let (mut tally, mut filtered) = (Tally::default(), 0);
     let mut ended = Vec::new();
     let mut cargo = context.cargo(args);
     if std::env::var_os(CASES.0).is_none() {
@@ -39,11 +61,13 @@ pub(super) fn cargo_test(context: &Context, args: &[&str]) -> anyhow::Result<Out
     let status = context.run_reading(cargo, |line| {
         if let Some(counts) = result_line(line) {
             tally += counts;
+            filtered += count_before(line, "filtered").unwrap_or(0);
         }
         ended.extend(test_line(line));
     })?;
-    scenarios::keep(context, "make test", &ended)?;
-    Ok(Outcome::from_tests(tally, status.success()))
+    scenarios::keep(context, how, &ended)?;
+    let outcome = Outcome::from_tests(tally, status.success());
+    Ok(Run { outcome, filtered })
 }
 
 /// `test result: ok. 3 passed; 0 failed; 1 ignored; 0 measured; 0 filtered out; finished in 0.01s`

@@ -1,0 +1,6 @@
+#!/bin/sh
+# Cargo's RUSTC_WRAPPER for `cargo xtask bundle --profile tested`: links the program statically, and leaves all other crates as they are.
+case " $* " in
+  *" --crate-name quorate "*) exec "$@" -C target-feature=+crt-static ;;
+  *) exec "$@" ;;
+esac
