@@ -18,7 +18,8 @@ fi
 "$here/setup.sh" "$@"
 if [ -z "${BUNDLE:-}" ]; then
   BUNDLE=$OUT/bundle.tar.gz
-  (cd "$proof/../.." && "${CARGO:-cargo}" xtask bundle --profile "${PROFILE:-quick}" --output "$BUNDLE")
+  # Nobody installs its Debian package, which would take minutes to pack tightly.
+  (cd "$proof/../.." && DPKG_DEB_COMPRESSOR_LEVEL=0 "${CARGO:-cargo}" xtask bundle --profile "${PROFILE:-quick}" --output "$BUNDLE")
 fi
 [ -n "${KEEP:-}" ] || trap '"$here/cluster.sh" destroy' EXIT
 status=0
