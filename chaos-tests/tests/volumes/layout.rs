@@ -71,7 +71,9 @@ fn s23_buckets_with_data_get_a_volume_for_every_loss() -> Result<()> {
         Ok(own.map(|id| topology.holders(id)).collect())
     };
     until("a volume without each server", || {
-        let volumes = of("b")?;
+        let mut volumes = of("b")?;
+        // The copies of a new one are listed one after the other.
+        volumes.retain(|holders| holders.len() == 2);
         Ok(store
             .servers
             .iter()

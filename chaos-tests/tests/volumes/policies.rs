@@ -171,9 +171,12 @@ fn a_folder_has_a_policy_of_its_own() -> Result<()> {
     })
 }
 
+/// Whether any rule names a replication.
 fn has_rule(store: &Store) -> Result<bool> {
     let rules = file(store, Method::GET, "etc/seaweedfs/filer.conf", Vec::new())?;
-    Ok(String::from_utf8(rules)?.contains("/buckets/data/"))
+    let rules: serde_json::Value = serde_json::from_slice(&rules)?;
+    let mut rules = rules["locations"].as_array().into_iter().flatten();
+    Ok(rules.any(|rule| rule["replication"].as_str().is_some_and(|it| !it.is_empty())))
 }
 
 /// The supervisors wrote a rule by the policy that they had read before. It stayed for ever, and later kept the bucket from taking writes.
