@@ -190,13 +190,19 @@ fn memory(world: &World) -> Result<()> {
     sleep(MEANWHILE);
     let lost = world.master("a")?;
     world.lose(&lost, |name| name.starts_with("nodes.conf"))?;
-    world.until("another master", || {
-        Ok(world.master("a").is_ok_and(|now| now.id != lost.id))
-    })?;
+    let successor = || {
+        let mut others = world.servers()?;
+        others.retain(|server| server.id != lost.id);
+        World::master_among(others, "a")
+    };
+    world.until("another master", || Ok(successor().is_ok()))?;
     world.until("a word of it", || Ok(world.says("status")?.contains("node.stray")))?;
     // A supervisor may have replaced it, or its own parent: each has other words for it.
     world.until("an event", || Ok(world.says("events")?.contains(&lost.address)))?;
-    let other = world.master("a")?;
+    let itself = world.must(&["redis", "add", "--delete-its-data", &lost.address, &lost.address]);
+    let keys = Wire::open(&lost.address)?.ask("DBSIZE")?;
+    ensure!(itself.is_err() && keys != Value::Int(0), "it was emptied for nothing");
+    let other = successor()?;
     world.must(&["redis", "add", "--delete-its-data", &lost.address, &other.address])?;
     world.whole()?;
     load.check(world)?;

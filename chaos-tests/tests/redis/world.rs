@@ -223,7 +223,12 @@ impl World {
 
     /// The master that has a key.
     pub(crate) fn master(&self, key: &str) -> Result<Server> {
-        for server in self.lab.info()?.redis {
+        Self::master_among(self.servers()?, key)
+    }
+
+    /// The same among some servers. One that has left the cluster with its data takes itself for the master of its keys.
+    pub(crate) fn master_among(servers: Vec<Server>, key: &str) -> Result<Server> {
+        for server in servers {
             let Ok(mut wire) = Wire::open(&server.address) else {
                 continue;
             };

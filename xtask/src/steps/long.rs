@@ -13,8 +13,14 @@ pub(super) const LIST: &str = "chaos-tests/long.txt";
 
 pub(super) fn run(context: &Context) -> anyhow::Result<Outcome> {
     let names = listed(context)?;
+    // Tests that share a lab take one filter only, but any number of `--skip`.
+    let list = context.cargo(&[ALL_TESTS, &["--", "--list"]].concat()).output()?;
+    anyhow::ensure!(list.status.success(), "{}", String::from_utf8_lossy(&list.stderr));
+    let list = String::from_utf8(list.stdout)?;
+    let all = list.lines().filter_map(|line| line.strip_suffix(": test"));
+    let others = all.filter(|name| !names.iter().any(|long| long == name));
     let mut args = [ALL_TESTS, &["--", "--exact"]].concat();
-    args.extend(names.iter().map(String::as_str));
+    args.extend(others.flat_map(|name| ["--skip", name]));
     tests::with_programs(context, &args, "make verify").map(|run| run.outcome)
 }
 

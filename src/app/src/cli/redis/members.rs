@@ -64,6 +64,10 @@ pub(super) async fn add(console: Console, options: AddOptions) -> anyhow::Result
     let (mut sights, _) = look(&client, &seeds).await?;
     if options.delete_its_data {
         let keys = outsider(&sights, &options.new).map_err(refused)?;
+        if options.target.nodes.iter().all(|node| *node == options.new) {
+            let why = format!("{} cannot join itself: name a node of the cluster", options.new);
+            return Err(refused(why));
+        }
         if options.dry_run {
             console.line(format_args!(
                 "{} loses its {keys} keys, and then joins as an empty server does",
