@@ -6,6 +6,7 @@
 mod address;
 mod call;
 mod client;
+mod cluster_status;
 mod error;
 mod filer;
 mod index;
@@ -23,6 +24,7 @@ mod tls;
 mod watch;
 
 pub use client::Client;
+pub use cluster_status::{StatusClient, named_masters};
 pub use error::Error;
 pub use filer::Wishes;
 pub use lock::Lock;

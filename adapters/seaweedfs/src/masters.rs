@@ -5,10 +5,10 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use quorate_model::seaweedfs::{Growth, Topology, VolumeId};
-use serde::Deserialize;
 
-use crate::address::{LIMIT, grpc_address, http_address};
+use crate::address::{LIMIT, grpc_address};
 use crate::call::Server;
+use crate::cluster_status::StatusClient;
 use crate::messages::Nothing;
 use crate::messages::master::{Grow, LookupVolume, MasterConfiguration};
 use crate::messages::volume::{AllocateVolume, DeleteVolume};
@@ -22,13 +22,6 @@ const HEARD_WITHIN: Duration = Duration::from_millis(200);
 const PLACEHOLDER: &str = "quorate_placeholder";
 /// The format of volumes since 2018.
 const VERSION: u32 = 3;
-
-/// `GET /cluster/status`.
-#[derive(Debug, Deserialize)]
-struct ClusterStatus {
-    #[serde(default, rename = "MaxVolumeId")]
-    highest: VolumeId,
-}
 
 impl Client {
     pub(crate) async fn leader(&self) -> Result<Server, Error> {
@@ -108,24 +101,9 @@ impl Client {
     /// # Errors
     /// No master leads or answers.
     pub async fn highest_id(&self) -> Result<VolumeId, Error> {
-        let url = format!(
-            "http://{}/cluster/status",
-            http_address(&self.leading().await?.1.leader)
-        );
-        let ask = async {
-            let http = reqwest::Client::builder()
-                .no_proxy()
-                .tls_certs_only([])
-                .timeout(ANSWER_MAX)
-                .build()?;
-            http.get(url)
-                .send()
-                .await?
-                .error_for_status()?
-                .json::<ClusterStatus>()
-                .await
-        };
-        Ok(ask.await.map_err(Error::Status)?.highest)
+        let leader = self.leading().await?.1.leader;
+        let status = StatusClient::new(ANSWER_MAX)?.status(&leader).await;
+        Ok(status.map_err(Error::Status)?.highest)
     }
 
     /// Makes the masters give out higher ids than this one only. They take the highest that any server reports, so a server has an empty

@@ -12,6 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::Case;
 use crate::load::Load;
+use crate::masters;
 use crate::world::{World, hang, hang_parent, signal, until, whole};
 
 pub(crate) const CASES: &[Case] = &[
@@ -32,7 +33,14 @@ pub(crate) const CASES: &[Case] = &[
     ("s02_a_machine_with_a_volume_server_hangs", machine_hangs),
     ("gateways_or_filers_hang_and_it_is_told", doors_hang),
     ("s03_a_bucket_goes_on_with_fewer_copies", fewer_copies),
-    ("s18_the_leading_master_hangs_and_no_copies_are_given_up", master_hangs),
+    (
+        "s18_the_leading_master_hangs_and_no_copies_are_given_up",
+        masters::keeps_copies,
+    ),
+    (
+        "s18_the_leading_master_hangs_and_no_upload_fails",
+        masters::uploads_go_on,
+    ),
     ("s08_a_volume_server_is_lost_and_comes_back", lost_and_back),
     ("an_upload_that_was_given_up_comes_late", late),
     ("s08_a_server_is_back_with_old_copies_when_another_is_lost", old_copies),
@@ -326,54 +334,6 @@ fn fewer_copies(world: &World) -> Result<()> {
         Ok(!found.is_empty() && found.iter().all(|copies| *copies >= 3))
     }))?;
     world.run(load.end())?;
-    world.must(&["storage", "policy", "plain", "--remove"])?;
-    whole(world)
-}
-
-/// As any other master says.
-async fn leading(servers: &Seaweedfs, without: Option<&Server>) -> Result<Server> {
-    let mut others = servers
-        .masters
-        .iter()
-        .filter(|master| without.is_none_or(|away| away.id != master.id));
-    let asked = others.next().context("no master")?;
-    let said = reqwest::get(format!("http://{}/cluster/status", asked.address)).await?;
-    let said: serde_json::Value = serde_json::from_str(&said.text().await?)?;
-    let leader = said["Leader"].as_str().context("no leader")?;
-    let port = leader.rsplit(':').next().and_then(|ports| ports.split('.').next());
-    let is_it = |master: &&Server| master.address.rsplit(':').next() == port;
-    let leader = servers.masters.iter().find(is_it).context("an unknown leader")?;
-    ensure!(without.is_none_or(|away| away.id != leader.id), "no new leader yet");
-    Ok(leader.clone())
-}
-
-/// The next leader heard of the volume servers one after the other. New objects got a single copy while all servers ran, and were lost with the next disk.
-///
-/// Scenario: The machine of SeaweedFS's leading master hangs for a while and goes on, and buckets keep their copies.
-fn master_hangs(world: &World) -> Result<()> {
-    let servers = world.servers()?;
-    world.must(&["storage", "policy", "plain", "--copies", "2", "--minimum", "1"])?;
-    world.run(async {
-        let leader = leading(&servers, None).await?;
-        let hanging = hang(std::slice::from_ref(&leader));
-        until("another leader", async || {
-            leading(&servers, Some(&leader)).await.map(|_| true)
-        })
-        .await?;
-        until("the master that hangs to be named", async || {
-            Ok(world.troubles()?.iter().any(|told| told == "masters.hang"))
-        })
-        .await?;
-        // Longer than the time that is given to a new leader to hear of everybody.
-        sleep(Duration::from_secs(20)).await;
-        drop(hanging);
-        until("all volume servers at the new leader", async || {
-            Ok(world.volumes()?[0] == 4 && world.troubles()?.is_empty())
-        })
-        .await
-    })?;
-    let done = world.must(&["events"])?;
-    ensure!(!done.contains("gets 1 copies"), "copies were given up: {done}");
     world.must(&["storage", "policy", "plain", "--remove"])?;
     whole(world)
 }

@@ -16,6 +16,7 @@ mod failover;
 mod kept;
 mod libraries;
 mod load;
+mod masters;
 mod requests;
 mod world;
 

@@ -3,6 +3,7 @@
 //! The truth about copies is what the masters' leader says ([`Topology`]); it hears it from the volume servers themselves.
 
 mod busy;
+mod master;
 mod objects;
 mod path;
 mod placement;
@@ -11,6 +12,7 @@ mod repair;
 mod topology;
 
 pub use busy::Busy;
+pub use master::MasterRole;
 pub use objects::{Access, Copies, Missing, ObjectId, Objects, Spare, Stored, missing, spare, undeleted};
 pub use path::{collection_of, label, path_of};
 pub use placement::{Place, Placement};

@@ -13,6 +13,7 @@ use quorate_model::seaweedfs::{Examination, Policies, Step, Topology, Trouble, V
 mod compared;
 mod coverage;
 mod damage;
+mod failover;
 mod grace;
 mod irregular;
 mod lost;
@@ -26,6 +27,7 @@ mod withheld;
 
 pub use compared::{Compared, differ};
 pub use coverage::growth;
+pub use failover::abandoned;
 pub use grace::{Grace, Limits};
 use irregular::Irregular;
 pub use lost::{Memory, safe_id};

@@ -3,6 +3,8 @@
 mod relay;
 mod timeouts;
 
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
@@ -11,6 +13,7 @@ use quorate_api::clock::Clock;
 use quorate_model::Moment;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, Command};
+use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::lab::process::is_stopped;
@@ -26,6 +29,9 @@ const END_MAX: Duration = Duration::from_secs(30);
 
 /// The first process of a container: with it, the kernel ends all others.
 const INIT: u32 = 1;
+
+/// Peers that hang while their kernel answers. No time-out ends a connection to them, so the parent does.
+pub(super) type Blocklist = watch::Receiver<BTreeSet<SocketAddr>>;
 
 /// Starts a server. It ends with this process, however that ends.
 pub(super) fn start(command: &[String], environment: &[(&str, String)]) -> anyhow::Result<Child> {

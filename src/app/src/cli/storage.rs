@@ -1,5 +1,6 @@
 //! `storage`: SeaweedFS.
 
+mod masters;
 mod policy;
 mod repair;
 mod security;

@@ -26,8 +26,8 @@ pub fn masters(silent: &BTreeSet<String>, all: usize) -> Option<Trouble> {
         code: "masters.hang",
         severity: Severity::Warning,
         problem: format!("{} of {all} masters do not answer: {}", names.len(), names.join(", ")),
-        remedy: "see their machines and start them again. One that hangs keeps the servers that followed it, and uploads with them, until it is \
-                 killed or wakes up"
+        remedy: "see their machines and start them again. Servers that do not run under `quorate storage serve` stay with one that hangs for \
+                 over a minute, and their uploads wait"
             .to_owned(),
         steps: Vec::new(),
     })

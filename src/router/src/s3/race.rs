@@ -291,6 +291,9 @@ impl Race<'_> {
         let doubtful = missing && past.asked.len() < self.gateways.count();
         if !fails(status) && !doubtful {
             self.gateways.succeeded(self.upload.is_some(), past.begun);
+            if status.is_success() && self.ask.stores_data() {
+                self.gateways.stored(attempt.begun);
+            }
             return (Some(End::Answer(answer)), false);
         }
         past.failures += 1;
@@ -298,15 +301,21 @@ impl Race<'_> {
         // At the end of an outage others succeed while this one is still told of it.
         match past.others_since {
             Some(since) if attempt.begun >= since => past.alone += 1,
-            None if self.gateways.succeeded_since(self.upload.is_some(), past.begun) => {
-                past.others_since = Some(Clock.now());
-            }
+            None if self.others_succeed(past.begun) => past.others_since = Some(Clock.now()),
             Some(_) | None => {}
         }
         if past.alone >= ALONE_MAX {
             return (Some(End::Nobody(past.last.take())), false);
         }
         (None, false)
+    }
+
+    /// Whether requests like this one have succeeded since then. Without a master, uploads fail and all else goes on.
+    fn others_succeed(&self, then: Moment) -> bool {
+        if self.ask.stores_data() {
+            return self.gateways.stored_since(then);
+        }
+        self.gateways.succeeded_since(self.upload.is_some(), then)
     }
 
     /// Waits until nothing that was left behind can undo what the client will do next.

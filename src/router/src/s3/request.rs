@@ -59,6 +59,11 @@ impl Ask {
         reads && (key.is_empty() || names.any(|name| SUBRESOURCES.contains(&name)))
     }
 
+    /// Whether it brings content for a volume server. An empty object is only an entry at the filers.
+    pub(super) fn stores_data(&self) -> bool {
+        matches!(self.kind, Kind::Put | Kind::Part) && self.length() != Some(0)
+    }
+
     /// Length of the body, if it is told.
     pub(super) fn length(&self) -> Option<u64> {
         if self.head.headers.contains_key(TRANSFER_ENCODING) {

@@ -16,6 +16,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+use super::Blocklist;
 use super::timeouts::set_timeout;
 
 /// gRPC keeps about one for each other server.
@@ -43,9 +44,10 @@ impl Relay {
         Ok(format!("http://{}", self.0.local_addr()?))
     }
 
-    /// A connection whose other end acknowledges nothing for `limit` is ended, and so is an attempt to connect.
-    pub(in crate::cli) async fn serve(&self, limit: Duration) -> Infallible {
-        accept(&self.0, |near| carry(near, limit)).await
+    /// A connection whose other end acknowledges nothing for `limit` is ended, and so is an attempt to connect. So is every
+    /// connection to a peer on the blocklist.
+    pub(in crate::cli) async fn serve(&self, limit: Duration, blocklist: &Blocklist) -> Infallible {
+        accept(&self.0, |near| carry(near, limit, blocklist.clone())).await
     }
 }
 
@@ -80,7 +82,7 @@ where
     }
 }
 
-async fn carry(near: TcpStream, limit: Duration) -> io::Result<()> {
+async fn carry(near: TcpStream, limit: Duration, mut blocklist: Blocklist) -> io::Result<()> {
     let mut near = BufReader::new(near);
     let target = timeout(limit, target(&mut near)).await??;
     let far = match async { timeout(limit, TcpStream::connect(target)).await? }.await {
@@ -92,7 +94,12 @@ async fn carry(near: TcpStream, limit: Duration) -> io::Result<()> {
         }
     };
     near.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?;
-    join(near, far, limit).await
+    let peer = far.peer_addr()?;
+    let blocked = async { blocklist.wait_for(|peers| peers.contains(&peer)).await.is_ok() };
+    tokio::select! {
+        ended = join(near, far, limit) => ended,
+        true = blocked => Ok(()),
+    }
 }
 
 /// `near` is the server, `far` another machine.
@@ -124,6 +131,10 @@ async fn target(near: &mut BufReader<TcpStream>) -> io::Result<String> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
+    use tokio::sync::watch;
+
     use super::*;
 
     #[tokio::test]
@@ -153,9 +164,29 @@ mod tests {
             );
             assert_eq!(ask("GET / HTTP/1.1\r\n\r\n".to_owned()).await, "");
         };
+        let (_, blocklist) = watch::channel(BTreeSet::new());
         tokio::select! {
-            never = relay.serve(Duration::from_secs(60)) => match never {},
+            never = relay.serve(Duration::from_secs(60), &blocklist) => match never {},
             () = asked => {}
+        }
+    }
+
+    #[tokio::test]
+    async fn a_connection_ends_when_its_peer_is_blocked() {
+        let (relay, Relay(frozen)) = (Relay::bind().await.unwrap(), Relay::bind().await.unwrap());
+        let (block, blocklist) = watch::channel(BTreeSet::new());
+        let peer = frozen.local_addr().unwrap();
+        let asked = async {
+            let mut near = TcpStream::connect(relay.0.local_addr().unwrap()).await.unwrap();
+            let request = format!("CONNECT {peer} HTTP/1.1\r\n\r\n");
+            near.write_all(request.as_bytes()).await.unwrap();
+            assert_eq!(near.read_u8().await.unwrap(), b'H');
+            block.send_replace([peer].into());
+            near.read_to_end(&mut Vec::new()).await.unwrap();
+        };
+        tokio::select! {
+            never = relay.serve(Duration::from_secs(60), &blocklist) => match never {},
+            ended = timeout(Duration::from_secs(50), asked) => ended.unwrap(),
         }
     }
 }

@@ -4,8 +4,9 @@
 //! seconds. The kernel can end such a connection much sooner (`TCP_USER_TIMEOUT`), if its socket is told to. A server's parent may
 //! borrow the sockets of its child (`pidfd_getfd`) and tell them. A process that is only busy is not concerned: its kernel answers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::net::SocketAddr;
 use std::os::fd::{AsFd as _, AsRawFd as _, BorrowedFd, OwnedFd};
 use std::time::Duration;
 
@@ -19,6 +20,8 @@ use rustix::net::sockopt::{
 use rustix::net::{AddressFamily, Shutdown, SocketType, getpeername, shutdown};
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, getpid, pidfd_getfd, pidfd_open};
 use tokio::time::sleep;
+
+use super::Blocklist;
 
 /// Between looks for new sockets.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -39,8 +42,8 @@ pub(in crate::cli) fn can_borrow() -> bool {
 }
 
 /// Sees to it until the server ends: a connection whose other end acknowledges nothing for `limit` is ended, and so is an attempt to
-/// connect.
-pub(in crate::cli) async fn keep(pid: u32, limit: Duration) {
+/// connect. So is every connection to a peer on the blocklist.
+pub(in crate::cli) async fn keep(pid: u32, limit: Duration, blocklist: &Blocklist) {
     let Some(server) = i32::try_from(pid).ok().and_then(Pid::from_raw) else {
         return;
     };
@@ -52,16 +55,17 @@ pub(in crate::cli) async fn keep(pid: u32, limit: Duration) {
         let now = Clock.now();
         let sockets = sockets(pid);
         known.retain(|inode, _| sockets.contains_key(inode));
+        let blocked = blocklist.borrow().clone();
         for (inode, number) in sockets {
             let since = match known.get(&inode) {
-                Some(None) => continue,
+                Some(None) if blocked.is_empty() => continue,
                 Some(Some(since)) => *since,
-                None => now,
+                Some(None) | None => now,
             };
             let Ok(socket) = pidfd_getfd(&server, number, PidfdGetfdFlags::empty()) else {
                 continue;
             };
-            let connecting = look_after(&socket, now.since(since) > limit, limit).unwrap_or(false);
+            let connecting = look_after(&socket, now.since(since) > limit, limit, &blocked).unwrap_or(false);
             known.insert(inode, connecting.then_some(since));
         }
         // With many thousand connections a look takes long enough to matter.
@@ -81,20 +85,21 @@ fn sockets(pid: u32) -> BTreeMap<Inode, i32> {
 }
 
 /// Sets the time-out of a connection. Returns whether it is still being made; then it has to be looked at again.
-fn look_after(socket: &OwnedFd, overdue: bool, limit: Duration) -> io::Result<bool> {
+fn look_after(socket: &OwnedFd, overdue: bool, limit: Duration, blocked: &BTreeSet<SocketAddr>) -> io::Result<bool> {
     let socket = socket.as_fd();
     let internet = matches!(socket_domain(socket)?, AddressFamily::INET | AddressFamily::INET6);
     if !internet || socket_type(socket)? != SocketType::STREAM || socket_acceptconn(socket)? {
         return Ok(false);
     }
-    let connected = getpeername(socket).is_ok_and(|peer| peer.is_some());
-    if !connected && overdue {
+    let peer = getpeername(socket).ok().flatten();
+    let peer = peer.and_then(|peer| SocketAddr::try_from(peer).ok());
+    if peer.map_or(overdue, |peer| blocked.contains(&peer)) {
         // Whoever tries hears of it, and goes elsewhere.
         shutdown(socket, Shutdown::Both)?;
         return Ok(false);
     }
     set_timeout(socket, limit)?;
-    Ok(!connected)
+    Ok(peer.is_none())
 }
 
 /// Lets the kernel end a connection whose other end acknowledges nothing for `limit`.
@@ -123,8 +128,8 @@ mod tests {
         let mut client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         client.write_all(b"x").unwrap();
         let (listening, connected) = (OwnedFd::from(listener), OwnedFd::from(client));
-        assert_eq!(look_after(&connected, false, limit), Ok(false));
-        assert_eq!(look_after(&listening, true, limit), Ok(false));
+        assert_eq!(look_after(&connected, false, limit, &BTreeSet::new()), Ok(false));
+        assert_eq!(look_after(&listening, true, limit, &BTreeSet::new()), Ok(false));
         assert_eq!(tcp_user_timeout(&connected), Ok(2000));
         assert_eq!(tcp_user_timeout(&listening), Ok(0));
         assert_eq!(socket_keepalive(&connected), Ok(true));

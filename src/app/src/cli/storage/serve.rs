@@ -2,8 +2,10 @@
 //!
 //! A volume server that is frozen keeps its connections: whoever writes through it waits for up to two minutes, and the master takes it
 //! for healthy for 80 seconds. Once it is killed, they are broken at once and everybody goes elsewhere. It starts again with all its
-//! data: a killed process loses nothing that it had given to the kernel. For machines that are lost altogether see [`keep_timeouts`].
+//! data: a killed process loses nothing that it had given to the kernel. For machines that are lost altogether see [`keep_timeouts`], for masters
+//! that hang [`masters`].
 
+use std::collections::BTreeSet;
 use std::future::pending;
 use std::net::IpAddr;
 use std::time::Duration;
@@ -12,9 +14,11 @@ use anyhow::Context as _;
 use clap::Args;
 use futures_util::future::try_join_all;
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::cli::child::{Relay, Stillness, can_borrow, ended, front, keep_timeouts, start, stop};
+use super::masters;
+use crate::cli::child::{Blocklist, Relay, Stillness, can_borrow, ended, front, keep_timeouts, start, stop};
 use crate::output::{Console, Exit};
 
 /// Between looks at the server.
@@ -44,34 +48,46 @@ pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Re
         .ports
         .iter()
         .filter_map(|port| Some(front((options.front?, *port).into(), limit)));
+    let (block, blocklist) = watch::channel(BTreeSet::new());
     tokio::select! {
+        Err(error) = masters::monitor(console, &options.command, limit, block) => Err(error),
         Err(error) = try_join_all(fronts) => Err(error).context("listening at --front; the server needs `-ip.bind=127.0.0.1`"),
-        exit = relayed(console, &options, limit) => exit,
+        exit = relayed(console, &options, limit, &blocklist) => exit,
     }
 }
 
 /// Runs it behind a relay if its sockets cannot be borrowed.
-async fn relayed(console: Console, options: &ServeOptions, limit: Duration) -> anyhow::Result<Exit> {
+async fn relayed(
+    console: Console,
+    options: &ServeOptions,
+    limit: Duration,
+    blocklist: &Blocklist,
+) -> anyhow::Result<Exit> {
     if options.peer_timeout == 0 || can_borrow() {
-        return attend(console, options, &[]).await;
+        return attend(console, options, &[], blocklist).await;
     }
     if [Relay::VARIABLE, "https_proxy"]
         .into_iter()
         .any(|name| std::env::var_os(name).is_some())
     {
         console.remark("a lost machine will hold this server up for a minute: allow the system call pidfd_getfd, or unset HTTPS_PROXY");
-        return attend(console, options, &[]).await;
+        return attend(console, options, &[], blocklist).await;
     }
     let relay = Relay::bind().await?;
     let environment = [(Relay::VARIABLE, relay.url()?)];
     console.remark("the server's sockets cannot be borrowed here, so its calls over gRPC go through this process");
     tokio::select! {
-        never = relay.serve(limit) => match never {},
-        exit = attend(console, options, &environment) => exit,
+        never = relay.serve(limit, blocklist) => match never {},
+        exit = attend(console, options, &environment, blocklist) => exit,
     }
 }
 
-async fn attend(console: Console, options: &ServeOptions, environment: &[(&str, String)]) -> anyhow::Result<Exit> {
+async fn attend(
+    console: Console,
+    options: &ServeOptions,
+    environment: &[(&str, String)],
+    blocklist: &Blocklist,
+) -> anyhow::Result<Exit> {
     let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
     loop {
         let mut server = start(&options.command, environment)?;
@@ -80,7 +96,7 @@ async fn attend(console: Console, options: &ServeOptions, environment: &[(&str, 
             if let (Some(pid), 1..) = (pid, options.peer_timeout)
                 && can_borrow()
             {
-                keep_timeouts(pid, Duration::from_secs(options.peer_timeout.into())).await;
+                keep_timeouts(pid, Duration::from_secs(options.peer_timeout.into()), blocklist).await;
             }
             pending::<()>().await;
         };

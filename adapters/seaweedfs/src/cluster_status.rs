@@ -1,0 +1,104 @@
+//! `GET /cluster/status` of a master. It needs no certificate, so the parent of a server can ask it too.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use quorate_model::seaweedfs::{MasterRole, VolumeId};
+use serde::Deserialize;
+use tokio::net::lookup_host;
+use tokio::time::timeout;
+
+use crate::Error;
+use crate::address::{grpc_address, http_address};
+
+/// The options of `weed` that name masters.
+const OPTIONS: [&str; 2] = ["master", "mserver"];
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct ClusterStatus {
+    #[serde(default, rename = "IsLeader")]
+    leads: bool,
+    #[serde(default, rename = "MaxVolumeId")]
+    pub(crate) highest: VolumeId,
+}
+
+/// Asks masters over HTTP, and keeps its connections.
+#[derive(Debug)]
+pub struct StatusClient {
+    http: reqwest::Client,
+    limit: Duration,
+}
+
+impl StatusClient {
+    /// `limit`: for each answer.
+    ///
+    /// # Errors
+    /// The HTTP client cannot be made.
+    pub fn new(limit: Duration) -> Result<Self, Error> {
+        let http = reqwest::Client::builder().no_proxy().tls_certs_only([]);
+        let http = http.timeout(limit).build().map_err(Error::Status)?;
+        Ok(Self { http, limit })
+    }
+
+    pub(crate) async fn status(&self, master: &str) -> reqwest::Result<ClusterStatus> {
+        let url = format!("http://{}/cluster/status", http_address(master));
+        self.http.get(url).send().await?.error_for_status()?.json().await
+    }
+
+    /// Asks all at once. `masters`: `host:port`, or `host:port.grpcport`.
+    pub async fn roles(&self, masters: &[String]) -> BTreeMap<String, MasterRole> {
+        let ask = async |master: &String| {
+            let role = match self.status(master).await {
+                Ok(status) if status.leads => MasterRole::Leader,
+                Ok(_) => MasterRole::Follower,
+                Err(error) if error.is_timeout() => MasterRole::Silent,
+                Err(_) => MasterRole::Down,
+            };
+            (master.clone(), role)
+        };
+        join_all(masters.iter().map(ask)).await.into_iter().collect()
+    }
+
+    /// Where servers call this master over gRPC; nothing if its name cannot be looked up in time.
+    pub async fn resolve(&self, master: &str) -> Vec<SocketAddr> {
+        let found = async {
+            timeout(self.limit, lookup_host(grpc_address(master).ok()?))
+                .await
+                .ok()?
+                .ok()
+        };
+        found.await.into_iter().flatten().collect()
+    }
+}
+
+/// The masters that a command line of `weed` names, in any of the spellings that Go's flags allow. The last option counts.
+#[must_use]
+pub fn named_masters(command: &[String]) -> Vec<String> {
+    let value = |(nth, argument): (usize, &String)| {
+        let option = argument.strip_prefix('-')?.trim_start_matches('-');
+        let (name, value) = match option.split_once('=') {
+            Some(both) => both,
+            None => (option, command.get(nth + 1)?.as_str()),
+        };
+        OPTIONS
+            .contains(&name)
+            .then(|| value.split(',').map(str::to_owned).collect())
+    };
+    command.iter().enumerate().rev().find_map(value).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn masters_are_found_in_every_spelling() {
+        let of = |line: &str| named_masters(&line.split(' ').map(str::to_owned).collect::<Vec<_>>());
+        assert_eq!(of("weed volume -mserver=a:1,b:2.3 -dir=x"), ["a:1", "b:2.3"]);
+        assert_eq!(of("weed filer --master a:1 -port 8"), ["a:1"]);
+        assert!(of("weed master -peers=a:1 -master.port=1").is_empty());
+        assert!(of("weed filer -master").is_empty());
+    }
+}

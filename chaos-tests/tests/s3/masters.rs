@@ -1,0 +1,83 @@
+//! The machine of the leading master hangs: its kernel keeps every connection open, and nobody answers.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use quorate_chaos::lab::{Seaweedfs, Server};
+use tokio::time::sleep;
+
+use crate::load::Load;
+use crate::world::{World, hang, until, whole};
+
+/// As any other master says.
+async fn leading(servers: &Seaweedfs, without: Option<&Server>) -> Result<Server> {
+    let mut others = servers
+        .masters
+        .iter()
+        .filter(|master| without.is_none_or(|away| away.id != master.id));
+    let asked = others.next().context("no master")?;
+    let said = reqwest::get(format!("http://{}/cluster/status", asked.address)).await?;
+    let said: serde_json::Value = serde_json::from_str(&said.text().await?)?;
+    let leader = said["Leader"].as_str().context("no leader")?;
+    let port = leader.rsplit(':').next().and_then(|ports| ports.split('.').next());
+    let is_it = |master: &&Server| master.address.rsplit(':').next() == port;
+    let leader = servers.masters.iter().find(is_it).context("an unknown leader")?;
+    ensure!(without.is_none_or(|away| away.id != leader.id), "no new leader yet");
+    Ok(leader.clone())
+}
+
+/// The next leader heard of the volume servers one after the other. New objects got a single copy while all servers ran, and were lost with the next disk.
+///
+/// Scenario: The machine of SeaweedFS's leading master hangs for a while and goes on, and buckets keep their copies.
+pub(crate) fn keeps_copies(world: &World) -> Result<()> {
+    let servers = world.servers()?;
+    world.must(&["storage", "policy", "plain", "--copies", "2", "--minimum", "1"])?;
+    world.run(async {
+        let leader = leading(&servers, None).await?;
+        let hanging = hang(std::slice::from_ref(&leader));
+        until("another leader", async || {
+            leading(&servers, Some(&leader)).await.map(|_| true)
+        })
+        .await?;
+        until("the master that hangs to be named", async || {
+            Ok(world.troubles()?.iter().any(|told| told == "masters.hang"))
+        })
+        .await?;
+        // Longer than the time that is given to a new leader to hear of everybody.
+        sleep(Duration::from_secs(20)).await;
+        drop(hanging);
+        until("all volume servers at the new leader", async || {
+            Ok(world.volumes()?[0] == 4 && world.troubles()?.is_empty())
+        })
+        .await
+    })?;
+    let done = world.must(&["events"])?;
+    ensure!(!done.contains("gets 1 copies"), "copies were given up: {done}");
+    world.must(&["storage", "policy", "plain", "--remove"])?;
+    whole(world)
+}
+
+/// Volume servers and filers stayed with it for over a minute, and uploads failed. Empty objects need no master, and their success made the
+/// router give up on the others.
+///
+/// Scenario: The machine of SeaweedFS's leading master hangs for good while applications write and read: no request fails.
+pub(crate) fn uploads_go_on(world: &World) -> Result<()> {
+    let (servers, client) = (world.servers()?, world.plain()?);
+    world.run(async {
+        let load = Load::start(&client);
+        load.goes_on().await?;
+        let _hanging = hang(&[leading(&servers, None).await?]);
+        let empty_objects = async {
+            loop {
+                client.put("empty", Vec::new()).await?;
+                sleep(Duration::from_millis(500)).await;
+            }
+        };
+        tokio::select! {
+            written = load.goes_on() => written?,
+            failed = empty_objects => return failed,
+        }
+        load.end().await
+    })?;
+    whole(world)
+}

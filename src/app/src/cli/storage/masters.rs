@@ -1,0 +1,48 @@
+//! Ends a server's connections to a master that hangs.
+//!
+//! If a master's container is frozen, its kernel still answers, so no TCP time-out fires. Volume servers and filers stay with it for 80
+//! seconds while another master leads, and no upload succeeds (decision 0062).
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use quorate_planner::seaweedfs::abandoned;
+use quorate_seaweedfs::{StatusClient, named_masters};
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use crate::output::Console;
+
+/// Between questions to the masters.
+const ASK_EVERY: Duration = Duration::from_secs(1);
+
+/// Keeps the blocklist of the server that `command` starts. Returns at once if that has no choice of masters, or `limit` is zero.
+pub(super) async fn monitor(
+    console: Console,
+    command: &[String],
+    limit: Duration,
+    blocklist: watch::Sender<BTreeSet<SocketAddr>>,
+) -> anyhow::Result<()> {
+    let masters = named_masters(command);
+    if masters.len() < 2 || limit.is_zero() {
+        return Ok(());
+    }
+    let client = StatusClient::new(limit)?;
+    let mut before = BTreeSet::new();
+    loop {
+        let left = abandoned(&client.roles(&masters).await);
+        for master in left.difference(&before) {
+            console.remark(format_args!(
+                "master {master} has not answered for {limit:?} and another one leads: the server's connections to it are ended"
+            ));
+        }
+        let mut peers = BTreeSet::new();
+        for master in &left {
+            peers.extend(client.resolve(master).await);
+        }
+        blocklist.send_replace(peers);
+        before = left;
+        sleep(ASK_EVERY).await;
+    }
+}
