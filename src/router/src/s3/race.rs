@@ -48,6 +48,9 @@ const PAUSE: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// So many failures are final if other requests succeed meanwhile: then it is this one that cannot be carried out.
 const ALONE_MAX: u32 = 4;
+/// SeaweedFS answers 400 also when a call of its own was cancelled, as at a change of the masters' leader. So many are not believed of an
+/// upload.
+const REJECTED_MAX: u32 = 2;
 /// An object that others change all the time: after so many tries the upload goes without its condition.
 const CHANGED_MAX: u32 = 3;
 
@@ -93,6 +96,7 @@ struct Past<'a> {
     others_since: Option<Moment>,
     alone: u32,
     changed: u32,
+    rejected: u32,
     /// An attempt ended without an answer.
     unclear: bool,
     last: Option<Response<Answered>>,
@@ -109,6 +113,7 @@ impl Race<'_> {
             others_since: None,
             alone: 0,
             changed: 0,
+            rejected: 0,
             unclear: false,
             last: None,
         };
@@ -288,7 +293,9 @@ impl Race<'_> {
         }
         // A gateway without a filer says so of every bucket.
         let missing = self.ask.kind == Kind::HeadBucket && status == StatusCode::NOT_FOUND;
-        let doubtful = missing && past.asked.len() < self.gateways.count();
+        let rejected = status == StatusCode::BAD_REQUEST && self.ask.stores_data() && past.rejected < REJECTED_MAX;
+        past.rejected += u32::from(rejected);
+        let doubtful = rejected || (missing && past.asked.len() < self.gateways.count());
         if !fails(status) && !doubtful {
             self.gateways.succeeded(self.upload.is_some(), past.begun);
             if status.is_success() && self.ask.stores_data() {
