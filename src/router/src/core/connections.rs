@@ -110,17 +110,6 @@ impl Connections {
         seats
     }
 
-    /// Ends the connections that an epoch has now; it goes on, and new ones may come.
-    pub(crate) fn end_present(&self, epoch: Epoch) -> u64 {
-        let mut inner = self.lock();
-        let Some(term) = inner.terms.get_mut(&epoch) else {
-            return 0;
-        };
-        std::mem::take(&mut term.end).cancel();
-        term.nodes.clear();
-        term.seats
-    }
-
     /// The highest epoch below which no seat is taken any more.
     pub(crate) fn drained(&self) -> watch::Receiver<Epoch> {
         self.drained.subscribe()
@@ -209,15 +198,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_connections_of_an_epoch_end_and_others_take_their_places() {
-        let connections = Connections::new();
-        let old = connections.enter(Epoch(1)).unwrap();
-        assert_eq!(connections.end_present(Epoch(1)), 1);
+    async fn the_connections_to_a_node_end_and_others_take_their_places() {
+        let (connections, [m1, m2]) = (Connections::new(), ["m1", "m2"].map(NodeId::new));
+        let [old, elsewhere] = [&m1, &m2].map(|node| connections.enter_at(Epoch(1), node).unwrap());
+        connections.end_at(Epoch(1), &m1);
         old.ended().await;
-        let new = connections.enter(Epoch(1)).unwrap();
-        drop(old);
-        assert!(!new.is_over());
-        assert_eq!((connections.count(), connections.end_present(Epoch(2))), (1, 0));
+        let new = connections.enter_at(Epoch(1), &m1).unwrap();
+        assert!(!new.is_over() && !elsewhere.is_over());
     }
 
     #[test]

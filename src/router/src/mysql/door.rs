@@ -70,7 +70,7 @@ pub(crate) enum DoorError {
     Connect(io::Error),
     #[error("cannot be named in a certificate ({0})")]
     Name(TlsError),
-    #[error("no TLS session ({0})")]
+    #[error("made no TLS session ({0})")]
     Tls(io::Error),
     #[error("did not answer ({0})")]
     Talk(LinkError),
@@ -82,7 +82,7 @@ pub(crate) enum DoorError {
     },
     #[error("answered for epoch {0}")]
     OtherEpoch(Epoch),
-    #[error("no answer within {0:?}")]
+    #[error("did not answer within {0:?}")]
     TooSlow(Duration),
 }
 

@@ -43,6 +43,7 @@ pub(crate) struct Door {
     knocks: watch::Receiver<u64>,
     sockets: Arc<Mutex<Vec<StdStream>>>,
     stop: CancellationToken,
+    listening: CancellationToken,
 }
 
 #[derive(Clone)]
@@ -78,7 +79,8 @@ impl Door {
         };
         let (tasks, ended, kept) = (TaskTracker::new(), stop.clone(), sockets.clone());
         let inner = tasks.clone();
-        tasks.spawn(stop.clone().run_until_cancelled_owned(async move {
+        let listening = stop.child_token();
+        tasks.spawn(listening.clone().run_until_cancelled_owned(async move {
             loop {
                 let (stream, _) = listener.accept().await.unwrap();
                 stream.set_nodelay(true).unwrap();
@@ -101,6 +103,7 @@ impl Door {
             knocks: heard,
             sockets,
             stop,
+            listening,
         }
     }
 
@@ -110,6 +113,11 @@ impl Door {
 
     pub(crate) fn admit(&self, admits: Admits) {
         self.admits.send_replace(admits);
+    }
+
+    /// Refuses new connections and closes none, as a firewall does that rejects.
+    pub(crate) fn stop_listening(&self) {
+        self.listening.cancel();
     }
 
     /// Waits until so many have knocked.

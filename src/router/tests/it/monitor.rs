@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use quorate_router::ServiceAccount;
+use tokio::io::AsyncReadExt as _;
 use tokio::task::spawn_blocking;
 
 use crate::door::{Admits, Door};
 use crate::limits::get;
 use crate::pair::{ACCOUNT, Pair};
 use crate::supervisor::Supervisor;
-use crate::world::{Running, World, endpoint, table, write_file};
+use crate::world::{Running, World, connect, endpoint, greeting, soon, table, write_file};
 
 fn account(world: &World) -> ServiceAccount {
     write_file(&world.path("secrets/router"), ACCOUNT.1);
@@ -38,6 +39,47 @@ async fn replicas_are_still_watched_after_the_primary_was_given_up() {
     (routes.writable, routes.readable) = (Some(door("m1")), vec![door("m2")]);
     supervisor.push(routes);
     supervisor.report(|report| report.unreachable.len() == 2).await;
+}
+
+/// Only a dial that timed out counted. Behind a firewall that rejects, or a lost machine whose neighbours say so, a statement hung for as
+/// long as TCP tried.
+#[tokio::test]
+async fn connections_to_a_node_that_refuses_new_ones_are_given_up() {
+    let world = World::new();
+    let supervisor = Supervisor::start(&world, "s1").await;
+    let primary = Door::echo(&world, "m1", Admits::Everyone(1)).await;
+    let listed = Door::echo(&world, "m2", Admits::Readers(1)).await;
+    let unlisted = Door::echo(&world, "m3", Admits::Readers(1)).await;
+    let mut config = world.config(&[&supervisor]);
+    config.service = Some(account(&world));
+    config.limits.hold_wait_ms = 3000;
+    let router = Running::start(config).await;
+    let mut clients = Vec::new();
+    // Without replicas, readers go to the primary.
+    let tables = [
+        (&primary, &[][..]),
+        (&listed, &[&listed]),
+        (&unlisted, &[&listed, &unlisted]),
+    ];
+    for (index, (door, readable)) in (5..).zip(tables) {
+        supervisor.push(table(1, index, Some(&primary), readable));
+        let reader = async {
+            loop {
+                let mut client = connect(router.ro).await;
+                if greeting(&mut client).await == door.node {
+                    return client;
+                }
+            }
+        };
+        clients.push((&door.node, soon(&door.node, reader).await));
+    }
+    [&primary, &listed, &unlisted]
+        .into_iter()
+        .for_each(Door::stop_listening);
+    supervisor.push(table(1, 8, Some(&primary), &[&listed]));
+    for (node, mut client) in clients {
+        let _closed_or_reset = soon(node, client.read_to_end(&mut Vec::new())).await;
+    }
 }
 
 /// Waits until so many replicas are in this state.

@@ -114,6 +114,17 @@ impl ServiceError {
         }
     }
 
+    /// Whether no connection could be made. A firewall or a lost machine refuses new ones, and leaves those that stand without a word.
+    pub(crate) const fn is_unreachable(&self) -> bool {
+        matches!(
+            self,
+            Self::Door {
+                source: DoorError::Connect(_),
+                ..
+            }
+        )
+    }
+
     pub(crate) fn door(endpoint: &Endpoint, source: DoorError) -> Self {
         let node = endpoint.node.to_string();
         Self::Door { node, source }

@@ -77,7 +77,7 @@ struct Shared {
 struct Trouble {
     cause: MonitorFailure,
     why: String,
-    /// Whether the server did not answer at all.
+    /// Whether the server did not answer at all, or could not be reached.
     is_silence: bool,
 }
 
@@ -170,8 +170,7 @@ impl Shared {
             let trouble = tokio::select! {
                 biased;
                 () = stop.cancelled() => return,
-                // The epoch may go on: its connections are ended too when its primary has been silent for long.
-                () = seat.ended() => continue,
+                () = seat.ended() => return,
                 trouble = self.watch(&watch, &mut pause) => trouble,
             };
             drop(seat);
@@ -205,18 +204,20 @@ impl Shared {
     /// Where nobody can take over, the epoch of a primary that hangs goes on. Its statements are told then what new ones are told.
     /// Without supervisors a replica that hangs stays in the table, and its reads must go elsewhere all the same.
     fn give_up_silent(&self, watch: &Watch, pause: Duration, silent_since: &mut Option<Moment>) {
-        let (monitor, now) = (&self.monitor, self.monitor.clock.now());
+        let (monitor, node, now) = (&self.monitor, &watch.endpoint.node, self.monitor.clock.now());
         // A good reading has reset the pause.
         let since = match *silent_since {
             Some(since) if pause != PAUSE.0 => since,
             _ => *silent_since.insert(now),
         };
         if watch.role == Role::Replica && now.since(since) > ANSWER_MAX * 2 {
-            monitor.connections.end_at(watch.epoch, &watch.endpoint.node);
+            monitor.connections.end_at(watch.epoch, node);
         }
         if watch.role == Role::Primary && now.since(since) > monitor.config.load().limits.hold_wait() {
-            let ended = monitor.connections.end_present(watch.epoch);
-            tracing::warn!(node = %watch.endpoint.node, ended, "the primary has not answered for long: its statements are given up");
+            if monitor.connections.any_at(watch.epoch, node) {
+                tracing::warn!(%node, "the primary has not answered for long: its statements are given up");
+                monitor.connections.end_at(watch.epoch, node);
+            }
             *silent_since = None;
         }
     }
@@ -232,12 +233,18 @@ impl Shared {
             };
             let login = Service::connect(&monitor.visitor, &endpoint, epoch, Access::Read, &account, ANSWER_MAX);
             was_silent = match login.await.map(drop) {
-                Err(error) if !error.is_silence() => return,
+                Err(error) if !error.is_silence() && !error.is_unreachable() => return,
                 Err(_) if was_silent => {
                     tracing::warn!(%node, "a replica does not answer: its connections are closed");
                     return monitor.connections.end_at(epoch, node);
                 }
-                Err(_) => true,
+                Err(error) => {
+                    // A dial that fails at once says too little when it is repeated at once.
+                    if error.is_unreachable() {
+                        sleep(ANSWER_MAX).await;
+                    }
+                    true
+                }
                 Ok(()) => {
                     sleep(UNLISTED_EVERY).await;
                     false
@@ -257,7 +264,7 @@ impl Shared {
         let failed = |cause, error: &ServiceError| Trouble {
             cause,
             why: error.to_string(),
-            is_silence: error.is_silence(),
+            is_silence: error.is_silence() || error.is_unreachable(),
         };
         let Some(account) = account(&monitor.config.load()) else {
             return trouble(MonitorFailure::Connect, "no `service` account is configured".to_owned());

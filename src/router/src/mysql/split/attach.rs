@@ -130,9 +130,9 @@ impl Session {
     /// already, so that what a dial costs is done when its door opens. Dropping it loses nothing.
     pub(super) async fn seek_primary(&self, trouble: &mut Option<String>) -> Result<Backend, ServerError> {
         loop {
-            let (primary, epoch) = self.split.fleet.leader().await;
             // What an earlier attempt met is not why this one waits.
             *trouble = None;
+            let (primary, epoch) = self.split.fleet.leader().await;
             match self.connect(&primary, epoch, Access::Write).await {
                 Ok(backend) => return Ok(backend),
                 Err(NoBackend::Refused(error)) => return Err(error),
