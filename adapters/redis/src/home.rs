@@ -86,6 +86,12 @@ impl Home {
         }
     }
 
+    /// The folder of its files.
+    #[must_use]
+    pub fn dir(&self) -> &Path {
+        &self.dir
+    }
+
     /// Whether it will be in a cluster and knows none: it is new there, or has lost its disk.
     #[must_use]
     pub fn is_newcomer(&self) -> bool {

@@ -27,4 +27,5 @@ pub use error::{AskError, ParseError, StepError, TlsError};
 pub use home::Home;
 pub use mover::Mover;
 pub use peer::{About, Peer, Protection};
+pub use probe::Parent;
 pub use tls::Tls;

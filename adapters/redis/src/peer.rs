@@ -12,6 +12,8 @@ use crate::{AskError, Client};
 
 /// The name of the connection that a server's parent holds.
 pub(crate) const PARENT: &str = "quorate-parent";
+/// Between that name and the percent of a disk that is filling. Redis has no other place where a client can leave a note for others.
+pub(crate) const DISK: &str = "-disk-";
 
 /// A node that is asked again and again.
 #[derive(Debug, Clone)]
@@ -80,6 +82,16 @@ impl Peer {
             .arg(PARENT)
             .exec_async(&mut self.connection)
             .await?)
+    }
+
+    /// Names this connection so that others can read how full the server's disk is.
+    ///
+    /// # Errors
+    /// If it does not answer, or refuses.
+    pub async fn announce_disk(&mut self, percent: u64) -> Result<(), AskError> {
+        let mut name = cmd("CLIENT");
+        name.arg("SETNAME").arg(format!("{PARENT}{DISK}{percent}"));
+        Ok(name.exec_async(&mut self.connection).await?)
     }
 
     /// Whether it has a replica, and whether it insists on one.

@@ -8,7 +8,7 @@ use redis::{Value, cmd};
 use crate::Client;
 use crate::client::ANSWER_MAX;
 use crate::line::names;
-use crate::peer::PARENT;
+use crate::peer::{DISK, PARENT};
 
 /// A write that takes longer is held up.
 const WRITE_MAX: Duration = Duration::from_secs(1);
@@ -39,9 +39,23 @@ impl Client {
         }
     }
 
-    /// Whether the server at `address` is the child of `quorate redis serve`; none if it does not tell.
-    pub async fn has_parent(&self, address: &str) -> Option<bool> {
+    /// What the connections of the server at `address` tell of its parent; none if it does not list them.
+    pub async fn parent(&self, address: &str) -> Option<Parent> {
         let mut connection = self.open(address, ANSWER_MAX).await.ok()?;
-        Some(!names(&mut connection, PARENT).await.ok()?.is_empty())
+        let names = names(&mut connection, PARENT).await.ok()?;
+        let percent = |name: &String| name.strip_prefix(PARENT)?.strip_prefix(DISK)?.parse().ok();
+        Some(Parent {
+            is_there: !names.is_empty(),
+            disk_percent: names.iter().filter_map(percent).max(),
+        })
     }
+}
+
+/// A server's parent, as others see it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Parent {
+    /// Whether the server is the child of `quorate redis serve`.
+    pub is_there: bool,
+    /// How full its disk is, if it is filling.
+    pub disk_percent: Option<u64>,
 }

@@ -26,6 +26,8 @@ pub struct Server {
     pub(super) relay: Option<u16>,
     /// Its files.
     pub folder: PathBuf,
+    /// Words before its command line at the next start, such as those of `unshare`.
+    pub wrapper: Vec<PathBuf>,
     node_timeout_ms: u32,
     /// The program that is its parent, if it has one.
     parent: Option<PathBuf>,
@@ -45,6 +47,7 @@ impl Server {
             relay: None,
             host,
             folder,
+            wrapper: Vec::new(),
             node_timeout_ms,
             parent: parent.map(Path::to_owned),
             process: None,
@@ -92,7 +95,12 @@ impl Server {
             let words = ["redis", "serve", "--fence-writes", "--"].map(PathBuf::from);
             [program.clone()].into_iter().chain(words)
         });
-        let command = parent.chain(["redis-server".into(), file]);
+        let command = self
+            .wrapper
+            .iter()
+            .cloned()
+            .chain(parent)
+            .chain(["redis-server".into(), file]);
         self.process = Some(Process::start(command, &self.folder.with_extension("log"))?);
         until("a server's start", || Ok(self.ask("PING")? == "PONG"))?;
         self.pid = Pid::from_raw(self.info("process_id")?.parse()?);

@@ -1,5 +1,8 @@
 //! Masters that must take no writes, and those that take none.
 
+use std::fs;
+use std::path::PathBuf;
+
 use anyhow::{Result, ensure};
 use quorate_chaos::redis::{Layout, Server, Writer};
 use quorate_chaos::wait::until;
@@ -122,4 +125,43 @@ fn a_master_whose_disk_is_full_hands_over() -> Result<()> {
     cluster.ask(&format!("SET {TAG} 1"))?;
     ensure!(cluster.ask(&count)? == "1000");
     Ok(())
+}
+
+/// Scenario: The disk of a Redis master fills up. It hands over before a write fails, and the operator is told until there is room again.
+#[test]
+fn a_master_hands_over_before_its_disk_is_full() -> Result<()> {
+    /// In a mount namespace of its own the folder becomes a disk of 8 MiB, with the same files.
+    const SMALL_DISK: &str = r#"cd "$0" && mount -t tmpfs -o size=8m tmpfs "$0" && cp -r . "$0/." && exec "$@""#;
+    let mut cluster = up(&Layout {
+        parents: true,
+        ..Layout::of(6)
+    })?;
+    let small = &mut cluster.servers[3];
+    small.kill()?;
+    small.wrapper = ["unshare", "-rm", "sh", "-c", SMALL_DISK].map(PathBuf::from).into();
+    small.wrapper.push(small.folder.clone());
+    small.start()?;
+    cluster.heals()?;
+    let (roomy, small) = (&cluster.servers[0], &cluster.servers[3]);
+    small.ask("CLUSTER FAILOVER")?;
+    until("the roles to change", || roomy.follows(small))?;
+    let count = write_many(&cluster)?;
+
+    let ballast = format!(
+        "/proc/{}/root{}/ballast",
+        small.pid()?.as_raw_nonzero(),
+        small.folder.display()
+    );
+    fs::write(&ballast, vec![1; (8 << 20) / 100 * 96])?;
+    promoted(roomy)?;
+    ensure!(small.info("aof_last_write_status")? == "ok" && cluster.ask(&count)? == "1000");
+    let said = cluster.finds("disk.filling")?;
+    ensure!(said.contains(&small.address()), "{said}");
+    fs::remove_file(&ballast)?;
+    until("the warning to end", || {
+        let troubles = cluster.control.leader()?.1.troubles;
+        Ok(!troubles
+            .iter()
+            .any(|it| it.code == "disk.filling" && it.problem.contains(&small.address())))
+    })
 }

@@ -55,7 +55,8 @@ impl Alone {
 }
 
 fn is_whole(status: &RedisStatus) -> bool {
-    status.served == SLOTS && status.troubles.is_empty()
+    // How full the disk is under the lab is not the lab's affair.
+    status.served == SLOTS && status.troubles.iter().all(|trouble| trouble.code == "disk.filling")
 }
 
 /// Redis alone waits for ever then: nobody can be elected.

@@ -199,11 +199,21 @@ fn memory(world: &World) -> Result<()> {
     world.until("a word of it", || Ok(world.says("status")?.contains("node.stray")))?;
     // A supervisor may have replaced it, or its own parent: each has other words for it.
     world.until("an event", || Ok(world.says("events")?.contains(&lost.address)))?;
-    let itself = world.must(&["redis", "add", "--delete-its-data", &lost.address, &lost.address]);
-    let keys = Wire::open(&lost.address)?.ask("DBSIZE")?;
-    ensure!(itself.is_err() && keys != Value::Int(0), "it was emptied for nothing");
-    let other = successor()?;
-    world.must(&["redis", "add", "--delete-its-data", &lost.address, &other.address])?;
+    let (add, other) = (["redis", "add", "--delete-its-data", &lost.address], successor()?);
+    let alias = lost.address.replace("127.0.0.1", "localhost");
+    for wrong in [
+        &[&*lost.address][..],
+        &[&alias],
+        &[&other.address, "--replica-of", "nobody"],
+    ] {
+        let added = world.must(&[&add, wrong].concat());
+        let keys = Wire::open(&lost.address)?.ask("DBSIZE")?;
+        ensure!(
+            added.is_err() && keys != Value::Int(0),
+            "emptied for nothing: {wrong:?}"
+        );
+    }
+    world.must(&[&add[..], &[&other.address]].concat())?;
     world.whole()?;
     load.check(world)?;
     Ok(())

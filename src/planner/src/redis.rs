@@ -10,6 +10,7 @@
 mod agreement;
 mod candidate;
 mod creation;
+mod disks;
 mod examine;
 mod fence;
 mod following;
@@ -29,11 +30,12 @@ mod trouble;
 
 pub use agreement::{agree, due, due_at};
 pub use creation::create;
+pub use disks::{has_room, is_nearly_full};
 pub use examine::{examine, examine_declared};
 pub use fence::may_write_alone;
 pub use gate::{
     Gate, Standstill, believe, deserted, gate, is_expendable, is_given_away, standstill, successor, successor_of,
 };
-pub use joining::{dismiss, follow, invite, outsider};
+pub use joining::{dismiss, emptied, follow, invite, outsider};
 pub use layout::{Wanted, find, rebalance, reshard, vacate};
 pub use offsets::{Gap, Offsets};

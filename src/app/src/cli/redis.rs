@@ -1,6 +1,7 @@
 //! `redis`: a Redis Cluster or Valkey, examined through all its nodes and mended.
 
 mod damage;
+mod disk;
 mod fence;
 mod members;
 mod newcomer;

@@ -5,7 +5,7 @@ use quorate_model::redis::{Examination, Policy, Repair, Shard, Sights, Trouble};
 
 use super::picture::Picture;
 use super::trouble::trouble;
-use super::{masters, members, migrations, ownership, placement, replicas};
+use super::{disks, masters, members, migrations, ownership, placement, replicas};
 
 /// Examines a cluster by what was seen at its addresses.
 #[must_use]
@@ -36,6 +36,7 @@ pub fn examine_declared(sights: &Sights, declared: usize, policy: Policy) -> Exa
         members::examine(&picture, &shards, declared, &mut troubles);
         replicas::examine(&picture, &shards, &mut troubles);
         placement::examine(&picture, &shards, &mut troubles);
+        disks::examine(&picture, &mut troubles);
         ownership::examine(&picture, &mut troubles);
         migrations::examine(&picture, &mut troubles);
         masters::hesitant(&picture, &shards, &mut troubles);

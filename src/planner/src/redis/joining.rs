@@ -1,6 +1,6 @@
 //! Servers that come to a cluster, and that leave it.
 
-use quorate_model::redis::{NodeId, Sight, Sights, Step};
+use quorate_model::redis::{NodeId, Role, Sight, Sights, SlotSet, Step};
 
 use super::creation::empty;
 use super::following::attach;
@@ -45,6 +45,20 @@ pub fn outsider(sights: &Sights, address: &str) -> Result<u64, String> {
         Some(other) => Err(format!("{address}: {other}")),
         None => Err(format!("{address} was not looked at")),
     }
+}
+
+/// What would be seen if the server at `address` had lost its keys and its cluster: all that would then be refused can be refused before.
+#[must_use]
+pub fn emptied(sights: &Sights, address: &str) -> Sights {
+    let mut sights = sights.clone();
+    if let Some(Sight::Answers(view)) = sights.get_mut(address) {
+        view.keys = 0;
+        view.nodes.retain(|_, line| line.myself);
+        for own in view.nodes.values_mut() {
+            (own.role, own.slots) = (Role::Master, SlotSet::default());
+        }
+    }
+    sights
 }
 
 /// Whom a replica shall follow: the named master, or the one that lacks replicas most, on another machine if there is one.

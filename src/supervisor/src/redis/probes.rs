@@ -1,4 +1,4 @@
-//! Test writes, and whether servers have a parent. They run beside the looks, which a paused master must not slow down.
+//! Test writes, and what the servers' parents tell. They run beside the looks, which a paused master must not slow down.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use quorate_model::redis::{Shard, Sight, Sights};
-use quorate_redis::Client;
+use quorate_redis::{Client, Parent};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -14,6 +14,8 @@ use tokio::time::sleep;
 const WRITE_EVERY: Duration = Duration::from_secs(2);
 /// `CLIENT LIST` takes a server with many clients some milliseconds, so only every so many rounds ask for it.
 const PARENTS_EVERY: usize = 30;
+/// The same while a disk is filling: who makes room wants to see that it helped.
+const FILLING_EVERY: usize = 5;
 /// Nodes that are asked together.
 const AT_ONCE: usize = 32;
 
@@ -27,6 +29,8 @@ pub(super) struct Probes {
     refusals: BTreeMap<String, String>,
     /// Addresses of servers without a parent.
     unattended: BTreeSet<String>,
+    /// How full disks are that are filling, in percent, by address. That is believed at once.
+    disks: BTreeMap<String, u64>,
 }
 
 impl Probes {
@@ -47,9 +51,21 @@ impl Probes {
             });
             last.refusals = refusals;
             let is_unconfirmed = last.unattended != found.borrow().unattended;
-            if round.is_multiple_of(PARENTS_EVERY) || is_unconfirmed {
-                let unattended = unattended(&client, &shards).await;
-                found.send_modify(|found| found.unattended = &unattended & &last.unattended);
+            let every = if last.disks.is_empty() {
+                PARENTS_EVERY
+            } else {
+                FILLING_EVERY
+            };
+            if round.is_multiple_of(every) || is_unconfirmed {
+                let parents = parents(&client, &shards).await;
+                let unattended = parents.iter().filter(|(_, parent)| !parent.is_there);
+                let unattended = unattended.map(|(address, _)| address.clone()).collect();
+                let disk = |(address, parent): (String, Parent)| Some((address, parent.disk_percent?));
+                last.disks = parents.into_iter().filter_map(disk).collect();
+                found.send_modify(|found| {
+                    found.unattended = &unattended & &last.unattended;
+                    found.disks.clone_from(&last.disks);
+                });
                 last.unattended = unattended;
             }
             round = round.wrapping_add(1);
@@ -61,6 +77,7 @@ impl Probes {
         for (address, sight) in sights {
             if let Sight::Answers(view) = sight {
                 view.unattended = self.unattended.contains(address);
+                view.disk_percent = self.disks.get(address).copied();
                 view.refuses = view.refuses.take().or_else(|| self.refusals.get(address).cloned());
             }
         }
@@ -78,14 +95,14 @@ async fn refusals(client: &Client, shards: &[Shard]) -> BTreeMap<String, String>
     ask_all(shards.iter().map(write).collect()).await.collect()
 }
 
-async fn unattended(client: &Client, shards: &[Shard]) -> BTreeSet<String> {
+async fn parents(client: &Client, shards: &[Shard]) -> BTreeMap<String, Parent> {
     let replicas = shards
         .iter()
         .flat_map(|shard| &shard.replicas)
         .map(|(_, address)| address.clone());
     let all = shards.iter().filter_map(|shard| shard.address.clone()).chain(replicas);
-    let lacks = |address: String| async move { (client.has_parent(&address).await == Some(false)).then_some(address) };
-    ask_all(all.map(lacks).collect()).await.collect()
+    let ask = |address: String| async move { client.parent(&address).await.map(|parent| (address, parent)) };
+    ask_all(all.map(ask).collect()).await.collect()
 }
 
 async fn ask_all<T>(questions: Vec<impl Future<Output = Option<T>>>) -> impl Iterator<Item = T> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 use quorate_model::redis::{NodeId, Policy, Sight, Sights, Step, View};
-use quorate_planner::redis::{dismiss, find, follow, invite, outsider, rebalance, vacate};
+use quorate_planner::redis::{dismiss, emptied, find, follow, invite, outsider, rebalance, vacate};
 use quorate_redis::Client;
 use tokio::time::sleep;
 
@@ -64,10 +64,7 @@ pub(super) async fn add(console: Console, options: AddOptions) -> anyhow::Result
     let (mut sights, _) = look(&client, &seeds).await?;
     if options.delete_its_data {
         let keys = outsider(&sights, &options.new).map_err(refused)?;
-        if options.target.nodes.iter().all(|node| *node == options.new) {
-            let why = format!("{} cannot join itself: name a node of the cluster", options.new);
-            return Err(refused(why));
-        }
+        admission(&emptied(&sights, &options.new), &options).map_err(refused)?;
         if options.dry_run {
             console.line(format_args!(
                 "{} loses its {keys} keys, and then joins as an empty server does",
@@ -79,17 +76,10 @@ pub(super) async fn add(console: Console, options: AddOptions) -> anyhow::Result
         console.remark(format_args!("{} is empty: its {keys} keys are gone", options.new));
         (sights, _) = look(&client, &seeds).await?;
     }
-    let steps = invite(&sights, &options.new).map_err(refused)?;
-    let node = find(&sights, &options.new).map_err(refused)?;
-    let leader = match &options.replica_of {
-        Some(name) => Some(find(&sights, name).map_err(refused)?),
-        None => None,
-    };
-    let follows = || follow(&sights, &node, leader.as_ref()).map_err(refused);
+    let (node, mut steps, follows) = admission(&sights, &options).map_err(refused)?;
     if options.dry_run {
-        let mut steps = steps;
         if !options.master {
-            steps.push(follows()?);
+            steps.push(follows);
         }
         tell(console, &steps)?;
         if options.master && !console.json {
@@ -97,7 +87,6 @@ pub(super) async fn add(console: Console, options: AddOptions) -> anyhow::Result
         }
         return Ok(Exit::Ok);
     }
-    let follows = follows()?;
     carry_out(console, &client, &steps, &sights).await?;
     let sights = known(&client, &seeds, &node).await?;
     if options.master {
@@ -109,6 +98,15 @@ pub(super) async fn add(console: Console, options: AddOptions) -> anyhow::Result
     carry_out(console, &client, &[follows], &sights).await?;
     copied(&client, &seeds, &node).await?;
     finish(console, &client, &seeds).await
+}
+
+/// The new server's name, the steps by which it joins, and the one by which it then follows a master.
+fn admission(sights: &Sights, options: &AddOptions) -> Result<(NodeId, Vec<Step>, Step), String> {
+    let steps = invite(sights, &options.new)?;
+    let node = find(sights, &options.new)?;
+    let master = options.replica_of.as_ref().map(|name| find(sights, name));
+    let follows = follow(sights, &node, master.transpose()?.as_ref())?;
+    Ok((node, steps, follows))
 }
 
 /// Lets a server go: its slots move first, its replicas follow others.

@@ -17,7 +17,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
 use super::newcomer::{self, LOOK_EVERY, SAY_EVERY};
-use super::{Login, damage, fence};
+use super::{Login, damage, disk, fence};
 use crate::cli::child::{self, Stillness, ended, start};
 use crate::output::{Console, Exit};
 
@@ -108,6 +108,7 @@ pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Re
         never = reload_certificate(console, &client, &home, certificate) => match never {},
         never = damage::back_up_state(console, &home) => match never {},
         never = fence::attend(console, &client, &home, options.fence_writes) => match never {},
+        never = disk::attend(console, &client, &home) => match never {},
         never = note(&client, &home, &offsets) => match never {},
         () = replaced_while_frozen(console, &client, &home, (pid, &offsets)) => {
             // It would wake up and confirm what nobody will ever see.

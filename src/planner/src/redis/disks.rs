@@ -1,0 +1,41 @@
+//! Disks that fill up (R29). A server whose disk is full refuses writes, and ends when its `nodes.conf` grows.
+
+use quorate_model::Severity;
+use quorate_model::redis::{Repair, Trouble};
+
+use super::picture::Picture;
+use super::trouble::{named, trouble};
+
+/// From here on a master hands over.
+const FULL_PERCENT: u64 = 95;
+/// A successor must be clearly better off, or the role would go back and forth.
+const SUCCESSOR_PERCENT_MAX: u64 = 90;
+
+pub(super) fn examine(picture: &Picture<'_>, troubles: &mut Vec<Trouble>) {
+    for (node, view) in &picture.views {
+        let Some(percent) = view.disk_percent else { continue };
+        let problem = format!("the disk of {} is {percent} % full", named(picture, node));
+        let remedy = format!(
+            "make room, or enlarge the volume; `quarantine-*` and `*.damaged-*` beside its data are no longer used. At {FULL_PERCENT} % a \
+             master hands over to a replica that has room"
+        );
+        troubles.push(trouble(
+            "disk.filling",
+            Severity::Warning,
+            problem,
+            Repair::Person { remedy },
+        ));
+    }
+}
+
+/// Whether a master whose disk is so full looks for a successor, in percent.
+#[must_use]
+pub const fn is_nearly_full(percent: u64) -> bool {
+    percent >= FULL_PERCENT
+}
+
+/// Whether a replica has room enough to take over from such a master. `percent`: of its disk, if that is filling.
+#[must_use]
+pub fn has_room(percent: Option<u64>) -> bool {
+    percent.is_none_or(|percent| percent <= SUCCESSOR_PERCENT_MAX)
+}
