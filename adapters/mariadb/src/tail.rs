@@ -15,7 +15,7 @@ use quorate_model::{GtidSet, HISTORY_DOMAIN};
 
 use crate::parse::LogError;
 use crate::parse::event::{EventReader, Kind};
-use crate::parse::groups::Place;
+use crate::parse::groups::{Place, torn_at};
 use crate::parse::index::log_files;
 
 /// What could be done about the end of a binlog.
@@ -41,16 +41,36 @@ pub fn cut(index: &Path, kept: &GtidSet) -> Result<Tail, LogError> {
     };
     let tail = end_of(&file, kept.seq(HISTORY_DOMAIN).unwrap_or_default())?;
     if let Tail::Cut(place) = &tail {
-        let written = OpenOptions::new().write(true).open(&place.file).and_then(|opened| {
-            opened.set_len(place.offset)?;
-            opened.sync_all()
-        });
-        written.map_err(|source| LogError::Write {
-            path: place.file.clone(),
-            source,
-        })?;
+        truncate(place)?;
     }
     Ok(tail)
+}
+
+/// Cuts off a transaction that was written in part, on a full disk or as the power failed, and says where. The server must be dead.
+///
+/// Nobody has received it, and the engine rolls it back. But the server leaves it in the file, and then ends the stream of every replica
+/// that has to read past it ("binlog truncated in the middle of event").
+///
+/// # Errors
+/// A file cannot be read or written, or is damaged.
+pub fn trim(index: &Path) -> Result<Option<Place>, LogError> {
+    let Some(file) = log_files(index)?.pop() else {
+        return Ok(None);
+    };
+    let place = torn_at(&file)?.map(|offset| Place { file, offset });
+    place.as_ref().map(truncate).transpose()?;
+    Ok(place)
+}
+
+fn truncate(place: &Place) -> Result<(), LogError> {
+    let written = OpenOptions::new().write(true).open(&place.file).and_then(|opened| {
+        opened.set_len(place.offset)?;
+        opened.sync_all()
+    });
+    written.map_err(|source| LogError::Write {
+        path: place.file.clone(),
+        source,
+    })
 }
 
 /// Where the last file must end so that it holds no transaction after `last`.

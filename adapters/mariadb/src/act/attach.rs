@@ -74,11 +74,28 @@ pub async fn attach(
         literal(&source.account.user),
         literal(source.account.password.reveal()),
     );
-    session
-        .execute("point replication at the source", &change, deadline.left())
-        .await?;
+    change_master(session, &change, deadline).await?;
     pass_over_local(session, &source.local, deadline).await?;
     start(session, deadline).await
+}
+
+/// A full disk leaves `master.info` empty, and the server then refuses every `CHANGE MASTER`, also after a restart. `RESET SLAVE` deletes
+/// that file and the relay logs, which the change would delete too.
+async fn change_master(session: &mut Session, change: &str, deadline: Deadline) -> Result<(), ActError> {
+    const WHAT: &str = "point replication at the source";
+    /// ER_MASTER_INFO.
+    const MASTER_INFO: u16 = 1201;
+    match session.execute(WHAT, change, deadline.left()).await {
+        Err(error) if error.server_code() == Some(MASTER_INFO) => {
+            tracing::warn!("master.info cannot be read: it is made anew");
+            session
+                .execute("forget the source", "RESET SLAVE ALL", deadline.left())
+                .await?;
+            session.execute(WHAT, change, deadline.left()).await?;
+        }
+        changed => drop(changed?),
+    }
+    Ok(())
 }
 
 /// Begins after whatever the source logged for itself. Without a position there, the source would look for the first of it: it

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quorate_model::{Gtid, GtidSet, IoThread, LOCAL_DOMAIN};
 
-use super::relay::unapplied;
+use super::relay::{Unapplied, unapplied};
 use super::{ActError, drain};
 use crate::observe::{Replication, observe};
 use crate::parse::groups::Group;
@@ -37,8 +37,13 @@ pub struct Salvage {
 pub async fn salvage(session: &mut Session, limit: Duration) -> Result<Salvage, ActError> {
     let deadline = Deadline::after(limit);
     let facts = observe(session, deadline.left()).await?;
+    let applied = facts.applied();
     let Some(state) = facts.replication else {
-        return Ok(Salvage::default());
+        // A server that has lost its `master.info` knows of no relay logs, and cannot apply them.
+        return match unapplied(session, applied.clone(), deadline).await? {
+            Unapplied { count: 0, .. } => Ok(Salvage::default()),
+            Unapplied { received, .. } => Err(ActError::Unapplied { received, applied }),
+        };
     };
     stop_interrupted_salvage(session, &state, deadline).await?;
     if state.io != IoThread::No || (state.applier && state.by_gtid) {

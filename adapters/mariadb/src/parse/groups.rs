@@ -154,6 +154,32 @@ pub fn state_at(file: &Path, offset: u64) -> Result<GtidSet, LogError> {
     Ok(state)
 }
 
+/// If a binlog file ends in the middle of an event: the offset at which that event's transaction begins.
+///
+/// # Errors
+/// The file cannot be read or is damaged.
+pub fn torn_at(file: &Path) -> Result<Option<u64>, LogError> {
+    let mut reader = EventReader::open(file)?;
+    let (mut open, mut whole) = (None, None);
+    while let Some(event) = reader.next_event()? {
+        step(
+            &mut open,
+            &mut Position::default(),
+            false,
+            file,
+            event.offset,
+            event.kind,
+        );
+        whole = Some(reader.offset());
+    }
+    let size = file.metadata().map_err(|source| LogError::Read {
+        path: file.to_owned(),
+        source,
+    })?;
+    let torn = whole.filter(|whole| *whole < size.len());
+    Ok(torn.map(|event| open.map_or(event, |open| open.group.start.offset)))
+}
+
 /// The position after the last whole transaction in the relay logs; empty if there is none.
 ///
 /// # Errors

@@ -243,3 +243,44 @@ async fn a_log_cut_anywhere_gives_a_true_prefix_and_a_flipped_bit_is_never_passe
     );
     assert!(noticed > whole.len() / 10);
 }
+
+/// The server refused to be attached for ever (1201), and was rebuilt after ten minutes.
+///
+/// Scenario: A full disk has left the files empty in which a replica notes its source and its relay logs. It follows again.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_with_an_empty_master_info_is_attached() {
+    let mut cluster = Cluster::of(2).await;
+    let replica = &mut cluster.nodes[1];
+    replica.kill().await;
+    for file in [
+        replica.layout.datadir().join("master.info"),
+        replica.layout.relay_index(),
+    ] {
+        assert!(file.exists(), "{}", file.display());
+        std::fs::write(file, "").unwrap();
+    }
+    replica.start().await;
+    salvage(replica.session(), LIMIT).await.unwrap();
+    replica.follow(&cluster.relays[0]).await;
+    let mut app = cluster.nodes[0].app().await;
+    app.query_drop("INSERT INTO app.t VALUES (1)").await.unwrap();
+    let facts = cluster.nodes[0].facts().await;
+    cluster.nodes[1].caught_up(&facts).await;
+    assert_eq!(cluster.nodes[1].rows().await, [1]);
+}
+
+/// Scenario: A replica with unapplied transactions loses its `master.info`. It does not vouch, and its relay logs stay.
+#[tokio::test(flavor = "multi_thread")]
+async fn relay_logs_count_without_a_master_info() {
+    let mut cluster = Cluster::of(2).await;
+    let mut admin = cluster.nodes[1].admin().await;
+    admin.query_drop("STOP SLAVE SQL_THREAD").await.unwrap();
+    let mut app = cluster.nodes[0].app().await;
+    app.query_drop("INSERT INTO app.t VALUES (1)").await.unwrap();
+    let replica = &mut cluster.nodes[1];
+    replica.kill().await;
+    std::fs::write(replica.layout.datadir().join("master.info"), "").unwrap();
+    replica.start().await;
+    let salvaged = salvage(replica.session(), LIMIT).await;
+    assert!(salvaged.is_err() || replica.rows().await == [1], "{salvaged:?}");
+}

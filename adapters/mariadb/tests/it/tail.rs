@@ -1,8 +1,11 @@
 //! The end of a dead server's binlog is cut.
 
+use std::fs;
+
 use mysql_async::prelude::Queryable as _;
 use quorate_mariadb::parse::groups::binlog_end;
-use quorate_mariadb::tail::{Tail, cut};
+use quorate_mariadb::parse::index::log_files;
+use quorate_mariadb::tail::{Tail, cut, trim};
 use quorate_model::GtidSet;
 
 use crate::support::Node;
@@ -56,4 +59,27 @@ async fn a_definition_is_not_cut_off() {
     let index = node.layout.binlog_index();
     assert_eq!(cut(&index, &ends[2]).unwrap(), Tail::Lasting);
     assert_eq!(binlog_end(&index).unwrap(), ends[4], "nothing was taken away");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn wherever_the_binlog_is_torn_only_a_part_of_a_transaction_is_trimmed() {
+    let statements = [
+        "CREATE DATABASE test",
+        "CREATE TABLE test.t (id INT)",
+        "INSERT INTO test.t VALUES (1)",
+    ];
+    let (node, _) = killed_after(&statements).await;
+    let index = node.layout.binlog_index();
+    let file = log_files(&index).unwrap().pop().unwrap();
+    let whole = fs::read(&file).unwrap();
+    assert_eq!(trim(&index).unwrap(), None);
+    let mut trimmed = 0;
+    for length in (0..whole.len()).step_by(7) {
+        fs::write(&file, &whole[..length]).unwrap();
+        let before = binlog_end(&index).unwrap();
+        trimmed += usize::from(trim(&index).unwrap().is_some());
+        assert_eq!(binlog_end(&index).unwrap(), before, "{length}");
+        assert_eq!(trim(&index).unwrap(), None, "{length}");
+    }
+    assert!(trimmed > 10, "{trimmed}");
 }

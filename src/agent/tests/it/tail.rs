@@ -1,12 +1,17 @@
 //! What a primary that was killed has in its binlog when it is back.
 
+use std::fs::OpenOptions;
+use std::io::Write as _;
 use std::time::Duration;
 
 use mysql_async::prelude::Queryable as _;
-use quorate_model::{AgentReport, GtidSet, Task};
+use quorate_mariadb::Layout;
+use quorate_mariadb::parse::index::log_files;
+use quorate_mariadb::tail::cut;
+use quorate_model::{AgentReport, GtidSet, ServerState, Task};
 use tokio_util::task::TaskTracker;
 
-use crate::support::{Cluster, facts};
+use crate::support::{Cluster, facts, kill};
 
 /// Row 1 is acknowledged, row 2 is on `m2` without an acknowledgement; what it received is returned. It receives nothing more.
 async fn one_received(writers: &TaskTracker) -> (Cluster, GtidSet) {
@@ -137,4 +142,31 @@ async fn a_commit_that_was_let_go_without_an_acknowledgement_marks_the_node() {
     let only_here = comes_back(&cluster, received).await;
     assert_eq!(cluster.rows("m1").await, [1, 2, 3]);
     assert!(only_here.is_some_and(|why| why.contains("nobody acknowledged")));
+}
+
+/// The server kept the half event, and ended the stream of the replica there again and again. The epoch never opened.
+///
+/// Scenario: A primary ends amid a write to its binlog, as on a full disk, and leads again. A replica that is behind catches up.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replica_reads_past_a_transaction_that_was_written_in_part() {
+    let cluster = Cluster::open(&["m1", "m2", "m3"]).await;
+    cluster.supervisor.order("m3", 2, Task::Revoke).await;
+    cluster.revoked("m3", 2).await;
+    let mut app = cluster.port("m1", 1).await.app().await.unwrap();
+    app.query_drop("INSERT INTO app.t VALUES (1)").await.unwrap();
+    cluster.supervisor.order("m2", 2, Task::Revoke).await;
+    let received = cluster.revoked("m2", 2).await.received;
+    kill(cluster.pid("m1"));
+    let down = |report: &AgentReport| matches!(report.server, ServerState::Down { .. }).then_some(());
+    cluster.supervisor.until("m1", "is down", down).await;
+    let index = Layout::below(&cluster.agents["m1"].config.server.home).binlog_index();
+    // Heartbeats that nobody has received go; the first bytes of an event take their place.
+    cut(&index, &received).unwrap();
+    let last = log_files(&index).unwrap().pop().unwrap();
+    let mut last = OpenOptions::new().append(true).open(last).unwrap();
+    last.write_all(&[1; 10]).unwrap();
+
+    assert_eq!(comes_back(&cluster, received.clone()).await, None);
+    cluster.elect("m1", 2, &["m3"], &["m3"], &received).await;
+    cluster.until_rows("m3", &[1]).await;
 }

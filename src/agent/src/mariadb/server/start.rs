@@ -118,11 +118,18 @@ pub(super) async fn prove(site: &Site, doubt: Doubt) {
     }
 }
 
-/// Writes the configuration; returns where the error log ends.
+/// Trims the binlog and writes the configuration; returns where the error log ends.
 fn prepare(site: &Site, keeps_binlog: bool) -> io::Result<u64> {
     let datadir = site.config.layout.datadir();
     if !has_data(&datadir)? {
         return Err(io::Error::other(format!("{DATA_GONE}: {}", datadir.display())));
+    }
+    match tail::trim(&site.config.layout.binlog_index()) {
+        Ok(Some(Place { file, offset })) => {
+            tracing::warn!(file = %file.display(), offset, "cut off a transaction that was written in part");
+        }
+        Ok(None) => {}
+        Err(error) => tracing::warn!(error = %chain(&error), "the end of the binlog cannot be checked"),
     }
     // A rebuilt data directory has another server id than the one that the agent began with.
     let found = Identity::read(&site.config.layout.datadir()).map_err(io::Error::other)?;
