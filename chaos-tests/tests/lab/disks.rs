@@ -105,3 +105,40 @@ fn a_switchover_is_refused_while_most_supervisors_have_no_room() {
     lab.must_say(&["switchover", "--dry-run"], "would hand over", RECOVERY)
         .unwrap();
 }
+
+/// The alarm said that the supervisors act on it, for ever. Either the primary's binlog ended in half an event, and the replica never got
+/// past it; or the third node alone may have had the last transaction, and nobody said so.
+///
+/// Scenario: All disks fill up, one after the other, and two get room again. Writes go on, or the alarm names the third disk.
+#[test]
+fn with_room_on_two_disks_writes_go_on_or_the_third_is_asked_for() {
+    let alone = Alone::up_on_own_disks();
+    let lab = &alone.lab;
+    let before = lab.wait_healthy(RECOVERY).unwrap();
+    let (primary, [behind, other]) = (before.primary.unwrap(), [&before.ack_set[0], &before.ack_set[1]]);
+    fill(&home(lab, behind)).unwrap();
+    let left = |status: &ClusterStatus| !status.ack_set.contains(behind);
+    lab.wait("the full replica to leave the ack set", RECOVERY, left)
+        .unwrap();
+    for node in [&primary, other] {
+        fill(&home(lab, node)).unwrap();
+    }
+    lab.must_say(&["status"], "no write is acknowledged", RECOVERY).unwrap();
+    std::thread::sleep(A_WHILE);
+    for node in [&primary, behind] {
+        free(&home(lab, node)).unwrap();
+    }
+    let acknowledges = |status: &ClusterStatus| status.phase == "open" && status.ack_set.contains(behind);
+    let advice = format!("first make room on the disk of {other}");
+    until("writes, or that advice", || {
+        let is_advised = String::from_utf8(lab.run(&["status"])?.stdout)?.contains(&advice);
+        if is_advised {
+            free(&home(lab, other))?;
+        }
+        Ok(is_advised || acknowledges(&lab.status()?))
+    })
+    .unwrap();
+    lab.wait("the replica to acknowledge", RECOVERY, acknowledges).unwrap();
+    let info = lab.info().unwrap();
+    session(&info, &info.routers[0].rw).run("CREATE DATABASE room").unwrap();
+}

@@ -8,6 +8,7 @@ use mysql_async::Conn;
 use mysql_async::prelude::Queryable as _;
 use quorate_chaos::lab::{ClusterStatus, Lab};
 use quorate_chaos::nemesis;
+use quorate_chaos::wait::until;
 use quorate_chaos::wire::{Login, Session};
 use quorate_model::RouterReport;
 
@@ -107,6 +108,35 @@ async fn a_node_with_an_unreachable_door_is_reported_and_does_not_stay_elected()
     };
     lab.wait("another primary", RECOVERY, another).unwrap();
     alone.goes_on_without_loss(workload).await;
+}
+
+/// No application could write until an operator asked for a switchover.
+///
+/// Scenario: No router can connect to the primary, and all reach its replicas. It hands over by itself.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_primary_that_no_router_reaches_hands_over() {
+    let alone = Alone::up(&[]);
+    let lab = &alone.lab;
+    // Its door lets replicas in, and no router that there is.
+    let hidden = lab.status().unwrap().ack_set.swap_remove(0);
+    let path = lab.dir().join(format!("conf/{hidden}.yaml"));
+    let text = fs::read_to_string(&path).unwrap();
+    fs::write(&path, text.replace("\ndoor:\n", "\ndoor:\n  routers: [another]\n")).unwrap();
+    nemesis::kill_agent(lab, &hidden).unwrap();
+    let shut_out = format!("cannot connect to {hidden}");
+    lab.must_say(&["status"], &shut_out, RECOVERY).unwrap();
+    lab.wait_healthy(RECOVERY).unwrap();
+    // Without the router's word nothing speaks against it.
+    nemesis::freeze_router(lab, "r1").unwrap();
+    let switchover = ["switchover", "--to", &hidden];
+    until("a switchover", || Ok(lab.run(&switchover)?.status.success())).unwrap();
+    nemesis::thaw_router(lab, "r1").unwrap();
+
+    let handover = format!("no router can connect to {hidden}");
+    lab.must_say(&["events"], &handover, RECOVERY).unwrap();
+    let another = |status: &ClusterStatus| status.is_whole() && status.primary.as_ref() != Some(&hidden);
+    lab.wait("another primary", RECOVERY, another).unwrap();
+    alone.goes_on_without_loss(alone.load().await).await;
 }
 
 /// It waited for as long as the replica was frozen.

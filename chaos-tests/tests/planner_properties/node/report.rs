@@ -51,6 +51,7 @@ impl Node {
             alike: BTreeMap::new(),
             version: None,
             data_bytes: 0,
+            reclaimable_bytes: 0,
             unreachable: [].into(),
             rebuild: self.copy.as_ref().map(|(operation, source, parts)| RebuildProgress {
                 operation: operation.clone(),

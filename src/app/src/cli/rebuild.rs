@@ -111,9 +111,12 @@ pub(super) async fn run(console: Console, global: &Global, options: RebuildOptio
 fn would(plan: &RebuildPlan) -> String {
     let RebuildPlan { node, from, .. } = plan;
     if let Some(lost) = plan.lost {
+        let missing = match lost {
+            0 => format!("No transaction of {node} is known to be missing there, but its last ones may be"),
+            _ => format!("At least {lost} transactions of {node} are missing there, perhaps more"),
+        };
         return format!(
-            "would give up {node}: {from} leads as soon as every other node is there or given up too. At least {lost} transactions of {node} \
-             are missing there, perhaps more"
+            "would give up {node}: {from} leads as soon as every other node is there or given up too. {missing}"
         );
     }
     let much = match (plan.bytes, plan.copying_ms) {

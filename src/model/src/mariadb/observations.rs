@@ -128,6 +128,9 @@ pub struct Observations {
     /// [`Observations::hear`].
     #[serde(default)]
     pub repeats: BTreeMap<NodeId, u32>,
+    /// Since when every report of a router has said that it cannot connect to a node; kept by [`Observations::hear_router`].
+    #[serde(default)]
+    pub unreachable: BTreeMap<NodeId, Moment>,
 }
 
 /// Why an elected candidate could not get ready.
@@ -171,6 +174,7 @@ impl Observations {
             ailing: BTreeMap::new(),
             renewed: BTreeMap::new(),
             repeats: BTreeMap::new(),
+            unreachable: BTreeMap::new(),
             standing: BTreeMap::new(),
             failures: BTreeMap::new(),
             stopped: BTreeSet::new(),
@@ -247,6 +251,15 @@ impl Observations {
             self.failures.remove(&node);
         }
         self.agents.insert(node, Seen { at, value: report });
+    }
+
+    /// Takes in a router's report, and returns the one before it.
+    pub fn hear_router(&mut self, at: Moment, report: RouterReport) -> Option<Seen<RouterReport>> {
+        self.unreachable.retain(|node, _| report.unreachable.contains_key(node));
+        for node in report.unreachable.keys() {
+            self.unreachable.entry(node.clone()).or_insert(at);
+        }
+        self.routers.insert(report.router.clone(), Seen { at, value: report })
     }
 
     /// The elected candidate of `epoch` says in this report that it cannot get ready.

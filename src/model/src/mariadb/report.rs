@@ -67,6 +67,9 @@ pub struct AgentReport {
     /// Size of the data directory; 0 until it was measured. What a rebuild from here would copy.
     #[serde(default)]
     pub data_bytes: u64,
+    /// Size of the replaced data directories that its agent deletes when a rebuild needs their room.
+    #[serde(default)]
+    pub reclaimable_bytes: u64,
     /// Nodes to whose door this one has not been able to connect for some seconds, with the address and the error.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unreachable: BTreeMap<NodeId, String>,

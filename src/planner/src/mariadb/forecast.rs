@@ -5,9 +5,11 @@ use std::time::Duration;
 use quorate_model::{Forecast, NodeId, Phase, ServerFacts};
 
 use super::elect::rank;
+use super::ground::Ground;
 use super::reach::{cut, unreachable};
 use super::readiness::{Readiness, applying, is_sound, obstacle, readiness};
 use super::safe::grounds;
+use super::stream::cannot_attach;
 use super::view::{View, facts, ms};
 
 /// A primary that was silent for longer is replaced even by a node whose data differ.
@@ -34,13 +36,17 @@ pub(crate) fn forecast(view: &View<'_>) -> Forecast {
     }
 }
 
-/// A successor that no other node can connect to is elected all the same, and given up since nobody acknowledges.
+/// A successor that no other node can connect to, or be attached to, is elected all the same, and given up since nobody acknowledges.
 fn despite_cuts(view: &View<'_>, able: Forecast) -> Forecast {
     let isolation = |node: &NodeId| {
         let witnesses = view
             .others()
             .filter(|other| *other != node && there(view, other).is_some());
-        let cuts: Option<Vec<String>> = witnesses.map(|witness| cut(view, witness, node)).collect();
+        let hindrance = |witness: &NodeId| match cut(view, witness, node) {
+            Some(why) => Some(format!("{why}; check the firewalls between them")),
+            None => cannot_attach(view, witness).map(|why| format!("{witness} is stuck: {why}")),
+        };
+        let cuts: Option<Vec<String>> = witnesses.map(hindrance).collect();
         cuts?.pop().filter(|_| !view.degrades())
     };
     let Some(why) = able.successor.as_ref().and_then(isolation) else {
@@ -48,10 +54,10 @@ fn despite_cuts(view: &View<'_>, able: Forecast) -> Forecast {
     };
     let next = alternatives(view)
         .into_iter()
-        .find(|(node, _)| isolation(node).is_none());
+        .find(|(node, _)| isolation(node).is_none() && cannot_attach(view, node).is_none());
     let note = match next {
         Some((node, _)) => format!("{node} would take over, some seconds late: {why}"),
-        None => format!("nobody could acknowledge the next primary's writes: {why}; check the firewalls between them"),
+        None => format!("nobody could acknowledge the next primary's writes: {why}"),
     };
     Forecast {
         successor: next.map(|(node, _)| node.clone()),
@@ -231,7 +237,13 @@ pub(crate) fn last_one<'a>(view: &View<'a>) -> Result<&'a NodeId, String> {
                     grounds.missing.join("; ")
                 ));
             }
-            view.spec.nodes.keys().find(holds)
+            // A primary that died may have had more than it has after its start.
+            let reaches = |node: &&NodeId, ground: &Ground| {
+                let facts = view.fresh(node).and_then(facts);
+                facts.is_some_and(|facts| ground.floors.iter().all(|(_, floor)| facts.received.covers(floor)))
+            };
+            let mut holders = view.spec.nodes.keys().filter(holds);
+            holders.find(|node| grounds.holding.iter().any(|ground| reaches(node, ground)))
         }
         Phase::Elected => view.state.primary.as_ref(),
         // Also one whose data differ: it is among them only as the last resort.

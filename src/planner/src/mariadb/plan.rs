@@ -126,6 +126,7 @@ fn decide(view: &View<'_>, draft: &mut Draft) {
                 None => {
                     handover::on_planned_stop(view, draft);
                     handover::hand_back(view, draft);
+                    handover::to_reachable(view, draft);
                 }
             }
             alone(view, draft);

@@ -267,7 +267,9 @@ pub fn rebuild_precheck(
     let source = choose(&view, node, from, None)
         .cloned()
         .map_err(|why| refused(why, "name another source, or wait until one is healthy"))?;
-    match lacking_room(&view, node, &source) {
+    // Then the consent is what ends the outage, and the copy can wait. Of a node that is away the last report says nothing.
+    let ends_outage = unprotected && service::blocked(&view).is_some();
+    match lacking_room(&view, node, &source).filter(|_| there && !ends_outage) {
         // It would only wait for room, and perhaps commits would go on without protection all that time.
         Some(why) => Err(refused(
             why,
@@ -299,7 +301,8 @@ fn alone(view: &View<'_>, node: &NodeId, from: Option<&NodeId>, unprotected: boo
 /// Why a copy of `source` has no place beside the present data of `node`, as far as is known.
 fn lacking_room(view: &View<'_>, node: &NodeId, source: &NodeId) -> Option<String> {
     let needed = room_for_copy(view.report(source)?.data_bytes) >> 20;
-    let free = view.report(node)?.probes.space?.free >> 20;
+    let report = view.report(node)?;
+    let free = report.probes.space?.free.saturating_add(report.reclaimable_bytes) >> 20;
     (free < needed)
         .then(|| format!("{node} has no room for a second copy: {needed} MiB are needed, {free} MiB are free"))
 }

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use quorate_model::{Blocked, NodeId, Phase, Progress};
+use quorate_model::{Blocked, NodeId, PLANNER, Phase, Progress, Rebuild};
 
 use super::forecast::last_one;
 use super::reach::is_beyond_all_routers;
-use super::stream::streams;
+use super::stream::{cannot_attach, streams};
 use super::verdict::verdict;
 use super::view::{View, facts, ms};
 use super::way_out::{pass_over, way_out};
@@ -43,15 +43,18 @@ fn unacknowledged(view: &View<'_>) -> Option<String> {
     let Ok(leader) = last_one(view) else {
         return pass_over(view).or_else(|| way_out(view));
     };
-    let helps =
-        |node: &&NodeId| *node != leader && view.fresh(node).and_then(facts).is_some() && view.bad_disk(node).is_none();
+    let runs = |node: &NodeId| view.fresh(node).and_then(facts).is_some() && view.bad_disk(node).is_none();
+    let helps = |node: &&NodeId| *node != leader && runs(node) && cannot_attach(view, node).is_none();
     if view.degrades() || view.spec.nodes.keys().any(|node| helps(&node)) {
         return None;
     }
     // Of the old primary the rest may be sound.
-    let first = view
-        .others()
-        .find(|node| *node != leader && view.bad_disk(node).is_none())
+    let stuck = view.others().find(|node| *node != leader && runs(node));
+    let first = stuck
+        .or_else(|| {
+            view.others()
+                .find(|node| *node != leader && view.bad_disk(node).is_none())
+        })
         .or(view.state.primary.as_ref())?;
     let lasts = if view.state.phase == Phase::Open {
         view.silence(view.state.primary.as_ref()?)
@@ -60,10 +63,26 @@ fn unacknowledged(view: &View<'_>) -> Option<String> {
     };
     let full = view.others().find(|node| view.bad_disk(node).is_some());
     let room = full.map_or_else(String::new, |node| format!("make room on the disk of {node}, or "));
+    let mend = stuck.map_or_else(String::new, |node| {
+        format!("mend what keeps {node} from replicating, or ")
+    });
     Some(format!(
-        "{leader} has everything and could lead: {room}get the server of another node running and reachable{}",
+        "{leader} has everything and could lead: {room}{mend}get the server of another node running and reachable{}{}",
+        or_cancel(view),
         alone(lasts, leader, first)
     ))
+}
+
+/// No copy can be finished while commits wait. A node that only an operator wanted rebuilt still has its directory, and it may be sound.
+fn or_cancel(view: &View<'_>) -> String {
+    let is_optional = |(node, rebuild): &(&NodeId, &Rebuild)| {
+        let has_directory = view.fresh(node).is_some_and(|it| it.incarnation == rebuild.incarnation);
+        rebuild.by != PLANNER && !rebuild.accept_loss && has_directory && view.bad_disk(node).is_none()
+    };
+    let found = view.state.rebuilds.iter().find(is_optional);
+    found.map_or_else(String::new, |(node, _)| {
+        format!(". Or `quorate rebuild {node} --cancel` lets {node} acknowledge from its old directory, unless that has diverged")
+    })
 }
 
 /// How `leader` goes on without anybody, once the others have been missed for long enough.
@@ -223,8 +242,9 @@ fn bring_back(view: &View<'_>, primary: &NodeId, missed: Duration) -> String {
     let first = view.others().find(|node| view.bad_disk(node).is_none());
     let alone = first.map_or_else(String::new, |first| alone(missed, primary, first));
     format!(
-        "writes wait, and go on as soon as one is back: {how}{}{alone}",
-        if_paused(view)
+        "writes wait, and go on as soon as one is back: {how}{}{}{alone}",
+        if_paused(view),
+        or_cancel(view)
     )
 }
 

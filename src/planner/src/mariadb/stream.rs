@@ -1,8 +1,13 @@
 //! Whether replicas receive from the primary, and so can acknowledge.
 
-use quorate_model::{AgentReport, IoThread, NodeId, Progress};
+use std::time::Duration;
+
+use quorate_model::{AgentReport, Ailing, IoThread, NodeId, Progress};
 
 use super::view::{View, facts};
+
+/// An order that has failed for so long has been tried again in vain.
+const FAILING_MIN: Duration = Duration::from_secs(2);
 
 /// Whether a replica receives from the primary of the epoch.
 pub(crate) fn streams(view: &View<'_>, node: &NodeId) -> bool {
@@ -27,6 +32,15 @@ pub(crate) fn receives(view: &View<'_>, node: &NodeId) -> bool {
         && report.source_silence.is_some()
         && facts(report).is_some_and(|facts| facts.io == IoThread::Yes)
         && view.hangs(node).is_none()
+}
+
+/// Why a node's agent cannot make it a replica, if that lasts. It would fare no better with another primary.
+pub(crate) fn cannot_attach<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a str> {
+    let ailment = view.seen.ailing.get(node).filter(|_| !receives(view, node))?;
+    match &ailment.kind {
+        Ailing::Stuck { why } if ailment.last.since(ailment.since) >= FAILING_MIN => Some(why),
+        Ailing::Stuck { .. } | Ailing::Replication { .. } | Ailing::Starting { .. } => None,
+    }
 }
 
 /// Whether nobody else can acknowledge. A node with a difference then does so until there is somebody: what it receives is safe with

@@ -62,15 +62,7 @@ pub(crate) fn precheck<'a>(view: &View<'a>, target: Option<&NodeId>) -> Result<&
             "wait until it is open; `explain` says what it waits for",
         ));
     };
-    let serving = view
-        .fresh(primary)
-        .is_some_and(|report| matches!(report.progress, Progress::Serving { epoch } if epoch == view.epoch()));
-    if !serving {
-        return Err(Refused::new(
-            format!("the primary {primary} is not serving: a handover needs its help"),
-            "`status` shows its condition; if it is lost, failover comes by itself",
-        ));
-    }
+    cooperates(view, primary)?;
     if let Some(target) = target {
         let Some((node, spec)) = view.spec.nodes.get_key_value(target) else {
             return Err(Refused::new(
@@ -114,6 +106,19 @@ pub(crate) fn precheck<'a>(view: &View<'a>, target: Option<&NodeId>) -> Result<&
             "mend that first: a replica must run, have caught up, and be reached by the routers",
         )
     })
+}
+
+fn cooperates(view: &View<'_>, primary: &NodeId) -> Result<(), Refused> {
+    let condition = match view.fresh(primary).map(|report| &report.progress) {
+        Some(Progress::Serving { epoch }) if *epoch == view.epoch() => return Ok(()),
+        Some(_) => "is not serving".to_owned(),
+        // It may serve all the same.
+        None => format!("is silent for {}", ms(view.silence(primary))),
+    };
+    Err(Refused::new(
+        format!("the primary {primary} {condition}: a handover needs its help"),
+        "`status` shows its condition; if it is lost, failover comes by itself",
+    ))
 }
 
 /// Whether a replica could take over within a freeze.

@@ -78,8 +78,12 @@ pub(crate) fn remedy(nodes: &[&NodeId]) -> String {
         .iter()
         .map(|node| format!("`quorate rebuild {node} --accept-loss`"))
         .collect();
+    let lost = match nodes {
+        [node] => format!("{node} is"),
+        _ => "all of them are".to_owned(),
+    };
     format!(
-        "Only if all of them are lost for good: {} gives up what nobody else has",
+        "Only if {lost} lost for good: {} gives up what nobody else has",
         commands.join(" and ")
     )
 }

@@ -31,6 +31,7 @@ mod rebuild;
 #[cfg(test)]
 mod rejoin;
 #[cfg(test)]
+mod room;
 mod routing;
 #[cfg(test)]
 mod scene;
@@ -45,4 +46,5 @@ mod switchover;
 #[cfg(test)]
 mod tail;
 #[cfg(test)]
+mod unattached;
 mod versions;

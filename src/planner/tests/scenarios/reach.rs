@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{Link, Progress};
+use quorate_model::{Cause, Link, Progress};
+use quorate_planner::switchover_precheck;
 
 use super::scene::{Ask, Scene, following, node, revoked};
 
@@ -35,6 +36,41 @@ fn a_node_that_most_routers_cannot_reach_is_the_last_choice() {
         let report = &mut scene.seen.routers.get_mut(&router.into()).unwrap().value;
         report.unreachable.insert(node("m2"), "refused".to_owned());
         assert_eq!(scene.plan().forecast.successor, Some(node(successor)), "{router}");
+    }
+}
+
+/// So much later, all is as before, and each router says that it cannot connect to these nodes.
+fn routers_miss(scene: &mut Scene, millis: u64, routers: [&[&str]; 2]) {
+    scene.pass(millis);
+    scene.refresh();
+    for (router, missed) in ["r1", "r2"].into_iter().zip(routers) {
+        scene.router(router, 1);
+        let mut report = scene.seen.routers[&router.into()].value.clone();
+        report.unreachable = missed.iter().map(|name| (node(name), "timed out".to_owned())).collect();
+        scene.seen.hear_router(scene.now, report);
+    }
+}
+
+/// No application could write until an operator asked for a switchover.
+#[test]
+fn a_primary_that_no_router_reaches_hands_over() {
+    let mut scene = Scene::open();
+    routers_miss(&mut scene, 0, [&["m1", "m2"]; 2]);
+    routers_miss(&mut scene, 9_000, [&["m1", "m2"]; 2]);
+    assert!(scene.plan().begins().is_none() && scene.plan().waits_for("certainty"));
+    routers_miss(&mut scene, 1_000, [&["m1", "m2"]; 2]);
+    let plan = scene.plan();
+    assert!(matches!(plan.begins(), Some(Cause::Switchover { target, .. }) if *target == Some(node("m3"))));
+}
+
+#[test]
+fn a_primary_stays_while_one_router_reaches_it_or_none_reaches_another() {
+    let cases: [[&[&str]; 2]; 2] = [[&[], &["m1"]], [&["m1", "m2", "m3"]; 2]];
+    for routers in cases {
+        let mut scene = Scene::open();
+        routers_miss(&mut scene, 0, routers);
+        routers_miss(&mut scene, 100_000, routers);
+        assert!(scene.plan().begins().is_none(), "{routers:?}");
     }
 }
 
@@ -91,4 +127,14 @@ fn the_forecast_knows_of_a_cut_between_replicas() {
     // It has only just come back.
     scene.seen.links.get_mut(&node("m2")).unwrap().since = scene.now;
     assert_eq!(scene.plan().forecast.successor, Some(node("m2")));
+}
+
+/// The refusal said that it is not serving, while it served every router.
+#[test]
+fn a_primary_that_is_not_heard_is_called_silent() {
+    let mut scene = Scene::open();
+    scene.pass(5_000);
+    scene.refresh_except(&["m1"]);
+    let refused = switchover_precheck(&scene.state, &scene.seen, scene.now, None).unwrap_err();
+    assert!(refused.why.contains("m1 is silent for"), "{}", refused.why);
 }

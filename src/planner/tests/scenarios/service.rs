@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_model::{Change, EmptyAckSet, ServerState};
 
-use super::scene::{Ask as _, Scene, set};
+use super::scene::{Ask as _, Scene, revoked, set};
 
 fn hangs(scene: &mut Scene, millis: u64) {
     scene.again("m1", |report| {
@@ -36,6 +36,26 @@ fn two_lost_replicas_are_named_and_the_writes_wait() {
     scene.policy(|policy| policy.empty_ack_set = EmptyAckSet::Degrade);
     hangs(&mut scene, 0);
     assert_eq!(scene.plan().blocked, None, "commits go on unprotected, as declared");
+}
+
+/// The advice led to running without protection, while a sound directory waited for a copy that could not be finished.
+#[test]
+fn a_rebuild_that_an_operator_began_can_be_called_off_to_end_an_outage() {
+    let mut scene = Scene::open();
+    scene.commit(Change::RebuildBegan {
+        node: "m3".into(),
+        incarnation: scene.state.nodes[&"m3".into()].incarnation.clone(),
+        source: None,
+        unprotected: false,
+        accept_loss: false,
+        why: "a drill".to_owned(),
+    });
+    scene.crash("m3");
+    scene.pass(12_000);
+    scene.refresh_except(&["m2"]);
+    hangs(&mut scene, 11_500);
+    let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
+    assert!(remedy.contains("`quorate rebuild m3 --cancel`"), "{remedy}");
 }
 
 /// It said that no write is acknowledged, while the other side had a new primary.
@@ -268,4 +288,22 @@ fn a_silent_primary_that_is_connected_and_commits_nothing_blocks() {
     assert!(scene.plan().blocked.unwrap().why.contains("has written nothing for 13"));
     scene.facts("m3", |facts| facts.received = set("0-1-999"));
     assert_eq!(scene.plan().blocked, None, "it only applies slowly");
+}
+
+/// Two nodes ran, so nobody was asked for anything. But the old primary had dropped its last transaction when it started.
+#[test]
+fn the_member_that_alone_may_have_the_last_transaction_is_asked_for() {
+    let mut scene = Scene::open();
+    scene.crash("m3");
+    scene.again("m3", |report| report.probes.disk_stalled = Duration::from_secs(15));
+    scene.crash("m1");
+    assert!(scene.step().begins().is_some());
+    let mut old = revoked("m1", 2, "0-1-100");
+    old.final_binlog = Some(set("0-1-101"));
+    scene.hear(old);
+    scene.hear(revoked("m2", 2, "0-1-100"));
+    scene.pass(15_000);
+    scene.refresh();
+    let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
+    assert!(remedy.starts_with("first make room on the disk of m3"), "{remedy}");
 }

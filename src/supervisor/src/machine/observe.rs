@@ -129,7 +129,7 @@ impl Machine {
             Admission::Named(names) => self.state.phase != Phase::Open || !names.contains(&router),
             Admission::Any => false,
         };
-        let before = self.seen.routers.insert(router, Seen { at: now, value: report });
+        let before = self.seen.hear_router(now, report);
         if matters && before.is_none_or(|before| before.value.confirmed != confirmed) {
             self.decide(now, effects);
         }

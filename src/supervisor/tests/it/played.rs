@@ -124,6 +124,7 @@ fn pristine(node: &str, server_id: u32) -> AgentReport {
         alike: BTreeMap::new(),
         version: None,
         data_bytes: 0,
+        reclaimable_bytes: 0,
         unreachable: [].into(),
         rebuild: None,
     }

@@ -110,8 +110,13 @@ pub enum Event {
     Alike(BTreeMap<String, String>),
     /// The version of the server program, which may have been replaced since the last start.
     Version(ServerVersion),
-    /// The size of the data directory.
-    DataBytes(u64),
+    /// Sizes on the disk, in bytes.
+    Sizes {
+        /// The data directory.
+        data: u64,
+        /// Replaced directories that hold nothing of their own.
+        reclaimable: u64,
+    },
     /// How far the rebuild is.
     RebuildGoes(RebuildProgress),
     /// Nobody works at the data directory any more.

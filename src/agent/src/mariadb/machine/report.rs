@@ -94,6 +94,7 @@ impl Machine {
             version: self.version,
             alike: self.alike.clone(),
             data_bytes: self.data_bytes,
+            reclaimable_bytes: self.reclaimable_bytes,
             // The shell adds them: nothing is decided by them here.
             unreachable: [].into(),
             rebuild: self.rebuild_progress(),

@@ -22,4 +22,5 @@ mod work;
 
 pub(crate) use donor::Donor;
 pub(crate) use place::recover;
+pub(crate) use quarantine::reclaimable;
 pub(crate) use work::Worker;

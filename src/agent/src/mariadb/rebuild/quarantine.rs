@@ -127,6 +127,11 @@ pub(super) fn make_room(home: &Path, needed: u64) -> io::Result<u64> {
     free(home)
 }
 
+/// The bytes that [`make_room`] could free; what cannot be read does not count.
+pub(crate) fn reclaimable(home: &Path) -> u64 {
+    expendable(home).unwrap_or_default().iter().map(|kept| kept.bytes).sum()
+}
+
 fn free(home: &Path) -> io::Result<u64> {
     let found = rustix::fs::statvfs(home)?;
     Ok(found.f_bavail.saturating_mul(found.f_frsize))

@@ -9,6 +9,7 @@ use tokio::time::sleep;
 
 use super::Site;
 use crate::mariadb::machine::Event;
+use crate::mariadb::rebuild::reclaimable;
 
 /// First measurement after a start, when crash recovery is over as a rule.
 const FIRST_AFTER: Duration = Duration::from_secs(5);
@@ -21,13 +22,13 @@ const DEPTH_MAX: u8 = 4;
 pub(super) async fn work(site: Arc<Site>) {
     sleep(FIRST_AFTER).await;
     loop {
-        let datadir = site.launch.layout.datadir();
-        let measured = site
-            .tasks
-            .spawn_blocking(move || bytes_below(&datadir, DEPTH_MAX))
-            .await;
-        if let Ok(bytes) = measured
-            && site.events.send(Event::DataBytes(bytes)).await.is_err()
+        let (datadir, home) = (site.launch.layout.datadir(), site.launch.layout.home().to_owned());
+        let measure = move || Event::Sizes {
+            data: bytes_below(&datadir, DEPTH_MAX),
+            reclaimable: reclaimable(&home),
+        };
+        if let Ok(sizes) = site.tasks.spawn_blocking(measure).await
+            && site.events.send(sizes).await.is_err()
         {
             return;
         }

@@ -56,6 +56,7 @@ fn report(name: &str, epoch: u64, progress: Progress, position: &str) -> AgentRe
         alike: BTreeMap::new(),
         version: None,
         data_bytes: 0,
+        reclaimable_bytes: 0,
         unreachable: [].into(),
         rebuild: None,
     }

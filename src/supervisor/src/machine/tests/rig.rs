@@ -264,6 +264,7 @@ impl Rig {
             alike: BTreeMap::new(),
             version: None,
             data_bytes: 0,
+            reclaimable_bytes: 0,
             unreachable: [].into(),
             rebuild: None,
         }

@@ -286,9 +286,7 @@ fn service(blocked: Option<&Blocked>, group: &Group, paused: bool) -> impl Itera
         None if paused => format!(
             "{why}; in the pause only the same primary may open again, and nobody else: `quorate resume` ends that"
         ),
-        None if group.view.quorum => {
-            format!("{why}; the supervisors act on it: `quorate explain` says how far they are")
-        }
+        None if group.view.quorum => format!("{why}; `quorate explain` says what the supervisors wait for"),
         None => why.clone(),
     });
     // Without a quorum they are named as its cause.

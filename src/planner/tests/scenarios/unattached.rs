@@ -1,0 +1,51 @@
+//! A node whose server runs, and whose agent cannot make it a replica.
+
+use quorate_model::{Change, IoThread, Progress};
+use quorate_planner::rebuild_precheck;
+
+use super::scene::{Ask as _, Scene, incarnation, node};
+
+/// It has been so for twelve seconds, in which nothing was heard of `silent`.
+fn cannot_be_attached(scene: &mut Scene, name: &str, silent: &[&str]) {
+    let (epoch, why) = (scene.state.epoch, "the server refused (1201)".to_owned());
+    scene.streams_end(&[name]);
+    scene.facts(name, |facts| (facts.io, facts.applier) = (IoThread::No, false));
+    scene.again(name, |report| report.progress = Progress::Stuck { epoch, why });
+    scene.pass(12_000);
+    scene.refresh_except(silent);
+    scene.again(name, |_| {});
+}
+
+/// The forecast named a successor whom nobody could have acknowledged.
+#[test]
+fn it_would_not_acknowledge_a_successor() {
+    let mut scene = Scene::open();
+    cannot_be_attached(&mut scene, "m3", &[]);
+    let forecast = scene.plan().forecast;
+    assert_eq!(forecast.successor, None, "{}", forecast.note);
+    assert!(forecast.note.contains("m3 is stuck"), "{}", forecast.note);
+}
+
+/// The alarm said that the supervisors act on it.
+#[test]
+fn an_elected_primary_that_waits_for_it_has_a_way_out() {
+    let mut scene = Scene::elected();
+    let (epoch, doing) = (
+        scene.state.epoch,
+        "waiting for the epoch row to be acknowledged".to_owned(),
+    );
+    scene.again("m2", |report| report.progress = Progress::Busy { epoch, doing });
+    cannot_be_attached(&mut scene, "m3", &["m1"]);
+    let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
+    assert!(remedy.contains("`quorate rebuild m3 --unprotected`"), "{remedy}");
+    rebuild_precheck(&scene.state, &scene.seen, scene.now, &node("m3"), None, true).unwrap();
+    scene.commit(Change::RebuildBegan {
+        node: node("m3"),
+        incarnation: incarnation("m3"),
+        source: None,
+        unprotected: true,
+        accept_loss: false,
+        why: "as advised".to_owned(),
+    });
+    assert_eq!(scene.step().ack_set(), Some(vec![]));
+}
