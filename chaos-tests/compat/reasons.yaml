@@ -7,7 +7,7 @@
 - because: >-
     How many rows `EXPLAIN` expects is each server's own estimate: InnoDB samples pages, at moments of its own. A replica answers, as it would
     answer the query, and may expect another number and so choose another plan.
-  files: [derived_opt, explain_non_select, myisam_mrr, negation_elimination, partition_mrr_myisam, subselect_extra, subselect_sj_nonmerged]
+  files: [derived_opt, explain_non_select, myisam_mrr, negation_elimination, partition_column, partition_mrr_myisam, subselect_extra, subselect_sj_nonmerged]
   by_chance: true
   lines: ['^[-+]\d+\t[A-Z ]+\t', '^[-+]Handler_mrr_(key|rowid)_refills\t\d$']
 - because: >-

@@ -18,6 +18,8 @@ const WHOLE_MAX: Duration = Duration::from_secs(60);
 const FOLLOW_MAX: Duration = Duration::from_secs(300);
 /// Between two looks at them.
 const LOOK: Duration = Duration::from_millis(20);
+/// No rebuild is quicker.
+const REBUILD_MIN: Duration = Duration::from_secs(1);
 /// The suite's own defaults, but for the storage engine. On every server, as replicas carry out the same definitions. What is compared
 /// is answers, so nothing needs to be durable.
 const SETTINGS: &str = "SET GLOBAL character_set_server = latin1, collation_server = latin1_swedish_ci, \
@@ -58,7 +60,7 @@ pub struct Stage {
     accounts: Vec<String>,
     globals: BTreeMap<String, String>,
     /// Dropped last.
-    _lab: Lab,
+    lab: Lab,
 }
 
 impl Stage {
@@ -70,9 +72,7 @@ impl Stage {
         let lab = Lab::up_where(binary, &[], &[TIME_ZONE])?;
         lab.wait_healthy(WHOLE_MAX)?;
         let info = lab.info()?;
-        for node in &info.mariadb {
-            must(&lab, sql::Way::Server(&node.id), SETTINGS)?;
-        }
+        apply_settings(&lab)?;
         let primary = lab.status()?.primary.context("nobody leads")?;
         must(&lab, sql::Way::Server(&primary), UNCONFIRMED)?;
         let router = info.routers.first().context("no router in the lab")?;
@@ -108,7 +108,7 @@ impl Stage {
             watcher: Session::open(&login(&router.rw))?,
             data: lab.dir().join("data").join(&primary).join("data"),
             replicas: info.mariadb.len() - 1,
-            _lab: lab,
+            lab,
         })
     }
 
@@ -152,11 +152,15 @@ impl Stage {
     /// While replicas are missing the router reads from the primary, and there is nothing to compare.
     fn wait_for_replicas(&mut self) -> Result<()> {
         let mut fit = None;
-        for _ in 0..FOLLOW_MAX.as_millis() / LOOK.as_millis() {
+        for looks in 0..FOLLOW_MAX.as_millis() / LOOK.as_millis() {
             let rows = self.watcher.rows("SHOW QUORATE STATUS")?;
             let row = rows.into_iter().find(|row| row[0].as_deref() == Some("replicas_fit"));
             fit = row.and_then(|row| row[1].as_deref()?.parse().ok());
             if fit == Some(self.replicas) {
+                // A replica that was rebuilt has started without them, and the next stored function would stop it again.
+                if looks >= REBUILD_MIN.as_millis() / LOOK.as_millis() {
+                    apply_settings(&self.lab)?;
+                }
                 return Ok(());
             }
             std::thread::sleep(LOOK);
@@ -166,6 +170,13 @@ impl Stage {
             self.replicas
         )
     }
+}
+
+fn apply_settings(lab: &Lab) -> Result<()> {
+    for node in lab.info()?.mariadb {
+        must(lab, sql::Way::Server(&node.id), SETTINGS)?;
+    }
+    Ok(())
 }
 
 /// Files of the suite write in one session and read in another, which on several servers is asked for with this.
