@@ -54,6 +54,7 @@ pub(crate) fn candidate(view: &View<'_>, draft: &mut Draft) -> Option<Suspicion>
     }
     reset(view, candidate)
         .map(|evidence| Suspicion::new(Cause::CandidateLost, evidence, view.last_heard(candidate)))
+        .or_else(|| stalled(view, candidate, draft))
         .or_else(|| busy(view, candidate, report, draft))
         .or_else(|| stuck(view, candidate, report, draft))
         .or_else(|| unreached(view, candidate, report, draft))
@@ -82,6 +83,22 @@ fn unreached(view: &View<'_>, candidate: &NodeId, report: &AgentReport, draft: &
     draft.hold(
         format!("opening of epoch {} on {candidate}", view.epoch()),
         format!("a replica to connect to {door}: check that address and the firewalls"),
+        None,
+    );
+    None
+}
+
+/// Its disk has taken no writes since it was elected. Its agent waits for the epoch row, so no step fails.
+fn stalled(view: &View<'_>, candidate: &NodeId, draft: &mut Draft) -> Option<Suspicion> {
+    let why = view.bad_disk(candidate).filter(|_| view.in_phase() >= APPLYING_MAX)?;
+    let is_ready = |(node, facts): &(&NodeId, &ServerFacts)| readiness(view, node, facts) == Readiness::Soon;
+    if alternatives(view).iter().any(is_ready) {
+        let evidence = vec![Evidence::new(candidate, why)];
+        return Some(Suspicion::new(Cause::CandidateLost, evidence, view.seen.phase_since));
+    }
+    draft.hold(
+        format!("opening of epoch {} on {candidate}", view.epoch()),
+        format!("room on its disk ({why}), or another node that can take over"),
         None,
     );
     None

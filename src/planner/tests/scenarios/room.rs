@@ -1,11 +1,11 @@
-//! Whether a node has room for its rebuild.
+//! Whether a node has room for its rebuild, or for leading.
 
 use std::time::Duration;
 
-use quorate_model::{DiskSpace, room_for_copy};
+use quorate_model::{Cause, DiskSpace, Progress, room_for_copy};
 use quorate_planner::rebuild_precheck;
 
-use super::scene::{Scene, node};
+use super::scene::{Ask as _, Scene, following, node};
 
 const DATA: u64 = 1 << 30;
 
@@ -48,4 +48,20 @@ fn lack_of_room_does_not_keep_an_operator_from_ending_an_outage() {
         scene.again("m1", |report| report.probes.commit_stuck = Duration::from_secs(11));
         assert!(is_accepted(&scene), "{gone:?}");
     }
+}
+
+/// It stayed elected for as long as its disk was full, beside two sound nodes.
+#[test]
+fn a_candidate_whose_disk_fills_before_it_opens_is_given_up() {
+    let mut scene = Scene::elected();
+    let (epoch, doing) = (scene.state.epoch, "waits for the acknowledgement".to_owned());
+    scene.again("m2", |report| report.progress = Progress::Busy { epoch, doing });
+    scene.pass(10_000);
+    for name in ["m1", "m3"] {
+        scene.hear(following(name, epoch.0, "m2", "0-1-100"));
+    }
+    scene.refresh();
+    assert_eq!(scene.plan().begins(), None);
+    scene.again("m2", |report| report.probes.disk_stalled = Duration::from_secs(10));
+    assert_eq!(scene.plan().begins(), Some(&Cause::CandidateLost));
 }
