@@ -128,17 +128,20 @@ fn with_room_on_two_disks_writes_go_on_or_the_third_is_asked_for() {
     for node in [&primary, behind] {
         free(&home(lab, node)).unwrap();
     }
-    let acknowledges = |status: &ClusterStatus| status.phase == "open" && status.ack_set.contains(behind);
+    // It may lead as well, if nothing was written after it left.
+    let takes_part = |status: &ClusterStatus| {
+        status.phase == "open" && status.ack_set.iter().chain(&status.primary).any(|node| node == behind)
+    };
     let advice = format!("first make room on the disk of {other}");
     until("writes, or that advice", || {
         let is_advised = String::from_utf8(lab.run(&["status"])?.stdout)?.contains(&advice);
         if is_advised {
             free(&home(lab, other))?;
         }
-        Ok(is_advised || acknowledges(&lab.status()?))
+        Ok(is_advised || takes_part(&lab.status()?))
     })
     .unwrap();
-    lab.wait("the replica to acknowledge", RECOVERY, acknowledges).unwrap();
+    lab.wait("the replica to take part", RECOVERY, takes_part).unwrap();
     let info = lab.info().unwrap();
     session(&info, &info.routers[0].rw).run("CREATE DATABASE room").unwrap();
 }
