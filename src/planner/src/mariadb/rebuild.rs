@@ -267,7 +267,7 @@ pub fn rebuild_precheck(
     let source = choose(&view, node, from, None)
         .cloned()
         .map_err(|why| refused(why, "name another source, or wait until one is healthy"))?;
-    // Then the consent is what ends the outage, and the copy can wait. Of a node that is away the last report says nothing.
+    // While writes are blocked, `unprotected` is what ends the outage, and the copy can wait for room. The disk of an absent node is unknown.
     let ends_outage = unprotected && service::blocked(&view).is_some();
     match lacking_room(&view, node, &source).filter(|_| there && !ends_outage) {
         // It would only wait for room, and perhaps commits would go on without protection all that time.

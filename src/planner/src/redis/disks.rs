@@ -16,8 +16,7 @@ pub(super) fn examine(picture: &Picture<'_>, troubles: &mut Vec<Trouble>) {
         let Some(percent) = view.disk_percent else { continue };
         let problem = format!("the disk of {} is {percent} % full", named(picture, node));
         let remedy = format!(
-            "make room, or enlarge the volume; `quarantine-*` and `*.damaged-*` beside its data are no longer used. At {FULL_PERCENT} % a \
-             master hands over to a replica that has room"
+            "make room, or enlarge the volume. At {FULL_PERCENT} % a master hands over to a replica that has room"
         );
         troubles.push(trouble(
             "disk.filling",
