@@ -81,12 +81,17 @@ fn chosen(step: &Step, selection: &Selection) -> bool {
 
 fn report_step(entry: &Done) -> io::Result<()> {
     let mut out = io::stdout().lock();
+    report_findings(&mut out, entry)?;
+    writeln!(out, "    {}", verdict_line(entry))
+}
+
+fn report_findings(out: &mut impl Write, entry: &Done) -> io::Result<()> {
     if let Verdict::Failed(findings) = &entry.outcome.verdict {
         for finding in findings {
             writeln!(out, "    {finding}")?;
         }
     }
-    writeln!(out, "    {}", verdict_line(entry))
+    Ok(())
 }
 
 fn report_summary(done: &[Done], closing_line: bool) -> io::Result<()> {
@@ -94,6 +99,8 @@ fn report_summary(done: &[Done], closing_line: bool) -> io::Result<()> {
     writeln!(out, "\nSummary")?;
     for entry in done {
         writeln!(out, "  {:<14} {}", entry.name, verdict_line(entry))?;
+        // Once more: build servers keep only the end of a log.
+        report_findings(&mut out, entry)?;
     }
     if closing_line {
         let sum = sum(done);

@@ -5,6 +5,7 @@ mod clippy;
 mod deny;
 mod dependencies;
 mod doctests;
+mod failures;
 mod file_size;
 mod fmt;
 mod function_size;

@@ -1,8 +1,9 @@
 //! Unit and integration tests, counted from what libtest prints.
 
+use super::failures::Failures;
 use super::long;
 use crate::context::Context;
-use crate::outcome::{Outcome, Tally};
+use crate::outcome::{Outcome, Tally, Verdict};
 use crate::scenarios;
 
 /// Cargo's arguments for every test but those in the documentation.
@@ -53,7 +54,7 @@ const CASES: (&str, &str) = ("PROPTEST_RNG_SEED", "1");
 /// Runs `cargo` with `args` and sums its result lines. `how` is the command that docs/scenarios.md names for these tests.
 pub(super) fn cargo_test(context: &Context, args: &[&str], how: &str) -> anyhow::Result<Run> {
     let (mut tally, mut filtered) = (Tally::default(), 0);
-    let mut ended = Vec::new();
+    let (mut ended, mut failures) = (Vec::new(), Failures::default());
     let mut cargo = context.cargo(args);
     if std::env::var_os(CASES.0).is_none() {
         cargo.env(CASES.0, CASES.1);
@@ -64,9 +65,14 @@ pub(super) fn cargo_test(context: &Context, args: &[&str], how: &str) -> anyhow:
             filtered += count_before(line, "filtered").unwrap_or(0);
         }
         ended.extend(test_line(line));
+        failures.read(line);
     })?;
     scenarios::keep(context, how, &ended)?;
-    let outcome = Outcome::from_tests(tally, status.success());
+    let mut outcome = Outcome::from_tests(tally, status.success());
+    let findings = failures.findings();
+    if outcome.tally.failed > 0 && !findings.is_empty() {
+        outcome.verdict = Verdict::Failed(findings);
+    }
     Ok(Run { outcome, filtered })
 }
 
