@@ -1,15 +1,17 @@
 //! A statement is committed, and its reply is lost with the primary. The session goes on as if it had come.
 
-use std::thread;
+use std::path::PathBuf;
 use std::time::Duration;
+use std::{fs, thread};
 
 use anyhow::{Context as _, Result, ensure};
 use quorate_chaos::nemesis;
+use quorate_chaos::wait::until;
 use quorate_chaos::wire::{End, Reply, Session, caps};
 
 use super::replays::allow_programs;
 use crate::Case;
-use crate::world::{RECOVERY, World};
+use crate::world::{RECOVERY, World, brief};
 
 pub(super) const CASES: &[Case] = &[
     ("s69_a_lost_reply_leaves_the_session_as_it_would_be", s69_session),
@@ -17,40 +19,54 @@ pub(super) const CASES: &[Case] = &[
     ("s69_a_setting_that_writes_is_carried_out_once", s69_hidden),
 ];
 
-/// For a position in the binlog; ten seconds and more.
-const LOOKS_MAX: u32 = 500;
+/// The tests' database as a `Table_map` event names it. Each statement here writes to one table.
+const MAPPED: &[u8] = b"\x06compat\0";
+
+/// Whether every thread of a process sleeps: it has written, synced and sent all that it can.
+fn is_at_rest(pid: Option<i32>) -> Result<bool> {
+    let threads = fs::read_dir(format!("/proc/{}/task", pid.context("it does not run")?))?;
+    let mut states = threads.filter_map(|thread| fs::read_to_string(thread.ok()?.path().join("status")).ok());
+    Ok(states.all(|status| status.contains("State:\tS")))
+}
 
 /// Sends each statement so that it is committed and the primary dies before anybody is told.
 fn without_replies(world: &World, statements: Vec<(Session, &'static str)>) -> Result<Vec<(Session, Reply)>> {
     world.lab.wait_healthy(RECOVERY)?;
     let (before, replicas) = (world.lab.status()?, world.replicas()?);
     let primary = before.primary.as_deref().context("nobody leads")?;
-    let count = statements.len() as u64;
+    let binlog = world.on_server(primary, "FLUSH BINARY LOGS; SHOW MASTER STATUS")?;
+    let binlog = PathBuf::from(world.on_server(primary, "SELECT @@log_bin_basename")?.trim())
+        .with_file_name(binlog.split_whitespace().next().context("no binlog")?);
     // One acknowledgement for all of them.
+    let count = statements.len();
     world.on_server(
         primary,
         &format!("SET GLOBAL binlog_commit_wait_count = {count}, binlog_commit_wait_usec = 5000000"),
     )?;
-    let position = || -> Result<u64> {
-        let last = world.on_server(primary, "SELECT SUBSTRING_INDEX(@@gtid_binlog_pos, '-', -1)")?;
-        Ok(last.trim().parse()?)
-    };
-    let until = position()? + count;
     replicas.iter().try_for_each(|node| nemesis::freeze(&world.lab, node))?;
     let under_way: Vec<_> = statements
         .into_iter()
         .map(|(mut session, sql)| thread::spawn(move || session.query(sql).map(|reply| (session, reply))))
         .collect();
-    let mut looks = 0;
-    while position()? < until {
-        ensure!(looks < LOOKS_MAX, "not all statements are in the binlog");
-        looks += 1;
-        thread::sleep(Duration::from_millis(20));
-    }
-    // They have received it and cannot say so any more.
+    // By the tables that they map, not by the position: the agent's probes are transactions too.
+    until("all statements are in the binlog", || {
+        let written = fs::read(&binlog)?;
+        Ok(written.windows(MAPPED.len()).filter(|it| *it == MAPPED).count() >= count)
+    })?;
+    let position = world.on_server(primary, "SELECT @@gtid_binlog_pos")?;
+    let node = world.info()?.node(primary)?.clone();
+    until("the primary has sent them", || {
+        // The server twice: a thread may wake one that was looked at before it.
+        Ok(is_at_rest(node.pid)? && is_at_rest(node.pid)? && is_at_rest(node.agent_pid)?)
+    })?;
+    // The replicas receive it, and nobody hears them say so.
     nemesis::freeze(&world.lab, primary)?;
     replicas.iter().try_for_each(|node| nemesis::thaw(&world.lab, node))?;
-    thread::sleep(Duration::from_millis(200));
+    // Asked again and again: on a slow machine the failover begins meanwhile, and ends sessions.
+    let applied = format!("SELECT MASTER_GTID_WAIT('{}', 0.1)", position.trim());
+    until("a replica has them", || {
+        Ok(world.on_server(&replicas[0], &applied)?.trim() == "0")
+    })?;
     nemesis::kill_server(&world.lab, primary)?;
     nemesis::thaw(&world.lab, primary)?;
     world.open_after(before.epoch)?;
@@ -138,7 +154,7 @@ fn s69_hidden(world: &World) -> Result<()> {
     let (mut under, updated) = next()?;
     let (mut inserted, returned) = next()?;
     let written = world.direct()?.value("SELECT GROUP_CONCAT(v ORDER BY id) FROM s69h")?;
-    ensure!(written == "1,1,7", "{written}: {set:?}");
+    ensure!(written == "1,1,7", "{written}: {}", brief(&set));
     ensure!(
         matches!(
             updated.sets.first().map(|set| &set.end),
