@@ -15,6 +15,11 @@ const TOLD_WITHIN: Duration = Duration::from_secs(1);
 /// And so much longer while the supervisors hear it and cannot tell yet: those who could are away, and this may be the only copy.
 const UNDECIDED_MORE: Duration = Duration::from_secs(4);
 
+/// How the applier's error ends when it cannot read the next event.
+const RELAY_LOG_UNREADABLE: &str = "(error 1594)";
+/// An answer that was read during a step may come so long after its end.
+const ANSWERS_LATE: Duration = Duration::from_secs(1);
+
 impl Machine {
     /// Starts the server, once its last binlog was looked at and the number of the start is on disk.
     pub(super) fn start_server(&mut self) {
@@ -196,11 +201,16 @@ impl Machine {
         }
     }
 
-    pub(super) fn take_facts(&mut self, boot: u64, facts: ServerFacts) {
+    pub(super) fn take_facts(&mut self, boot: u64, mut facts: ServerFacts) {
         let now = self.now;
+        let is_salvaging = matches!(&self.step, Some(pending) if matches!(pending.step, Step::Salvage));
         if let Server::Up(up) = &mut self.server
             && up.boot == boot
         {
+            // A salvage that works ends with this error too, at the half event that a full disk leaves. It is no reason for a rebuild.
+            if (is_salvaging || now < self.salvaged_by) && up.facts.unappliable.is_none() {
+                facts.unappliable.take_if(|error| error.ends_with(RELAY_LOG_UNREADABLE));
+            }
             if up.facts.received != facts.received {
                 self.moved = up.at;
             }
@@ -254,7 +264,11 @@ impl Machine {
                 self.retry_at = now.after(self.settings.retry_after);
                 return;
             }
-            (Step::Salvage | Step::StopReceiving, StepResult::Done(_)) => self.set_role(Role::Quiet),
+            (Step::Salvage, StepResult::Done(_)) => {
+                self.salvaged_by = now.after(ANSWERS_LATE);
+                self.set_role(Role::Quiet);
+            }
+            (Step::StopReceiving, StepResult::Done(_)) => self.set_role(Role::Quiet),
             (Step::Attach { .. }, StepResult::Done(_)) => self.attached(),
             (Step::Arm, StepResult::Done(facts)) => {
                 self.alarm = None;

@@ -83,7 +83,7 @@ impl Machine {
             code: code.to_owned(),
             severity: Severity::Critical,
             problem,
-            lost_guarantee: "this node can neither take writes nor receive them".to_owned(),
+            lost_guarantee: "this node cannot be counted on to take or receive writes".to_owned(),
             remedy: remedy.to_owned(),
         })
     }

@@ -108,6 +108,8 @@ pub struct Machine {
     alarm: Option<Finding>,
     /// How far a replica was that was restarted to find out what it has applied. Once is enough.
     salvaged_again: Option<GtidSet>,
+    /// Until when answers may be from the time of the last salvage.
+    salvaged_by: Moment,
     /// Since when the applier stands although nothing is wrong with it.
     halted: Option<Moment>,
     /// When an applier that was stopped may be helped on again.
@@ -170,6 +172,7 @@ impl Machine {
             findings: Vec::new(),
             alarm: None,
             salvaged_again: None,
+            salvaged_by: Moment::ZERO,
             halted: None,
             replay_at: now,
             held_up: None,
@@ -219,7 +222,7 @@ impl Machine {
             Event::Facts { boot, facts } => self.take_facts(boot, facts),
             Event::StepDone { id, result } => self.take_step(id, result),
             Event::DiskSpace(space) => self.probes.space = Some(space),
-            Event::DiskProbed(disk) => self.probes.take_disk(disk, self.now),
+            Event::DiskProbed(disk) => self.take_disk(disk),
             Event::Oversleeps { boot } => self.wake_server(boot),
             Event::Fed(replicas) => self.strangers.fed = replicas,
             Event::HeldUp(finding) => self.held_up = finding,

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quorate_model::{DiskSpace, GtidSet, Moment, ProbeFacts, Task};
 
+use super::server::Server;
 use super::{Disk, Effect, Machine, Probe, Settings};
 
 /// A probe that takes less than this is not called stuck; slow disks are not dead ones.
@@ -84,7 +85,7 @@ impl Probes {
         }
     }
 
-    pub(super) fn take_disk(&mut self, disk: Disk, now: Moment) {
+    fn take_disk(&mut self, disk: Disk, now: Moment) {
         self.disk.take(disk == Disk::Writes);
         match (&self.trouble, &disk) {
             (Some(Disk::Full(_)), Disk::Writes) => self.room_again = Some(now),
@@ -129,6 +130,20 @@ impl Probes {
 }
 
 impl Machine {
+    pub(super) fn take_disk(&mut self, disk: Disk) {
+        let is_mended = self.probes.trouble.is_some() && disk == Disk::Writes;
+        let was_full = matches!(self.probes.trouble, Some(Disk::Full(_)));
+        self.probes.take_disk(disk, self.now);
+        // It may sleep for a minute, and cannot be asked before it has started.
+        if is_mended && was_full && matches!(self.server, Server::Starting { .. }) {
+            self.kill();
+        }
+        // The pauses between starts have grown long for a reason that is gone.
+        if is_mended && self.failed_starts > 0 {
+            (self.failed_starts, self.retry_at) = (0, self.now);
+        }
+    }
+
     /// Whether threads of the server may still sleep because the disk was full.
     #[must_use]
     pub fn has_room_again(&self) -> bool {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::thread;
 
 use quorate_api::files::disk_space;
-use rustix::fs::statvfs;
+use rustix::fs::{StatVfs, statvfs};
 use tokio::sync::mpsc;
 
 use crate::mariadb::machine::{Disk, Event};
@@ -43,7 +43,16 @@ pub(crate) fn watch(folder: PathBuf, mut asked: mpsc::Receiver<()>, events: mpsc
 }
 
 fn look(folder: &Path, least: u64) -> Disk {
-    let full = || Disk::Full(format!("disk full: {}", folder.display()));
+    let full = || {
+        // `df -h` shows room then.
+        let lacks_inodes = statvfs(folder).is_ok_and(|found| lacks_inodes(&found));
+        let inodes = if lacks_inodes {
+            " (no inode is left: `df -i`)"
+        } else {
+            ""
+        };
+        Disk::Full(format!("disk full: {}{inodes}", folder.display()))
+    };
     match room(folder).and_then(|room| write(folder).map(|()| room)) {
         Ok(room) if room < least => full(),
         Ok(_) => Disk::Writes,
@@ -55,13 +64,16 @@ fn look(folder: &Path, least: u64) -> Disk {
 /// Bytes that an ordinary user may still write.
 fn room(folder: &Path) -> io::Result<u64> {
     let found = statvfs(folder)?;
-    // Some file systems count no files; then there is no limit to them.
-    let no_files = found.f_files > 0 && found.f_favail == 0;
-    Ok(if no_files {
+    Ok(if lacks_inodes(&found) {
         0
     } else {
         found.f_bavail.saturating_mul(found.f_frsize)
     })
+}
+
+/// Some file systems count no files; then there is no limit to them.
+const fn lacks_inodes(found: &StatVfs) -> bool {
+    found.f_files > 0 && found.f_favail == 0
 }
 
 /// Anew each time: overwriting would work on a full disk.

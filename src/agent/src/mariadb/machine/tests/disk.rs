@@ -1,3 +1,5 @@
+use quorate_model::{ServerFacts, ServerState, Task};
+
 use super::rig::Rig;
 use crate::mariadb::machine::{Disk, Event, Probe};
 
@@ -55,4 +57,55 @@ fn a_server_is_not_attached_while_its_disk_is_full() {
     assert!(!rig.steps().contains(&"Attach".to_owned()), "{:?}", rig.steps());
     rig.event(Event::DiskProbed(Disk::Writes));
     assert!(rig.steps().contains(&"Attach".to_owned()), "{:?}", rig.steps());
+}
+
+/// Writes waited for up to 13 s more.
+#[test]
+fn a_server_that_found_no_room_is_started_as_soon_as_there_is_some() {
+    let mut rig = Rig::new();
+    rig.hold_start = true;
+    rig.event(Event::DiskProbed(Disk::Full("disk full: /data".to_owned())));
+    rig.order(1, Task::Revoke);
+    for _ in 0..8 {
+        rig.tick(20_000);
+        rig.died(rig.report.boot_nonce, "exit code 1");
+    }
+    rig.log.clear();
+    rig.tick(3_000);
+    assert_eq!(rig.steps(), [""; 0]);
+    rig.event(Event::DiskProbed(Disk::Writes));
+    assert_eq!(rig.steps(), ["START"]);
+}
+
+#[test]
+fn a_server_that_met_the_full_disk_while_it_started_is_started_anew() {
+    let mut rig = Rig::booted();
+    rig.hold_start = true;
+    rig.died(1, "killed by signal 9");
+    rig.tick(20_000);
+    rig.event(Event::DiskProbed(Disk::Full("disk full: /data".to_owned())));
+    rig.log.clear();
+    rig.event(Event::DiskProbed(Disk::Writes));
+    rig.tick(5_000);
+    assert_eq!(rig.steps(), ["KILL", "START"]);
+}
+
+/// A sound replica was rebuilt for it, on a disk without room for a second copy.
+#[test]
+fn the_torn_end_of_a_relay_log_is_no_lasting_error_unless_it_outlasts_the_salvage() {
+    let mut rig = Rig::booted();
+    for (ms, is_told) in [(300, false), (1_000, true)] {
+        rig.tick(ms);
+        let facts = ServerFacts {
+            unappliable: Some("Relay log read failure (error 1594)".to_owned()),
+            ..rig.facts.clone()
+        };
+        let boot = rig.report.boot_nonce;
+        rig.event(Event::Facts { boot, facts });
+        rig.tick(300);
+        let ServerState::Running { facts, .. } = &rig.report.server else {
+            panic!("{:?}", rig.report);
+        };
+        assert_eq!(facts.unappliable.is_some(), is_told);
+    }
 }
