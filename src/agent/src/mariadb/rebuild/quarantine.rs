@@ -97,17 +97,18 @@ impl Limits {
 struct Kept {
     path: PathBuf,
     at: UnixMillis,
-    bytes: u64,
 }
 
 /// Deletes what is too old or, the oldest first, too much. Never what alone holds something.
 pub(super) fn tidy(home: &Path, limits: Limits) -> io::Result<()> {
     let kept = expendable(home)?;
-    let mut total: u64 = kept.iter().map(|kept| kept.bytes).sum();
+    let sizes = kept.iter().map(|kept| tree_bytes(&kept.path));
+    let sizes = sizes.collect::<io::Result<Vec<_>>>()?;
+    let mut total: u64 = sizes.iter().sum();
     let age = u64::try_from(limits.age.as_millis()).unwrap_or(u64::MAX);
-    for old in kept {
+    for (old, bytes) in kept.into_iter().zip(sizes) {
         if total > limits.bytes || Clock.unix().0.saturating_sub(old.at.0) > age {
-            total = total.saturating_sub(old.bytes);
+            total = total.saturating_sub(bytes);
             tracing::info!(path = %old.path.display(), "deleting a replaced data directory: its time is over");
             fs::remove_dir_all(&old.path)?;
         }
@@ -127,9 +128,9 @@ pub(super) fn make_room(home: &Path, needed: u64) -> io::Result<u64> {
     free(home)
 }
 
-/// The bytes that [`make_room`] could free; what cannot be read does not count.
-pub(crate) fn reclaimable(home: &Path) -> u64 {
-    expendable(home).unwrap_or_default().iter().map(|kept| kept.bytes).sum()
+/// The directories that [`make_room`] could delete; none if that cannot be read.
+pub(crate) fn reclaimable(home: &Path) -> Vec<PathBuf> {
+    expendable(home).into_iter().flatten().map(|kept| kept.path).collect()
 }
 
 fn free(home: &Path) -> io::Result<u64> {
@@ -150,12 +151,7 @@ fn expendable(home: &Path) -> io::Result<Vec<Kept>> {
         // Without a note it was put there by somebody else.
         let Ok(Some(note)) = Note::read(&path) else { continue };
         if note.expendable() {
-            let bytes = tree_bytes(&path)?;
-            kept.push(Kept {
-                path,
-                at: note.at,
-                bytes,
-            });
+            kept.push(Kept { path, at: note.at });
         }
     }
     kept.sort_by_key(|kept| kept.at);

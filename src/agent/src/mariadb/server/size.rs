@@ -1,10 +1,13 @@
 //! Measures the data directory now and then: how much a rebuild from this node would copy.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_api::clock::Clock;
+use quorate_api::files::disk_space;
+use quorate_model::Moment;
 use tokio::time::sleep;
 
 use super::Site;
@@ -13,26 +16,65 @@ use crate::mariadb::rebuild::reclaimable;
 
 /// First measurement after a start, when crash recovery is over as a rule.
 const FIRST_AFTER: Duration = Duration::from_secs(5);
-/// Between two measurements.
+/// Between two measurements while nothing has changed.
 const EVERY: Duration = Duration::from_secs(300);
+/// Between two looks for a change.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// Free space that has changed by one part in so many of the data is a reason to measure.
+const CHANGE_PARTS: u64 = 20;
 /// Directories below the data directory: one for each database, none below them.
 const DEPTH_MAX: u8 = 4;
 
-/// Tells the size after each measurement.
+/// A measurement, with what is cheap to look at and tells that it is out of date.
+struct Measured {
+    at: Moment,
+    data: u64,
+    free: u64,
+    reclaimable: Vec<PathBuf>,
+}
+
+/// Tells the sizes after each measurement.
 pub(super) async fn work(site: Arc<Site>) {
     sleep(FIRST_AFTER).await;
+    let mut last = None;
     loop {
         let (datadir, home) = (site.launch.layout.datadir(), site.launch.layout.home().to_owned());
-        let measure = move || Event::Sizes {
-            data: bytes_below(&datadir, DEPTH_MAX),
-            reclaimable: reclaimable(&home),
-        };
-        if let Ok(sizes) = site.tasks.spawn_blocking(measure).await
+        let look = move || (measure(&datadir, &home, &mut last, Clock.now()), last);
+        let sizes;
+        (sizes, last) = site.tasks.spawn_blocking(look).await.unwrap_or_default();
+        if let Some(sizes) = sizes
             && site.events.send(sizes).await.is_err()
         {
             return;
         }
-        sleep(EVERY).await;
+        sleep(LOOK_EVERY).await;
+    }
+}
+
+/// New sizes; none while the last ones hold.
+fn measure(datadir: &Path, home: &Path, last: &mut Option<Measured>, now: Moment) -> Option<Event> {
+    let (free, reclaimable) = (disk_space(home).map_or(0, |space| space.free), reclaimable(home));
+    if last.as_ref().is_some_and(|last| last.holds(now, free, &reclaimable)) {
+        return None;
+    }
+    let data = bytes_below(datadir, DEPTH_MAX);
+    let sizes = Event::Sizes {
+        data,
+        reclaimable: reclaimable.iter().map(|kept| bytes_below(kept, DEPTH_MAX)).sum(),
+    };
+    *last = Some(Measured {
+        at: now,
+        data,
+        free,
+        reclaimable,
+    });
+    Some(sizes)
+}
+
+impl Measured {
+    fn holds(&self, now: Moment, free: u64, reclaimable: &[PathBuf]) -> bool {
+        let is_as_full = self.free.abs_diff(free) <= self.data / CHANGE_PARTS;
+        now.since(self.at) < EVERY && is_as_full && self.reclaimable == reclaimable
     }
 }
 
@@ -54,6 +96,22 @@ fn bytes_below(directory: &Path, depth: u8) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// A third rebuild in a row was refused for the room that the first two had left in quarantine.
+    #[test]
+    fn a_measurement_ends_with_a_change_of_the_quarantine_or_of_the_free_space() {
+        let at = Moment::default();
+        let last = Measured {
+            at,
+            data: 1000,
+            free: 5000,
+            reclaimable: vec!["one".into()],
+        };
+        assert!(last.holds(at, 4950, &last.reclaimable));
+        assert!(!last.holds(at, 4949, &last.reclaimable));
+        assert!(!last.holds(at, 5000, &["one".into(), "two".into()]));
+        assert!(!last.holds(at.after(EVERY), 5000, &last.reclaimable));
+    }
 
     #[test]
     fn files_of_databases_count_and_what_is_missing_does_not() {
