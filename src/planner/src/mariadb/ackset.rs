@@ -86,7 +86,7 @@ fn all_replaced(view: &View<'_>) -> Option<(NodeId, String)> {
 
 /// Whose acknowledgements the primary shall count: the agreed set without the one that is being taken out.
 pub(crate) fn wanted(view: &View<'_>) -> BTreeSet<NodeId> {
-    if view.state.phase == Phase::Open && view.state.paused.is_none() && nobody_left(view).is_some() {
+    if view.state.paused.is_none() && !is_about_to_open(view) && nobody_left(view).is_some() {
         return BTreeSet::new();
     }
     let failing = failing(view);
@@ -98,14 +98,17 @@ pub(crate) fn wanted(view: &View<'_>) -> BTreeSet<NodeId> {
         .collect()
 }
 
+/// Before the epoch row is acknowledged, only a set that cannot acknowledge it needs help.
+fn is_about_to_open(view: &View<'_>) -> bool {
+    view.state.phase == Phase::Elected && view.state.ack_set.keys().any(|node| streams(view, node))
+}
+
 /// Adds a replica that has caught up, or removes one that failed. One change at a time.
 pub(crate) fn adjust(view: &View<'_>, draft: &mut Draft) {
     let Some(primary) = view.state.primary.as_ref() else {
         return;
     };
-    let sound = view.state.ack_set.keys().any(|node| streams(view, node));
-    // Before the epoch row is acknowledged, only a set that cannot acknowledge it needs help.
-    if view.state.phase == Phase::Elected && sound {
+    if is_about_to_open(view) {
         return;
     }
     if view.state.paused.is_some() {

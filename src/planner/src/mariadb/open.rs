@@ -6,6 +6,7 @@ use quorate_model::{
     Admission, Change, Evidence, Gtid, GtidSet, Moment, NodeId, OperationId, Phase, Progress, ReadFence, RouterId, Task,
 };
 
+use super::ackset;
 use super::draft::Draft;
 use super::view::{View, facts, ms};
 
@@ -20,7 +21,7 @@ pub(crate) fn promote(view: &View<'_>, draft: &mut Draft) {
     );
     let task = Task::Promote {
         operation,
-        ack_set: view.state.ack_set.keys().cloned().collect(),
+        ack_set: ackset::wanted(view),
         required: view.state.required.clone(),
     };
     draft.order(

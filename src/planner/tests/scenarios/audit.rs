@@ -176,13 +176,22 @@ fn a_member_removed_while_it_can_acknowledge_or_without_a_barrier() {
         ack_set: [(node("m2"), incarnation("m2"))].into(),
         evidence: Vec::new(),
     };
-    assert!(with(&scene, removal(&scene)).contains(&"I3"));
+    let with_its_order = |scene: &Scene| {
+        found(scene, |plan| {
+            plan.changes = vec![removal(scene)];
+            if let Task::Serve { ack_set, .. } = &mut plan.orders.get_mut(&node("m1")).unwrap().task {
+                ack_set.remove(&node("m3"));
+            }
+        })
+    };
+    assert!(with_its_order(&scene).contains(&"I3"));
     scene.again("m1", |report| {
         report.ackable.remove(&node("m3"));
     });
-    assert!(with(&scene, removal(&scene)).is_empty());
+    assert!(with_its_order(&scene).is_empty());
+    assert_eq!(with(&scene, removal(&scene)), ["I3"], "the order lets it in again");
     scene.facts("m1", |facts| facts.binlog_pos = set("0-1-101"));
-    assert!(with(&scene, removal(&scene)).contains(&"I5"));
+    assert!(with_its_order(&scene).contains(&"I5"));
 }
 
 #[test]

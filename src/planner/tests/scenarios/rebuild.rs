@@ -634,6 +634,8 @@ fn an_elected_primary_opens_alone_once_an_operator_agrees_to_it() {
         accept_loss: false,
         why: "its machine burnt down".to_owned(),
     });
+    // The supervisor waits for the primary to take this order before it proposes anything.
+    assert!(matches!(scene.plan().task("m2"), Some(Task::Promote { ack_set, .. }) if ack_set.is_empty()));
     assert_eq!(scene.step().ack_set(), Some(vec![]));
     assert!(scene.state.unprotected);
     scene.hear(ready("m2", 2, "0-2-101", &[]));

@@ -81,8 +81,10 @@ impl Machine {
     pub(super) fn readmission(&self, orders: &BTreeMap<NodeId, Order>) -> Option<Change> {
         let primary = self.state.primary.as_ref()?;
         let planned = orders.get(primary)?;
-        let (Task::Serve { ack_set: wanted, .. }, Task::Serve { ack_set: allowed, .. }) =
-            (&planned.task, self.never_back(primary, planned.clone()).task)
+        let (
+            Task::Serve { ack_set: wanted, .. } | Task::Promote { ack_set: wanted, .. },
+            Task::Serve { ack_set: allowed, .. } | Task::Promote { ack_set: allowed, .. },
+        ) = (&planned.task, self.never_back(primary, planned.clone()).task)
         else {
             return None;
         };

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use quorate_model::{
-    Admission, Cause, Change, Epoch, HISTORY_DOMAIN, Incarnation, NodeId, Phase, Progress, ReadFence, RouterId,
-    ServerState,
+    Admission, Cause, Change, Epoch, HISTORY_DOMAIN, Incarnation, NodeId, Order, Phase, Progress, ReadFence, RouterId,
+    ServerState, Task,
 };
 
 use super::findings::{Case, Findings, report};
@@ -288,6 +288,16 @@ pub(super) fn all_replaced(case: &Case<'_>) -> bool {
 }
 
 fn removal(case: &Case<'_>, node: &NodeId, rest: &BTreeMap<NodeId, Incarnation>, findings: &mut Findings) {
+    // The supervisor proposes a removal only once the primary has taken such an order: without one it waits for ever.
+    let order = case
+        .state
+        .primary
+        .as_ref()
+        .and_then(|primary| case.plan.orders.get(primary));
+    let admits = |order: &Order| matches!(&order.task, Task::Serve { ack_set, .. } | Task::Promote { ack_set, .. } if ack_set.contains(node));
+    findings.require(!order.is_some_and(admits), "I3", || {
+        format!("{node} would leave the ack set while the primary is told to count it")
+    });
     // No client has written under an epoch that was never open: what its primary must hold is agreed.
     if case.state.phase == Phase::Elected && rest.is_empty() && case.state.degrades() {
         return;
