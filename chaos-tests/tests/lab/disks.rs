@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quorate_api::clock::Clock;
 use quorate_chaos::lab::{ClusterStatus, Lab, fill, free};
+use quorate_chaos::nemesis;
 use quorate_chaos::wait::until;
 
 use super::acks::session;
@@ -144,4 +145,38 @@ fn with_room_on_two_disks_writes_go_on_or_the_third_is_asked_for() {
     lab.wait("the replica to take part", RECOVERY, takes_part).unwrap();
     let info = lab.info().unwrap();
     session(&info, &info.routers[0].rw).run("CREATE DATABASE room").unwrap();
+}
+
+/// Waits for the alarm's `--unprotected` and runs it as printed; then a client writes. Returns what the status said.
+pub(crate) fn go_on_alone(lab: &Lab) -> String {
+    let said = lab.must_say(&["status"], "--unprotected` lets", RECOVERY).unwrap();
+    let advice = said.split('`').find(|part| part.ends_with("--unprotected")).unwrap();
+    let words: Vec<&str> = advice.split(' ').skip(1).chain(["--detach"]).collect();
+    lab.must(&words).unwrap();
+    let is_alone = |status: &ClusterStatus| status.phase == "open" && status.ack_set.is_empty();
+    lab.wait("one to open alone", RECOVERY, is_alone).unwrap();
+    let info = lab.info().unwrap();
+    session(&info, &info.routers[0].rw)
+        .run("CREATE DATABASE alone")
+        .unwrap();
+    said
+}
+
+/// The alarm gave no advice, or named the sound node and was refused.
+///
+/// Scenario: A primary dies with a full disk, and so is that of one replica. The alarm's command lets the other one go on alone.
+#[test]
+fn the_advice_lets_the_only_node_with_room_go_on_alone() {
+    let alone = Alone::up_on_own_disks();
+    let lab = &alone.lab;
+    let before = lab.wait_healthy(RECOVERY).unwrap();
+    let (primary, [full, sound]) = (before.primary.unwrap(), [&before.ack_set[0], &before.ack_set[1]]);
+    fill(&home(lab, full)).unwrap();
+    let left = |status: &ClusterStatus| !status.ack_set.contains(full);
+    lab.wait("the full replica to leave the ack set", RECOVERY, left)
+        .unwrap();
+    fill(&home(lab, &primary)).unwrap();
+    nemesis::kill_server(lab, &primary).unwrap();
+    go_on_alone(lab);
+    assert_eq!(lab.status().unwrap().primary.as_ref(), Some(sound));
 }

@@ -6,7 +6,9 @@ use mysql_async::prelude::Queryable as _;
 use mysql_async::{Conn, OptsBuilder};
 
 use quorate_chaos::lab::ClusterStatus;
+use quorate_chaos::nemesis;
 
+use super::disks::go_on_alone;
 use super::{Alone, RECOVERY};
 
 const ROWS: u64 = 20;
@@ -254,4 +256,39 @@ async fn replicas_that_ask_for_compression_go_on_acknowledging() {
         alone.past_the_door(&replica).await.query_drop(set).await.unwrap();
     }
     alone.goes_on_without_loss(workload).await;
+}
+
+/// `--unprotected` was accepted, and did nothing: the removal waited for an order that the planner never gave.
+///
+/// Scenario: A replica is elected, and the only other one is lost before it acknowledges the first row. The alarm's command lets it open alone.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_elected_primary_that_nobody_follows_opens_alone_once_an_operator_agrees() {
+    let alone = Alone::up(&[]);
+    let lab = &alone.lab;
+    let before = lab.wait_healthy(RECOVERY).unwrap();
+    let supervisors = ["s1", "s2", "s3"];
+    supervisors
+        .iter()
+        .try_for_each(|id| nemesis::freeze_supervisor(lab, id))
+        .unwrap();
+    nemesis::freeze(lab, before.primary.as_deref().unwrap()).unwrap();
+    // The epoch row waits for company, so that there is time for the second failure.
+    for replica in &before.ack_set {
+        let mut door = alone.past_the_door(replica).await;
+        let slow = "SET GLOBAL binlog_commit_wait_count = 2, binlog_commit_wait_usec = 8000000";
+        door.query_drop(slow).await.unwrap();
+    }
+    supervisors
+        .iter()
+        .try_for_each(|id| nemesis::thaw_supervisor(lab, id))
+        .unwrap();
+    let is_elected = |status: &ClusterStatus| status.epoch > before.epoch && status.primary.is_some();
+    let elected = lab.wait("an election", RECOVERY, is_elected).unwrap();
+    nemesis::freeze(lab, &elected.ack_set[0]).unwrap();
+    let mut door = alone.past_the_door(elected.primary.as_deref().unwrap()).await;
+    door.query_drop("SET GLOBAL binlog_commit_wait_count = 0")
+        .await
+        .unwrap();
+    let said = go_on_alone(lab);
+    assert!(said.contains("waiting for the epoch row"), "{said}");
 }

@@ -5,11 +5,11 @@ use std::time::Duration;
 use quorate_model::{Blocked, NodeId, PLANNER, Phase, Progress, Rebuild};
 
 use super::forecast::last_one;
-use super::reach::is_beyond_all_routers;
+use super::reach::{cut, is_beyond_all_routers};
 use super::stream::{cannot_attach, streams};
 use super::verdict::verdict;
 use super::view::{View, facts, ms};
-use super::way_out::{pass_over, way_out};
+use super::way_out::{companion, make_room, pass_over, way_out};
 
 /// A change of primary that takes longer is called blocked.
 const CHANGING_MAX: Duration = Duration::from_secs(5);
@@ -43,19 +43,29 @@ fn unacknowledged(view: &View<'_>) -> Option<String> {
     let Ok(leader) = last_one(view) else {
         return pass_over(view).or_else(|| way_out(view));
     };
+    if view.bad_disk(leader).is_some() {
+        return Some(format!("{leader} has everything: {}", room_and_more(view, leader)));
+    }
     let runs = |node: &NodeId| view.fresh(node).and_then(facts).is_some() && view.bad_disk(node).is_none();
-    let helps = |node: &&NodeId| *node != leader && runs(node) && cannot_attach(view, node).is_none();
+    let can_follow = |node: &NodeId| cannot_attach(view, node).is_none() && cut(view, node, leader).is_none();
+    let helps = |node: &&NodeId| *node != leader && runs(node) && can_follow(node);
     if view.degrades() || view.spec.nodes.keys().any(|node| helps(&node)) {
         return None;
     }
     // Of the old primary the rest may be sound.
     let stuck = view.others().find(|node| *node != leader && runs(node));
+    let is_broken = |node: &&NodeId| cannot_attach(view, node).is_some();
+    let is_away = |node: &&NodeId| *node != leader && !runs(node) && view.bad_disk(node).is_none();
     let first = stuck
+        .filter(is_broken)
+        .or_else(|| view.others().find(is_away))
         .or_else(|| {
-            view.others()
-                .find(|node| *node != leader && view.bad_disk(node).is_none())
-        })
-        .or(view.state.primary.as_ref())?;
+            view.state
+                .primary
+                .iter()
+                .chain(view.others())
+                .find(|node| *node != leader)
+        })?;
     let lasts = if view.state.phase == Phase::Open {
         view.silence(view.state.primary.as_ref()?)
     } else {
@@ -63,14 +73,21 @@ fn unacknowledged(view: &View<'_>) -> Option<String> {
     };
     let full = view.others().find(|node| view.bad_disk(node).is_some());
     let room = full.map_or_else(String::new, |node| format!("make room on the disk of {node}, or "));
-    let mend = stuck.map_or_else(String::new, |node| {
-        format!("mend what keeps {node} from replicating, or ")
+    let mend = stuck.map_or_else(String::new, |node| match cut(view, node, leader) {
+        Some(why) => format!("check the firewalls ({why}), or "),
+        None => format!("mend what keeps {node} from replicating, or "),
     });
     Some(format!(
         "{leader} has everything and could lead: {room}{mend}get the server of another node running and reachable{}{}",
         or_cancel(view),
         alone(lasts, leader, first)
     ))
+}
+
+/// All that it takes for `leader`, whose disk takes no writes, to acknowledge some.
+fn room_and_more(view: &View<'_>, leader: &NodeId) -> String {
+    let then = companion(view).map_or_else(String::new, |rest| format!("; then {rest}"));
+    format!("{}{then}", make_room(view, leader))
 }
 
 /// No copy can be finished while commits wait. A node that only an operator wanted rebuilt still has its directory, and it may be sound.
@@ -174,10 +191,12 @@ fn open(view: &View<'_>) -> Option<Blocked> {
     }
     // Then the replicas only look as if they were missing.
     if let Some(why) = view.stuck(primary) {
+        let mend = match view.bad_disk(primary) {
+            Some(_) => room_and_more(view, primary),
+            None => format!("see the server and the disk of {primary}"),
+        };
         return Some(Blocked {
-            remedy: Some(format!(
-                "see the server and the disk of {primary}; the forecast says whether another node can take over"
-            )),
+            remedy: Some(format!("{mend}; the forecast says whether another node can take over")),
             ..passing(&format!("the primary {primary} is stuck ({why})"))
         });
     }
@@ -232,7 +251,7 @@ fn without_replicas(view: &View<'_>, primary: &NodeId, stuck: Duration) -> Block
 /// What to do while every replica is missing.
 fn bring_back(view: &View<'_>, primary: &NodeId, missed: Duration) -> String {
     let how = match view.others().find(|node| view.bad_disk(node).is_some()) {
-        Some(node) => format!("make room on the disk of {node}, or mend it"),
+        Some(node) => make_room(view, node),
         None if view.others().all(|node| view.fresh(node).is_some()) => {
             format!("see its server, and its network to {primary}")
         }

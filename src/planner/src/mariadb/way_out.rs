@@ -17,8 +17,40 @@ pub(crate) fn way_out(view: &View<'_>) -> Option<String> {
     let Some(full) = members.find(|node| view.bad_disk(node).is_some()) else {
         return bring_up(view);
     };
-    let then = bring_up(view).map_or_else(String::new, |rest| format!("; then {rest}"));
-    Some(format!("first make room on the disk of {full}, or mend it{then}"))
+    // Members that answer have all that was acknowledged: nobody else is needed for that.
+    let rest = if view.state.ack_set.keys().any(|member| is_missing(view, member)) {
+        bring_up(view)
+    } else {
+        companion(view)
+    };
+    let then = rest.map_or_else(String::new, |rest| format!("; then {rest}"));
+    Some(format!("first {}{then}", make_room(view, full)))
+}
+
+/// Names every disk that takes no writes, that of `first` first: a write needs two nodes, so one disk may not be enough.
+pub(crate) fn make_room(view: &View<'_>, first: &NodeId) -> String {
+    let nodes = view.spec.nodes.keys();
+    let more: Vec<&NodeId> = nodes
+        .filter(|node| *node != first && view.bad_disk(node).is_some())
+        .collect();
+    if more.is_empty() {
+        return format!("make room on the disk of {first}, or mend it");
+    }
+    format!(
+        "make room on the disk of {first}, and on {}, or mend them",
+        names(&more)
+    )
+}
+
+/// What to do if only one node is there, and would have nobody to acknowledge its writes.
+pub(crate) fn companion(view: &View<'_>) -> Option<String> {
+    let is_there = |node: &&NodeId| view.fresh(node).and_then(facts).is_some() || view.bad_disk(node).is_some();
+    let is_alone = view.spec.nodes.keys().filter(is_there).count() < 2 && !view.degrades();
+    is_alone.then(|| "get the server of another node running and reachable".to_owned())
+}
+
+fn is_missing(view: &View<'_>, member: &NodeId) -> bool {
+    (is_lost(view, member) && consent(view, member).is_none()) || view.hangs(member).is_some()
 }
 
 fn bring_up(view: &View<'_>) -> Option<String> {
@@ -28,8 +60,8 @@ fn bring_up(view: &View<'_>) -> Option<String> {
         return (lost.len() == view.spec.nodes.len()).then(|| format!("get the servers running and reachable {ROWS}"));
     };
     // The members of the ack set are enough. The old primary is only if it still runs: after a power cut it cannot say where its binlog ended.
-    let is_missing = |member: &&NodeId| lost.contains(member) || view.hangs(member).is_some();
-    let members: Vec<&NodeId> = view.state.ack_set.keys().filter(is_missing).collect();
+    let members = view.state.ack_set.keys();
+    let members: Vec<&NodeId> = members.filter(|member| is_missing(view, member)).collect();
     let old = view.state.primary.as_ref().or(view.state.deposed.as_ref());
     let or_old = old.filter(|old| !members.is_empty() && view.fresh(old).is_none());
     let needed = match old.filter(|old| view.state.ack_set.is_empty() && lost.contains(old)) {
@@ -78,12 +110,12 @@ pub(crate) fn remedy(nodes: &[&NodeId]) -> String {
         .iter()
         .map(|node| format!("`quorate rebuild {node} --accept-loss`"))
         .collect();
-    let lost = match nodes {
-        [node] => format!("{node} is"),
-        _ => "all of them are".to_owned(),
+    let (lost, gives) = match nodes {
+        [node] => (format!("{node} is"), "gives"),
+        _ => (format!("{} are", names(nodes)), "give"),
     };
     format!(
-        "Only if {lost} lost for good: {} gives up what nobody else has",
+        "Only if {lost} lost for good: {} {gives} up what nobody else has",
         commands.join(" and ")
     )
 }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use quorate_model::{Change, EmptyAckSet, ServerState};
+use quorate_model::{Change, EmptyAckSet, Link, ServerState};
 
-use super::scene::{Ask as _, Scene, revoked, set};
+use super::scene::{Ask as _, Scene, node, revoked, set};
 
 fn hangs(scene: &mut Scene, millis: u64) {
     scene.again("m1", |report| {
@@ -306,4 +306,88 @@ fn the_member_that_alone_may_have_the_last_transaction_is_asked_for() {
     scene.refresh();
     let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
     assert!(remedy.starts_with("first make room on the disk of m3"), "{remedy}");
+}
+
+/// The dead primary was sent for, and `--accept-loss` offered, while two nodes had everything.
+#[test]
+fn replicas_that_answer_with_full_disks_need_room_and_nobody_else() {
+    let mut scene = Scene::open();
+    scene.pass(15_000);
+    scene.refresh_except(&["m1"]);
+    scene.streams_end(&["m2", "m3"]);
+    for member in ["m2", "m3"] {
+        scene.again(member, |report| report.probes.disk_stalled = Duration::from_secs(15));
+    }
+    let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
+    assert_eq!(remedy, "first make room on the disk of m2, and on m3, or mend them");
+}
+
+/// One disk was named, and writes needed two.
+#[test]
+fn every_full_disk_is_named_while_the_primary_is_stuck() {
+    let mut scene = Scene::open();
+    scene.pass(15_000);
+    scene.refresh();
+    for node in ["m1", "m2", "m3"] {
+        scene.again(node, |report| {
+            report.probes.disk_stalled = Duration::from_secs(15);
+            report.probes.commit_stuck = Duration::from_secs(15);
+        });
+    }
+    let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
+    assert!(
+        remedy.starts_with("make room on the disk of m1, and on m2 and m3"),
+        "{remedy}"
+    );
+}
+
+/// It "could lead", and only another node's disk was named.
+#[test]
+fn the_full_disk_of_a_candidate_is_named() {
+    let mut scene = Scene::elected();
+    scene.pass(15_000);
+    scene.refresh_except(&["m1"]);
+    for node in ["m2", "m3"] {
+        scene.again(node, |report| report.probes.disk_stalled = Duration::from_secs(15));
+    }
+    let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
+    assert!(remedy.contains("make room on the disk of m2, and on m3"), "{remedy}");
+}
+
+/// The alarm named the candidate itself, and the command was refused.
+#[test]
+fn the_node_that_would_go_on_alone_is_not_the_one_to_rebuild() {
+    let mut scene = Scene::elected();
+    scene.pass(15_000);
+    scene.refresh();
+    for node in ["m1", "m3"] {
+        scene.again(node, |report| report.probes.disk_stalled = Duration::from_secs(15));
+    }
+    let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
+    assert!(
+        remedy.contains("`quorate rebuild m1 --unprotected` lets m2"),
+        "{remedy}"
+    );
+}
+
+/// The alarm only pointed to `explain`.
+#[test]
+fn a_candidate_that_its_replica_cannot_reach_asks_for_a_person() {
+    let mut scene = Scene::elected();
+    let link = Link {
+        connected: true,
+        since: scene.now,
+        reset: false,
+    };
+    scene.seen.links.insert(node("m2"), link);
+    scene.pass(15_000);
+    scene.refresh_except(&["m1"]);
+    scene.again("m3", |report| {
+        report.unreachable = [(node("m2"), "timed out".to_owned())].into();
+    });
+    let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
+    assert!(
+        remedy.contains("m3 cannot connect to m2") && remedy.contains("rebuild m1 --unprotected"),
+        "{remedy}"
+    );
 }
