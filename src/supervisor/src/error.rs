@@ -61,7 +61,9 @@ pub enum Error {
     #[error("cannot start a thread; check the limits on processes and open files")]
     Thread(#[source] io::Error),
     /// Raft has stopped.
-    #[error("Raft has stopped; the log says why, and a restart may help")]
+    #[error(
+        "Raft has stopped, mostly for a disk that is full or fails; the log says why. Mend that, then start it again"
+    )]
     RaftStopped,
     /// The data folder cannot be used.
     #[error("cannot use the data folder `{}`; check its owner, mode and free space", data_dir.display())]

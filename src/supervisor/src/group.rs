@@ -21,6 +21,8 @@ pub(crate) struct Group {
     leaderless: Duration,
     /// Voters that are there and cannot write their log, in words.
     pub(crate) bad_disks: Vec<String>,
+    /// The same of voters that are gone, by their last word. They end for it, and would again.
+    last_disks: Vec<String>,
     /// A majority follows a leader, and only these disks speak against a quorum. A log on a full disk may have room left in its file.
     pub(crate) only_disks: bool,
 }
@@ -69,6 +71,7 @@ impl Group {
             view,
             leaderless,
             bad_disks: Vec::new(),
+            last_disks: Vec::new(),
             only_disks: false,
         }
     }
@@ -89,9 +92,13 @@ impl Group {
             if matches!(member.role, MemberRole::Leader | MemberRole::Follower) {
                 voters.all += 1;
                 voters.reachable += usize::from(there);
-                let fault = machine.disk_fault(&SupervisorId::new(&member.id)).filter(|_| there);
-                self.bad_disks
-                    .extend(fault.map(|fault| format!("the disk with the log of supervisor {} {fault}", member.id)));
+                let fault = machine.disk_fault(&SupervisorId::new(&member.id));
+                let disks = if there {
+                    &mut self.bad_disks
+                } else {
+                    &mut self.last_disks
+                };
+                disks.extend(fault.map(|fault| format!("the disk with the log of supervisor {} {fault}", member.id)));
             }
             if !there && member.role != MemberRole::Absent {
                 member.role = MemberRole::Unreachable;
@@ -125,11 +132,16 @@ impl Group {
             .filter(|member| matches!(member.role, MemberRole::Unreachable | MemberRole::Absent))
             .map(|member| member.id.as_str())
             .collect();
+        let first = if self.last_disks.is_empty() {
+            String::new()
+        } else {
+            format!("; as last reported {}: see to that first", self.last_disks.join(", "))
+        };
         Some(if !self.bad_disks.is_empty() {
             let away = if missing.is_empty() {
                 String::new()
             } else {
-                format!("; and these are missing: {}", missing.join(", "))
+                format!("; and these are missing: {}{first}", missing.join(", "))
             };
             format!(
                 "no majority of the supervisors is sure to write its next log entry (a full disk may take a few more): {}{away}",
@@ -140,7 +152,7 @@ impl Group {
                 .to_owned()
         } else {
             format!(
-                "no majority of the supervisors is there, missing: {}; start them again, or mend the network",
+                "no majority of the supervisors is there, missing: {}{first}; start them again, or mend the network",
                 missing.join(", ")
             )
         })
@@ -155,7 +167,7 @@ fn millis(span: Duration) -> u64 {
 mod tests {
     use std::collections::BTreeMap;
 
-    use quorate_model::{ClusterSpec, Policy, VoterView};
+    use quorate_model::{ClusterSpec, DiskSpace, Policy, VoterView};
 
     use super::*;
     use crate::machine::{Event, Settings};
@@ -182,12 +194,16 @@ mod tests {
     }
 
     fn hears(machine: &mut Machine, now: Moment, voter: &str) {
+        hears_of_disk(machine, now, voter, None);
+    }
+
+    fn hears_of_disk(machine: &mut Machine, now: Moment, voter: &str, disk: Option<DiskSpace>) {
         let view = VoterView {
             voter: voter.into(),
             silence: BTreeMap::new(),
             disconnected: Vec::new(),
             unheard: BTreeMap::new(),
-            disk: None,
+            disk,
             routers: None,
             disk_hangs: false,
             outdated: None,
@@ -223,6 +239,7 @@ mod tests {
             view,
             leaderless,
             bad_disks: Vec::new(),
+            last_disks: Vec::new(),
             only_disks: false,
         }
     }
@@ -255,11 +272,21 @@ mod tests {
     fn a_supervisor_with_a_full_disk_makes_no_majority() {
         let (mut machine, now) = (machine(), START.after(SILENT_AFTER));
         hears(&mut machine, now, "s2");
-        machine.handle(now, Event::Disk(quorate_model::DiskSpace { size: 1000, free: 0 }));
+        machine.handle(now, Event::Disk(DiskSpace { size: 1000, free: 0 }));
         let (seen, _) = group(Duration::ZERO).seen_by(&machine, now);
         assert!(seen.powerless().unwrap().contains("s1 is full") && seen.only_disks);
         hears(&mut machine, now, "s3");
         assert_eq!(group(Duration::ZERO).seen_by(&machine, now).0.powerless(), None);
+    }
+
+    /// The advice was to start them again, and they ended again.
+    #[test]
+    fn of_supervisors_that_ended_with_a_full_disk_that_is_said() {
+        let mut machine = machine();
+        hears_of_disk(&mut machine, START, "s2", Some(DiskSpace { size: 1000, free: 0 }));
+        let (seen, _) = group(Duration::ZERO).seen_by(&machine, START.after(SILENT_AFTER));
+        let why = seen.powerless().unwrap();
+        assert!(why.contains("missing: s2, s3") && why.contains("s2 is full"), "{why}");
     }
 
     #[test]
