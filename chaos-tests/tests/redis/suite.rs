@@ -11,6 +11,8 @@ use crate::world::World;
 
 pub(crate) const CASES: &[Case] = &[
     ("s45_rare_commands_work_as_at_one_server", rare),
+    ("s45_what_is_all_or_nothing_is_not_split", whole),
+    ("s45_channels_of_several_masters_are_counted_together", counts),
     ("s48_the_first_command_reaches_all_masters", first),
 ];
 
@@ -23,6 +25,37 @@ fn first(_: &World) -> Result<()> {
     masters.open(1)?.must("CLIENT PAUSE 1500", "OK")?;
     let router = Router::start(&binary()?, &masters.addresses, |_| {})?;
     ensure!(router.keys_at_start == 2, "{} keys were counted", router.keys_at_start);
+    Ok(())
+}
+
+/// Scenario: `MSETNX` over two masters, and an `MSET` that lacks a value, are refused and set nothing.
+fn whole(_: &World) -> Result<()> {
+    let masters = Masters::start(2, &[])?;
+    let router = Router::start(&binary()?, &masters.addresses, |_| {})?;
+    let mut client = router.open()?;
+    client.must("SET b old", "OK")?;
+    client.must_fail("MSETNX a 1 b 2", "CROSSSLOT")?;
+    client.must_fail("MSET a 1 b", "ERR")?;
+    client.must("EXISTS a", "0")?;
+    client.must("MSETNX {a}1 1 {a}2 2", "1")
+}
+
+/// Scenario: A client listens to sharded channels of two masters. Each confirmation counts all of them, as one server would.
+fn counts(_: &World) -> Result<()> {
+    let masters = Masters::start(2, &[])?;
+    let router = Router::start(&binary()?, &masters.addresses, |_| {})?;
+    let mut client = router.open()?;
+    for (command, reply) in [
+        ("SSUBSCRIBE a", "ssubscribe a 1"),
+        ("SSUBSCRIBE b", "ssubscribe b 2"),
+        ("SUBSCRIBE c", "subscribe c 1"),
+        ("PSUBSCRIBE __keyspace*", "psubscribe __keyspace* 2"),
+        ("SUNSUBSCRIBE a", "sunsubscribe a 1"),
+        ("SUNSUBSCRIBE", "sunsubscribe b 0"),
+        ("SUNSUBSCRIBE", "sunsubscribe nil 0"),
+    ] {
+        client.must(command, reply)?;
+    }
     Ok(())
 }
 

@@ -135,6 +135,10 @@ impl Commands {
                     (command.asks, command.joins) = (asks, joins);
                 }
             }
+            // Servers offer to split it. Then some keys would be set, and the reply would say that none was.
+            if name == b"msetnx" {
+                command.asks = Asks::Owner;
+            }
             let special = Special::of(&name);
             (name, Known { command, special })
         });

@@ -15,6 +15,7 @@ use crate::redis::ticket::Place;
 use crate::redis::wire::compose::{command, error, integer_reply};
 use crate::redis::wire::frame::{integer, is_elsewhere, lacks_replicas};
 use crate::redis::wire::request::Request;
+use crate::redis::wire::slot;
 
 /// Between attempts to find a master.
 pub(super) const RETRY: Duration = Duration::from_millis(20);
@@ -22,6 +23,8 @@ pub(super) const RETRY: Duration = Duration::from_millis(20);
 const TRUSTED: Duration = Duration::from_millis(250);
 /// How often it is checked that the server that is waited for is the master still.
 const CHECK: Duration = Duration::from_secs(1);
+/// The end of a wait for a stream that its server has no more.
+const STREAM_GONE: &[u8] = b"-UNBLOCKED the stream key no longer exists";
 
 impl Session {
     /// Asks whoever is the master of a place now, over a new connection. An error is a whole reply.
@@ -78,7 +81,7 @@ impl Session {
 
     /// A command that may wait for other clients. If its master is replaced meanwhile, it waits at the new one.
     pub(super) async fn block(&mut self, request: &Request) -> Result<Bytes, ()> {
-        let slot = self.slot_of(request);
+        let slot = self.first_key(request).map(slot);
         let place = slot.map_or_else(|| self.anybody(), Place::Slot);
         let mut refused_until = None;
         loop {
@@ -102,6 +105,8 @@ impl Session {
                         return Ok(reply);
                     }
                 }
+                // Redis 7.0 says so of a stream that is moved to another master, too.
+                Ok(reply) if reply.starts_with(STREAM_GONE) && self.has_key(&place, request).await => {}
                 Ok(reply) if !is_elsewhere(&reply) && !lacks_replicas(&reply) => {
                     if let Some(node) = node.filter(|_| slot.is_some()) {
                         self.replies.wrote(&node);
@@ -131,13 +136,21 @@ impl Session {
         }
     }
 
-    fn slot_of(&self, request: &Request) -> Option<u16> {
+    /// Whether the first key of a request is with whoever has its slot now.
+    async fn has_key(&self, place: &Place, request: &Request) -> bool {
+        let Some(key) = self.first_key(request) else {
+            return false;
+        };
+        let said = self.ask_alone(place, &command(&[b"EXISTS", key])).await;
+        said.is_ok_and(|(_, reply)| integer(&reply) == Some(1))
+    }
+
+    fn first_key<'a>(&self, request: &'a Request) -> Option<&'a [u8]> {
         let commands = self.hub.cluster.commands();
         let known = commands.as_ref()?.find(request.name())?;
         let mut keys = Vec::new();
         known.command(request).keys_of(request, &mut keys);
-        let key = request.get(*keys.first()?)?;
-        Some(crate::redis::wire::slot(key))
+        request.get(*keys.first()?)
     }
 
     /// `WAIT`: each master that has carried out writes of this client is asked, and the fewest replicas count. For one that does not lead any more

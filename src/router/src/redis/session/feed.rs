@@ -67,13 +67,16 @@ pub(super) struct Order {
 impl Order {
     /// Adds or removes its names.
     pub(super) fn apply(&self, names: &mut Names) {
+        self.names.iter().for_each(|name| self.apply_to(name, names));
+    }
+
+    /// Adds or removes one of them.
+    pub(super) fn apply_to(&self, name: &Bytes, names: &mut Names) {
         let names = names.entry(self.kind).or_default();
-        for name in &self.names {
-            if self.listen {
-                names.insert(name.clone());
-            } else {
-                names.remove(name);
-            }
+        if self.listen {
+            names.insert(name.clone());
+        } else {
+            names.remove(name);
         }
     }
 

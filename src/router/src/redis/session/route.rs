@@ -3,6 +3,7 @@
 use quorate_model::Moment;
 use quorate_model::redis::{Asks, Command, Joins};
 
+use super::local::wrong_number;
 use super::{Asked, Manner, Session};
 use crate::redis::commands::{Known, Special, lowered};
 use crate::redis::gather::Gather;
@@ -12,6 +13,8 @@ use crate::redis::ticket::{Again, Place, Recipient, Ticket};
 use crate::redis::wire::compose::{Protocol, command, error};
 use crate::redis::wire::request::Request;
 use crate::redis::wire::slot;
+
+const CROSSSLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot";
 
 /// What a request is sent as.
 struct Way {
@@ -99,9 +102,7 @@ impl Session {
                 self.limit(command, request, slot, &keys, now);
             }
             (Some(_), Asks::Owners) => self.split(command, request, &keys, again, now),
-            (Some(_), _) => self
-                .replies
-                .say(error("CROSSSLOT Keys in request don't hash to the same slot")),
+            (Some(_), _) => self.replies.say(error(CROSSSLOT)),
         }
         self.keys = keys;
     }
@@ -157,6 +158,13 @@ impl Session {
             [first, second, ..] => second - first,
             _ => 1,
         };
+        // Words before or after the keys would be in no part; a key without its value would fail alone, after the others are set.
+        if keys.first() != Some(&1) || 1 + keys.len() * step < request.len() {
+            return self.replies.say(error(CROSSSLOT));
+        }
+        if 1 + keys.len() * step > request.len() {
+            return self.replies.say(wrong_number(request));
+        }
         let mut parts: Vec<(u16, Vec<&[u8]>)> = Vec::new();
         let mut order = Vec::with_capacity(keys.len());
         for at in keys {

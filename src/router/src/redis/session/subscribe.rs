@@ -53,6 +53,13 @@ impl Subscriptions {
         self.names.values().all(BTreeSet::is_empty)
     }
 
+    /// As a server counts them in a confirmation: sharded channels apart from the rest.
+    fn count(&self, kind: Kind) -> usize {
+        let is_alike = |other: Kind| (other == Kind::Sharded) == (kind == Kind::Sharded);
+        let alike = self.names.iter().filter(|(other, _)| is_alike(**other));
+        alike.map(|(_, names)| names.len()).sum()
+    }
+
     /// Which connection is told which names, and whether another one confirms them.
     fn orders(&mut self, kind: Kind, names: Vec<Bytes>, hub: &Hub) -> BTreeMap<(bool, Option<u16>), Vec<Bytes>> {
         let mut orders: BTreeMap<(bool, Option<u16>), Vec<Bytes>> = BTreeMap::new();
@@ -109,7 +116,7 @@ impl Session {
             names.extend(known.iter().cloned());
         }
         if names.is_empty() {
-            let left = subscriptions.names.values().map(BTreeSet::len).sum::<usize>();
+            let left = subscriptions.count(kind);
             return self.replies.say(nothing_left(request, left, self.protocol()));
         }
         for ((quiet, feed), names) in subscriptions.orders(kind, names, &hub) {
@@ -135,8 +142,8 @@ impl Session {
         let feed = subscriptions.feeds.entry(slot);
         let feed = feed.or_insert_with(|| Feed::start(&self.hub, place, subscriptions.inbox.clone()));
         let _ = feed.send(order.clone()).await;
-        let mut confirmations = order.names.len();
-        while confirmations > 0
+        let mut unconfirmed = order.names.iter().peekable();
+        while let Some(name) = unconfirmed.peek()
             && let Ok(Some(heard)) = timeout(CONFIRM_MAX, subscriptions.messages.recv()).await
         {
             self.ending |= heard.is_err();
@@ -145,12 +152,27 @@ impl Session {
             if is_error(&message) {
                 return Err(message);
             }
-            confirmations -= usize::from(message.is_empty() || is_confirmation(&message));
-            self.replies.tell(message);
+            if !message.is_empty() && !is_confirmation(&message) {
+                self.replies.tell(message);
+                continue;
+            }
+            order.apply_to(name, &mut subscriptions.names);
+            unconfirmed.next();
+            self.replies.tell(recounted(message, subscriptions.count(order.kind)));
         }
         order.apply(&mut subscriptions.names);
         Ok(())
     }
+}
+
+/// A confirmation ends with the count of one connection, and a client may have several. At zero it would stop listening.
+fn recounted(confirmation: Bytes, count: usize) -> Bytes {
+    let Some(number) = confirmation.iter().rposition(|byte| *byte == b':') else {
+        return confirmation;
+    };
+    let mut out = BytesMut::from(&confirmation[..number]);
+    integer(&mut out, i64::try_from(count).unwrap_or_default());
+    out.freeze()
 }
 
 /// What is said to somebody who leaves channels that it did not listen to.
