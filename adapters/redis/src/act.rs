@@ -189,11 +189,28 @@ async fn follow_up(master: &mut Line, replica: &mut Line) -> Result<(), StepErro
         }
         sleep(LOOK_EVERY).await;
     }
-    Err(StepError::Changed(format!(
+    Err(behind(master, replica))
+}
+
+/// Waits until a replica has what its master has now; that one goes on writing.
+pub(crate) async fn catch_up(master: &mut Line, replica: &mut Line) -> Result<(), StepError> {
+    let written = Info::of(&master.replication().await?).number("master_repl_offset");
+    for _ in 0..LOOKS_MAX {
+        let stream = replication(&Info::of(&replica.replication().await?));
+        if stream.is_in_sync() && Some(stream.offset) >= written {
+            return Ok(());
+        }
+        sleep(LOOK_EVERY).await;
+    }
+    Err(behind(master, replica))
+}
+
+fn behind(master: &Line, replica: &Line) -> StepError {
+    StepError::Changed(format!(
         "{} did not get everything from {} in time",
         replica.address(),
         master.address()
-    )))
+    ))
 }
 
 /// Waits until a former master has heard of its successor.

@@ -1,6 +1,7 @@
 //! What a server that does not run has on its disk.
 
 mod damage;
+mod log;
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -8,6 +9,8 @@ use std::{fs, io};
 use quorate_model::redis::{NodeId, NodeLine, Nodes};
 
 use crate::parse::{following, stored};
+
+pub use log::LogEnd;
 
 /// Files that settings include, one in the other.
 const INCLUDES_MAX: usize = 8;
@@ -22,6 +25,8 @@ pub struct Home {
     state: String,
     snapshot: String,
     log: String,
+    /// The name of the log itself, if it keeps one (`appendonly`).
+    log_name: Option<String>,
     clustered: bool,
     /// Whether `address` takes encrypted connections.
     encrypted: bool,
@@ -66,6 +71,7 @@ impl Home {
             found.and_then(|(_, values)| values.first()).cloned()
         };
         let text = |name: &str, usual: &str| last(name).unwrap_or_else(|| usual.to_owned());
+        let is_on = |name: &str| last(name).is_some_and(|value| value.eq_ignore_ascii_case("yes"));
         let host = text("bind", "127.0.0.1");
         let host = match host.trim_start_matches('-') {
             "*" | "0.0.0.0" | "::" | "" => "127.0.0.1",
@@ -81,7 +87,8 @@ impl Home {
             state: text("cluster-config-file", "nodes.conf"),
             snapshot: text("dbfilename", "dump.rdb"),
             log: text("appenddirname", "appendonlydir"),
-            clustered: last("cluster-enabled").is_some_and(|value| value.eq_ignore_ascii_case("yes")),
+            log_name: is_on("appendonly").then(|| text("appendfilename", "appendonly.aof")),
+            clustered: is_on("cluster-enabled"),
             copies: COPIES.map(|(name, usual, _)| text(name, usual)),
         }
     }
@@ -171,15 +178,16 @@ impl Home {
         fs::remove_file(self.dir.join(AHEAD)).is_ok()
     }
 
-    /// Whether it has any data.
+    /// Whether it would load any data. With a log it never loads its snapshot, which every former replica has.
     #[must_use]
     pub fn has_data(&self) -> bool {
-        let filled = |path: &Path| fs::metadata(path).is_ok_and(|file| file.is_file() && file.len() > 0);
-        // An empty log has a base file of less than a hundred bytes, and a list of its files.
-        let log = fs::read_dir(self.dir.join(&self.log)).into_iter().flatten().flatten();
-        let mut parts = log.filter(|file| !file.file_name().to_string_lossy().ends_with(".manifest"));
-        filled(&self.dir.join(&self.snapshot))
-            || parts.any(|file| file.metadata().is_ok_and(|file| file.len() > EMPTY_BASE_MAX))
+        let size = |path: &Path| fs::metadata(path).ok().filter(fs::Metadata::is_file).map(|it| it.len());
+        let Some(name) = &self.log_name else {
+            return size(&self.dir.join(&self.snapshot)) > Some(0);
+        };
+        // An empty log has a base file of less than a hundred bytes. Up to Redis 6 a log was one file.
+        let mut files = self.log_files().into_iter().map(|file| file.path);
+        files.any(|file| size(&file) > Some(EMPTY_BASE_MAX)) || size(&self.dir.join(name)) > Some(0)
     }
 }
 

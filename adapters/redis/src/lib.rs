@@ -24,7 +24,7 @@ pub use answers::{Answers, witnesses};
 pub use application::Application;
 pub use client::{Account, Client};
 pub use error::{AskError, ParseError, StepError, TlsError};
-pub use home::Home;
+pub use home::{Home, LogEnd};
 pub use mover::Mover;
 pub use peer::{About, Peer, Protection};
 pub use probe::Parent;

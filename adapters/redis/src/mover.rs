@@ -14,14 +14,19 @@ use futures_util::future::join_all;
 use quorate_model::redis::{NodeId, Sights, Winner};
 use redis::{Cmd, RedisError, cmd};
 
+use crate::act::{STEP_MAX, catch_up};
 use crate::line::{Line, MOVER, views};
 use crate::parse::Info;
 use crate::{Client, StepError};
 
 /// For one batch of keys on its way.
 const MIGRATE_MAX: Duration = Duration::from_secs(10);
+/// `cluster-node-timeout` of a server that does not tell it to this account: that of our manifests.
+const NODE_TIMEOUT_MS: u64 = 5000;
 /// Keys that move together. Both servers do nothing else meanwhile, and a value may have megabytes.
 const BATCH: usize = 10;
+/// Keys that may have moved before the receiver's replica is waited for. The sender has deleted them, and so has its replica.
+const UNCOPIED_MAX: usize = 100;
 
 /// Moves slots between two masters.
 #[derive(Debug)]
@@ -29,12 +34,17 @@ pub struct Mover<'a> {
     client: &'a Client,
     source: Line,
     target: Line,
+    /// A replica of the target that was in sync when this began, and how many keys have moved since it had all.
+    replica: Option<Line>,
+    uncopied: usize,
     /// All other masters, which are told where a slot is now.
     others: Vec<Line>,
     from: &'a NodeId,
     to: &'a NodeId,
     /// Those with keys: a Valkey may have several.
     databases: Vec<u32>,
+    /// For how long the source waits for the target.
+    patience: Duration,
 }
 
 impl Client {
@@ -57,15 +67,22 @@ impl Client {
             others.push(self.line(node, sights, MIGRATE_MAX).await?);
         }
         let mut source = self.line(from, sights, MIGRATE_MAX).await?;
-        let databases = source.databases().await?;
+        let (databases, patience) = (source.databases().await?, source.patience().await);
+        let replica = match views(sights).find(|view| view.master() == Some(to) && view.replication.is_in_sync()) {
+            Some(view) => Some(self.line(&view.id, sights, STEP_MAX).await?),
+            None => None,
+        };
         let mut mover = Mover {
             client: self,
+            replica,
+            uncopied: 0,
             source,
             target: self.line(to, sights, MIGRATE_MAX).await?,
             others,
             from,
             to,
             databases,
+            patience,
         };
         mover.be_alone().await?;
         Ok(mover)
@@ -153,7 +170,19 @@ impl Mover<'_> {
                 told => drop(told?),
             }
             moved += keys.len();
+            self.uncopied += keys.len();
+            if self.uncopied >= UNCOPIED_MAX {
+                self.await_copy().await?;
+            }
             before = keys;
+        }
+    }
+
+    async fn await_copy(&mut self) -> Result<(), StepError> {
+        self.uncopied = 0;
+        match &mut self.replica {
+            Some(replica) => catch_up(&mut self.target, replica).await,
+            None => Ok(()),
         }
     }
 
@@ -176,7 +205,7 @@ impl Mover<'_> {
     fn migrate(&self, database: u32, keys: &[Vec<u8>], winner: Winner) -> Cmd {
         let target = self.target.address();
         let (host, port) = target.rsplit_once(':').unwrap_or((target, "6379"));
-        let limit = MIGRATE_MAX.as_millis().to_string();
+        let limit = self.patience.as_millis().to_string();
         let mut command = cmd("MIGRATE");
         command.arg(&[host, port, "", &database.to_string(), &limit]);
         if winner == Winner::Sender {
@@ -203,6 +232,16 @@ impl Line {
         let mut listed = cmd("CLUSTER");
         listed.arg(&["GETKEYSINSLOT", &slot.to_string(), &most.to_string()]);
         self.ask(&listed, "CLUSTER GETKEYSINSLOT").await
+    }
+
+    /// A receiver that stands still is replaced after the node timeout. Awake again it confirms the keys in its socket, and loses them. So
+    /// the sender must have given up before, and kept them.
+    async fn patience(&mut self) -> Duration {
+        let said = self
+            .ask(cmd("CONFIG").arg(&["GET", "cluster-node-timeout"]), "CONFIG GET")
+            .await;
+        let (_, ms): (String, u64) = said.unwrap_or((String::new(), NODE_TIMEOUT_MS));
+        MIGRATE_MAX.min(Duration::from_millis(ms / 5 * 4))
     }
 
     async fn databases(&mut self) -> Result<Vec<u32>, StepError> {

@@ -38,7 +38,10 @@ impl Client {
             return Err(StepError::Changed(format!("{node} follows {from} no longer")));
         }
         let inheritance = inherit(&known, &masters, from);
-        let all = takeover(&known, from, &inheritance, planned.valkey);
+        let mut all = takeover(&known, from, &inheritance, planned.valkey);
+        if !planned.valkey {
+            go_on_importing(&mut all, &masters, from, &inheritance);
+        }
         replica.together(&all, "CLUSTER FAILOVER TAKEOVER").await
     }
 
@@ -148,6 +151,20 @@ fn takeover(known: &Nodes, from: &NodeId, inheritance: &Inheritance, is_valkey: 
     let open = open.iter().filter(|_| !is_valkey);
     open.for_each(|(slot, to)| set(*slot, "MIGRATING", to));
     all
+}
+
+/// The successor has the keys that had arrived at `from`. Without this mark nothing would tell that.
+fn go_on_importing(all: &mut Pipeline, masters: &[Nodes], from: &NodeId, inheritance: &Inheritance) {
+    for sender in masters.iter().flat_map(Nodes::values).filter(|line| line.myself) {
+        let leaving = sender.migrating.iter();
+        for (slot, _) in leaving.filter(|(slot, to)| *to == from && !inheritance.slots.contains(**slot)) {
+            all.cmd("CLUSTER")
+                .arg("SETSLOT")
+                .arg(slot)
+                .arg("IMPORTING")
+                .arg(sender.id.as_str());
+        }
+    }
 }
 
 impl Line {

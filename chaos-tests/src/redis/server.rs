@@ -75,6 +75,17 @@ impl Server {
     /// # Errors
     /// If it does not.
     pub fn start(&mut self) -> Result<()> {
+        self.launch()?;
+        until("a server's start", || Ok(self.ask("PING")? == "PONG"))?;
+        self.pid = Pid::from_raw(self.info("process_id")?.parse()?);
+        Ok(())
+    }
+
+    /// Starts it, or its parent, which may hold it back.
+    ///
+    /// # Errors
+    /// If there is no such program.
+    pub fn launch(&mut self) -> Result<()> {
         let Self {
             host,
             port,
@@ -102,8 +113,6 @@ impl Server {
             .chain(parent)
             .chain(["redis-server".into(), file]);
         self.process = Some(Process::start(command, &self.folder.with_extension("log"))?);
-        until("a server's start", || Ok(self.ask("PING")? == "PONG"))?;
-        self.pid = Pid::from_raw(self.info("process_id")?.parse()?);
         Ok(())
     }
 

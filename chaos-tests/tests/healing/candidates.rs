@@ -1,5 +1,7 @@
 //! Which replica may take over. Redis checks nothing when it is told to.
 
+use std::time::Duration;
+
 use anyhow::{Result, ensure};
 use quorate_chaos::redis::{Cluster, Layout, Server};
 use quorate_chaos::wait::until;
@@ -104,4 +106,22 @@ fn s28_a_replica_with_another_history_does_not_take_over() -> Result<()> {
     promoted(&cluster.servers[4])?;
     cluster.servers[6].ask("CONFIG SET masterauth  masteruser ")?;
     cluster.heals()
+}
+
+/// Scenario: Of two Redis replicas one is known to lack writes, and the other is frozen when their master dies. The frozen one is waited for.
+#[test]
+fn s27_a_replica_that_lacks_writes_waits_for_a_silent_one() -> Result<()> {
+    let mut cluster = up(&Layout::of(7))?;
+    break_replication(&cluster.servers[3])?;
+    let count = write_many(&cluster)?;
+    Cluster::replicated(&cluster.servers[0])?;
+    // For the supervisors to see the master with them, and less than makes a replica stale.
+    stays("a master", Duration::from_millis(1500), || cluster.servers[0].leads())?;
+    cluster.servers[6].signal(Signal::STOP)?;
+    cluster.servers[0].kill()?;
+    stays("a replica", WATCHED, || Ok(!cluster.servers[3].leads()?))?;
+    cluster.servers[6].signal(Signal::CONT)?;
+    promoted(&cluster.servers[6])?;
+    ensure!(cluster.ask(&count)? == "1000");
+    Ok(())
 }

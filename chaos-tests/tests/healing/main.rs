@@ -4,8 +4,10 @@
 //!   masters     a master dies, and the supervisors have troubles of their own
 //!   candidates  which replica may take over
 //!   policies    store and cache, where data is lost
+//!   starts      a master comes back with less than it had
 //!   members     addresses, forgotten nodes, placement
 //!   slots       slots that are half moved, or claimed twice
+//!   moves       slots move while their receiver has troubles
 //!   fencing     masters that must take no writes, and those that take none
 //! ```
 //! Unless a test says otherwise, servers have no parent and Redis's own timeout is longer than any wait: only supervisors can mend. Nothing here
@@ -15,8 +17,10 @@ mod candidates;
 mod fencing;
 mod masters;
 mod members;
+mod moves;
 mod policies;
 mod slots;
+mod starts;
 
 use std::time::Duration;
 

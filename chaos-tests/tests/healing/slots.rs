@@ -5,6 +5,7 @@
 use anyhow::{Result, ensure};
 use quorate_chaos::redis::{Cluster, Layout, Server};
 use quorate_chaos::wait::until;
+use rustix::process::Signal;
 
 use crate::{SLOT, TAG, promoted, up, write_many};
 
@@ -71,6 +72,35 @@ fn s20_the_owner_of_a_half_moved_slot_dies() -> Result<()> {
     cluster.heals()?;
     ensure!(cluster.ask(&count)? == "1000" && cluster.ask(&format!("GET {TAG}many999"))? == "newer");
     Ok(())
+}
+
+/// The slot was closed at its owner, and the keys that had left were never seen again.
+///
+/// Scenario: The receiver of a half moved Redis slot dies and stays away. The slot moves on to its successor, with every key.
+#[test]
+fn s20_the_receiver_of_a_half_moved_slot_dies() -> Result<()> {
+    let (mut cluster, count) = half_moved()?;
+    Cluster::replicated(&cluster.servers[1])?;
+    cluster.servers[1].kill()?;
+    until("the slot at the successor", || {
+        Ok(cluster.servers[4].ask(&count)? == "1000")
+    })
+}
+
+/// Scenario: The same, but somebody else promotes the replica. The keys that had left are found, and go back to the owner.
+#[test]
+fn s20_keys_are_found_at_a_successor_that_knows_of_no_move() -> Result<()> {
+    let (mut cluster, count) = half_moved()?;
+    Cluster::replicated(&cluster.servers[1])?;
+    (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
+    cluster.servers[1].kill()?;
+    cluster.servers[4].ask("CLUSTER FAILOVER TAKEOVER")?;
+    until("every key at the owner", || {
+        cluster
+            .control
+            .says(&format!("redis fix {}", cluster.servers[2].address()))?;
+        Ok(cluster.servers[0].ask(&count)? == "1000")
+    })
 }
 
 /// Scenario: A Redis slot is marked as leaving only, then as arriving only. Both are closed, and no key moves.

@@ -68,7 +68,8 @@ impl Console {
     /// A remark that is no part of the result.
     #[expect(clippy::unused_self, reason = "whoever prints must hold the console")]
     pub(crate) fn remark(self, remark: impl Display) {
-        let _ = writeln!(io::stderr().lock(), "{remark}");
+        // In one write: a server that is this process's child writes to the same file.
+        let _ = io::stderr().write_all(format!("{remark}\n").as_bytes());
     }
 
     /// An error with its causes and what to do next.

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use quorate_model::redis::{NodeId, View};
+use quorate_model::redis::{NodeId, Sight, View};
 
 use super::picture::Picture;
 
@@ -40,7 +40,21 @@ pub(super) fn choose<'a>(picture: &Picture<'a>, master: &NodeId) -> Result<&'a N
     let best = fit
         .iter()
         .max_by_key(|(id, view)| (view.replication.offset, Reverse(*id)));
-    best.map(|(id, _)| *id).ok_or_else(String::new)
+    let (best, view) = best.ok_or_else(String::new)?;
+    match view.replication.behind_bytes.zip(silent_replica(picture, master)) {
+        Some((bytes @ 1.., other)) => Err(format!(
+            "{best} lacks {bytes} bytes, and {other}, which may have them, is silent"
+        )),
+        _ => Ok(best),
+    }
+}
+
+/// One whose process is there: it may have confirmed what the others lack.
+fn silent_replica<'a>(picture: &Picture<'a>, master: &NodeId) -> Option<&'a NodeId> {
+    let follows = |id: &NodeId| picture.most_say(id, |line| line.master() == Some(master));
+    picture
+        .known()
+        .find(|id| picture.sight(id) == Some(&Sight::Silent) && follows(id))
 }
 
 /// The replica that has most, however much it lacks.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::redis::{NodeId, SLOTS, Sight, Sights, SlotSet, Step, View};
+use quorate_model::redis::{NodeId, NodeLine, SLOTS, Sight, Sights, SlotSet, Step, View};
 
 /// Fewer masters cannot elect anybody.
 const MASTERS_MIN: usize = 3;
@@ -21,17 +21,30 @@ pub fn create(addresses: &[String], sights: &Sights, masters: usize) -> Result<V
     }
     let mut views: Vec<(&String, &View)> = Vec::new();
     for address in addresses {
-        let view = empty(address, sights.get(address))?;
+        let view = keyless(address, sights.get(address))?;
         if let Some((other, _)) = views.iter().find(|(_, other)| other.id == view.id) {
             return Err(format!("{other} and {address} are the same node"));
         }
         views.push((address, view));
     }
     spread(&mut views);
-    let claims = views.iter().zip(shares(masters)).map(|((_, view), slots)| Step::Claim {
-        node: view.id.clone(),
-        slots,
-    });
+    let mut steps = Vec::new();
+    let mut shares = shares(masters);
+    for (address, view) in &views {
+        let share = shares.next().unwrap_or_default();
+        // What an interrupted run has done is taken as it is.
+        let is_named = |line: &NodeLine| line.handshake || views.iter().any(|(_, other)| other.id == line.id);
+        let has = view.own().map(|own| own.slots.clone()).unwrap_or_default();
+        if !view.nodes.values().all(is_named) || view.master().is_some() || !(has.is_empty() || has == share) {
+            return Err(format!("{address} belongs to a cluster already"));
+        }
+        if has != share {
+            steps.push(Step::Claim {
+                node: view.id.clone(),
+                slots: share,
+            });
+        }
+    }
     let first: Option<NodeId> = views.first().map(|(_, view)| view.id.clone());
     let meetings = views.iter().skip(1).filter_map(|(address, view)| {
         Some(Step::Meet {
@@ -40,7 +53,8 @@ pub fn create(addresses: &[String], sights: &Sights, masters: usize) -> Result<V
             address: (*address).clone(),
         })
     });
-    Ok(claims.chain(meetings).collect())
+    steps.extend(meetings);
+    Ok(steps)
 }
 
 /// The first ones on different machines, as far as there are so many: they get the slots.
@@ -61,15 +75,29 @@ fn spread(views: &mut [(&String, &View)]) {
 
 /// A node that nobody would miss.
 pub(super) fn empty<'a>(address: &str, sight: Option<&'a Sight>) -> Result<&'a View, String> {
+    if let Some(Sight::Answers(view)) = sight
+        && belongs(view)
+    {
+        return Err(format!(
+            "{address} belongs to a cluster already. If to this one, `quorate redis rebalance` or `fix` finishes what was begun; if to \
+             another, `--delete-its-data` empties it"
+        ));
+    }
+    keyless(address, sight)
+}
+
+fn belongs(view: &View) -> bool {
+    view.nodes.len() > 1 || view.own().is_some_and(|own| !own.slots.is_empty())
+}
+
+fn keyless<'a>(address: &str, sight: Option<&'a Sight>) -> Result<&'a View, String> {
     let view = match sight {
         Some(Sight::Answers(view)) => view,
         Some(other) => return Err(format!("{address}: {other}")),
-        None => return Err(format!("{address} was not looked at")),
+        None => return Err(format!("{address} is another name of a server that is named already")),
     };
-    if view.nodes.len() > 1 || view.own().is_some_and(|own| !own.slots.is_empty()) {
-        return Err(format!(
-            "{address} belongs to a cluster already; if that is a mistake, `--delete-its-data` empties it"
-        ));
+    if view.keys > 0 && belongs(view) {
+        return Err(format!("{address} belongs to a cluster already"));
     }
     if view.keys > 0 {
         return Err(format!(

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use quorate_model::Severity;
-use quorate_model::redis::{NodeId, Role, SLOTS, Shift, Sights, SlotSet, Trouble};
+use quorate_model::redis::{NodeId, Replication, Role, SLOTS, Shift, Sight, Sights, SlotSet, Trouble};
 
 use super::examine::examine;
 use super::masters::REFUSES;
 use super::picture::Picture;
+use super::trouble::named;
 
 /// With fewer masters that have slots nobody is elected when one dies.
 const MASTERS_MIN: usize = 3;
@@ -90,7 +91,12 @@ pub fn reshard(sights: &Sights, to: &NodeId, wanted: &Wanted) -> Result<Vec<Shif
     let picture = sound(sights)?;
     let mut masters = masters(&picture);
     if masters.remove(to).is_none() {
-        return Err(format!("{to} is no master: only masters have slots"));
+        let follows = picture.views.get(to).and_then(|view| view.master());
+        let instead = follows.map(|master| format!("; it follows {}", named(&picture, master)));
+        return Err(format!(
+            "{to} is no master: only masters have slots{}",
+            instead.unwrap_or_default()
+        ));
     }
     let (number, donors) = match wanted {
         Wanted::Slots(slots) => {
@@ -149,13 +155,33 @@ pub fn vacate(sights: &Sights, node: &NodeId) -> Result<Vec<Shift>, String> {
     accepted(&picture, level(masters, &wanted))
 }
 
-/// The moves, if everybody who gets something takes it: a slot would be stuck half way at a full master.
+/// The moves, if everybody who gets something takes it and keeps it: a slot would be stuck half way at a full master.
 fn accepted(picture: &Picture<'_>, shifts: Vec<Shift>) -> Result<Vec<Shift>, String> {
     let refusal = shifts.iter().find_map(|shift| {
-        let why = picture.views.get(&shift.to)?.refuses.as_deref()?;
-        Some(format!("{} would get slots and refuses writes: {why}", shift.to))
+        let why = picture.views.get(&shift.to)?.refuses.as_deref();
+        let why = why.map(|why| format!("refuses writes: {why}"));
+        let why = why.or_else(|| lagging_replica(picture, &shift.to))?;
+        Some(format!("{} would get slots and {why}", shift.to))
     });
     refusal.map_or(Ok(shifts), Err)
+}
+
+/// A replica that has only just fallen behind may still take over, and would lack keys of any age that were moved meanwhile. One that is
+/// dead or in its first copy cannot.
+fn lagging_replica(picture: &Picture<'_>, master: &NodeId) -> Option<String> {
+    let follows = |id: &&NodeId| picture.most_say(id, |line| line.master() == Some(master));
+    let replicas: Vec<&NodeId> = picture.known().filter(follows).collect();
+    let stream = |id: &NodeId| picture.views.get(id).map(|view| &view.replication);
+    let lags = |id: &&&NodeId| match stream(id) {
+        Some(stream) => stream.down_ms.is_some() && !stream.syncing,
+        None => picture.sight(id) == Some(&Sight::Silent) || !picture.is_dead(id),
+    };
+    let is_covered = replicas.iter().filter_map(|id| stream(id)).any(Replication::is_in_sync);
+    let lagging = replicas.iter().find(lags).filter(|_| !is_covered)?;
+    Some(format!(
+        "its replica {} does not keep up, so a failover would lose them: wait for that replica, or stop it",
+        named(picture, lagging)
+    ))
 }
 
 fn too_few() -> String {

@@ -117,6 +117,11 @@ fn wait_for_data(picture: &Picture<'_>, master: &NodeId, why: &str) -> Repair {
         Some(Sight::Silent) => format!(
             "let the process of {name} go on, which is there and stands still (`kill -CONT`), or start it again with its data"
         ),
+        None | Some(Sight::Answers(_)) => {
+            format!(
+                "another server answers where {name} was, as after a lost disk. If its data is somewhere, start it with that (see `node.stray`, if that is found)"
+            )
+        }
         _ => format!("start {name} again with its data"),
     };
     let remedy = format!(

@@ -113,7 +113,7 @@ fn quiet(picture: &Picture<'_>, shard: &Shard) -> Trouble {
                           --user and --password-file, for supervisors `user` and `password_file`".to_owned();
             return trouble("node.denies", Severity::Critical, problem, Repair::Person { remedy });
         }
-        _ => "does not answer here, but most others reach it".to_owned(),
+        _ => "does not answer here, and most others have not given it up".to_owned(),
     };
     let why = format!("{} {why}", named(picture, &shard.master));
     let wait = "it to answer, or the others to miss it too".to_owned();

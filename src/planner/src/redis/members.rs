@@ -11,7 +11,12 @@ pub(super) fn examine(picture: &Picture<'_>, shards: &[Shard], declared: usize, 
     let members = picture.views.keys().filter(|id| picture.others(id).next().is_some());
     let are_all_there = members.count() >= declared;
     troubles.extend(strangers(picture));
-    troubles.extend(picture.strays.iter().map(|(address, view)| stray(address, view)));
+    troubles.extend(
+        picture
+            .strays
+            .iter()
+            .map(|(address, view)| stray(address, view, shards)),
+    );
     troubles.extend(replaced(picture, shards));
     troubles.extend(
         picture
@@ -60,15 +65,21 @@ fn strangers(picture: &Picture<'_>) -> Option<Trouble> {
 }
 
 /// A node that lost its `nodes.conf` and kept its data, or one of another cluster.
-fn stray(address: &str, view: &View) -> Trouble {
+fn stray(address: &str, view: &View, shards: &[Shard]) -> Trouble {
     let problem = format!(
         "{address} does not know this cluster, and has {} keys: it lost its `nodes.conf`, or belongs to another cluster",
         view.keys
     );
-    let remedy = format!(
-        "if it was a member, the cluster has its data, but for what no replica had yet: `quorate redis add --delete-its-data {address} NODE`, \
-         with any other node as NODE. If it belongs elsewhere, name it no longer"
-    );
+    let remedy = match shards.iter().find(|shard| !shard.answers && view.keys > 0) {
+        Some(Shard { master, slots, .. }) => format!(
+            "delete nothing: it may have the only copy of slots {slots}. If it was {master}, it can get that name back: see \
+             \"A master that has lost its name\" in docs/redis.md"
+        ),
+        None => format!(
+            "if it was a member, the cluster has its data, but for what no replica had yet: `quorate redis add --delete-its-data {address} \
+             NODE`, with any other node as NODE. If it belongs elsewhere, name it no longer"
+        ),
+    };
     trouble("node.stray", Severity::Warning, problem, Repair::Person { remedy })
 }
 
@@ -119,12 +130,18 @@ fn ghost(picture: &Picture<'_>, shards: &[Shard], are_all_there: bool, node: &No
     if !is_gone(picture, shards, node) {
         return None;
     }
-    if are_all_there || is_ghost(picture, shards, node) {
+    let is_ghost = is_ghost(picture, shards, node);
+    if are_all_there || is_ghost {
         let knowing = picture.others(node).map(|(on, _)| Step::Forget {
             on: on.clone(),
             node: node.clone(),
         });
-        let problem = format!("{node} is a name without a node: whoever had it has another one now");
+        let problem = if is_ghost {
+            format!("{node} is a name without a node: whoever had it has another one now")
+        } else {
+            let name = named(picture, node);
+            format!("{name} is down, and is not missed: as many servers answer as the supervisors' `nodes` lists")
+        };
         let repair = Repair::Steps(knowing.collect());
         return Some(trouble("node.ghost", Severity::Notice, problem, repair));
     }

@@ -49,7 +49,12 @@ fn torn(picture: &Picture<'_>) -> Option<Trouble> {
     }
     for (from, own) in masters() {
         for (slot, to) in &own.migrating {
-            let successor = picture.views.get(to).and_then(|view| view.master());
+            // Of one that does not answer: whoever has inherited its part in the move.
+            let heir = || masters().find(|(_, other)| other.importing.get(slot) == Some(from));
+            let successor = match picture.views.get(to) {
+                Some(view) => view.master(),
+                None => heir().map(|(heir, _)| heir),
+            };
             let owns = picture.owner(*slot) == Some(from);
             let successor = successor.filter(|next| owns && *next != from);
             torn.extend(successor.map(|successor| (*slot, from, successor, Winner::Sender)));
@@ -91,7 +96,15 @@ fn of_slot(picture: &Picture<'_>, slot: u16) -> Option<Trouble> {
         let own = picture.views.get(node).and_then(|view| view.own());
         own.is_some_and(|own| own.importing.contains_key(&slot))
     };
+    let problem = format!(
+        "slot {slot} of {} is half moved: unless somebody is at it now, clients go on meeting ASK and TRYAGAIN there",
+        named(picture, owner)
+    );
     let steps = match leaves_for {
+        Some(to) if !picture.views.contains_key(to) => {
+            let repair = without_receiver(picture, slot, owner, to);
+            return Some(trouble("slot.open", Severity::Warning, problem, repair));
+        }
         Some(to) if expects(to) => vec![Step::Finish {
             slot,
             from: owner.clone(),
@@ -128,9 +141,25 @@ fn of_slot(picture: &Picture<'_>, slot: u16) -> Option<Trouble> {
             steps
         }
     };
-    let problem = format!(
-        "slot {slot} of {} is half moved: unless somebody is at it now, clients go on meeting ASK and TRYAGAIN there",
-        named(picture, owner)
-    );
     (!steps.is_empty()).then(|| trouble("slot.open", Severity::Warning, problem, Repair::Steps(steps)))
+}
+
+/// The keys that have left are with `to`, or with a replica that Redis has elected in its place. Nothing tells which master that is.
+fn without_receiver(picture: &Picture<'_>, slot: u16, owner: &NodeId, to: &NodeId) -> Repair {
+    if !picture.slots_of(Some(to)).is_empty() {
+        let why = format!("{} or its successor: some of the keys are there", named(picture, to));
+        return Repair::Wait { why };
+    }
+    let settle = Step::Settle {
+        node: owner.clone(),
+        slot,
+    };
+    let others = picture.shards().into_iter();
+    let others = others.filter(|shard| shard.answers && shard.master != *owner);
+    let returns = others.map(|shard| Step::Return {
+        slot,
+        from: shard.master,
+        to: owner.clone(),
+    });
+    Repair::Steps(std::iter::once(settle).chain(returns).collect())
 }

@@ -63,7 +63,7 @@ fn stream(picture: &Picture<'_>, node: &NodeId, view: &View, master: &NodeId) ->
             named(picture, master)
         );
         let remedy =
-            "see the log of the replica: `masterauth`, `masteruser`, the network, or a backlog that is too short";
+            "see the log of the replica: `masterauth`, `masteruser`, the network, a full disk, or a backlog that is too short";
         let repair = Repair::Person {
             remedy: remedy.to_owned(),
         };

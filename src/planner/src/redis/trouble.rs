@@ -16,6 +16,6 @@ pub(super) fn trouble(code: &str, severity: Severity, problem: String, repair: R
 
 /// A node as people know it.
 pub(super) fn named(picture: &Picture<'_>, node: &NodeId) -> String {
-    let address = picture.address(node).unwrap_or("an unknown address");
-    format!("{address} ({node})")
+    let address = picture.address(node);
+    address.map_or_else(|| node.to_string(), |address| format!("{address} ({node})"))
 }

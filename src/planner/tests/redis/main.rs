@@ -411,6 +411,25 @@ fn empty_nodes_become_a_cluster_with_every_slot_once() {
     assert_eq!(meetings.count(), 5);
 }
 
+/// It was refused, and only `CLUSTER RESET` helped.
+#[test]
+fn a_creation_that_was_interrupted_goes_on() {
+    let addresses: Vec<String> = (1..=6).map(scene::address).collect();
+    let create = |slots: &str| {
+        let mut scene = fresh(6);
+        scene.view(1, |view| {
+            view.nodes.get_mut(&id(1)).unwrap().slots = slots.parse().unwrap();
+        });
+        quorate_planner::redis::create(&addresses, &scene.sights, 3)
+    };
+    let steps = create("0-5460").unwrap();
+    assert_eq!(
+        steps.iter().filter(|step| matches!(step, Step::Claim { .. })).count(),
+        2
+    );
+    assert!(create("0-99").unwrap_err().contains("belongs to a cluster"));
+}
+
 #[test]
 fn a_node_with_a_past_is_not_taken_for_a_new_cluster() {
     let addresses: Vec<String> = (1..=6).map(scene::address).collect();

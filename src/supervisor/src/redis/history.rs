@@ -61,7 +61,15 @@ impl History {
 
     /// Completes the entry of this supervisor's own takeover, or makes one.
     fn takeover(&mut self, former: &Shard, new: &Shard, gap: Option<Gap>) {
-        let unknown = || "offset gap: not known; all keys are lost unless it was a replica of that master".to_owned();
+        let was_replica = former.replicas.iter().any(|(id, _)| *id == new.master);
+        let unknown = || {
+            let kept = if was_replica {
+                "it has what it had as that master's replica"
+            } else {
+                "all keys are lost unless it was a replica of that master"
+            };
+            format!("offset gap: not known; {kept}")
+        };
         let gap = gap.map_or_else(unknown, |gap| gap.to_string());
         let took = format!("{} takes over", new.master);
         let mut recent = self.entries.iter_mut().rev().take(self.leaders.len());

@@ -15,6 +15,8 @@ use crate::output::Console;
 
 /// How far the copy of `nodes.conf` may be behind.
 const BACK_UP_EVERY: Duration = Duration::from_millis(250);
+/// How often the end of the log is noted, and how old it is then: Redis syncs its log once a second.
+const NOTE_LOG_EVERY: Duration = Duration::from_secs(3);
 /// For reading the whole log once.
 const CHECK_MAX: Duration = Duration::from_secs(600);
 
@@ -71,6 +73,21 @@ pub(super) async fn back_up_state(console: Console, home: &Home) -> Infallible {
             console.remark(format_args!("no copy of `nodes.conf` can be kept: {error}"));
         }
         worked = failure.is_none();
+    }
+}
+
+/// While the server runs: lets the next start tell a log that has lost its end.
+pub(super) async fn note_log_end(home: &Home) -> Infallible {
+    let (mut noted, mut seen) = (None, None);
+    loop {
+        sleep(NOTE_LOG_EVERY).await;
+        let home = home.clone();
+        let look = move || {
+            // Without room the former note stays, and is still true.
+            let fresh = seen.filter(|end| Some(*end) != noted && home.note_log_end(*end).is_ok());
+            (fresh.or(noted), home.log_end())
+        };
+        (noted, seen) = tokio::task::spawn_blocking(look).await.unwrap_or_default();
     }
 }
 

@@ -49,6 +49,19 @@ pub(super) struct ServeOptions {
     command: Vec<String>,
 }
 
+impl ServeOptions {
+    fn command_line(&self, is_newcomer: bool) -> Vec<String> {
+        let mut command = self.command.clone();
+        if is_newcomer {
+            command.extend(Home::without_copies());
+        }
+        if self.fence_writes {
+            command.extend(fence::arguments());
+        }
+        command
+    }
+}
+
 /// Runs the server until it ends or is told to.
 pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Result<Exit> {
     let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
@@ -61,23 +74,16 @@ pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Re
     let client = options.login.client()?;
     let home = Home::of(&options.command);
     if !options.start_empty {
-        damage::restore_state(console, &home);
-        let is_ahead = home.take_ahead() && home.has_data();
-        damage::quarantine_unique_data(console, &client, &home, is_ahead).await?;
+        let is_ahead = prepare(console, &client, &home).await?;
         tokio::select! {
-            () = wait(console, &client, &home, is_ahead && home.has_data()) => {}
+            () = wait(console, &client, &home, is_ahead) => {}
             () = told() => return Ok(Exit::Ok),
         }
     }
-    let mut command = options.command;
     let is_newcomer = !options.start_empty && home.is_newcomer();
-    if is_newcomer {
-        command.extend(Home::without_copies());
-    }
-    if options.fence_writes {
-        command.extend(fence::arguments());
-    }
+    let command = options.command_line(is_newcomer);
     let certificate = home.certificate().map(|(content, _)| content);
+    home.forget_log_end();
     let mut server = start(&command, &[])?;
     let pid = server.id();
     let offsets = Mutex::new(Offsets::default());
@@ -107,12 +113,14 @@ pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Re
         never = attended => match never {},
         never = reload_certificate(console, &client, &home, certificate) => match never {},
         never = damage::back_up_state(console, &home) => match never {},
+        never = damage::note_log_end(&home) => match never {},
         never = fence::attend(console, &client, &home, options.fence_writes) => match never {},
         never = disk::attend(console, &client, &home) => match never {},
         never = note(&client, &home, &offsets) => match never {},
         () = replaced_while_frozen(console, &client, &home, (pid, &offsets)) => {
             // It would wake up and confirm what nobody will ever see.
             server.kill().await?;
+            replace(console, &client, &home, &offsets).await;
             Some(server.wait().await?)
         }
     };
@@ -120,6 +128,18 @@ pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Re
         Some(status) => status,
         None => stop(console, &client, &home, &mut server).await?,
     })
+}
+
+/// Sees to the files. Says whether the server has more than its replicas had when it ended.
+async fn prepare(console: Console, client: &Client, home: &Home) -> anyhow::Result<bool> {
+    damage::restore_state(console, home);
+    let was_ahead = home.take_ahead() && home.has_data();
+    damage::quarantine_unique_data(console, client, home, was_ahead).await?;
+    Ok(was_ahead && has_all_data(home))
+}
+
+fn has_all_data(home: &Home) -> bool {
+    home.has_data() && !home.is_log_short()
 }
 
 /// Waits until the start does no harm.
@@ -133,7 +153,7 @@ async fn wait(console: Console, client: &Client, home: &Home, is_ahead: bool) {
     loop {
         let sights = client.look(&others).await;
         let now = Clock.now();
-        let why = match gate(&own.id, home.has_data(), &sights) {
+        let why = match gate(&own.id, has_all_data(home), &sights) {
             Gate::After(_) if is_ahead => {
                 console.remark(format_args!(
                     "{} starts: its replicas lacked something when it ended",
@@ -158,8 +178,13 @@ async fn wait(console: Console, client: &Client, home: &Home, is_ahead: bool) {
                 Err(error) => format!("{step}: {}", chain(&error)),
             },
             Gate::Closed { why } => format!(
-                "it has no data, and {why}. Start the replicas; or let the best of them lead (`redis-cli -h HOST -p PORT cluster failover takeover` there); \
-                 `--start-empty` would delete what they have"
+                "{}, and {why}. Start the replicas; or let the best of them lead (`redis-cli -h HOST -p PORT cluster failover takeover` there); \
+                 `--start-empty` would delete what they have",
+                if home.has_data() {
+                    "its log has lost its end"
+                } else {
+                    "it has no data"
+                }
             ),
         };
         if said
@@ -285,6 +310,14 @@ async fn replaced_while_frozen(
         match standstill(&own.id, &sights) {
             Standstill::Kill { why } => {
                 console.remark(format_args!("{} is frozen, and {why}: it is killed", own.id));
+                return;
+            }
+            // Awake for a moment after the takeover, it would confirm keys to their sender, which then deletes them.
+            Standstill::Replace(_) if !own.importing.is_empty() => {
+                console.remark(format_args!(
+                    "{} is frozen while keys move to it: it is killed first",
+                    own.id
+                ));
                 return;
             }
             Standstill::Replace(step) => match client.carry_out(&step, &sights).await {

@@ -211,7 +211,10 @@ async fn move_all(console: Console, client: &Client, shifts: &[Shift], sights: &
             match moved {
                 Ok(moved) => (slots, keys) = (slots + batch.len(), keys + moved),
                 Err(error) => {
-                    progress.milestone(quorate_api::chain(&error));
+                    progress.milestone(format_args!(
+                        "after {slots} of {all} slots: {}",
+                        quorate_api::chain(&error)
+                    ));
                     progress.done();
                     return Ok(());
                 }
@@ -219,8 +222,10 @@ async fn move_all(console: Console, client: &Client, shifts: &[Shift], sights: &
             if stops {
                 progress.done();
                 let what = format!("stopped after {slots} of {all} slots");
-                let remedy =
-                    "nothing is half done; `quorate redis rebalance` shares the rest out, or repeat the command";
+                let remedy = format!(
+                    "nothing is half done; to go on, repeat the command, with `--slots {}` if it had that option",
+                    all - slots
+                );
                 return Err(Problem::new(what, remedy).into());
             }
             let part = slots * 10 / all.max(1) * 10;

@@ -1,0 +1,136 @@
+//! How far the append-only log reaches. A server loads one that was cut short without complaint, and its replicas then copy what is left.
+
+use std::path::PathBuf;
+use std::{fs, io};
+
+use super::Home;
+
+/// A note beside the data: `sequence bytes`.
+const NOTE: &str = "quorate-log-end";
+
+/// The end of a log. It only grows: a rewrite begins a file with a higher number.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LogEnd {
+    sequence: u64,
+    bytes: u64,
+}
+
+/// A line of the manifest: `file appendonly.aof.2.incr.aof seq 2 type i`.
+pub(super) struct LogFile {
+    pub(super) path: PathBuf,
+    /// Its number, if writes are appended to it.
+    increment: Option<u64>,
+}
+
+impl Home {
+    /// What the server would load: files that the manifest does not name are ignored.
+    pub(super) fn log_files(&self) -> Vec<LogFile> {
+        let folder = self.dir.join(&self.log);
+        let manifest = self
+            .log_name
+            .as_ref()
+            .map(|name| folder.join(format!("{name}.manifest")));
+        let text = manifest.and_then(|it| fs::read_to_string(it).ok()).unwrap_or_default();
+        let file = |line: &str| {
+            let words: Vec<&str> = line.split_ascii_whitespace().collect();
+            let value = |key: &str| Some(words.chunks_exact(2).find(|pair| pair[0] == key)?[1]);
+            let is_increment = value("type")? == "i";
+            Some(LogFile {
+                path: folder.join(value("file")?),
+                increment: value("seq")?.parse().ok().filter(|_| is_increment),
+            })
+        };
+        text.lines().filter_map(file).collect()
+    }
+
+    /// Where its log ends now; none without one.
+    #[must_use]
+    pub fn log_end(&self) -> Option<LogEnd> {
+        let end = |file: LogFile| {
+            Some(LogEnd {
+                sequence: file.increment?,
+                bytes: fs::metadata(file.path).ok()?.len(),
+            })
+        };
+        self.log_files().into_iter().filter_map(end).max()
+    }
+
+    /// Notes an end for the next start. It should be some seconds old: every power cut takes what was not yet synced.
+    ///
+    /// # Errors
+    /// The note cannot be written.
+    pub fn note_log_end(&self, end: LogEnd) -> io::Result<()> {
+        self.replace(NOTE, &format!("{} {}\n", end.sequence, end.bytes))
+    }
+
+    /// For a server that starts with the log as it is.
+    pub fn forget_log_end(&self) {
+        // Mostly there is none. One that stays makes a later start more careful.
+        let _ = fs::remove_file(self.dir.join(NOTE));
+    }
+
+    /// Whether its log ends before the place that was noted.
+    #[must_use]
+    pub fn is_log_short(&self) -> bool {
+        let noted = fs::read_to_string(self.dir.join(NOTE)).ok().and_then(|text| {
+            let (sequence, bytes) = text.trim().split_once(' ')?;
+            Some(LogEnd {
+                sequence: sequence.parse().ok()?,
+                bytes: bytes.parse().ok()?,
+            })
+        });
+        self.log_name.is_some() && self.log_end() < noted
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn home(dir: &tempfile::TempDir, log: &str) -> Home {
+        let words = [
+            "redis-server",
+            "--dir",
+            dir.path().to_str().unwrap(),
+            "--appendonly",
+            log,
+        ];
+        Home::of(&words.map(str::to_owned))
+    }
+
+    fn write_log(dir: &tempfile::TempDir, sequence: u64, bytes: usize) {
+        let (folder, name) = (dir.path().join("appendonlydir"), format!("a.{sequence}.incr.aof"));
+        fs::create_dir_all(&folder).unwrap();
+        let manifest = format!("file a.9.base.rdb seq 9 type b\nfile {name} seq {sequence} type i\n");
+        fs::write(folder.join("appendonly.aof.manifest"), manifest).unwrap();
+        fs::write(folder.join(name), vec![0; bytes]).unwrap();
+    }
+
+    #[test]
+    fn only_what_the_server_would_load_is_data() {
+        let dir = tempfile::tempdir().unwrap();
+        let has_data = || ["yes", "no"].map(|log| home(&dir, log).has_data());
+        write_log(&dir, 1, 500);
+        assert_eq!(has_data(), [true, false]);
+        fs::write(dir.path().join("dump.rdb"), [0; 500]).unwrap();
+        fs::remove_file(dir.path().join("appendonlydir/appendonly.aof.manifest")).unwrap();
+        assert_eq!(has_data(), [false, true]);
+        fs::write(dir.path().join("appendonly.aof"), [0; 500]).unwrap();
+        assert_eq!(has_data(), [true, true]);
+    }
+
+    #[test]
+    fn a_log_is_short_if_it_was_cut_or_is_an_older_one_and_not_after_a_rewrite() {
+        let dir = tempfile::tempdir().unwrap();
+        let home = home(&dir, "yes");
+        write_log(&dir, 2, 500);
+        assert!(!home.is_log_short());
+        home.note_log_end(home.log_end().unwrap()).unwrap();
+        for (sequence, bytes, is_short) in [(2, 500, false), (3, 0, false), (2, 499, true), (1, 900, true)] {
+            write_log(&dir, sequence, bytes);
+            assert_eq!(home.is_log_short(), is_short, "{sequence} {bytes}");
+        }
+        home.forget_log_end();
+        assert!(!home.is_log_short());
+    }
+}

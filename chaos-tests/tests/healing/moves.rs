@@ -1,0 +1,124 @@
+//! Slots move while their receiver has troubles. The sender deletes what the receiver confirms, however old it is.
+
+use std::thread;
+
+use anyhow::{Result, ensure};
+use quorate_chaos::redis::{Cluster, Layout};
+use quorate_chaos::standalone::Connection;
+use quorate_chaos::wait::until;
+use quorate_model::redis::NodeId;
+use quorate_redis::Client;
+use rustix::process::Signal;
+
+use crate::{SLOT, TAG, break_replication, promoted, up, write_many};
+
+/// Keys that had two copies for minutes were lost with a failover a moment after their move.
+///
+/// Scenario: Slots are to go to a Redis master whose replica has just lost its stream. Nothing moves until that one is in sync again.
+#[test]
+fn s19_no_keys_move_to_a_master_whose_replica_does_not_keep_up() -> Result<()> {
+    let cluster = up(&Layout::of(6))?;
+    let count = write_many(&cluster)?;
+    break_replication(&cluster.servers[4])?;
+    let to = cluster.servers[1].address();
+    let reshard = format!("redis reshard --range {SLOT} --to {to} {to}");
+    let said = cluster.control.says(&reshard)?;
+    ensure!(said.contains("does not keep up"), "{said}");
+    ensure!(cluster.servers[0].ask(&count)? == "1000");
+    cluster.servers[4].ask("CONFIG SET masterauth  masteruser ")?;
+    cluster.heals()?;
+    let said = cluster.control.says(&reshard)?;
+    ensure!(cluster.servers[1].ask(&count)? == "1000", "{said}");
+    Ok(())
+}
+
+/// Scenario: The receiver's replica loses its stream after a move was planned. The move stops after a hundred keys.
+#[test]
+fn s19_a_move_stops_when_the_receivers_replica_falls_behind() -> Result<()> {
+    let cluster = up(&Layout::of(6))?;
+    (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
+    write_many(&cluster)?;
+    let (client, runtime) = (Client::default(), tokio::runtime::Runtime::new()?);
+    let [from, to] = [0, 1].map(|nth| NodeId::new(cluster.servers[nth].id.as_str()));
+    let sights = runtime.block_on(client.look(&[cluster.servers[0].address()]));
+    break_replication(&cluster.servers[4])?;
+    let moved = runtime.block_on(async { client.mover(&from, &to, &sights).await?.slots(&[SLOT]).await });
+    let arrived = cluster.servers[1].ask(&format!("CLUSTER COUNTKEYSINSLOT {SLOT}"))?;
+    ensure!(moved.is_err() && arrived == "100", "{arrived} keys: {moved:?}");
+    Ok(())
+}
+
+/// Scenario: A client of the router waits for a stream while its slot moves. It gets the next entry from the new master.
+#[test]
+fn s52_a_reader_of_a_stream_follows_its_slot() -> Result<()> {
+    let cluster = up(&Layout::of(6))?;
+    cluster.ask(&format!("XGROUP CREATE {TAG}s g $ MKSTREAM"))?;
+    let mut reader = Connection::open(&cluster.control.router)?;
+    reader.send(&[&format!("XREADGROUP GROUP g c BLOCK 0 STREAMS {TAG}s >")])?;
+    until("a blocked client", || {
+        Ok(cluster.servers[0].info("blocked_clients")? == "1")
+    })?;
+    let to = cluster.servers[1].address();
+    cluster
+        .control
+        .says(&format!("redis reshard --range {SLOT} --to {to} {to}"))?;
+    cluster.servers[1].ask(&format!("XADD {TAG}s 1-1 f v"))?;
+    let said = reader.reply()?;
+    ensure!(said.ends_with("1-1 f v"), "{said}");
+    Ok(())
+}
+
+/// The receiver freezes amid a slot, and wakes up as soon as its replica leads.
+fn loses_nothing_to_a_frozen_receiver(layout: &Layout) -> Result<()> {
+    const KEYS: usize = 30_000;
+    let cluster = up(layout)?;
+    let fill = format!("for\tn=1,{KEYS}\tdo\tredis.call('SET',KEYS[1]..n,n)\tend\treturn\t1");
+    cluster.servers[0].ask(&format!("EVAL {fill} 1 {TAG}"))?;
+    Cluster::replicated(&cluster.servers[0])?;
+    let count = |nth: usize| -> Result<usize> {
+        Ok(cluster.servers[nth]
+            .ask(&format!("CLUSTER COUNTKEYSINSLOT {SLOT}"))?
+            .parse()?)
+    };
+    let (before, to) = (count(0)?, cluster.servers[1].address());
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            cluster
+                .control
+                .says(&format!("redis reshard --range {SLOT} --to {to} {to}"))
+        });
+        until("the first keys", || Ok(count(1)? > 0))?;
+        cluster.servers[1].signal(Signal::STOP)?;
+        let replaced = promoted(&cluster.servers[4]);
+        // Its parent may have killed it.
+        let _ = cluster.servers[1].signal(Signal::CONT);
+        replaced
+    })?;
+    until("the slot in one place", || {
+        cluster
+            .control
+            .says(&format!("redis fix {}", cluster.servers[2].address()))?;
+        Ok(count(0)? == 0 || count(4)? == 0)
+    })?;
+    let after = count(0)? + count(4)?;
+    ensure!(after == before, "{after} of {before} keys");
+    Ok(())
+}
+
+/// Scenario: A Redis master freezes while keys move to it, and wakes up replaced. Their sender has given up before, and no key is lost.
+#[test]
+fn s20_a_frozen_receiver_confirms_no_keys_after_its_replacement() -> Result<()> {
+    loses_nothing_to_a_frozen_receiver(&Layout {
+        node_timeout_ms: 5000,
+        ..Layout::of(6)
+    })
+}
+
+/// Scenario: The same under a parent, which replaces it much sooner, and therefore kills it first.
+#[test]
+fn s20_a_frozen_receiver_is_killed_before_it_is_replaced() -> Result<()> {
+    loses_nothing_to_a_frozen_receiver(&Layout {
+        parents: true,
+        ..Layout::of(6)
+    })
+}
