@@ -130,3 +130,20 @@ fn a_stale_replica_is_barred_until_it_is_in_sync_and_that_of_an_empty_shard_is_n
     scene.view(4, |view| view.replication.barred = true);
     assert_eq!(steps(&scene), ["00000004 may be elected again"]);
 }
+
+#[test]
+fn a_replica_that_lacks_writes_does_not_take_over_while_another_one_is_silent() {
+    for (lacks, other, takes_over) in [
+        (787, Sight::Silent, false),
+        (0, Sight::Silent, true),
+        (787, Sight::Refuses, true),
+    ] {
+        let mut scene = Scene::whole();
+        scene.others_say(5, |line| line.role = Role::Replica { of: id(1) });
+        scene.dies(1);
+        scene.sights.insert(address(5), other);
+        scene.view(4, |view| view.replication.behind_bytes = Some(lacks));
+        let is_takeover = |step: &String| step.contains("takes over");
+        assert_eq!(steps(&scene).iter().any(is_takeover), takes_over, "{lacks}");
+    }
+}
