@@ -75,7 +75,7 @@ pub(super) fn cluster(machine: &Machine, plan: &Plan, now: Moment, group: &Group
             until_unix_ms: pause.until.map(|until| until.0),
         }),
         held_back: plan.held_back.iter().map(|held| held_back(held, now, group)).collect(),
-        alarms: service(plan.blocked.as_ref(), group, state.paused.is_some())
+        alarms: service(plan.blocked.as_ref(), group, state)
             .chain(alarms(machine, now))
             .chain(cut_off)
             .collect(),
@@ -271,9 +271,11 @@ pub(super) fn twice(peer: &str) -> String {
 }
 
 /// Whether writes and failovers are possible, where they are not.
-fn service(blocked: Option<&Blocked>, group: &Group, paused: bool) -> impl Iterator<Item = String> {
+fn service(blocked: Option<&Blocked>, group: &Group, state: &State) -> impl Iterator<Item = String> {
+    let paused = state.paused.is_some();
     let powerless = group.powerless().map(|why| {
-        let meanwhile = if blocked.is_none() {
+        // A change of primary is called blocked only after some seconds.
+        let meanwhile = if blocked.is_none() && state.phase == Phase::Open {
             "; writes go on meanwhile"
         } else {
             ""
