@@ -14,8 +14,6 @@ use super::Site;
 use crate::mariadb::machine::Event;
 use crate::mariadb::rebuild::reclaimable;
 
-/// First measurement after a start, when crash recovery is over as a rule.
-const FIRST_AFTER: Duration = Duration::from_secs(5);
 /// Between two measurements while nothing has changed.
 const EVERY: Duration = Duration::from_secs(300);
 /// Between two looks for a change.
@@ -35,7 +33,6 @@ struct Measured {
 
 /// Tells the sizes after each measurement.
 pub(super) async fn work(site: Arc<Site>) {
-    sleep(FIRST_AFTER).await;
     let mut last = None;
     loop {
         let (datadir, home) = (site.launch.layout.datadir(), site.launch.layout.home().to_owned());
