@@ -82,6 +82,8 @@ fn lose_stale_shard(layout: &Layout) -> Result<(Cluster, String)> {
     break_replication(&cluster.servers[3])?;
     let count = write_many(&cluster)?;
     cluster.finds("replica.cut")?;
+    // That is said after three seconds without a stream, just when it begins to count as stale.
+    stays("a master", WATCHED, || cluster.servers[0].leads())?;
     cluster.servers[0].kill()?;
     Ok((cluster, count))
 }

@@ -96,7 +96,11 @@ async fn keeps_a_definition() -> bool {
         .until("m1", "has a row more", more_than(received.clone()))
         .await;
     writers.spawn(async move { other.query_drop("CREATE TABLE app.later (id INT PRIMARY KEY)").await });
-    let both = supervisor.until("m1", "has a table more", more_than(one)).await;
+    // If both groups were logged before the first was seen, nothing more ever is.
+    let both = supervisor.until("m1", "has a table more", more_than(one));
+    let Ok(both) = tokio::time::timeout(Duration::from_secs(5), both).await else {
+        return false;
+    };
     comes_back(&cluster, received.clone()).await;
     let kept = facts(&supervisor.last("m1").unwrap()).unwrap().binlog_pos;
     assert!(kept.covers(&both) || kept == received, "{kept} of {both}");
