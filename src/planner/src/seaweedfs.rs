@@ -114,8 +114,8 @@ fn missing<'a>(topology: &'a Topology, lacking: &[(usize, VolumeId)], free: &mut
         }
     }
     let problem = match fewest {
-        1 => format!("{} volumes lack copies, some have a single one", lacking.len()),
-        fewest => format!("{} volumes lack copies; each has {fewest} at least", lacking.len()),
+        1 => format!("{} too few copies, down to a single one", volumes_have(lacking.len())),
+        fewest => format!("{} too few copies, but {fewest} at least", volumes_have(lacking.len())),
     };
     let remedy = stuck.first().map_or_else(String::new, |(id, placement)| {
         format!(
@@ -192,8 +192,8 @@ fn too_many(topology: &Topology, surplus: &[VolumeId], compared: &Compared) -> O
         code: "volumes.surplus",
         severity: Severity::Warning,
         problem: format!(
-            "{} volumes have more copies than they should and take no writes",
-            surplus.len()
+            "{} too many copies, which stops writes there",
+            volumes_have(surplus.len())
         ),
         remedy: String::new(),
         steps,
@@ -226,4 +226,12 @@ fn put_aside(topology: &Topology, id: VolumeId, compared: &Compared) -> Option<S
         any_of: candidates.into_iter().map(|(_, address)| address.clone()).collect(),
         valued: compared.valued(id).into_iter().cloned().collect(),
     })
+}
+
+/// How a finding about so many volumes begins.
+fn volumes_have(count: usize) -> String {
+    match count {
+        1 => "1 volume has".to_owned(),
+        _ => format!("{count} volumes have"),
+    }
 }

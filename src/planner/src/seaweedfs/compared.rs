@@ -14,6 +14,7 @@ use quorate_model::seaweedfs::{Step, Topology, Trouble, Volume, VolumeId, Volume
 use quorate_model::{Moment, Severity};
 
 use super::irregular::Irregular;
+use super::volumes_have;
 
 /// For so long servers remember where copies were.
 const REMEMBERED: Duration = Duration::from_secs(610);
@@ -198,8 +199,8 @@ pub fn differ(unlike: Vec<(Step, usize)>) -> Option<Trouble> {
         code: "volumes.differ",
         severity: Severity::Critical,
         problem: format!(
-            "{} volumes have copies that lack objects, {objects} altogether: a server came back with an old copy, or some were written while copies moved",
-            unlike.len()
+            "{} copies that lack objects, {objects} altogether: a server came back with an old copy, or some were written while copies moved",
+            volumes_have(unlike.len())
         ),
         remedy: String::new(),
         steps: unlike.into_iter().map(|(step, _)| step).collect(),

@@ -6,6 +6,7 @@
 use quorate_model::Severity;
 use quorate_model::seaweedfs::{Damage, Step, Topology, Trouble, VolumeId};
 
+use super::volumes_have;
 use super::{Compared, Slots, copy, source};
 
 pub(super) fn has_sound_copy(topology: &Topology, id: VolumeId) -> bool {
@@ -41,8 +42,8 @@ pub(super) fn torn<'a>(
         code: "volumes.torn",
         severity: Severity::Warning,
         problem: format!(
-            "{} volumes have a copy whose files are broken or gone, after a crash or on a bad disk, for example {example} at {}",
-            volumes.len(),
+            "{} a copy whose files are broken or gone, after a crash or on a bad disk, for example {example} at {}",
+            volumes_have(volumes.len()),
             torn_copies(topology, example).join(", ")
         ),
         remedy,

@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use quorate_model::Severity;
 use quorate_model::seaweedfs::{Place, Step, Topology, Trouble, VolumeId};
 
+use super::volumes_have;
+
 /// What is wrong with a volume, other than the number of its copies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Irregular {
@@ -47,25 +49,25 @@ impl Irregular {
             Self::Duplicate => (
                 "volumes.duplicate",
                 Severity::Critical,
-                "have the number of another bucket's volume",
+                "the number of another bucket's volume",
                 "nothing is copied or put aside for them. Copy the objects of one of the buckets elsewhere, then `volume.unmount` its copies in `weed shell`",
             ),
             Self::Encoded => (
                 "volumes.encoded",
                 Severity::Warning,
-                "have both copies and erasure-coded shards",
+                "both copies and erasure-coded shards",
                 "nothing is copied or put aside for them. If that lasts, repeat `ec.encode` or `ec.decode` in `weed shell`",
             ),
             Self::Unsettled => (
                 "volumes.unsettled",
                 Severity::Warning,
-                "have copies that disagree on their replication",
+                "copies that disagree on their replication",
                 "the higher one has no place: start servers that are down, or set the right one with `volume.configure.replication` in `weed shell`",
             ),
             Self::Misplaced => (
                 "volumes.misplaced",
                 Severity::Warning,
-                "have copies in one rack or data centre that shall be apart",
+                "copies in one rack or data centre that shall be apart",
                 "see to room in another one, and to the servers' `-rack`; `volume.move` in `weed shell` moves a copy",
             ),
         };
@@ -80,8 +82,8 @@ impl Irregular {
             code,
             severity,
             problem: format!(
-                "{} volumes {what}, for example {example} at {}",
-                volumes.len(),
+                "{} {what}, for example {example} at {}",
+                volumes_have(volumes.len()),
                 topology.holders(example).join(", ")
             ),
             remedy: if steps.len() < volumes.len() { remedy } else { "" }.to_owned(),

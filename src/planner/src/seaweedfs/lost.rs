@@ -6,6 +6,8 @@ use std::time::Duration;
 use quorate_model::seaweedfs::{Topology, Trouble, VolumeId, label};
 use quorate_model::{Moment, Severity};
 
+use super::volumes_have;
+
 /// For how long a lost volume is told of.
 const TOLD: Duration = Duration::from_hours(24);
 /// Of the volumes those that are named.
@@ -78,8 +80,8 @@ impl Memory {
             code: "volumes.lost",
             severity: Severity::Critical,
             problem: format!(
-                "{} volumes have no copy left, for example {}: objects in {} cannot be read",
-                lost.len(),
+                "{} no copy left, for example {}: objects in {} cannot be read",
+                volumes_have(lost.len()),
                 ids.join(", "),
                 named(buckets)
             ),

@@ -11,6 +11,7 @@ use quorate_model::seaweedfs::{
 };
 
 use super::irregular::Irregular;
+use super::volumes_have;
 
 /// What new data of each bucket with a policy shall get now.
 #[must_use]
@@ -117,8 +118,8 @@ pub(super) fn examine(topology: &Topology, policies: &Policies) -> Vec<Trouble> 
             code: "volumes.below_policy",
             severity: Severity::Warning,
             problem: format!(
-                "{} volumes have fewer copies than their buckets shall have",
-                lacking.len()
+                "{} fewer copies than the policy wants",
+                volumes_have(lacking.len())
             ),
             remedy: if steps.len() < lacking.len() {
                 "for some there is no server with room in the right place: add one, free space where a disk is nearly full, or raise `-max`".to_owned()
