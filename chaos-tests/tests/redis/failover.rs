@@ -371,10 +371,24 @@ fn vouched(world: &World) -> Result<()> {
 
 /// Scenario: A client waits at a Redis queue whose master dies.
 fn queue(world: &World) -> Result<()> {
+    let master = world.master("queue")?;
+    let mut successor = Wire::open(&world.replicas(&master)?[0].address)?;
+    successor.must("MONITOR", &Value::Okay)?;
     let mut waiting = Wire::open(&world.router()?)?;
     waiting.send(&[words("BLPOP queue 60")])?;
     sleep(MEANWHILE);
-    world.kill(&world.master("queue")?)?;
+    world.kill(&master)?;
+    // The time-out began anew, and clients gave up on their sockets before it ended.
+    let mut seen = String::new();
+    world.until("BLPOP at the successor", || {
+        seen = std::iter::repeat_with(|| successor.next().map(|line| format!("{line:?}")))
+            .take(200)
+            .find(|line| line.as_ref().map_or(true, |line| line.contains("BLPOP")))
+            .transpose()?
+            .unwrap_or_default();
+        Ok(!seen.is_empty())
+    })?;
+    ensure!(!seen.contains(r#"\"60\""#), "{seen}");
     world.whole()?;
     Wire::open(&world.router()?)?.must("RPUSH queue job", &Value::Int(1))?;
     let expected = Value::Array(vec![text("queue"), text("job")]);

@@ -11,6 +11,7 @@
 
 mod absent;
 mod access;
+mod blocking;
 mod carrier;
 mod cluster;
 mod commands;

@@ -8,6 +8,7 @@ use tokio::io::Interest;
 use tokio::time::{sleep, timeout};
 
 use super::{Manner, Session};
+use crate::redis::blocking::Timeout;
 use crate::redis::dial::{Alone, Lost, SILENCE_MAX};
 use crate::redis::map::Node;
 use crate::redis::replies::Vouched;
@@ -79,11 +80,12 @@ impl Session {
         Ok((alone, reply))
     }
 
-    /// A command that may wait for other clients. If its master is replaced meanwhile, it waits at the new one.
+    /// A command that may wait for other clients. If its master is replaced meanwhile, it waits at the new one for the rest of its time.
     pub(super) async fn block(&mut self, request: &Request) -> Result<Bytes, ()> {
         let slot = self.first_key(request).map(slot);
         let place = slot.map_or_else(|| self.anybody(), Place::Slot);
-        let mut refused_until = None;
+        let (began, limit) = (self.hub.clock.now(), Timeout::of(request));
+        let (mut bytes, mut refused_until) = (request.bytes.clone(), None);
         loop {
             let node = self.hub.node(&place);
             let waiting = async {
@@ -92,7 +94,7 @@ impl Session {
                 };
                 let mut alone =
                     Alone::open(self.hub.cluster.tls().as_ref(), &node, &self.hub.login, SILENCE_MAX).await?;
-                self.ask_master(&mut alone, &request.bytes, Duration::MAX).await
+                self.ask_master(&mut alone, &bytes, Duration::MAX).await
             };
             let reply = tokio::select! {
                 reply = waiting => reply,
@@ -121,6 +123,15 @@ impl Session {
             }
             self.hub.cluster.look_again().await;
             sleep(RETRY).await;
+            if let Some(limit) = limit {
+                let now = self.hub.clock.now();
+                if now >= self.until(began.after(limit.length)) {
+                    return Ok(error(
+                        "CLUSTERDOWN no master serves this key; `quorate status` says more",
+                    ));
+                }
+                bytes = limit.rest(request, now.since(began));
+            }
         }
     }
 

@@ -1,0 +1,112 @@
+//! The time-out of a command that waits for other clients. It runs on while the command follows its key to another master.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::commands::lowered;
+use super::wire::compose::command;
+use super::wire::request::Request;
+
+/// The shortest time-out that is sent. Zero means for ever, and Redis 7.0 rounds down.
+const LEFT_MIN: Duration = Duration::from_millis(10);
+
+/// How long a request waits at most, and which of its words says so.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Timeout {
+    at: usize,
+    in_ms: bool,
+    pub(crate) length: Duration,
+}
+
+impl Timeout {
+    /// None if the request waits for ever, is malformed, or is a module's.
+    pub(crate) fn of(request: &Request) -> Option<Self> {
+        let (at, in_ms) = lowered(request.name(), |name| match name {
+            b"blpop" | b"brpop" | b"brpoplpush" | b"blmove" | b"bzpopmin" | b"bzpopmax" => {
+                Some((request.len().checked_sub(1)?, false))
+            }
+            b"blmpop" | b"bzmpop" => Some((1, false)),
+            b"xread" | b"xreadgroup" => Some((block_option(request)?, true)),
+            _ => None,
+        })?;
+        let number: f64 = std::str::from_utf8(request.get(at)?).ok()?.parse().ok()?;
+        let length = Duration::try_from_secs_f64(if in_ms { number / 1000.0 } else { number }).ok()?;
+        (!length.is_zero()).then_some(Self { at, in_ms, length })
+    }
+
+    /// The request with what is left of its time-out after it has waited so long.
+    pub(crate) fn rest(self, request: &Request, waited: Duration) -> Bytes {
+        let left = self.length.saturating_sub(waited).max(LEFT_MIN);
+        let left = if self.in_ms {
+            left.as_millis().to_string()
+        } else {
+            format!("{:.3}", left.as_secs_f64())
+        };
+        let words = request.from(0).enumerate();
+        let words: Vec<&[u8]> = words
+            .map(|(at, word)| if at == self.at { left.as_bytes() } else { word })
+            .collect();
+        command(&words)
+    }
+}
+
+/// Where the value of `BLOCK` stands. A group, a consumer or a stream may have that name too.
+fn block_option(request: &Request) -> Option<usize> {
+    let (mut at, mut found) = (1, None);
+    while at < request.len() && !request.says(at, "streams") {
+        if request.says(at, "block") {
+            found = Some(at + 1);
+        }
+        at += match () {
+            () if request.says(at, "group") => 3,
+            () if request.says(at, "noack") => 1,
+            () => 2,
+        };
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn request(text: &str) -> Request {
+        Request::of(&text.split(' ').map(str::as_bytes).collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn a_command_that_is_sent_again_waits_only_for_the_rest() {
+        for (first, again) in [
+            ("BLPOP a b 6", "BLPOP a b 2.000"),
+            ("blmove a b LEFT RIGHT 4.5", "blmove a b LEFT RIGHT 0.500"),
+            ("BZMPOP 1 1 a MIN", "BZMPOP 0.010 1 a MIN"),
+            (
+                "XREAD COUNT 1 BLOCK 5000 STREAMS block 0",
+                "XREAD COUNT 1 BLOCK 1000 STREAMS block 0",
+            ),
+            (
+                "XREADGROUP GROUP block 9 NOACK BLOCK 100 STREAMS s >",
+                "XREADGROUP GROUP block 9 NOACK BLOCK 10 STREAMS s >",
+            ),
+        ] {
+            let first = request(first);
+            let rest = Timeout::of(&first).unwrap().rest(&first, Duration::from_secs(4));
+            assert_eq!(rest, request(again).bytes);
+        }
+    }
+
+    #[test]
+    fn what_has_no_time_out_is_left_as_it_is() {
+        for text in [
+            "BLPOP a 0",
+            "BLPOP a -1",
+            "BLPOP a nan",
+            "BLPOP a inf",
+            "BLPOP",
+            "XREAD STREAMS block 5",
+        ] {
+            assert_eq!(Timeout::of(&request(text)), None, "{text}");
+        }
+    }
+}
