@@ -162,6 +162,22 @@ pub(crate) fn go_on_alone(lab: &Lab) -> String {
     said
 }
 
+/// Scenario: The disks of the primary and of one replica are full. The alarm's command lets the other replica go on alone.
+#[test]
+fn the_advice_gets_past_a_primary_that_lives_on_a_full_disk() {
+    let alone = Alone::up_on_own_disks();
+    let lab = &alone.lab;
+    let before = lab.wait_healthy(RECOVERY).unwrap();
+    let (primary, [full, sound]) = (before.primary.unwrap(), [&before.ack_set[0], &before.ack_set[1]]);
+    fill(&home(lab, full)).unwrap();
+    let left = |status: &ClusterStatus| !status.ack_set.contains(full);
+    lab.wait("the full replica to leave the ack set", RECOVERY, left)
+        .unwrap();
+    fill(&home(lab, &primary)).unwrap();
+    go_on_alone(lab);
+    assert_eq!(lab.status().unwrap().primary.as_ref(), Some(sound));
+}
+
 /// The alarm gave no advice, or named the sound node and was refused.
 ///
 /// Scenario: A primary dies with a full disk, and so is that of one replica. The alarm's command lets the other one go on alone.

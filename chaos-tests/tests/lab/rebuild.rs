@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable as _;
 use quorate_chaos::checkers::{lost_writes, stored_ids};
-use quorate_chaos::lab::{ClusterStatus, NodeStatus};
+use quorate_chaos::lab::{ClusterStatus, Lab, NodeStatus};
 use quorate_chaos::nemesis;
 use quorate_chaos::workloads::SetWorkload;
 
@@ -361,6 +361,47 @@ async fn a_primary_whose_replicas_are_both_damaged_stays_and_goes_on_once_an_ope
     let now = lab.status().unwrap();
     assert_eq!((now.epoch, &now.primary), (before.epoch, &before.primary));
     survives(&alone, workload, &before).await;
+}
+
+/// One replica is out of the ack set by `first`, and then `second` befalls the primary. Of the two faults one is a server that hangs
+/// beside its agent, and the other a machine that hangs. That server must come back, to acknowledge the last replica's writes.
+async fn a_hung_server_is_restarted(
+    first: fn(&Lab, &str) -> anyhow::Result<()>,
+    second: fn(&Lab, &str) -> anyhow::Result<()>,
+) {
+    let (alone, before, workload) = under_load().await;
+    let lab = &alone.lab;
+    let (primary, [other, last]) = (
+        before.primary.as_ref().unwrap(),
+        [&before.ack_set[0], &before.ack_set[1]],
+    );
+    first(lab, other).unwrap();
+    lab.wait("one to acknowledge", RECOVERY, |status| {
+        status.ack_set == [last.clone()]
+    })
+    .unwrap();
+    second(lab, primary).unwrap();
+    let is_protected = |status: &ClusterStatus| {
+        status.phase == "open" && status.primary.as_ref() == Some(last) && status.ack_set.len() == 1
+    };
+    let now = lab.wait("the last replica to lead", RECOVERY, is_protected).unwrap();
+    workload.wait_for(50, RECOVERY).await.unwrap();
+    let frozen = if now.ack_set[0] == *other { primary } else { other };
+    nemesis::thaw(lab, frozen).unwrap();
+    let after = lab.wait_healthy(2 * RECOVERY).unwrap();
+    survives(&alone, workload, &after).await;
+}
+
+/// Scenario: One machine hangs, and then the primary's server. The last replica takes over, and that server comes back to acknowledge.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_primary_whose_server_hangs_is_replaced_by_the_last_replica() {
+    a_hung_server_is_restarted(nemesis::freeze, nemesis::freeze_server).await;
+}
+
+/// Scenario: A replica's server hangs, and then the primary's machine. The other replica takes over, and that server comes back to acknowledge.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_whose_server_hangs_is_restarted_when_the_primary_is_lost() {
+    a_hung_server_is_restarted(nemesis::freeze_server, nemesis::freeze).await;
 }
 
 /// The last one has everything and nobody to acknowledge what it writes. It waited for ever, whatever an operator said.

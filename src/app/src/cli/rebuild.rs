@@ -37,7 +37,7 @@ pub(super) struct RebuildOptions {
     /// Let the primary go on without a replica that acknowledges until the node is back, if there is no other
     #[arg(long, conflicts_with = "cancel")]
     unprotected: bool,
-    /// The node is lost for good while nobody leads: let the others go on without the acknowledged writes that only it had
+    /// The node is lost for good while nobody leads: let the others go on without the acknowledged writes that only it had. Includes `--unprotected`
     #[arg(long, conflicts_with_all = ["cancel", "from"])]
     accept_loss: bool,
     /// Why; kept in the audit trail

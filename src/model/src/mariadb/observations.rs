@@ -6,8 +6,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    AgentReport, Ailment, ClusterId, DiskSpace, Epoch, GtidSet, LOCAL_DOMAIN, Moment, NodeId, Progress, RouterId,
-    RouterReport, SHUT_DOWN, ServerState, SupervisorId,
+    AgentReport, Ailment, ClusterId, DiskSpace, Epoch, GtidSet, LOCAL_DOMAIN, Moment, NodeId, Phase, Progress,
+    RouterId, RouterReport, SHUT_DOWN, ServerState, SupervisorId,
 };
 
 /// A value and when it arrived here.
@@ -87,7 +87,7 @@ pub struct Observations {
     /// When this leader first saw the present epoch and phase.
     pub phase_since: Moment,
     /// When this supervisor first saw the present epoch and phase, whether it led or not. For people: a new leader gives everybody time
-    /// from [`Self::phase_since`], and what lasts has lasted longer.
+    /// from [`Self::phase_since`], and what lasts has lasted longer. Epochs that fail to open count as one phase.
     #[serde(default)]
     pub phase_seen: Moment,
     /// Silence-caused failovers that this leader began in the last ten minutes.
@@ -151,6 +151,18 @@ const STREAM_QUIET_AFTER: Duration = Duration::from_millis(500);
 const SOON_REPLACED: Duration = Duration::from_secs(600);
 
 impl Observations {
+    /// Notes that epoch or phase have changed from `before` to `after`.
+    pub const fn phase_changed(&mut self, before: Phase, after: Phase, now: Moment) {
+        self.phase_since = now;
+        let is_same_outage = matches!(
+            (before, after),
+            (Phase::Revoking | Phase::Elected, Phase::Revoking | Phase::Elected)
+        );
+        if !is_same_outage {
+            self.phase_seen = now;
+        }
+    }
+
     /// Nothing seen yet.
     #[must_use]
     pub const fn new(observer: SupervisorId, now: Moment) -> Self {

@@ -105,7 +105,12 @@ pub(crate) fn able(view: &View<'_>) -> Forecast {
 /// follow whoever takes over.
 pub(crate) fn dead_end(view: &View<'_>) -> Option<String> {
     let elected = view.state.phase == Phase::Elected;
-    match successor(view, elected) {
+    let found = if returns_as_replica(view) {
+        best(view, false)
+    } else {
+        successor(view, elected)
+    };
+    match found {
         Err(why) => Some(why),
         Ok((node, facts)) if !elected && facts.strayed.is_some() && !is_away(view) => Some(format!(
             "only {node} is left, whose data differ: the primary has some seconds to come back"
@@ -118,6 +123,16 @@ pub(crate) fn dead_end(view: &View<'_>) -> Option<String> {
         }
         Ok(_) => None,
     }
+}
+
+/// Whether a server has hung for long while its agent runs. The next epoch has it killed and started again, and then it can acknowledge.
+/// A stall that may pass is waited for: recovery can take longer.
+fn returns_as_replica(view: &View<'_>) -> bool {
+    let hangs_for_long = |node: &NodeId| {
+        let is_sound_otherwise = view.fresh(node).is_some() && view.bad_disk(node).is_none();
+        is_sound_otherwise && view.answer_age(node) > Some(COMES_BACK_WITHIN)
+    };
+    view.state.phase == Phase::Open && view.spec.nodes.keys().any(hangs_for_long)
 }
 
 /// Whether the primary's machine is gone for longer than a moment.
@@ -133,14 +148,22 @@ pub(crate) fn alternatives<'a>(view: &View<'a>) -> Vec<(&'a NodeId, &'a ServerFa
     fit
 }
 
+/// The nodes that may take part in the next epoch.
+fn participants<'a>(view: &View<'a>, present_too: bool) -> impl Iterator<Item = &'a NodeId> {
+    view.others()
+        .chain(view.state.primary.iter().filter(move |_| present_too))
+}
+
+/// Who would lead the next epoch, whether or not anybody could acknowledge.
+fn best<'a>(view: &View<'a>, present_too: bool) -> Result<(&'a NodeId, &'a ServerFacts), String> {
+    let full = |node: &NodeId| Some(format!("{node}: {}", view.bad_disk(node)?));
+    let first = successors(view, present_too)?.first().copied();
+    first.ok_or_else(|| nobody(participants(view, present_too).find_map(full)))
+}
+
 fn successor<'a>(view: &View<'a>, present_too: bool) -> Result<(&'a NodeId, &'a ServerFacts), String> {
-    let fit = successors(view, present_too)?;
-    let nodes = || view.others().chain(view.state.primary.iter().filter(|_| present_too));
-    let best = fit
-        .first()
-        .copied()
-        .ok_or_else(|| nobody(nodes().find_map(|node| Some(format!("{node}: {}", view.bad_disk(node)?)))))?;
-    let witness = nodes().any(|node| node != best.0 && there(view, node).is_some());
+    let best = best(view, present_too)?;
+    let witness = participants(view, present_too).any(|node| node != best.0 && there(view, node).is_some());
     if !witness && !view.degrades() {
         return Err(format!(
             "{} could lead, but nobody could acknowledge its writes until another node is back, the old primary or a replica",
@@ -162,10 +185,7 @@ fn successors<'a>(view: &View<'a>, present_too: bool) -> Result<Vec<(&'a NodeId,
     for member in view.state.ack_set.keys() {
         floors.push(living(view, member).map(|facts| &facts.received)?);
     }
-    let present = || view.state.primary.iter().filter(|_| present_too);
-    let mut fit: Vec<(&NodeId, &ServerFacts)> = view
-        .others()
-        .chain(present())
+    let mut fit: Vec<(&NodeId, &ServerFacts)> = participants(view, present_too)
         .filter(|node| view.spec.nodes.get(*node).is_some_and(|spec| spec.priority > 0))
         .filter_map(|node| Some((node, there(view, node)?)))
         .filter(|(_, facts)| floors.iter().all(|floor| facts.received.covers(floor)))
@@ -245,7 +265,12 @@ pub(crate) fn last_one<'a>(view: &View<'a>) -> Result<&'a NodeId, String> {
             let mut holders = view.spec.nodes.keys().filter(holds);
             holders.find(|node| grounds.holding.iter().any(|ground| reaches(node, ground)))
         }
-        Phase::Elected => view.state.primary.as_ref(),
+        Phase::Elected => match &view.state.primary {
+            Some(elected) if view.fresh(elected).is_none() => {
+                return Err(format!("{elected} is elected for epoch {}, and silent", view.epoch()));
+            }
+            elected => elected.as_ref(),
+        },
         // Also one whose data differ: it is among them only as the last resort.
         Phase::Open => successors(view, false)
             .unwrap_or_default()

@@ -24,14 +24,11 @@ pub(crate) fn promote(view: &View<'_>, draft: &mut Draft) {
         ack_set: ackset::wanted(view),
         required: view.state.required.clone(),
     };
-    draft.order(
-        primary,
-        task,
-        format!(
-            "elected for epoch {}: applies what it received, arms, writes the epoch row",
-            view.epoch()
-        ),
-    );
+    let does = match view.fresh(primary) {
+        Some(_) => "applies what it received, arms, writes the epoch row",
+        None => "it is silent, and gets this order when it is back",
+    };
+    draft.order(primary, task, format!("elected for epoch {}: {does}", view.epoch()));
 }
 
 /// Opens the epoch once its first transaction is acknowledged and no reader of the old primary is left.

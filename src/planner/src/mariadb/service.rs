@@ -27,7 +27,10 @@ pub(crate) fn blocked(view: &View<'_>) -> Option<Blocked> {
         Phase::Revoking | Phase::Elected => (view.phase_age() > CHANGING_MAX).then(|| {
             // This supervisor may have started later.
             let span = ms(view.phase_age());
-            let why = format!("epoch {} has had no open primary for at least {span}", view.epoch());
+            let why = format!(
+                "there has been no open primary for at least {span}, now in epoch {}",
+                view.epoch()
+            );
             Blocked {
                 remedy: unacknowledged(view),
                 ..passing(&why)
@@ -46,7 +49,7 @@ fn unacknowledged(view: &View<'_>) -> Option<String> {
     if view.bad_disk(leader).is_some() {
         return Some(format!("{leader} has everything: {}", room_and_more(view, leader)));
     }
-    let runs = |node: &NodeId| view.fresh(node).and_then(facts).is_some() && view.bad_disk(node).is_none();
+    let runs = |node: &NodeId| runs(view, node);
     let can_follow = |node: &NodeId| cannot_attach(view, node).is_none() && cut(view, node, leader).is_none();
     let helps = |node: &&NodeId| *node != leader && runs(node) && can_follow(node);
     if view.degrades() || view.spec.nodes.keys().any(|node| helps(&node)) {
@@ -78,9 +81,10 @@ fn unacknowledged(view: &View<'_>) -> Option<String> {
         None => format!("mend what keeps {node} from replicating, or "),
     });
     Some(format!(
-        "{leader} has everything and could lead: {room}{mend}get the server of another node running and reachable{}{}",
+        "{leader} has everything and could lead: {room}{mend}get the server of another node running and reachable{}{}{}",
+        or_kill(view),
         or_cancel(view),
-        alone(lasts, leader, first)
+        alone(view, lasts, leader, first)
     ))
 }
 
@@ -103,11 +107,16 @@ fn or_cancel(view: &View<'_>) -> String {
 }
 
 /// How `leader` goes on without anybody, once the others have been missed for long enough.
-fn alone(missed: Duration, leader: &NodeId, first: &NodeId) -> String {
+fn alone(view: &View<'_>, missed: Duration, leader: &NodeId, first: &NodeId) -> String {
     if missed < ALONE_AFTER {
         return String::new();
     }
-    format!(". If none comes back, `quorate rebuild {first} --unprotected` lets {leader} go on alone")
+    let resume = if view.state.paused.is_some() {
+        "after `quorate resume` "
+    } else {
+        ""
+    };
+    format!(". If none comes back, {resume}`quorate rebuild {first} --unprotected` lets {leader} go on alone")
 }
 
 /// The supervisors end it by themselves.
@@ -191,12 +200,8 @@ fn open(view: &View<'_>) -> Option<Blocked> {
     }
     // Then the replicas only look as if they were missing.
     if let Some(why) = view.stuck(primary) {
-        let mend = match view.bad_disk(primary) {
-            Some(_) => room_and_more(view, primary),
-            None => format!("see the server and the disk of {primary}"),
-        };
         return Some(Blocked {
-            remedy: Some(format!("{mend}; the forecast says whether another node can take over")),
+            remedy: Some(unstick(view, primary, stuck)),
             ..passing(&format!("the primary {primary} is stuck ({why})"))
         });
     }
@@ -223,6 +228,37 @@ fn open(view: &View<'_>) -> Option<Blocked> {
         });
     }
     Some(without_replicas(view, primary, stuck))
+}
+
+/// What to do while the primary's server hangs, or its disk takes no writes.
+fn unstick(view: &View<'_>, primary: &NodeId, stuck: Duration) -> String {
+    const FORECAST: &str = "the forecast says whether another node can take over";
+    if view.bad_disk(primary).is_none() {
+        return format!("see the server and the disk of {primary}; {FORECAST}{}", or_kill(view));
+    }
+    let only_successor = last_one(view).ok().filter(|_| !view.degrades()).and_then(|leader| {
+        let rest = || view.others().filter(|node| *node != leader);
+        let first = rest().next().filter(|_| !rest().any(|node| runs(view, node)))?;
+        Some(alone(view, stuck, leader, first))
+    });
+    format!(
+        "{}; {FORECAST}{}",
+        room_and_more(view, primary),
+        only_successor.unwrap_or_default()
+    )
+}
+
+/// Whether a node's server answers, on a disk that takes writes.
+fn runs(view: &View<'_>, node: &NodeId) -> bool {
+    view.fresh(node).and_then(facts).is_some() && view.stuck(node).is_none()
+}
+
+/// Names a server that hangs, if there is one: its end is the quickest way on.
+fn or_kill(view: &View<'_>) -> String {
+    let hangs = |node: &&NodeId| view.hangs(node).is_some() && view.bad_disk(node).is_none();
+    view.spec.nodes.keys().find(hangs).map_or_else(String::new, |node| {
+        format!(". The server of {node} hangs and may be killed: its agent starts it again, and nothing is lost")
+    })
 }
 
 fn without_replicas(view: &View<'_>, primary: &NodeId, stuck: Duration) -> Blocked {
@@ -259,10 +295,11 @@ fn bring_back(view: &View<'_>, primary: &NodeId, missed: Duration) -> String {
     };
     // A rebuild needs room.
     let first = view.others().find(|node| view.bad_disk(node).is_none());
-    let alone = first.map_or_else(String::new, |first| alone(missed, primary, first));
+    let alone = first.map_or_else(String::new, |first| alone(view, missed, primary, first));
     format!(
-        "writes wait, and go on as soon as one is back: {how}{}{}{alone}",
+        "writes wait, and go on as soon as one is back: {how}{}{}{}{alone}",
         if_paused(view),
+        or_kill(view),
         or_cancel(view)
     )
 }

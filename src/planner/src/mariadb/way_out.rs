@@ -1,8 +1,8 @@
 //! What an operator can do while nobody can lead. For people; nothing is decided by it.
 
-use quorate_model::{NodeId, Rebuild, ServerFacts};
+use quorate_model::{AgentReport, GtidSet, NodeId, Phase, Rebuild, ServerFacts};
 
-use super::view::{View, facts};
+use super::view::{View, facts, revoked};
 
 const ROWS: &str = "(their rows in `quorate status` say what is missing)";
 
@@ -15,7 +15,11 @@ pub(crate) fn way_out(view: &View<'_>) -> Option<String> {
     // Neither a restart nor a rebuild gets by without room.
     let mut members = view.state.ack_set.keys();
     let Some(full) = members.find(|node| view.bad_disk(node).is_some()) else {
-        return bring_up(view);
+        let rest = bring_up(view)?;
+        return Some(match full_companion(view) {
+            Some(full) => format!("first {}; then {rest}", make_room(view, full)),
+            None => rest,
+        });
     };
     // Members that answer have all that was acknowledged: nobody else is needed for that.
     let rest = if view.state.ack_set.keys().any(|member| is_missing(view, member)) {
@@ -49,6 +53,16 @@ pub(crate) fn companion(view: &View<'_>) -> Option<String> {
     is_alone.then(|| "get the server of another node running and reachable".to_owned())
 }
 
+/// A node whose disk takes no writes, if the members of the ack set would have no other one to acknowledge theirs.
+fn full_companion<'a>(view: &View<'a>) -> Option<&'a NodeId> {
+    let will_help = |node: &&NodeId| {
+        view.state.ack_set.contains_key(*node) || (view.fresh(node).is_some() && view.bad_disk(node).is_none())
+    };
+    let is_alone = view.spec.nodes.keys().filter(will_help).count() < 2 && !view.degrades();
+    let mut nodes = view.spec.nodes.keys();
+    nodes.find(|node| is_alone && view.bad_disk(node).is_some())
+}
+
 fn is_missing(view: &View<'_>, member: &NodeId) -> bool {
     (is_lost(view, member) && consent(view, member).is_none()) || view.hangs(member).is_some()
 }
@@ -57,34 +71,46 @@ fn bring_up(view: &View<'_>) -> Option<String> {
     let waited_for = |node: &&NodeId| is_lost(view, node) && consent(view, node).is_none();
     let lost: Vec<&NodeId> = view.spec.nodes.keys().filter(waited_for).collect();
     let Some(leader) = leader(view) else {
-        return (lost.len() == view.spec.nodes.len()).then(|| format!("get the servers running and reachable {ROWS}"));
+        let all = format!("get the servers of {} running and reachable {ROWS}", names(&lost));
+        return (lost.len() == view.spec.nodes.len()).then_some(all);
     };
-    // The members of the ack set are enough. The old primary is only if it still runs: after a power cut it cannot say where its binlog ended.
+    // The members of the ack set are enough. The old primary seldom is: under load its binlog ends with commits that no replica has.
     let members = view.state.ack_set.keys();
     let members: Vec<&NodeId> = members.filter(|member| is_missing(view, member)).collect();
     let old = view.state.primary.as_ref().or(view.state.deposed.as_ref());
-    let or_old = old.filter(|old| !members.is_empty() && view.fresh(old).is_none());
     let needed = match old.filter(|old| view.state.ack_set.is_empty() && lost.contains(old)) {
         Some(old) => old.to_string(),
         None => names(if members.is_empty() { &lost } else { &members }),
     };
-    let first = format!(
-        "get the servers of {needed} running and reachable {ROWS}{}",
-        or_old.map_or_else(String::new, |old| format!(
-            ", or mend the network to {old} if that still runs"
-        ))
-    );
+    let first = format!("get the servers of {needed} running and reachable {ROWS}");
     if !members.is_empty() && members.iter().all(|member| !lost.contains(member)) {
         return Some(format!(
             "{first}. A server that hangs may be killed: its agent starts it again, and nothing is lost"
         ));
     }
-    (!lost.is_empty()).then(|| {
-        format!(
-            "{first}: acknowledged writes may be there that {leader} lacks. {}",
-            remedy(&lost)
-        )
-    })
+    (!lost.is_empty()).then(|| format!("{first}: {}. {}", at_stake(view, leader), remedy(&lost)))
+}
+
+/// What only the missing nodes may have.
+fn at_stake(view: &View<'_>, leader: &NodeId) -> String {
+    let received = |node: &NodeId| view.fresh(node).and_then(facts).map(|facts| &facts.received);
+    let required = &view.state.required;
+    let has = |wanted: &GtidSet| wanted.covers(required) && received(leader).is_some_and(|own| own.covers(wanted));
+    // An epoch that has not opened has acknowledged nothing beyond what its election required.
+    if view.state.phase == Phase::Elected && has(required) {
+        return format!("{leader} has every acknowledged write, but an election needs the word of the ack set");
+    }
+    // Recovery truncates no commit that a client was told of (decision 0008).
+    let is_back = |old: &&NodeId| {
+        let is_settled = |report: &AgentReport| view.known_directory(report) && revoked(report, view.epoch());
+        view.state.phase == Phase::Revoking && view.fresh(old).is_some_and(is_settled) && received(old).is_some_and(has)
+    };
+    match view.state.deposed.as_ref().filter(is_back) {
+        Some(old) => format!(
+            "{leader} has every write that the old primary {old} confirmed to a client, but readers may have seen later ones there"
+        ),
+        None => format!("acknowledged writes may be there that {leader} lacks"),
+    }
 }
 
 /// What to do if nothing acknowledged is missing, but those who are there cannot apply it.

@@ -138,8 +138,7 @@ impl Scene {
         let reply = self.state.apply(self.state.index + 1, &command);
         assert!(matches!(reply, Reply::Applied { .. }), "{command:?}: {reply:?}");
         if before != (self.state.epoch, self.state.phase) {
-            self.seen.phase_since = self.now;
-            self.seen.phase_seen = self.now;
+            self.seen.phase_changed(before.1, self.state.phase, self.now);
         }
     }
 

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use quorate_model::{Change, EmptyAckSet, Link, ServerState};
+use quorate_planner::rebuild_precheck;
 
-use super::scene::{Ask as _, Scene, node, revoked, set};
+use super::scene::{Ask as _, Scene, node, revoked, serving, set};
 
 fn hangs(scene: &mut Scene, millis: u64) {
     scene.again("m1", |report| {
@@ -352,6 +353,152 @@ fn the_full_disk_of_a_candidate_is_named() {
     }
     let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
     assert!(remedy.contains("make room on the disk of m2, and on m3"), "{remedy}");
+}
+
+/// There was no advice, and `--unprotected` was accepted for a copy from the dead one.
+#[test]
+fn an_elected_primary_that_is_lost_with_a_member_is_not_counted_on() {
+    let mut scene = Scene::elected();
+    scene.hear(revoked("m1", 2, "0-1-100"));
+    scene.pass(15_000);
+    scene.refresh_except(&["m2", "m3"]);
+    let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
+    for words in [
+        "get the servers of",
+        "m1 has every acknowledged write",
+        "m3 --accept-loss",
+    ] {
+        assert!(remedy.contains(words), "{words}: {remedy}");
+    }
+    let asked = rebuild_precheck(&scene.state, &scene.seen, scene.now, &node("m3"), None, true);
+    assert_eq!(asked.unwrap_err().why, "m2 is elected for epoch 2, and silent");
+}
+
+/// The member was brought back as advised, and had nobody to acknowledge its writes.
+#[test]
+fn the_advice_names_a_full_disk_that_the_missing_member_will_need() {
+    let mut scene = Scene::open();
+    scene.pass(1_200);
+    scene.refresh_except(&["m3"]);
+    scene.hear(serving("m1", 1, "0-1-100", &["m2"]));
+    assert_eq!(scene.step().ack_set(), Some(vec!["m2"]));
+    scene.pass(12_000);
+    scene.refresh_except(&["m1", "m2"]);
+    scene.streams_end(&["m3"]);
+    scene.again("m3", |report| report.probes.disk_stalled = Duration::from_secs(15));
+    let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
+    let expected = "first make room on the disk of m3, or mend it; then get the servers of m2";
+    assert!(remedy.contains(expected), "{remedy}");
+}
+
+/// Writes waited for ever, although the end of that server gave a protected primary within seconds.
+#[test]
+fn a_primary_whose_server_hangs_for_long_is_replaced_by_the_last_replica() {
+    let begins = |seconds: u64| {
+        let mut scene = Scene::open();
+        scene.pass(1_200);
+        scene.refresh_except(&["m3"]);
+        scene.hear(serving("m1", 1, "0-1-100", &["m2"]));
+        assert_eq!(scene.step().ack_set(), Some(vec!["m2"]));
+        scene.streams_end(&["m2"]);
+        scene.pass(seconds * 1000);
+        scene.refresh_except(&["m3"]);
+        hangs(&mut scene, seconds * 1000);
+        scene.again("m1", |report| {
+            if let ServerState::Running { age, .. } = &mut report.server {
+                *age = Duration::from_secs(seconds);
+            }
+        });
+        scene.plan().begins().is_some()
+    };
+    assert_eq!([begins(8), begins(11)], [false, true]);
+}
+
+/// Writes waited for ever, and there was no advice.
+#[test]
+fn a_replica_whose_server_hangs_for_long_is_restarted_when_the_primary_is_lost() {
+    let plan = |seconds: u64| {
+        let mut scene = Scene::open();
+        scene.pass(1_200);
+        scene.refresh_except(&["m3"]);
+        scene.hear(serving("m1", 1, "0-1-100", &["m2"]));
+        assert_eq!(scene.step().ack_set(), Some(vec!["m2"]));
+        scene.pass(seconds * 1000);
+        scene.refresh_except(&["m1"]);
+        scene.streams_end(&["m2", "m3"]);
+        scene.witness("m1", seconds * 1000);
+        scene.again("m3", |report| {
+            if let ServerState::Running { age, .. } = &mut report.server {
+                *age = Duration::from_secs(seconds);
+            }
+        });
+        scene.plan()
+    };
+    assert_eq!(plan(8).begins(), None);
+    let remedy = plan(8).blocked.unwrap().remedy.unwrap();
+    assert!(remedy.contains("The server of m3 hangs and may be killed"), "{remedy}");
+    assert!(plan(11).begins().is_some());
+}
+
+/// Each election began the five seconds anew: `quorate_writes_blocked` was 0 through sixteen seconds without a write.
+#[test]
+fn an_election_does_not_restart_the_time_of_an_outage() {
+    let mut scene = Scene::failed_over();
+    scene.pass(3_000);
+    scene.hear(revoked("m2", 2, "0-1-100"));
+    scene.hear(revoked("m3", 2, "0-1-100"));
+    scene.step();
+    assert_eq!(scene.state.phase, quorate_model::Phase::Elected);
+    scene.pass(3_000);
+    scene.refresh();
+    assert!(
+        scene
+            .plan()
+            .blocked
+            .unwrap()
+            .why
+            .contains("no open primary for at least 6")
+    );
+}
+
+/// The advice was to bring the old primary back, which ended nothing; then it spoke of acknowledged writes that both nodes had.
+#[test]
+fn an_old_primary_with_an_unshared_tail_is_no_way_out_but_tells_what_is_at_stake() {
+    let mut scene = Scene::failed_over();
+    scene.hear(revoked("m2", 2, "0-1-100"));
+    let remedy = |scene: &mut Scene, silent: &[&str]| {
+        scene.pass(15_000);
+        scene.refresh_except(silent);
+        scene.plan().blocked.unwrap().remedy.unwrap()
+    };
+    let said = remedy(&mut scene, &["m1", "m3"]);
+    assert!(
+        said.contains("acknowledged writes may be there") && !said.contains("network"),
+        "{said}"
+    );
+    let mut old = revoked("m1", 2, "0-1-100");
+    old.final_binlog = Some(set("0-1-102"));
+    scene.hear(old);
+    let said = remedy(&mut scene, &["m3"]);
+    assert!(
+        said.contains("has every write that the old primary m1 confirmed"),
+        "{said}"
+    );
+}
+
+/// The command was refused as printed.
+#[test]
+fn in_a_pause_the_advice_to_go_on_alone_says_to_resume_first() {
+    let mut scene = Scene::open();
+    scene.commit(Change::Paused {
+        why: "maintenance".to_owned(),
+        until: None,
+    });
+    scene.pass(15_000);
+    scene.refresh_except(&["m2", "m3"]);
+    scene.again("m1", |report| report.probes.commit_stuck = Duration::from_secs(15));
+    let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
+    assert!(remedy.contains("after `quorate resume` `quorate rebuild"), "{remedy}");
 }
 
 /// The alarm named the candidate itself, and the command was refused.

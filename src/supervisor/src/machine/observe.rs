@@ -25,8 +25,7 @@ impl Machine {
         }
         let before = std::mem::replace(&mut self.state, state);
         if (before.epoch, before.phase) != (self.state.epoch, self.state.phase) {
-            self.seen.phase_since = now;
-            self.seen.phase_seen = now;
+            self.seen.phase_changed(before.phase, self.state.phase, now);
         }
         if self.state.phase == Phase::Open {
             self.seen.failures.clear();

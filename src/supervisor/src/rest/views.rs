@@ -204,9 +204,15 @@ fn held_back(held: &HeldBack, now: Moment, group: &Group) -> HeldBackView {
 /// The planner's forecast, unless nobody could carry it out.
 fn forecast(forecast: &Forecast, group: &Group) -> ForecastView {
     let silence_threshold_ms = forecast.silence_threshold.map(millis);
-    if let Some(note) = group.powerless() {
+    if let Some(why) = group.powerless() {
+        // Full disks alone only make it uncertain.
+        let has_other_reason = group.only_disks && forecast.successor.is_none();
         return ForecastView {
-            note,
+            note: if has_other_reason {
+                format!("{}; besides, {why}", forecast.note)
+            } else {
+                why
+            },
             uncertain: group.only_disks && forecast.successor.is_some(),
             silence_threshold_ms,
             ..ForecastView::default()

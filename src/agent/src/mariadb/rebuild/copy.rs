@@ -145,7 +145,7 @@ fn empty_place(home: &Path, total: u64) -> Result<std::path::PathBuf, RebuildErr
     if free < needed {
         return Err(RebuildError::NoRoom {
             home: home.to_owned(),
-            needed_mib: needed / MIB,
+            needed_mib: needed.div_ceil(MIB),
             free_mib: free / MIB,
         });
     }

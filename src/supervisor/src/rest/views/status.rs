@@ -47,9 +47,9 @@ pub(super) fn cluster(machine: &Machine, plan: &Plan, now: Moment, group: &Group
     let mut running = routers.iter().filter(|it| !machine.has_left(&RouterId::new(&it.id)));
     let phase_ms = phase_ms(machine, now, Clock.unix());
     let is_settled = state.phase == Phase::Open && phase_ms > ROUTER_SILENT_AFTER_MS;
-    let cut_off = running
-        .find_map(|it| stale(it, state.epoch.0).or_else(|| unconfirmed(it, state.epoch.0).filter(|_| is_settled)))
-        .or_else(|| all_silent(machine, now));
+    let behind = running
+        .find_map(|it| stale(it, state.epoch.0).or_else(|| unconfirmed(it, state.epoch.0).filter(|_| is_settled)));
+    let cut_off = all_silent(machine, now).into_iter().chain(behind);
     ClusterStatus {
         name: spec.name.clone(),
         cluster: spec.cluster.to_string(),
