@@ -54,6 +54,14 @@ impl Peer {
         Ok(commands(&answer)?)
     }
 
+    /// How many commands it has.
+    ///
+    /// # Errors
+    /// If it does not answer.
+    pub async fn command_count(&mut self) -> Result<usize, AskError> {
+        Ok(cmd("COMMAND").arg("COUNT").query_async(&mut self.connection).await?)
+    }
+
     /// Addresses of those that copy from it, or ask to.
     ///
     /// # Errors

@@ -17,6 +17,7 @@ use crate::Case;
 use crate::world::{World, port};
 
 pub(crate) const CASES: &[Case] = &[
+    ("a_node_that_returns_is_not_asked_for_the_same_commands_again", returns),
     ("s60_ten_thousand_idle_clients", idle),
     ("s62_slots_change_their_master_under_load", slots),
     ("s63_limits_and_nodes_are_reloaded", limits),
@@ -214,4 +215,25 @@ fn no_address(_: &World) -> Result<()> {
     let expected = format!("-CLUSTERDOWN slot {slot} is redirected to a node without an address");
     ensure!(said.starts_with(&expected), "{said}");
     client.must("SET c 1", "OK")
+}
+
+/// Parsing them held up the clients of every shard, at each restart of any node.
+///
+/// Scenario: The router connects to a Redis node again. It does not read the list of commands that it knows already.
+fn returns(_: &World) -> Result<()> {
+    let masters = Masters::start(3, &[])?;
+    let router = Router::start(&binary()?, &masters.addresses, |_| ())?;
+    router.open()?.must("SET a 1", "OK")?;
+    let mut master = masters.open(0)?;
+    let is_looked_at = |master: &mut Connection| Ok(master.ask("INFO commandstats")?.contains("cmdstat_cluster|nodes"));
+    for command in ["CONFIG RESETSTAT", "CLIENT KILL TYPE normal"] {
+        until("a look of the router", || is_looked_at(&mut master))?;
+        master.send(&[command, "CONFIG RESETSTAT"])?;
+        master.reply()?;
+        master.reply()?;
+    }
+    until("a look over a new connection", || is_looked_at(&mut master))?;
+    let stats = master.ask("INFO commandstats")?;
+    ensure!(!stats.contains("cmdstat_command:"), "{stats}");
+    Ok(())
 }

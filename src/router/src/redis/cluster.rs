@@ -280,15 +280,19 @@ async fn connect(address: &str, cluster: &Cluster) -> Result<Known, AskError> {
     let access = cluster.access();
     let mut peer = access.client.peer(address).await?;
     let about = peer.about().await?;
-    // While versions are mixed, the one that knows more commands counts.
-    let commands = Commands::new(peer.commands().await?, about.version);
-    if cluster
-        .learnt
-        .load()
-        .as_ref()
-        .is_none_or(|known| known.len() <= commands.len())
-    {
-        cluster.learnt.store(Some(Arc::new(commands)));
+    let count = peer.command_count().await?;
+    // While versions are mixed, the one that knows more commands counts. The list is long, and no client is served while it is parsed.
+    let is_news = || {
+        let known = cluster.learnt.load();
+        let is_outdated =
+            |known: &Arc<Commands>| known.len() < count || (known.len() == count && known.version != about.version);
+        known.as_ref().is_none_or(is_outdated)
+    };
+    if is_news() {
+        let commands = Commands::new(peer.commands().await?, about.version.clone());
+        if is_news() {
+            cluster.learnt.store(Some(Arc::new(commands)));
+        }
     }
     Ok(Known {
         peer,
