@@ -116,6 +116,16 @@ impl Peer {
         })
     }
 
+    /// Whether its append-only log is switched off. A server that loads its log says so too, and that does not count.
+    ///
+    /// # Errors
+    /// If it does not answer.
+    pub async fn is_log_off(&mut self) -> Result<bool, AskError> {
+        let answer: String = cmd("INFO").arg("persistence").query_async(&mut self.connection).await?;
+        let info = Info::of(&answer);
+        Ok(info.number("aof_enabled") == Some(0) && info.number("loading") == Some(0))
+    }
+
     /// Changes settings while it runs.
     ///
     /// # Errors

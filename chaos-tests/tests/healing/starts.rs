@@ -4,19 +4,24 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Result, ensure};
-use quorate_chaos::redis::{Cluster, Layout};
+use quorate_chaos::redis::{Cluster, Layout, Server};
 use quorate_chaos::wait::until;
+use rustix::process::{Pid, Signal, kill_process};
 
 use crate::{up, write_many};
 
 const LOG: &str = "appendonlydir/appendonly.aof.1.incr.aof";
 
-/// Master and replica lose their power together, and `damage` befalls the master's folder. It must wait, and say `why`.
-fn waits_for_its_replica(damage: fn(&Path) -> Result<()>, why: &str) -> Result<()> {
-    let mut cluster = up(&Layout {
+fn with_parents() -> Result<Cluster> {
+    up(&Layout {
         parents: true,
         ..Layout::of(6)
-    })?;
+    })
+}
+
+/// Master and replica lose their power together, and `damage` befalls the master's folder. It must wait, and say `why`.
+fn waits_for_its_replica(damage: fn(&Path) -> Result<()>, why: &str) -> Result<()> {
+    let mut cluster = with_parents()?;
     let count = write_many(&cluster)?;
     Cluster::replicated(&cluster.servers[0])?;
     let folder = cluster.servers[0].folder.clone();
@@ -29,6 +34,12 @@ fn waits_for_its_replica(damage: fn(&Path) -> Result<()>, why: &str) -> Result<(
     cluster.servers[3].kill()?;
     cluster.servers[0].kill()?;
     damage(&folder)?;
+    lets_its_replica_lead(cluster, &count, why)
+}
+
+/// Both start again. The master must wait and say `why`, and its advice must keep the keys that `count` counts.
+fn lets_its_replica_lead(mut cluster: Cluster, count: &str, why: &str) -> Result<()> {
+    let folder = cluster.servers[0].folder.clone();
     cluster.servers[3].start()?;
     cluster.servers[0].launch()?;
     let mut said = String::new();
@@ -40,7 +51,7 @@ fn waits_for_its_replica(damage: fn(&Path) -> Result<()>, why: &str) -> Result<(
     // As it advises.
     cluster.servers[3].ask("CLUSTER FAILOVER TAKEOVER")?;
     until("a replica", || cluster.servers[0].follows(&cluster.servers[3]))?;
-    ensure!(cluster.ask(&count)? == "1000");
+    ensure!(cluster.ask(count)? == "1000");
     cluster.heals()
 }
 
@@ -59,6 +70,65 @@ fn s09_a_log_that_was_cut_short_does_not_overwrite_a_whole_one() -> Result<()> {
         Ok(log.set_len(log.metadata()?.len() / 2)?)
     };
     waits_for_its_replica(damage, "waits: its log has lost its end")
+}
+
+/// What a server has forked to write its log. It outlives the server, and ends with this.
+struct Forks(Vec<Pid>);
+
+impl Forks {
+    fn of(server: &Server) -> Result<Self> {
+        let pid = server.pid()?.as_raw_nonzero();
+        let children = fs::read_to_string(format!("/proc/{pid}/task/{pid}/children"))?;
+        let children = children.split_ascii_whitespace();
+        Ok(Self(
+            children.filter_map(|pid| Pid::from_raw(pid.parse().ok()?)).collect(),
+        ))
+    }
+}
+
+impl Drop for Forks {
+    fn drop(&mut self) {
+        for pid in &self.0 {
+            // It may have ended already.
+            let _ = kill_process(*pid, Signal::KILL);
+        }
+    }
+}
+
+/// The master takes these settings and then keys; `is_ready` tells when it and its replica lose their power.
+fn misses_writes(settings: &[&str], is_ready: fn(&Path) -> Result<bool>) -> Result<()> {
+    let mut cluster = with_parents()?;
+    for setting in settings {
+        cluster.servers[0].ask(&format!("CONFIG SET {setting}"))?;
+    }
+    let forks = Forks::of(&cluster.servers[0])?;
+    let count = write_many(&cluster)?;
+    Cluster::replicated(&cluster.servers[0])?;
+    until("a replica that has written its log", || {
+        let is_rewriting = cluster.servers[3].info("aof_rewrite_in_progress")? != "0";
+        Ok(!is_rewriting && is_ready(&cluster.servers[0].folder)?)
+    })?;
+    cluster.servers[3].kill()?;
+    cluster.servers[0].kill()?;
+    drop(forks);
+    lets_its_replica_lead(cluster, &count, "waits: its log has lost its end")
+}
+
+/// Every replica writes its log anew after a restart, for minutes if it is large, and may lead by then.
+///
+/// Scenario: A Redis master dies while it writes its first log. It does not start from the one before, and overwrite its replica.
+#[test]
+fn s09_a_master_that_has_not_finished_its_first_log_does_not_overwrite_its_replica() -> Result<()> {
+    let slowly = ["rdb-key-save-delay 3000000", "appendonly no", "appendonly yes"];
+    misses_writes(&slowly, |_| Ok(true))
+}
+
+/// Scenario: The log of a Redis master was switched off for a while. It does not start from that one, and overwrite its replica.
+#[test]
+fn s09_a_master_whose_log_was_switched_off_does_not_overwrite_its_replica() -> Result<()> {
+    misses_writes(&["appendonly no"], |folder| {
+        Ok(fs::read_to_string(folder.join("quorate-log-end"))? == "2 0\n")
+    })
 }
 
 /// The advice was to delete its data.

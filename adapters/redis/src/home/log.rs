@@ -15,6 +15,17 @@ pub struct LogEnd {
     bytes: u64,
 }
 
+impl LogEnd {
+    /// The least that the next rewrite leaves. Noted while writes go into no log, it makes the present one count as short.
+    #[must_use]
+    pub const fn rewritten(self) -> Self {
+        Self {
+            sequence: self.sequence + 1,
+            bytes: 0,
+        }
+    }
+}
+
 /// A line of the manifest: `file appendonly.aof.2.incr.aof seq 2 type i`.
 pub(super) struct LogFile {
     pub(super) path: PathBuf,
@@ -67,9 +78,22 @@ impl Home {
     pub fn forget_log_end(&self) {
         // Mostly there is none. One that stays makes a later start more careful.
         let _ = fs::remove_file(self.dir.join(NOTE));
+        let _ = self.first_increment().map(fs::remove_file);
     }
 
-    /// Whether its log ends before the place that was noted.
+    /// Where writes go while the first log after a full copy is written, or after `appendonly` was switched on. No start loads this file.
+    fn first_increment(&self) -> Option<PathBuf> {
+        let name = self.log_name.as_ref()?;
+        Some(self.dir.join(&self.log).join(format!("temp-{name}.incr")))
+    }
+
+    /// Whether the log that a start would load is the one from before the last full copy. That lasts as long as a snapshot takes.
+    #[must_use]
+    pub fn is_log_superseded(&self) -> bool {
+        self.first_increment().is_some_and(|file| file.exists())
+    }
+
+    /// Whether its log ends before the place that was noted, or is superseded.
     #[must_use]
     pub fn is_log_short(&self) -> bool {
         let noted = fs::read_to_string(self.dir.join(NOTE)).ok().and_then(|text| {
@@ -79,7 +103,7 @@ impl Home {
                 bytes: bytes.parse().ok()?,
             })
         });
-        self.log_name.is_some() && self.log_end() < noted
+        self.log_name.is_some() && (self.log_end() < noted || self.is_log_superseded())
     }
 }
 
@@ -131,6 +155,21 @@ mod tests {
             assert_eq!(home.is_log_short(), is_short, "{sequence} {bytes}");
         }
         home.forget_log_end();
+        assert!(!home.is_log_short());
+    }
+
+    #[test]
+    fn a_log_that_took_no_writes_is_short_until_it_is_rewritten() {
+        let dir = tempfile::tempdir().unwrap();
+        let home = home(&dir, "yes");
+        write_log(&dir, 2, 500);
+        fs::write(dir.path().join("appendonlydir/temp-appendonly.aof.incr"), []).unwrap();
+        assert!(home.is_log_short());
+        home.forget_log_end();
+        assert!(!home.is_log_short());
+        home.note_log_end(home.log_end().unwrap().rewritten()).unwrap();
+        assert!(home.is_log_short());
+        write_log(&dir, 3, 0);
         assert!(!home.is_log_short());
     }
 }

@@ -122,7 +122,7 @@ fn wait_for_data(picture: &Picture<'_>, master: &NodeId, why: &str) -> Repair {
                 "another server answers where {name} was, as after a lost disk. If its data is somewhere, start it with that (see `node.stray`, if that is found)"
             )
         }
-        _ => format!("start {name} again with its data"),
+        _ => format!("start {name} again with its data (if `quorate redis serve` holds it back, its log says why)"),
     };
     let remedy = format!(
         "{first}: nobody else is known to have all of it ({why}). If that data is gone, `quorate redis fix --policy cache` serves \

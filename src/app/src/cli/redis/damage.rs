@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use quorate_api::clock::Clock;
 use quorate_planner::redis::{is_expendable, is_given_away, successor_of};
-use quorate_redis::{Client, Home};
+use quorate_redis::{Client, Home, LogEnd};
 use tokio::process::Command;
 use tokio::time::{sleep, timeout};
 
@@ -63,12 +63,7 @@ pub(super) async fn back_up_state(console: Console, home: &Home) -> Infallible {
     let mut worked = true;
     loop {
         sleep(BACK_UP_EVERY).await;
-        let home = home.clone();
-        // A slow disk must not keep this process from seeing the server's end.
-        let failure = tokio::task::spawn_blocking(move || home.back_up_state())
-            .await
-            .ok()
-            .and_then(Result::err);
+        let failure = on_disk(home, |home| home.back_up_state().err()).await;
         if let Some(error) = failure.as_ref().filter(|_| worked) {
             console.remark(format_args!("no copy of `nodes.conf` can be kept: {error}"));
         }
@@ -76,19 +71,32 @@ pub(super) async fn back_up_state(console: Console, home: &Home) -> Infallible {
     }
 }
 
-/// While the server runs: lets the next start tell a log that has lost its end.
-pub(super) async fn note_log_end(home: &Home) -> Infallible {
+/// While the server runs: lets the next start tell a log that has lost its end, or that has missed writes.
+pub(super) async fn note_log_end(client: &Client, home: &Home) -> Infallible {
     let (mut noted, mut seen) = (None, None);
     loop {
         sleep(NOTE_LOG_EVERY).await;
-        let home = home.clone();
-        let look = move || {
-            // Without room the former note stays, and is still true.
-            let fresh = seen.filter(|end| Some(*end) != noted && home.note_log_end(*end).is_ok());
-            (fresh.or(noted), home.log_end())
-        };
-        (noted, seen) = tokio::task::spawn_blocking(look).await.unwrap_or_default();
+        // The end comes first: a rewrite that ends in between must not be asked for once more.
+        let (end, is_superseded) = on_disk(home, |home| (home.log_end(), home.is_log_superseded())).await;
+        let is_off = async { client.peer(&home.address).await?.is_log_off().await };
+        let has_lapsed = is_superseded || is_off.await.unwrap_or(false);
+        let due = if has_lapsed { end.map(LogEnd::rewritten) } else { seen };
+        // Without room the former note stays, and is still true.
+        if let Some(due) = due.filter(|_| due > noted)
+            && on_disk(home, move |home| home.note_log_end(due).is_ok()).await
+        {
+            noted = Some(due);
+        }
+        seen = end;
     }
+}
+
+/// A slow disk must not keep this process from seeing the server's end.
+async fn on_disk<T: Default + Send + 'static>(home: &Home, work: impl FnOnce(&Home) -> T + Send + 'static) -> T {
+    let home = home.clone();
+    tokio::task::spawn_blocking(move || work(&home))
+        .await
+        .unwrap_or_default()
 }
 
 /// After the server has ended with an error: if that is for its log, and a master has the data, the next start is without the log.

@@ -113,7 +113,7 @@ pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Re
         never = attended => match never {},
         never = reload_certificate(console, &client, &home, certificate) => match never {},
         never = damage::back_up_state(console, &home) => match never {},
-        never = damage::note_log_end(&home) => match never {},
+        never = damage::note_log_end(&client, &home) => match never {},
         never = fence::attend(console, &client, &home, options.fence_writes) => match never {},
         never = disk::attend(console, &client, &home) => match never {},
         never = note(&client, &home, &offsets) => match never {},
