@@ -158,6 +158,10 @@ impl Client {
 
     /// A node is to serve whoever is sent there for a slot by its owner.
     async fn expect(&self, node: &NodeId, slot: u16, owner: &NodeId, sights: &Sights) -> Result<(), StepError> {
+        // If the slot has arrived at `node` since the look, it would be given up there, and belong to neither.
+        if !self.claimed_by(owner, sights).await?.contains(slot) {
+            return Err(StepError::Changed(format!("{owner} has slot {slot} no longer")));
+        }
         let mut line = self.line(node, sights, STEP_MAX).await?;
         line.set_slots(&[slot], "NODE", owner).await?;
         line.set_slots(&[slot], "IMPORTING", owner).await

@@ -88,6 +88,7 @@ impl Answers {
             refuses: refuses_writes(&info),
             disk_fails: disk_fails(&info),
             unattended: false,
+            users: None,
             disk_percent: None,
             orphans: SlotSet::default(),
             at_unix_ms: self.at_unix_ms,

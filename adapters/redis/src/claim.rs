@@ -1,6 +1,6 @@
 //! Steps that change who owns slots, and move no key.
 
-use quorate_model::redis::{NodeId, Sight, Sights, SlotSet};
+use quorate_model::redis::{NodeId, Sight, Sights, SlotSet, View};
 use redis::cmd;
 
 use crate::act::STEP_MAX;
@@ -67,16 +67,40 @@ impl Client {
         holder.cluster(&["BUMPEPOCH"]).await.map(drop)
     }
 
+    /// The slots that a node has now, by its own word.
+    pub(crate) async fn claimed_by(&self, node: &NodeId, sights: &Sights) -> Result<SlotSet, StepError> {
+        let mut known = self.line(node, sights, STEP_MAX).await?.nodes().await?;
+        Ok(known.remove(node).map(|own| own.slots).unwrap_or_default())
+    }
+
+    /// A look is not one moment: it may have seen a move's receiver before the move, and its sender after. A claim would delete what has moved.
+    async fn ensure_unclaimed(&self, node: &NodeId, slots: &SlotSet, sights: &Sights) -> Result<(), StepError> {
+        let overlaps = |other: &SlotSet| slots.iter().any(|slot| other.contains(slot));
+        let known = self.line(node, sights, STEP_MAX).await?.nodes().await?;
+        let receivers = known.values().filter(|line| !line.myself && overlaps(&line.slots));
+        for receiver in receivers.filter(|line| find(&line.id, sights).is_ok()) {
+            if overlaps(&self.claimed_by(&receiver.id, sights).await?) {
+                return Err(StepError::Changed(format!(
+                    "{} has some of these slots by now",
+                    receiver.id
+                )));
+            }
+        }
+        Ok(())
+    }
+
     /// Redis up to 7.0 remembers for ever that a master once did not claim a slot. A replica that takes over from it would then give the slot to
     /// whoever claims it, the former master above all, and delete its keys. So replicas forget such slots, and learn them anew from the claim.
     pub(crate) async fn claim(&self, node: &NodeId, slots: &SlotSet, sights: &Sights) -> Result<(), StepError> {
+        self.ensure_unclaimed(node, slots, sights).await?;
         let views = || views(sights).filter(|view| !view.valkey);
         for replica in views().filter(|view| view.master() == Some(node)) {
             self.line(&replica.id, sights, STEP_MAX).await?.forget(slots).await?;
         }
         let mut line = self.line(node, sights, STEP_MAX).await?;
         // Whoever has a slot moved to itself tells everybody at once.
-        let other = views().find(|view| view.master().is_none() && view.id != *node);
+        let is_peer = |view: &&View| view.id != *node && view.nodes.contains_key(node);
+        let other = views().filter(is_peer).find(|view| view.master().is_none());
         if let Some((other, last)) = other.zip(slots.iter().last()) {
             line.add_slots(&slots.iter().filter(|slot| *slot != last).collect(), node)
                 .await?;

@@ -142,6 +142,7 @@ impl Client {
             .own()
             .is_some_and(|own| !own.migrating.is_empty() || !own.importing.is_empty());
         view.moving = open && !movers(&mut connection).await?.is_empty();
+        view.users = users(&mut connection).await?;
         let assigned = Info::of(&answers.cluster).number("cluster_slots_assigned");
         if keys > 0 && !view.brief && assigned != Some(SLOTS.into()) {
             view.orphans = orphans(&mut connection, &view.nodes).await?;
@@ -150,6 +151,20 @@ impl Client {
             kept.insert(address.to_owned(), connection);
         }
         Ok(Sight::Answers(Box::new(view)))
+    }
+}
+
+/// The names of its ACL users; none if it refuses to tell them.
+async fn users(connection: &mut MultiplexedConnection) -> RedisResult<Option<BTreeSet<String>>> {
+    match cmd("ACL").arg("USERS").query_async::<Vec<Vec<u8>>>(connection).await {
+        Ok(names) => Ok(Some(
+            names
+                .iter()
+                .map(|name| String::from_utf8_lossy(name).into_owned())
+                .collect(),
+        )),
+        Err(error) if error.code().is_some() => Ok(None),
+        Err(error) => Err(error),
     }
 }
 

@@ -149,6 +149,36 @@ impl Peer {
         Ok(reset.arg("RESET").arg("HARD").exec_async(&mut self.connection).await?)
     }
 
+    /// Makes the ACL users that `other` has and this one lacks, with their rules and password hashes. Its own users stay as they are.
+    /// Returns their names.
+    ///
+    /// # Errors
+    /// If one of the two does not answer, or refuses `ACL`.
+    pub async fn copy_users(&mut self, other: &mut Self) -> Result<Vec<String>, AskError> {
+        let own: Vec<Vec<u8>> = cmd("ACL").arg("USERS").query_async(&mut self.connection).await?;
+        let lines: Vec<Vec<u8>> = cmd("ACL").arg("LIST").query_async(&mut other.connection).await?;
+        let mut copied = Vec::new();
+        for line in &lines {
+            // `user NAME RULE…`. The server joins the words of a selector in parentheses again.
+            let words: Vec<&[u8]> = line.split(|byte| *byte == b' ').skip(1).collect();
+            let Some(name) = words.first().filter(|name| !own.iter().any(|own| own == *name)) else {
+                continue;
+            };
+            let mut make = cmd("ACL");
+            make.arg("SETUSER").arg(&words).exec_async(&mut self.connection).await?;
+            copied.push(String::from_utf8_lossy(name).into_owned());
+        }
+        Ok(copied)
+    }
+
+    /// Writes its ACL users to its `aclfile`.
+    ///
+    /// # Errors
+    /// If it has none, refuses, or does not answer.
+    pub async fn save_users(&mut self) -> Result<(), AskError> {
+        Ok(cmd("ACL").arg("SAVE").exec_async(&mut self.connection).await?)
+    }
+
     /// Its process and its version.
     ///
     /// # Errors

@@ -5,6 +5,8 @@
 use anyhow::{Result, ensure};
 use quorate_chaos::redis::{Cluster, Layout, Server};
 use quorate_chaos::wait::until;
+use quorate_model::redis::{NodeId, Step};
+use quorate_redis::{Client, StepError};
 use rustix::process::Signal;
 
 use crate::{SLOT, TAG, promoted, up, write_many};
@@ -37,6 +39,44 @@ fn half_moved() -> Result<(Cluster, String)> {
     let half: String = (0..500).map(|nth| format!(" {TAG}many{nth}")).collect();
     from.ask(&format!("MIGRATE {} {}  0 30000 KEYS{half}", to.host, to.port))?;
     Ok((cluster, count))
+}
+
+/// Scenario: Two Redis masters each take a slot for the other's, and send clients back and forth. It gets an owner again, with every key.
+#[test]
+fn s23_a_slot_that_two_masters_take_for_each_others_is_served_again() -> Result<()> {
+    let (cluster, count) = half_moved()?;
+    let (from, to) = (&cluster.servers[0], &cluster.servers[1]);
+    let rest = from.ask(&format!("CLUSTER GETKEYSINSLOT {SLOT} 10000"))?;
+    from.ask(&format!("MIGRATE {} {}  0 30000 KEYS {rest}", to.host, to.port))?;
+    to.ask(&format!("CLUSTER SETSLOT {SLOT} STABLE"))?;
+    set_slot(from, "NODE", to)?;
+    until("the keys, through the router", || Ok(cluster.ask(&count)? == "1000"))?;
+    cluster.heals()
+}
+
+/// Scenario: A repair of a Redis slot is carried out after somebody else has finished its move. It is refused, and the slot keeps its owner.
+#[test]
+fn s23_a_repair_that_comes_too_late_takes_no_slot_from_its_new_owner() -> Result<()> {
+    let cluster = up(&Layout::of(6))?;
+    let (client, runtime) = (Client::default(), tokio::runtime::Runtime::new()?);
+    let [old, new] = [0, 1].map(|nth| NodeId::new(cluster.servers[nth].id.as_str()));
+    let sights = runtime.block_on(client.look(&[cluster.servers[0].address()]));
+    runtime.block_on(async { client.mover(&old, &new, &sights).await?.slots(&[SLOT]).await })?;
+    let back = Step::Return {
+        slot: SLOT,
+        from: new,
+        to: old.clone(),
+    };
+    let claim = Step::Claim {
+        node: old,
+        slots: std::iter::once(SLOT).collect(),
+    };
+    for step in [back, claim] {
+        let done = runtime.block_on(client.carry_out(&step, &sights));
+        ensure!(matches!(done, Err(StepError::Changed(_))), "{step}: {done:?}");
+    }
+    cluster.servers[1].ask(&format!("SET {TAG}late 1"))?;
+    cluster.heals()
 }
 
 /// Scenario: Whoever moved a Redis slot has died halfway. The move is finished, and every key is there once.

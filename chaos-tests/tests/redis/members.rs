@@ -15,6 +15,7 @@ use crate::world::{Alone, Wire, World, port};
 pub(crate) const CASES: &[Case] = &[
     ("a_new_master_gets_slots_and_leaves_again", master),
     ("a_new_replica_follows_and_leaves_again", replica),
+    ("a_new_server_gets_the_users_and_one_that_lacks_them_is_found", users),
     ("two_operators_move_the_same_slots", rivals),
     ("s49_slots_change_hands_under_load", slots),
     ("s49_a_master_dies_while_its_slots_leave", torn),
@@ -80,6 +81,33 @@ fn replica(world: &World) -> Result<()> {
         matches!(&role, Value::Array(role) if role[0] == crate::world::text("slave")),
         "{role:?}"
     );
+    world.must(&["redis", "remove", &spare.address, &member])?;
+    drop(spare);
+    world.whole()
+}
+
+/// Its clients got `WRONGPASS` as soon as it took over, and `check` found nothing.
+///
+/// Scenario: A server that joins a Redis Cluster gets its ACL users; `check` names a server that lacks one.
+fn users(world: &World) -> Result<()> {
+    let mut admin = Wire::open(&world.router()?)?;
+    admin.must(
+        "ACL SETUSER shop on >secret ~shop:* +@read (~log:* +@write)",
+        &Value::Okay,
+    )?;
+    let spare = spare(world)?;
+    let member = world.master("a")?.address;
+    world.must(&["redis", "add", &spare.address, &member])?;
+    let mut new = Wire::open(&spare.address)?;
+    let (has, wanted) = (
+        new.ask("ACL GETUSER shop")?,
+        Wire::open(&member)?.ask("ACL GETUSER shop")?,
+    );
+    ensure!(has == wanted, "{has:?}, not {wanted:?}");
+    new.must("ACL DELUSER shop", &Value::Int(1))?;
+    let said = world.says(&format!("redis check {member}"))?;
+    ensure!(said.contains("node.users") && said.contains("WRONGPASS"), "{said}");
+    admin.ask("ACL DELUSER shop")?;
     world.must(&["redis", "remove", &spare.address, &member])?;
     drop(spare);
     world.whole()

@@ -269,8 +269,9 @@ impl World {
     }
 
     /// What an operator's verb prints.
-    pub(crate) fn says(&self, verb: &str) -> Result<String> {
-        Ok(String::from_utf8(self.lab.run(&[verb])?.stdout)?)
+    pub(crate) fn says(&self, command: &str) -> Result<String> {
+        let words: Vec<&str> = command.split(' ').collect();
+        Ok(String::from_utf8(self.lab.run(&words)?.stdout)?)
     }
 
     /// Stops servers with their parents, as machines that hang, until the result is dropped.

@@ -27,6 +27,7 @@ mod picture;
 mod placement;
 mod replicas;
 mod trouble;
+mod users;
 
 pub use agreement::{agree, due, due_at};
 pub use creation::create;

@@ -1,6 +1,6 @@
 //! What was seen at each address.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -91,6 +91,9 @@ pub struct View {
     /// Slots that it knows no owner of, and has keys of.
     #[serde(default)]
     pub orphans: SlotSet,
+    /// The names of its ACL users; none if it does not tell them.
+    #[serde(default)]
+    pub users: Option<BTreeSet<String>>,
     /// When it said all this, in milliseconds since 1970 on its own clock.
     pub at_unix_ms: u64,
 }

@@ -192,7 +192,7 @@ pub enum Step {
         /// From whom.
         from: NodeId,
     },
-    /// A node takes back slots that everybody else takes for its own.
+    /// A node claims slots that everybody else takes for its own.
     Claim {
         /// Who.
         node: NodeId,
@@ -224,7 +224,7 @@ impl fmt::Display for Step {
             Self::Return { slot, from, to } => write!(f, "keys of slot {slot} go back from {from} to {to}"),
             Self::Reset { node } => write!(f, "{node} is emptied and forgets the cluster"),
             Self::Functions { node, from } => write!(f, "{node} gets the functions of {from}"),
-            Self::Claim { node, slots } => write!(f, "{node} takes back slots {slots}"),
+            Self::Claim { node, slots } => write!(f, "{node} claims slots {slots}"),
         }
     }
 }

@@ -5,7 +5,7 @@ use quorate_model::redis::{Examination, Policy, Repair, Shard, Sights, Trouble};
 
 use super::picture::Picture;
 use super::trouble::trouble;
-use super::{disks, masters, members, migrations, ownership, placement, replicas};
+use super::{disks, masters, members, migrations, ownership, placement, replicas, users};
 
 /// Examines a cluster by what was seen at its addresses.
 #[must_use]
@@ -37,6 +37,7 @@ pub fn examine_declared(sights: &Sights, declared: usize, policy: Policy) -> Exa
         replicas::examine(&picture, &shards, &mut troubles);
         placement::examine(&picture, &shards, &mut troubles);
         disks::examine(&picture, &mut troubles);
+        troubles.extend(users::examine(&picture));
         ownership::examine(&picture, &mut troubles);
         migrations::examine(&picture, &mut troubles);
         masters::hesitant(&picture, &shards, &mut troubles);

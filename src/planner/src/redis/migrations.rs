@@ -9,7 +9,8 @@ use super::picture::Picture;
 use super::trouble::{named, trouble};
 
 pub(super) fn examine(picture: &Picture<'_>, troubles: &mut Vec<Trouble>) {
-    troubles.extend(torn(picture));
+    let torn = torn(picture);
+    troubles.extend(mend_torn(picture, &torn));
     if picture.views.values().any(|view| view.moving) {
         let why = "the command, or the supervisor, that moves them".to_owned();
         let problem = "slots are on their way from one master to another".to_owned();
@@ -20,12 +21,18 @@ pub(super) fn examine(picture: &Picture<'_>, troubles: &mut Vec<Trouble>) {
     let open: BTreeSet<u16> = own
         .flat_map(|own| own.migrating.keys().chain(own.importing.keys()).copied())
         .collect();
-    troubles.extend(open.into_iter().filter_map(|slot| of_slot(picture, slot)));
+    // Two repairs of one slot would both be carried out, and the second would undo the first at only some nodes.
+    let is_torn = |slot: &u16| torn.iter().any(|(other, ..)| other == slot);
+    let open = open.into_iter().filter(|slot| !is_torn(slot));
+    troubles.extend(open.filter_map(|slot| of_slot(picture, slot)));
 }
+
+/// A slot, its sender, its receiver, and whose keys count.
+type Torn<'a> = (u16, &'a NodeId, &'a NodeId, Winner);
 
 /// Slots whose old or new master was replaced amid the move. The successor may know nothing of that, and answers for keys that have left, or are not
 /// there yet, that there are none. The other side takes the former master for the owner, and soon nobody: then it refuses.
-fn torn(picture: &Picture<'_>) -> Option<Trouble> {
+fn torn<'a>(picture: &Picture<'a>) -> Vec<Torn<'a>> {
     let masters = || {
         let own = picture.views.iter().filter_map(|(id, view)| Some((*id, view.own()?)));
         own.filter(|(_, own)| own.role == Role::Master)
@@ -60,6 +67,10 @@ fn torn(picture: &Picture<'_>) -> Option<Trouble> {
             torn.extend(successor.map(|successor| (*slot, from, successor, Winner::Sender)));
         }
     }
+    torn
+}
+
+fn mend_torn(picture: &Picture<'_>, torn: &[Torn<'_>]) -> Option<Trouble> {
     let (slot, from, to, _) = torn.first()?;
     let problem = format!(
         "slot {slot} was on its way from {} to {} when another master got it{}: keys that have left may seem to be gone",

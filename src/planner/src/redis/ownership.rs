@@ -78,8 +78,18 @@ fn given_up(picture: &Picture<'_>, node: &NodeId) -> Option<Trouble> {
         return None;
     }
     // What it handed over to somebody is that one's, also if that one died before it could tell the others.
-    let handed_over = |slot: u16| view.nodes.values().any(|line| line.slots.contains(slot));
-    let slots: SlotSet = theirs.iter().filter(|slot| !handed_over(*slot)).collect();
+    let receiver = |slot: u16| view.nodes.values().find(|line| line.slots.contains(slot));
+    let is_declined = |to: &NodeLine, slot: u16| {
+        let other = picture
+            .views
+            .get(&to.id)
+            .filter(|other| other.id != *node && other.master().is_none());
+        other
+            .and_then(|other| other.nodes.get(node))
+            .is_some_and(|line| line.slots.contains(slot))
+    };
+    let is_given_up = |slot: &u16| receiver(*slot).is_none_or(|to| is_declined(to, *slot));
+    let slots: SlotSet = theirs.iter().filter(is_given_up).collect();
     let mut others = picture.views.values().filter_map(|view| view.own());
     let claimed = others.any(|own| slots.iter().any(|slot| own.slots.contains(slot)));
     if slots.is_empty() || claimed {
@@ -89,15 +99,24 @@ fn given_up(picture: &Picture<'_>, node: &NodeId) -> Option<Trouble> {
         "{} says that it does not serve slots {slots}, and all others say that it does",
         named(picture, node)
     );
-    let step = Step::Claim {
+    // Each of the two sends clients to the other one, and either may have keys.
+    let returns = slots.iter().filter_map(|slot| {
+        Some(Step::Return {
+            slot,
+            from: receiver(slot)?.id.clone(),
+            to: node.clone(),
+        })
+    });
+    let claim = Step::Claim {
         node: node.clone(),
-        slots,
+        slots: slots.clone(),
     };
+    let steps = std::iter::once(claim).chain(returns).collect();
     Some(trouble(
         "slots.given_up",
         Severity::Critical,
         problem,
-        Repair::Steps(vec![step]),
+        Repair::Steps(steps),
     ))
 }
 

@@ -4,10 +4,7 @@ use quorate_model::Severity;
 use quorate_model::redis::{NodeId, Repair, Shard, Step, Trouble};
 
 use super::picture::Picture;
-use super::trouble::{named, trouble};
-
-/// Servers that are named in one finding.
-const NAMED_MAX: usize = 3;
+use super::trouble::{few, named, trouble};
 
 pub(super) fn examine(picture: &Picture<'_>, shards: &[Shard], troubles: &mut Vec<Trouble>) {
     // Two shards have no second copy while their replicas swap. So there is one swap at a time, and none in a cluster that is not sound.
@@ -59,10 +56,7 @@ fn swap(picture: &Picture<'_>, shards: &[Shard], shard: &Shard) -> Option<Vec<St
 fn unattended(picture: &Picture<'_>) -> Option<Trouble> {
     let servers = picture.views.iter().filter(|(_, view)| view.unattended);
     let all: Vec<&str> = servers.map(|(id, _)| picture.places[id]).collect();
-    let mut names = all.get(..NAMED_MAX).unwrap_or(&all).join(", ");
-    if let Some(more @ 1..) = all.len().checked_sub(NAMED_MAX) {
-        names = format!("{names} and {more} more");
-    }
+    let names = few(&all);
     let problem = format!(
         "not started by `quorate redis serve`: {names}. A master that restarts without its data there empties its replicas. One that \
          freezes is replaced only after `cluster-node-timeout`; when it wakes up, it confirms writes that are lost, to clients that \

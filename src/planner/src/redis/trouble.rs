@@ -19,3 +19,13 @@ pub(super) fn named(picture: &Picture<'_>, node: &NodeId) -> String {
     let address = picture.address(node);
     address.map_or_else(|| node.to_string(), |address| format!("{address} ({node})"))
 }
+
+/// The first names of a list, and how many more there are.
+pub(super) fn few(all: &[&str]) -> String {
+    const NAMED_MAX: usize = 3;
+    let names = all.get(..NAMED_MAX).unwrap_or(all).join(", ");
+    match all.len().saturating_sub(NAMED_MAX) {
+        0 => names,
+        more => format!("{names} and {more} more"),
+    }
+}

@@ -147,3 +147,13 @@ fn a_replica_that_lacks_writes_does_not_take_over_while_another_one_is_silent() 
         assert_eq!(steps(&scene).iter().any(is_takeover), takes_over, "{lacks}");
     }
 }
+
+/// `quorate redis fix` promoted the replica that the supervisors had just barred.
+#[test]
+fn a_barred_replica_is_not_promoted_by_whoever_has_not_seen_its_master() {
+    let mut scene = Scene::whole();
+    scene.dies(1);
+    assert!(codes(&scene).contains(&"master.dead".to_owned()));
+    scene.view(4, |view| view.replication.barred = true);
+    assert_eq!(codes(&scene), ["shard.lost"]);
+}

@@ -6,7 +6,9 @@ mod disorder;
 mod layout;
 mod loss;
 mod miniature;
+mod moves;
 mod scene;
+mod users;
 
 use std::collections::BTreeSet;
 
@@ -269,7 +271,7 @@ fn slots_that_their_owner_gave_up_alone_are_claimed_back() {
         view.nodes.get_mut(&id(1)).unwrap().slots = "0-99 200-5460".parse().unwrap();
     });
     assert_eq!(codes(&scene), ["slots.given_up"]);
-    assert_eq!(steps(&scene), [format!("{} takes back slots 100-199", id(1))]);
+    assert_eq!(steps(&scene), [format!("{} claims slots 100-199", id(1))]);
 }
 
 #[test]
@@ -660,11 +662,11 @@ fn slots_without_an_owner_go_to_whoever_has_their_keys() {
         view.nodes.get_mut(&id(1)).unwrap().slots = "0-99 200-5460".parse().unwrap();
     });
     assert_eq!(codes(&scene), ["slots.unowned"]);
-    assert_eq!(steps(&scene), [format!("{} takes back slots 100-199", id(1))]);
+    assert_eq!(steps(&scene), [format!("{} claims slots 100-199", id(1))]);
     scene.view(2, |view| view.orphans = "150".parse().unwrap());
     let expected = [
-        format!("{} takes back slots 100-149 151-199", id(1)),
-        format!("{} takes back slots 150", id(2)),
+        format!("{} claims slots 100-149 151-199", id(1)),
+        format!("{} claims slots 150", id(2)),
     ];
     assert_eq!(steps(&scene), expected);
     // Two that have keys, and one that may have some.

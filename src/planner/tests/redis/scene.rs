@@ -73,6 +73,7 @@ impl Scene {
             brief: false,
             disk_fails: false,
             unattended: false,
+            users: None,
             disk_percent: None,
             orphans: SlotSet::default(),
             at_unix_ms: NOW_MS,

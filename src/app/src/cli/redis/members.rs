@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use clap::Args;
 use quorate_model::redis::{NodeId, Policy, Sight, Sights, Step, View};
 use quorate_planner::redis::{dismiss, emptied, find, follow, invite, outsider, rebalance, vacate};
-use quorate_redis::Client;
+use quorate_redis::{AskError, Client};
 use tokio::time::sleep;
 
 use super::slots::carry;
@@ -82,11 +82,15 @@ pub(super) async fn add(console: Console, options: AddOptions) -> anyhow::Result
             steps.push(follows);
         }
         tell(console, &steps)?;
+        if !console.json {
+            console.line("it gets the ACL users that it lacks");
+        }
         if options.master && !console.json {
             console.line("then it gets its share of the slots, as `quorate redis rebalance` would give it");
         }
         return Ok(Exit::Ok);
     }
+    copy_users(console, &client, &options.new, &sights).await;
     carry_out(console, &client, &steps, &sights).await?;
     let sights = known(&client, &seeds, &node).await?;
     if options.master {
@@ -107,6 +111,36 @@ fn admission(sights: &Sights, options: &AddOptions) -> Result<(NodeId, Vec<Step>
     let master = options.replica_of.as_ref().map(|name| find(sights, name));
     let follows = follow(sights, &node, master.transpose()?.as_ref())?;
     Ok((node, steps, follows))
+}
+
+/// Gives a new server the ACL users of a master, before any client is sent there. An account without `ACL` may still add servers.
+async fn copy_users(console: Console, client: &Client, new: &str, sights: &Sights) {
+    let has_slots =
+        |sight: &Sight| matches!(sight, Sight::Answers(view) if view.own().is_some_and(|own| !own.slots.is_empty()));
+    let Some((master, _)) = sights.iter().find(|(_, sight)| has_slots(sight)) else {
+        return;
+    };
+    let copying = async {
+        let mut server = client.peer(new).await?;
+        let names = server.copy_users(&mut client.peer(master).await?).await?;
+        Ok::<_, AskError>((server, names))
+    };
+    match copying.await {
+        Ok((_, names)) if names.is_empty() => {}
+        Ok((mut server, names)) => {
+            console.remark(format_args!(
+                "{new} gets the ACL users {} of {master}",
+                names.join(", ")
+            ));
+            if server.save_users().await.is_err() {
+                console.remark("warning: `ACL SAVE` failed there: put them into its configuration, or it forgets them at its restart");
+            }
+        }
+        Err(error) => console.remark(format_args!(
+            "warning: the ACL users of {master} were not copied ({}): make them at {new} yourself",
+            quorate_api::chain(&error)
+        )),
+    }
 }
 
 /// Lets a server go: its slots move first, its replicas follow others.

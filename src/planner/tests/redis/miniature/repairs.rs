@@ -93,6 +93,7 @@ impl Cluster {
             brief: false,
             disk_fails: false,
             unattended: false,
+            users: None,
             disk_percent: None,
             orphans: SlotSet::default(),
             at_unix_ms: self.now_ms,

@@ -1,0 +1,41 @@
+//! ACL users that only some servers have. Redis does not replicate them, and a server forgets at its restart those that are not in its files.
+
+use std::collections::BTreeSet;
+
+use quorate_model::Severity;
+use quorate_model::redis::{Repair, Trouble};
+
+use super::picture::Picture;
+use super::trouble::{few, trouble};
+
+/// Which list is the right one is not known: a user may have been deleted while a server was away. So a person decides.
+pub(super) fn examine(picture: &Picture<'_>) -> Option<Trouble> {
+    let lists = || {
+        picture
+            .views
+            .iter()
+            .filter_map(|(id, view)| Some((id, view.users.as_ref()?)))
+    };
+    let all: BTreeSet<&String> = lists().flat_map(|(_, users)| users).collect();
+    let lacking: Vec<_> = lists().filter(|(_, users)| users.len() < all.len()).collect();
+    if lacking.is_empty() {
+        return None;
+    }
+    let is_missed = |user: &&String| lacking.iter().any(|(_, users)| !users.contains(*user));
+    let missed: Vec<&str> = all.into_iter().filter(is_missed).map(String::as_str).collect();
+    let places: Vec<&str> = lacking.iter().map(|(id, _)| picture.places[*id]).collect();
+    let problem = format!(
+        "not every server has these ACL users: {}. Some are missing at {}, where their clients get WRONGPASS, now or after a takeover",
+        few(&missed),
+        few(&places)
+    );
+    let remedy = "repeat their `ACL SETUSER` or `ACL DELUSER` through a router, which reaches every server. Then `ACL SAVE`, or change each \
+                  server's configuration, so that it outlasts a restart"
+        .to_owned();
+    Some(trouble(
+        "node.users",
+        Severity::Warning,
+        problem,
+        Repair::Person { remedy },
+    ))
+}

@@ -1,0 +1,47 @@
+//! What moves of slots leave behind.
+
+use crate::scene::{Scene, id};
+use crate::{codes, steps};
+
+/// The slot went on to the successor and was then sent back: each of the two took it for the other's.
+#[test]
+fn a_torn_slot_gets_one_repair() {
+    let mut scene = Scene::whole();
+    // 5 has taken over from 2, and inherited its part in the move.
+    scene.dies(2);
+    scene.each(|view| {
+        let slots = std::mem::take(&mut view.nodes.get_mut(&id(2)).unwrap().slots);
+        let successor = view.nodes.get_mut(&id(5)).unwrap();
+        (successor.role, successor.slots) = (quorate_model::redis::Role::Master, slots);
+    });
+    scene.view(1, |view| {
+        view.nodes.get_mut(&id(1)).unwrap().migrating.insert(7, id(2));
+    });
+    scene.view(5, |view| {
+        view.nodes.get_mut(&id(5)).unwrap().importing.insert(7, id(1));
+    });
+    let expected = [
+        format!("{} learns that keys of slot 7 have left for {}", id(1), id(5)),
+        format!("slot 7 moves on from {} to {}, with its keys", id(1), id(5)),
+    ];
+    assert_eq!(steps(&scene), expected);
+}
+
+/// Clients went back and forth between the two for ever, and `check` found nothing.
+#[test]
+fn a_slot_that_two_masters_take_for_each_others_goes_back_with_its_keys() {
+    let mut scene = Scene::whole();
+    scene.view(1, |view| {
+        view.nodes.get_mut(&id(1)).unwrap().slots = "0-6 8-5460".parse().unwrap();
+        view.nodes.get_mut(&id(2)).unwrap().slots.insert(7..=7);
+    });
+    assert_eq!(codes(&scene), ["slots.given_up"]);
+    let expected = [
+        format!("{} claims slots 7", id(1)),
+        format!("keys of slot 7 go back from {} to {}", id(2), id(1)),
+    ];
+    assert_eq!(steps(&scene), expected);
+    // A receiver that is away may have taken it.
+    scene.dies(2);
+    assert!(!codes(&scene).contains(&"slots.given_up".to_owned()));
+}
