@@ -350,7 +350,7 @@ fn volumes_without_any_copy_are_remembered() {
     without.servers.remove("3");
     let told = memory.note(&without, at(3)).unwrap();
     assert!(
-        told.problem.starts_with("1 volumes have no copy left, for example 2"),
+        told.problem.starts_with("1 volume has no copy left, for example 2"),
         "{}",
         told.problem
     );
