@@ -116,7 +116,7 @@ fn would(plan: &RebuildPlan) -> String {
             _ => format!("At least {lost} transactions of {node} are missing there, perhaps more"),
         };
         return format!(
-            "would give up {node}: {from} leads as soon as every other node is there or given up too. {missing}"
+            "would give up {node}: {from}, or a node that has as much, leads as soon as every other node is there or given up too. {missing}"
         );
     }
     let much = match (plan.bytes, plan.copying_ms) {

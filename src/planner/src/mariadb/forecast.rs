@@ -71,9 +71,20 @@ fn despite_cuts(view: &View<'_>, able: Forecast) -> Forecast {
 /// Who could take over, or why nobody could.
 pub(crate) fn able(view: &View<'_>) -> Forecast {
     let silence_threshold = view.state.primary.as_ref().map(|primary| view.threshold(primary));
-    match successor(view, false) {
-        Ok((node, facts)) => {
+    // Whoever has hung for a moment will have hung for long.
+    let restarted = view.others().find(|node| is_restartable(view, node, Duration::ZERO));
+    let found = match (successor(view, false), restarted) {
+        (Err(_), Some(hung)) => best(view, false).map(|best| (best, Some(hung))),
+        (found, _) => found.map(|best| (best, None)),
+    };
+    match found {
+        Ok(((node, facts), hung)) => {
             let mut note = format!("{node} holds {} and would take over", facts.received);
+            if let Some(hung) = hung {
+                note.push_str(&format!(
+                    ", some seconds late: the server of {hung} hangs, and must be started again to acknowledge"
+                ));
+            }
             if let Some(obstacle) = obstacle(view, node, facts) {
                 note.push_str(&format!(", but not soon: that waits for {obstacle}"));
             }
@@ -128,11 +139,14 @@ pub(crate) fn dead_end(view: &View<'_>) -> Option<String> {
 /// Whether a server has hung for long while its agent runs. The next epoch has it killed and started again, and then it can acknowledge.
 /// A stall that may pass is waited for: recovery can take longer.
 fn returns_as_replica(view: &View<'_>) -> bool {
-    let hangs_for_long = |node: &NodeId| {
-        let is_sound_otherwise = view.fresh(node).is_some() && view.bad_disk(node).is_none();
-        is_sound_otherwise && view.answer_age(node) > Some(COMES_BACK_WITHIN)
-    };
-    view.state.phase == Phase::Open && view.spec.nodes.keys().any(hangs_for_long)
+    let mut nodes = view.spec.nodes.keys();
+    nodes.any(|node| is_restartable(view, node, COMES_BACK_WITHIN))
+}
+
+/// Whether a server has hung for longer than `least`, and nothing else is wrong with its machine.
+fn is_restartable(view: &View<'_>, node: &NodeId, least: Duration) -> bool {
+    let hangs = view.hangs(node).is_some() && view.answer_age(node) > Some(least);
+    view.state.phase == Phase::Open && hangs && view.bad_disk(node).is_none()
 }
 
 /// Whether the primary's machine is gone for longer than a moment.

@@ -200,7 +200,12 @@ pub(crate) fn safe<'a>(view: &View<'a>, node: &NodeId, ground: &Ground) -> Resul
     }
     for (source, floor) in &ground.floors {
         if !facts.received.covers(floor) {
-            return Err(format!("{node} has {}, less than {floor} of {source}", facts.received));
+            let has = &facts.received;
+            return Err(if source == node {
+                format!("{node} has {has} since its restart, and had logged up to {floor}")
+            } else {
+                format!("{node} has {has}, less than {floor} of {source}")
+            });
         }
     }
     Ok(facts)

@@ -440,6 +440,30 @@ fn a_replica_whose_server_hangs_for_long_is_restarted_when_the_primary_is_lost()
     assert!(plan(11).begins().is_some());
 }
 
+/// The forecast said "nobody", and the failover worked.
+#[test]
+fn the_forecast_counts_on_a_hung_server_that_the_failover_will_restart() {
+    let forecast = |stalled: u64| {
+        let mut scene = Scene::open();
+        scene.pass(1_200);
+        scene.refresh_except(&["m3"]);
+        scene.hear(serving("m1", 1, "0-1-100", &["m2"]));
+        assert_eq!(scene.step().ack_set(), Some(vec!["m2"]));
+        scene.refresh();
+        scene.again("m3", |report| {
+            report.probes.disk_stalled = Duration::from_secs(stalled);
+            if let ServerState::Running { age, .. } = &mut report.server {
+                *age = Duration::from_secs(4);
+            }
+        });
+        scene.plan().forecast
+    };
+    let late = forecast(0);
+    assert_eq!(late.successor, Some(node("m2")), "{late:?}");
+    assert!(late.note.contains("the server of m3 hangs"), "{late:?}");
+    assert_eq!(forecast(15).successor, None, "no start mends a disk");
+}
+
 /// Each election began the five seconds anew: `quorate_writes_blocked` was 0 through sixteen seconds without a write.
 #[test]
 fn an_election_does_not_restart_the_time_of_an_outage() {

@@ -356,8 +356,13 @@ pub(super) fn alone(state: &State) -> Option<String> {
             "{primary} leads without a replica: it alone has the writes that it confirms"
         ));
     }
-    let (node, _) = state.rebuilds.iter().find(|(_, rebuild)| rebuild.unprotected)?;
+    let (node, rebuild) = state.rebuilds.iter().find(|(_, rebuild)| rebuild.unprotected)?;
+    let consent = if rebuild.accept_loss {
+        "--accept-loss"
+    } else {
+        "--unprotected"
+    };
     Some(format!(
-        "`--unprotected` holds until {node} is rebuilt: without a replica, {primary} confirms writes alone"
+        "`{consent}` holds until {node} is rebuilt: without a replica, {primary} confirms writes alone"
     ))
 }
