@@ -143,7 +143,7 @@ pub fn disks(topology: &mut Topology, room: &BTreeMap<String, (u64, u64)>) -> Op
     (!named.is_empty()).then(|| Trouble {
         code: "servers.disk",
         severity: Severity::Warning,
-        problem: format!("volume servers with a full disk: {}", named.join(", ")),
+        problem: format!("volume servers without room for another volume: {}", named.join(", ")),
         remedy: "free space there or enlarge the file system; no copies are made there until then".to_owned(),
         steps: Vec::new(),
     })

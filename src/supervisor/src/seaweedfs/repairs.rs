@@ -1,7 +1,8 @@
 //! Repairs: those that wait, the round that is under way, and those that are done.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::future::Future;
+use std::convert::Infallible;
+use std::future::{Future, pending};
 use std::pin::Pin;
 use std::time::Duration;
 
@@ -119,6 +120,22 @@ impl<'a> Repairs<'a> {
 
     pub(super) fn begin(&mut self, mending: Mending<'a>) {
         self.under_way = Some(mending);
+    }
+
+    /// Goes on until `other` is done. A round that stood still meanwhile would run into its time-outs, and lose its lock.
+    pub(super) async fn beside<T>(&mut self, other: impl Future<Output = T>) -> T {
+        let round = async {
+            if let Some(mending) = &mut self.under_way {
+                let done = mending.await;
+                // It counts as under way until `go_on` has told of it: what was seen beside it is older than its last step.
+                self.under_way = Some(Box::pin(async { done }));
+            }
+            pending::<Infallible>().await
+        };
+        tokio::select! {
+            output = other => output,
+            never = round => match never {},
+        }
     }
 
     /// Goes on for so long at most. What became of it, if it ended.
@@ -248,5 +265,34 @@ fn view(troubles: &[Trouble], tried: &[&Step]) -> RepairView {
         problem: problems.join("; "),
         steps: Vec::new(),
         failed: None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::sync::oneshot;
+    use tokio::time::timeout;
+
+    use super::*;
+
+    /// A look at a server that hangs takes seconds, and nothing was copied meanwhile.
+    #[tokio::test]
+    async fn a_round_goes_on_during_a_look_and_is_told_afterwards() {
+        let (mut repairs, (ended, has_ended)) = (Repairs::default(), oneshot::channel());
+        repairs.begin(Box::pin(async {
+            ended.send(()).unwrap();
+            Done {
+                topology: Topology::default(),
+                steps: Vec::new(),
+                failed: Vec::new(),
+                unlocked: None,
+                views: [None, None],
+            }
+        }));
+        let limit = Duration::from_secs(30);
+        repairs.beside(timeout(limit, has_ended)).await.unwrap().unwrap();
+        assert!(!repairs.are_possible(Clock.now()));
+        assert!(repairs.go_on(limit).await.is_some());
+        assert!(repairs.are_possible(Clock.now()));
     }
 }
