@@ -97,7 +97,7 @@ impl Client {
     /// # Errors
     /// No answer, or not the right one.
     pub async fn begin_parts(&self, key: &str) -> Result<String> {
-        let url = self.signed_post(key, ("uploads", ""))?;
+        let url = self.signed(rusty_s3::Method::Post, self.bucket.object_url(key)?, ("uploads", ""))?;
         let said = self.http.post(url).send().await?.error_for_status()?.text().await?;
         let id = said.split("<UploadId>").nth(1).and_then(|rest| rest.split('<').next());
         Ok(id.context("no id of the upload")?.to_owned())
@@ -125,19 +125,44 @@ impl Client {
             "<CompleteMultipartUpload>{}</CompleteMultipartUpload>",
             parts.collect::<String>()
         );
-        let url = self.signed_post(key, ("uploadId", id))?;
+        let url = self.signed(rusty_s3::Method::Post, self.bucket.object_url(key)?, ("uploadId", id))?;
         self.http.post(url).body(body).send().await?.error_for_status()?;
         Ok(())
     }
 
-    /// The library signs these itself only with a feature that brings a parser for XML.
-    fn signed_post(&self, key: &str, query: (&str, &str)) -> Result<Url> {
+    /// Gives an upload in parts up.
+    ///
+    /// # Errors
+    /// No answer, or not the right one.
+    pub async fn abort_parts(&self, key: &str, id: &str) -> Result<()> {
+        let url = self.signed(rusty_s3::Method::Delete, self.bucket.object_url(key)?, ("uploadId", id))?;
+        self.http.delete(url).send().await?.error_for_status()?;
+        Ok(())
+    }
+
+    /// Lets the bucket keep the versions of its objects.
+    ///
+    /// # Errors
+    /// No answer, or not the right one.
+    pub async fn keep_versions(&self) -> Result<()> {
+        let url = self.signed(
+            rusty_s3::Method::Put,
+            self.bucket.base_url().clone(),
+            ("versioning", ""),
+        )?;
+        let body = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
+        self.http.put(url).body(body).send().await?.error_for_status()?;
+        Ok(())
+    }
+
+    /// The library signs these itself only with a feature that brings a parser for XML, or not at all.
+    fn signed(&self, method: rusty_s3::Method, url: Url, query: (&str, &str)) -> Result<Url> {
         let now = i64::try_from(Clock.unix().0 / 1000)?;
         let (access, secret) = (self.credentials.key(), self.credentials.secret());
         Ok(sign(
             &Timestamp::from_second(now)?,
-            rusty_s3::Method::Post,
-            self.bucket.object_url(key)?,
+            method,
+            url,
             access,
             secret,
             None,

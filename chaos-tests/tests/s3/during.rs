@@ -1,10 +1,6 @@
 //! Something that takes a while is under way when a server is lost.
 
-use std::time::Duration;
-
 use anyhow::{Context as _, Result, ensure};
-use quorate_chaos::seaweedfs::shell;
-use quorate_chaos::wait::stays;
 use reqwest::Method;
 use rustix::process::Signal;
 
@@ -14,17 +10,13 @@ use crate::world::{World, hang, hang_parent, signal, until, whole};
 
 pub(crate) const CASES: &[Case] = &[
     ("s38_an_upload_in_parts_outlives_a_volume_server", parts),
-    (
-        "an_upload_in_parts_that_is_completed_twice_keeps_its_data",
-        completed_twice,
-    ),
     ("s39_a_model_is_loaded_while_a_volume_server_hangs", model),
     ("s34_no_upload_fails_during_a_rolling_restart", rolling),
     ("s29_a_filer_that_was_away_follows_a_new_policy", policy),
 ];
 
 /// The least that S3 allows for a part, in bytes.
-const PART: usize = 5 << 20;
+pub(crate) const PART: usize = 5 << 20;
 
 /// Scenario: A SeaweedFS volume server hangs and another is killed between the parts of an upload: the object is whole, with the usual `ETag`.
 fn parts(world: &World) -> Result<()> {
@@ -57,49 +49,6 @@ fn parts(world: &World) -> Result<()> {
         Ok(())
     })?;
     whole(world)
-}
-
-/// The second answer was 200, and the object's data was deleted.
-///
-/// Scenario: A gateway has made an object of its parts and has not learned of it; the request is repeated: the object stays whole.
-fn completed_twice(world: &World) -> Result<()> {
-    let (client, key, dir) = (world.plain()?, "twice/object", tempfile::tempdir()?);
-    let (id, tags) = world.run(async {
-        let id = client.begin_parts(key).await?;
-        let tags = [client.put_part(key, &id, 1, vec![7; PART]).await?];
-        Ok((id, tags))
-    })?;
-    let shell = |command: &str| shell(&world.masters()?, dir.path(), command);
-    let parts = format!("/buckets/plain/.uploads/{id}");
-    shell(&format!("fs.meta.save -o parts.meta {parts}"))?;
-    world.run(client.end_parts(key, &id, &tags))?;
-    shell("fs.meta.load parts.meta")?;
-    ensure!(
-        shell(&format!("fs.ls {parts}"))?.contains(".part"),
-        "the list of parts is not back"
-    );
-    world.run(client.end_parts(key, &id, &tags))?;
-    // Filers delete data a second later. It is asked for at the volume servers: gateways keep it, and `fs.verify` misses deletions.
-    let servers = world.servers()?;
-    let http = reqwest::Client::builder()
-        .no_proxy()
-        .timeout(Duration::from_secs(30))
-        .build()?;
-    let url = format!("http://{}/buckets/plain/{key}?metadata=true", servers.filers[0].address);
-    let entry: serde_json::Value = world.run(async { Ok(http.get(url).send().await?.json().await?) })?;
-    let chunk = entry["chunks"][0]["file_id"].as_str().context("no chunk")?;
-    let is_there = async || {
-        for server in &servers.volumes {
-            let answer = http.head(format!("http://{}/{chunk}", server.address)).send().await;
-            if answer.is_ok_and(|answer| answer.status().is_success()) {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    };
-    stays("the object's data", Duration::from_secs(4), || world.run(is_there()))?;
-    ensure!(world.run(client.get(key))? == vec![7; PART]);
-    Ok(())
 }
 
 /// Scenario: A model server loads the files of a model that the router has no copy of, while a SeaweedFS volume server hangs.

@@ -11,6 +11,7 @@
 
 #[path = "../shared/cases.rs"]
 mod cases;
+mod completion;
 mod during;
 mod failover;
 mod kept;
@@ -36,6 +37,7 @@ fn main() -> ExitCode {
         requests::CASES,
         libraries::CASES,
         kept::CASES,
+        completion::CASES,
         during::CASES,
         failover::CASES,
     ]

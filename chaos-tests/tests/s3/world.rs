@@ -83,7 +83,8 @@ impl World {
         Ok(Credentials::new(&app.user, &app.password))
     }
 
-    fn through_router(&self, bucket: &str) -> Result<Client> {
+    /// Through the router, any bucket.
+    pub(crate) fn through_router(&self, bucket: &str) -> Result<Client> {
         let address = self.lab.info()?.routers[0].s3.clone().context("no S3 in the lab")?;
         Client::new(&address, bucket, self.credentials()?)
     }

@@ -1,7 +1,7 @@
 //! The end of an upload in parts, which SeaweedFS must not get twice as it is (decision 0059).
 //!
-//! If the object was written and the gateway did not learn of it, the list of parts stays. A gateway that is asked again deletes these parts
-//! with their data, which is the object's by then, and answers 200. So that list is removed first, without the data.
+//! If the object was written and the gateway did not learn of it, the list of parts stays. A gateway that is asked again, or told to abort,
+//! deletes these parts with their data, which is the object's by then. So that list is removed first, without the data.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,8 +20,12 @@ use super::request::Ask;
 const FILER_MAX: Duration = Duration::from_secs(3);
 /// Of an object's entry in JSON, in bytes. It lists up to ten thousand parts.
 const ENTRY_MAX: usize = 16 << 20;
+/// Attribute of an object: the upload that it was made of.
+const UPLOAD_ID: &str = "X-Seaweedfs-Upload-Id";
+/// Attribute of the folder with an object's versions: the name of the newest.
+const LATEST_VERSION: &str = "Seaweed-X-Amz-Latest-Version-File-Name";
 
-/// A `CompleteMultipartUpload`. `bucket` and `object` are paths at a filer.
+/// A `CompleteMultipartUpload` or an `AbortMultipartUpload`. `bucket` and `object` are paths at a filer.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Completion {
     bucket: String,
@@ -31,7 +35,8 @@ pub(super) struct Completion {
 
 impl Completion {
     pub(super) fn of(ask: &Ask) -> Option<Self> {
-        let query = ask.head.uri.query().filter(|_| ask.head.method == Method::POST)?;
+        let ends = matches!(ask.head.method, Method::POST | Method::DELETE);
+        let query = ask.head.uri.query().filter(|_| ends)?;
         let id = query.split('&').find_map(|pair| pair.strip_prefix("uploadId="))?;
         let (bucket, key) = ask.names();
         Some(Self {
@@ -52,15 +57,19 @@ impl Completion {
     }
 
     async fn make_safe_at(&self, filer: &Arc<Connections>) -> Option<()> {
-        // With buckets elsewhere, or versions, a missing object says nothing.
+        // With buckets elsewhere a missing object says nothing.
         entry(filer, &self.bucket).await?.as_object()?;
-        entry(filer, &format!("{}.versions", self.object)).await?.as_null()?;
-        let object = entry(filer, &self.object).await?;
-        let made_by = object
-            .pointer("/Extended/X-Seaweedfs-Upload-Id")
-            .and_then(Value::as_str);
-        if made_by != Some(&STANDARD.encode(&self.id)) {
-            return Some(());
+        let folder = format!("{}.versions", self.object);
+        let versions = entry(filer, &folder).await?;
+        let latest = attribute(&versions, LATEST_VERSION).map(|name| format!("{folder}/{name}"));
+        let mut is_made = false;
+        // While versioning is suspended the object lies beside its older versions.
+        for path in latest.iter().chain([&self.object]) {
+            is_made |= attribute(&entry(filer, path).await?, UPLOAD_ID).as_ref() == Some(&self.id);
+        }
+        if !is_made {
+            // A version that a gateway could not make the newest is deleted with its data, and its list of parts stays.
+            return versions.as_null();
         }
         // Nobody's signature is checked for this. It is what the gateway was about to do, and the id is one that a gateway made.
         let path = format!(
@@ -70,6 +79,12 @@ impl Completion {
         let answer = filer.ask(Method::DELETE, path.parse().ok()?).await.ok()?;
         answer.status().is_success().then_some(())
     }
+}
+
+/// An extended attribute of an entry, as text.
+fn attribute(entry: &Value, name: &str) -> Option<String> {
+    let encoded = entry.get("Extended")?.get(name)?.as_str()?;
+    String::from_utf8(STANDARD.decode(encoded).ok()?).ok()
 }
 
 /// What a filer has at a path; null if nothing, and none if it does not tell.

@@ -1,0 +1,116 @@
+//! A gateway has made an object of its parts and has not learned of it: their list is still there (decision 0059).
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use quorate_chaos::s3::Client;
+use quorate_chaos::seaweedfs::shell;
+use quorate_chaos::wait::stays;
+use serde_json::Value;
+
+use crate::Case;
+use crate::during::PART;
+use crate::world::{World, until, whole};
+
+pub(crate) const CASES: &[Case] = &[
+    (
+        "an_upload_in_parts_that_is_completed_twice_keeps_its_data",
+        completed_twice,
+    ),
+    ("an_upload_in_parts_that_is_aborted_too_late_keeps_its_data", aborted),
+    ("a_version_that_is_completed_twice_keeps_its_data", versioned),
+];
+
+/// The second answer was 200, and the object's data was deleted.
+///
+/// Scenario: A gateway has made an object of its parts and has not learned of it; the request is repeated: the object stays whole.
+fn completed_twice(world: &World) -> Result<()> {
+    let upload = Unfinished::make(world, "plain", "twice/object")?;
+    world.run(upload.client.end_parts(upload.key, &upload.id, &upload.tags))?;
+    upload.stays_whole(world, "/buckets/plain/twice/object")
+}
+
+/// SDKs abort an upload whose completion failed. The object had replaced the former one by then, and lost its data.
+///
+/// Scenario: A gateway has made an object of its parts and has not learned of it; the client aborts the upload: the object stays whole.
+fn aborted(world: &World) -> Result<()> {
+    let upload = Unfinished::make(world, "plain", "aborted/object")?;
+    world.run(upload.client.abort_parts(upload.key, &upload.id))?;
+    upload.stays_whole(world, "/buckets/plain/aborted/object")
+}
+
+/// Scenario: In a bucket with versions a gateway has made a version of its parts, and the request is repeated: the version stays whole.
+fn versioned(world: &World) -> Result<()> {
+    let (client, dir) = (world.through_router("versioned")?, tempfile::tempdir()?);
+    world.run(async {
+        until("a bucket", async || Ok(client.create_bucket().await?.is_success())).await?;
+        client.keep_versions().await?;
+        client.put("object", vec![1; 10_000]).await
+    })?;
+    let upload = Unfinished::make(world, "versioned", "object")?;
+    world.run(client.end_parts(upload.key, &upload.id, &upload.tags))?;
+    let shell = |command: &str| shell(&world.masters()?, dir.path(), command);
+    let folder = "/buckets/versioned/object.versions";
+    let listed = shell(&format!("fs.ls {folder}"))?;
+    let versions: Vec<&str> = listed
+        .split_whitespace()
+        .filter(|name| name.starts_with("v_"))
+        .collect();
+    ensure!(versions.len() == 2, "not two versions: {listed}");
+    // Their names count down.
+    upload.stays_whole(world, &format!("{folder}/{}", versions[0]))?;
+    shell("s3.bucket.delete -name versioned")?;
+    whole(world)
+}
+
+/// An upload of one part whose object is made, and whose list of parts is still there.
+struct Unfinished {
+    client: Client,
+    key: &'static str,
+    id: String,
+    tags: [String; 1],
+}
+
+impl Unfinished {
+    fn make(world: &World, bucket: &str, key: &'static str) -> Result<Self> {
+        let (client, dir) = (world.through_router(bucket)?, tempfile::tempdir()?);
+        let id = world.run(client.begin_parts(key))?;
+        let tags = [world.run(client.put_part(key, &id, 1, vec![7; PART]))?];
+        let shell = |command: &str| shell(&world.masters()?, dir.path(), command);
+        let parts = format!("/buckets/{bucket}/.uploads/{id}");
+        shell(&format!("fs.meta.save -o parts.meta {parts}"))?;
+        world.run(client.end_parts(key, &id, &tags))?;
+        shell("fs.meta.load parts.meta")?;
+        ensure!(
+            shell(&format!("fs.ls {parts}"))?.contains(".part"),
+            "the list of parts is not back"
+        );
+        Ok(Self { client, key, id, tags })
+    }
+
+    /// `path` is that of the object's entry at a filer.
+    fn stays_whole(&self, world: &World, path: &str) -> Result<()> {
+        // Filers delete data a second later. It is asked for at the volume servers: gateways keep it, and `fs.verify` misses deletions.
+        let servers = world.servers()?;
+        let http = reqwest::Client::builder()
+            .no_proxy()
+            .timeout(Duration::from_secs(30))
+            .build()?;
+        let url = format!("http://{}{path}?metadata=true", servers.filers[0].address);
+        let entry: Value = world.run(async { Ok(http.get(url).send().await?.json().await?) })?;
+        ensure!(entry["FileSize"] == PART, "another object: {entry}");
+        let chunk = entry["chunks"][0]["file_id"].as_str().context("no chunk")?;
+        let is_there = async || {
+            for server in &servers.volumes {
+                let answer = http.head(format!("http://{}/{chunk}", server.address)).send().await;
+                if answer.is_ok_and(|answer| answer.status().is_success()) {
+                    return Ok(true);
+                }
+            }
+            Ok(false)
+        };
+        stays("the object's data", Duration::from_secs(4), || world.run(is_there()))?;
+        ensure!(world.run(self.client.get(self.key))? == vec![7; PART]);
+        Ok(())
+    }
+}
