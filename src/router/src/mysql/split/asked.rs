@@ -1,9 +1,9 @@
 //! What a server does not say by itself is asked for once a reply is through. The client has its answer already, so this costs only who
 //! does not wait for that. Nothing that a client can ask about its last statement is changed by it, but `FOUND_ROWS()`.
 
-use super::compose::TRACKING;
 use super::job::Job;
 use super::session::Session;
+use super::setup::TRACKING;
 use crate::mysql::auth::rows::query;
 use crate::mysql::recover::transaction::{Obstacle, TRANSACTION_BYTES, TransactionLog};
 use crate::mysql::session::needs::{Effect, Place};

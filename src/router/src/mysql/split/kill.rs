@@ -3,9 +3,9 @@
 use quorate_model::NodeId;
 
 use super::codes::{CONNECTION_KILLED, NO_SUCH_THREAD, NOT_OWNER, NOT_SUPPORTED, QUERY_INTERRUPTED, UNKNOWN_ERROR};
-use super::compose::bring_up;
 use super::job::{Job, Wire};
 use super::session::{End, Session};
+use super::setup::bring_up;
 use super::unseen::{Refusal, say};
 use crate::core::route::Access;
 use crate::mysql::fleet::registry::Kill as Signal;

@@ -37,6 +37,7 @@ mod run;
 mod serve;
 mod session;
 mod settings;
+mod setup;
 mod shared;
 mod special;
 pub(crate) mod start;

@@ -4,9 +4,10 @@ use bytes::BytesMut;
 
 use super::attach::Replayed;
 use super::backend::Lost;
-use super::compose::{STATE_REFUSED, Unprepared, bring_up, put, put_setup, track};
+use super::compose::{STATE_REFUSED, Unprepared, put};
 use super::job::{Job, Wire};
 use super::session::{Broken, End, LastId, Session, State};
+use super::setup::{bring_up, put_setup, track};
 use super::tracking::names_tracking;
 use super::unseen::{finish_checked, say, settle};
 use crate::mysql::recover::failure::Failure;

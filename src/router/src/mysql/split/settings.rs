@@ -1,9 +1,9 @@
 //! What a session has set, from what the server reports and from what the statement says, for its other connections.
 
 use super::backend::Role;
-use super::compose::{ROLE_KEY, read_only};
 use super::job::{Job, find};
 use super::session::{LastId, Session};
+use super::setup::{ROLE_KEY, read_only};
 use crate::mysql::session::journal::{changes_results, set_variable};
 use crate::mysql::session::needs::Effect;
 use crate::mysql::session::pins::Pin;

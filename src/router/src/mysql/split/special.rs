@@ -205,7 +205,7 @@ impl Session {
         let Some(mut backend) = self.primary.take() else {
             return Ok(());
         };
-        super::compose::bring_up(&mut backend, &self.state);
+        super::setup::bring_up(&mut backend, &self.state);
         let packet = self.client.inbound.split_to(len.min(self.client.inbound.len()));
         backend.outbound.extend_from_slice(&packet);
         // What was sent after it is for the server, too.

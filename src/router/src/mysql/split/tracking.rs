@@ -1,9 +1,9 @@
 //! What servers report of a session, for a client that sets this itself, as MariaDB's connector for Java does when it connects.
 //! It names a few variables, and then the server tells the router neither where a write is nor what else is set.
 
-use super::compose::TRACKING;
 use super::job::{Job, find};
 use super::session::Session;
+use super::setup::TRACKING;
 use super::stop::Stop;
 use super::unseen::{Refusal, say};
 use crate::mysql::session::needs::Effect;
