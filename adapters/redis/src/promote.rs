@@ -38,10 +38,7 @@ impl Client {
             return Err(StepError::Changed(format!("{node} follows {from} no longer")));
         }
         let inheritance = inherit(&known, &masters, from);
-        let mut all = takeover(&known, from, &inheritance, planned.valkey);
-        if !planned.valkey {
-            go_on_importing(&mut all, &masters, from, &inheritance);
-        }
+        let all = takeover(&known, from, &inheritance, planned.valkey);
         replica.together(&all, "CLUSTER FAILOVER TAKEOVER").await
     }
 
@@ -115,7 +112,12 @@ impl Client {
 
 /// A takeover claims whatever the replica takes for its master's. So what that had not is taken from it before, and what it lacks is added after.
 fn takeover(known: &Nodes, from: &NodeId, inheritance: &Inheritance, is_valkey: bool) -> Pipeline {
-    let Inheritance { slots, elsewhere, open } = inheritance;
+    let Inheritance {
+        slots,
+        elsewhere,
+        open,
+        arriving,
+    } = inheritance;
     let owner = |slot: u16| {
         known
             .values()
@@ -148,23 +150,15 @@ fn takeover(known: &Nodes, from: &NodeId, inheritance: &Inheritance, is_valkey: 
     };
     others().for_each(|(slot, owner)| set(slot, "NODE", owner));
     // A Valkey's replicas know it already.
-    let open = open.iter().filter(|_| !is_valkey);
-    open.for_each(|(slot, to)| set(*slot, "MIGRATING", to));
-    all
-}
-
-/// The successor has the keys that had arrived at `from`. Without this mark nothing would tell that.
-fn go_on_importing(all: &mut Pipeline, masters: &[Nodes], from: &NodeId, inheritance: &Inheritance) {
-    for sender in masters.iter().flat_map(Nodes::values).filter(|line| line.myself) {
-        let leaving = sender.migrating.iter();
-        for (slot, _) in leaving.filter(|(slot, to)| *to == from && !inheritance.slots.contains(**slot)) {
-            all.cmd("CLUSTER")
-                .arg("SETSLOT")
-                .arg(slot)
-                .arg("IMPORTING")
-                .arg(sender.id.as_str());
+    if !is_valkey {
+        for (slot, to) in open {
+            set(*slot, "MIGRATING", to);
+        }
+        for (slot, sender) in arriving {
+            set(*slot, "IMPORTING", sender);
         }
     }
+    all
 }
 
 impl Line {

@@ -19,6 +19,8 @@ pub struct Inheritance {
     pub elsewhere: BTreeMap<NodeId, SlotSet>,
     /// Slots on their way from its master, and to whom.
     pub open: BTreeMap<u16, NodeId>,
+    /// Slots on their way to its master, and from whom. It has the keys that had arrived, and nothing else would tell that.
+    pub arriving: BTreeMap<u16, NodeId>,
 }
 
 /// What `replica` inherits from `master`, by what the masters say that answer. Of itself each knows best; of one that does not answer whoever knows
@@ -55,6 +57,11 @@ pub fn inherit(replica: &Nodes, masters: &[Nodes], master: &NodeId) -> Inheritan
             .iter()
             .filter(|(slot, from)| *from == master && found.slots.contains(**slot));
         found.open.extend(coming.map(|(slot, _)| (*slot, line.id.clone())));
+        let leaving = line
+            .migrating
+            .iter()
+            .filter(|(slot, to)| *to == master && !found.slots.contains(**slot));
+        found.arriving.extend(leaving.map(|(slot, _)| (*slot, line.id.clone())));
     }
     found
 }
@@ -95,11 +102,14 @@ mod tests {
         let replica = says("r", &[("r", "", 1), ("a", "0-3", 1), ("b", "4-5", 2), ("c", "6", 3)]);
         let mut b = says("b", &[("a", "0 3 5", 4), ("b", "1 4", 6), ("c", "2 6", 5)]);
         b.get_mut(&id("b")).unwrap().importing.insert(3, id("a"));
+        // Of these two only the first is still on its way.
+        b.get_mut(&id("b")).unwrap().migrating = [(4, id("a")), (5, id("a"))].into();
         let found = inherit(&replica, &[b], &id("a"));
         assert_eq!(found.slots.to_string(), "0 3 5");
         let elsewhere = [("b", "1"), ("c", "2")].map(|(node, slots)| (id(node), slots.parse().unwrap()));
         assert_eq!(found.elsewhere, elsewhere.into());
         assert_eq!(found.open, [(3, id("b"))].into());
+        assert_eq!(found.arriving, [(4, id("b"))].into());
     }
 
     #[test]
