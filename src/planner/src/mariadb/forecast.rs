@@ -41,7 +41,7 @@ fn despite_cuts(view: &View<'_>, able: Forecast) -> Forecast {
     let isolation = |node: &NodeId| {
         let witnesses = view
             .others()
-            .filter(|other| *other != node && there(view, other).is_some());
+            .filter(|other| *other != node && (there(view, other).is_some() || is_back_after_restart(view, other)));
         let hindrance = |witness: &NodeId| match cut(view, witness, node) {
             Some(why) => Some(format!("{why}; check the firewalls between them")),
             None => cannot_attach(view, witness).map(|why| format!("{witness} is stuck: {why}")),
@@ -71,8 +71,7 @@ fn despite_cuts(view: &View<'_>, able: Forecast) -> Forecast {
 /// Who could take over, or why nobody could.
 pub(crate) fn able(view: &View<'_>) -> Forecast {
     let silence_threshold = view.state.primary.as_ref().map(|primary| view.threshold(primary));
-    // Whoever has hung for a moment will have hung for long.
-    let restarted = view.others().find(|node| is_restartable(view, node, Duration::ZERO));
+    let restarted = view.others().find(|node| is_back_after_restart(view, node));
     let found = match (successor(view, false), restarted) {
         (Err(_), Some(hung)) => best(view, false).map(|best| (best, Some(hung))),
         (found, _) => found.map(|best| (best, None)),
@@ -141,6 +140,11 @@ pub(crate) fn dead_end(view: &View<'_>) -> Option<String> {
 fn returns_as_replica(view: &View<'_>) -> bool {
     let mut nodes = view.spec.nodes.keys();
     nodes.any(|node| is_restartable(view, node, COMES_BACK_WITHIN))
+}
+
+/// Whether a failover would make a hung server one that acknowledges. Whoever has hung for a moment will have hung for long.
+fn is_back_after_restart(view: &View<'_>, node: &NodeId) -> bool {
+    is_restartable(view, node, Duration::ZERO) && with_our_data(view, node).is_some()
 }
 
 /// Whether a server has hung for longer than `least`, and nothing else is wrong with its machine.
@@ -220,10 +224,12 @@ fn nobody(bad_disk: Option<String>) -> String {
 
 /// A node that could take part now: one whose disk takes no writes, or whose server hangs, can neither lead nor acknowledge.
 fn there<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a ServerFacts> {
+    with_our_data(view, node).filter(|_| view.stuck(node).is_none())
+}
+
+/// A node that is heard, whose directory is the registered one and has not diverged.
+fn with_our_data<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a ServerFacts> {
     let report = view.fresh(node).filter(|report| view.known_directory(report))?;
-    if view.stuck(node).is_some() {
-        return None;
-    }
     facts(report).filter(|facts| view.errant(facts).is_empty())
 }
 

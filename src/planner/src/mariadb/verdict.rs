@@ -76,7 +76,7 @@ fn condition(view: &View<'_>, node: &NodeId, report: &AgentReport) -> (NodeState
         );
     }
     if let Some(progress) = view.copying(node) {
-        return (NodeState::Rebuilding, rebuilding(progress));
+        return (NodeState::Rebuilding, rebuilding(view, progress));
     }
     let facts = match (&report.server, facts(report)) {
         (ServerState::Down { exit }, _) => {
@@ -173,8 +173,13 @@ fn stopped(view: &View<'_>, node: &NodeId) -> Option<String> {
     }
 }
 
-fn rebuilding(progress: &RebuildProgress) -> String {
+fn rebuilding(view: &View<'_>, progress: &RebuildProgress) -> String {
     let (step, source) = (progress.step, &progress.source);
+    // The rate is the mean of the whole copy: it would promise an end while nothing comes.
+    if step == RebuildStep::Copying && (view.hangs(source).is_some() || view.fresh(source).is_none()) {
+        let copied = Bytes(progress.copied);
+        return format!("{step} from {source}: {copied} so far, but {source} does not answer");
+    }
     let mut note = match step {
         RebuildStep::Copying if progress.total > 0 => format!(
             "{step} from {source}: {} of {}, {}/s",

@@ -247,6 +247,19 @@ fn a_rebuild_that_a_person_called_off_is_not_begun_again_by_itself() {
     assert!(plan.waits_for("an operator, who called it off"));
 }
 
+/// It said "about 34 s left" for as long as the source hung.
+#[test]
+fn a_copy_from_a_silent_source_promises_no_end() {
+    let mut scene = rebuilding();
+    copying(&mut scene, "m2", "m3");
+    scene.pass(5_000);
+    scene.refresh_except(&["m3"]);
+    assert_eq!(
+        scene.plan().nodes[&node("m2")].note,
+        "copying from m3: 1.0 GiB so far, but m3 does not answer"
+    );
+}
+
 #[test]
 fn a_failover_takes_its_course_and_the_copy_goes_on() {
     let mut scene = rebuilding();

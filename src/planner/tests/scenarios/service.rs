@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::{Change, EmptyAckSet, Link, ServerState};
+use quorate_model::{AgentReport, Change, EmptyAckSet, Link, ServerState};
 use quorate_planner::rebuild_precheck;
 
 use super::scene::{Ask as _, Scene, node, revoked, serving, set};
@@ -440,28 +440,39 @@ fn a_replica_whose_server_hangs_for_long_is_restarted_when_the_primary_is_lost()
     assert!(plan(11).begins().is_some());
 }
 
-/// The forecast said "nobody", and the failover worked.
+/// The forecast said "nobody", and the failover worked. Then it forgot what else keeps that server from acknowledging.
 #[test]
 fn the_forecast_counts_on_a_hung_server_that_the_failover_will_restart() {
-    let forecast = |stalled: u64| {
+    let forecast = |fault: fn(&mut AgentReport)| {
         let mut scene = Scene::open();
+        let link = Link {
+            connected: true,
+            since: scene.now,
+            reset: false,
+        };
+        scene.seen.links.insert(node("m2"), link);
         scene.pass(1_200);
         scene.refresh_except(&["m3"]);
         scene.hear(serving("m1", 1, "0-1-100", &["m2"]));
         assert_eq!(scene.step().ack_set(), Some(vec!["m2"]));
+        scene.pass(10_000);
         scene.refresh();
         scene.again("m3", |report| {
-            report.probes.disk_stalled = Duration::from_secs(stalled);
+            fault(report);
             if let ServerState::Running { age, .. } = &mut report.server {
                 *age = Duration::from_secs(4);
             }
         });
         scene.plan().forecast
     };
-    let late = forecast(0);
+    let late = forecast(|_| ());
     assert_eq!(late.successor, Some(node("m2")), "{late:?}");
     assert!(late.note.contains("the server of m3 hangs"), "{late:?}");
-    assert_eq!(forecast(15).successor, None, "no start mends a disk");
+    let full = forecast(|report| report.probes.disk_stalled = Duration::from_secs(15));
+    assert_eq!(full.successor, None, "{full:?}");
+    let cut = forecast(|report| report.unreachable = [(node("m2"), "timed out".to_owned())].into());
+    assert_eq!(cut.successor, None, "{cut:?}");
+    assert!(cut.note.contains("m3 cannot connect to m2"), "{cut:?}");
 }
 
 /// Each election began the five seconds anew: `quorate_writes_blocked` was 0 through sixteen seconds without a write.

@@ -245,7 +245,7 @@ pub(super) fn remedy(blocked: &Blocked, group: &Group) -> Option<String> {
     if group.view.quorum || group.only_disks {
         return blocked.remedy.clone();
     }
-    let first = "first bring a majority of the supervisors back: without it no node that was restarted is let in, and no rebuild begins";
+    let first = "first bring a majority of the supervisors back: without it no agent that was restarted is let in, and no rebuild begins";
     Some(
         blocked
             .remedy
@@ -353,7 +353,7 @@ pub(super) fn alone(state: &State) -> Option<String> {
     let is_alone = state.phase == Phase::Open && state.unprotected && state.ack_set.is_empty();
     if is_alone {
         return Some(format!(
-            "{primary} leads without a replica: it alone has the writes that it confirms"
+            "{primary} has no replica: what it has confirmed since it lost the last one is nowhere else"
         ));
     }
     let (node, rebuild) = state.rebuilds.iter().find(|(_, rebuild)| rebuild.unprotected)?;
