@@ -99,7 +99,10 @@ impl Keeper {
             let hanging = guard.hanging();
             // One of them would hold up its repair until it wakes up, and all later ones with it.
             client.give_up_on(hanging.clone());
-            let seen = match repairs.beside(survey.look(client, latest, &hanging, scrubber)).await {
+            let seen = match repairs
+                .beside(Box::pin(survey.look(client, latest, &hanging, scrubber)))
+                .await
+            {
                 Ok(seen) => seen,
                 Err(error) => {
                     self.show(view::unheard(self, &error, &repairs));
