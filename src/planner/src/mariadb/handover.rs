@@ -3,19 +3,16 @@
 
 use std::time::Duration;
 
-use quorate_model::{Admission, Cause, Change, Evidence, NodeId};
+use quorate_model::{Cause, Change, Evidence, NodeId};
 
 use super::draft::Draft;
-use super::reach::{is_beyond_all_routers, unreachable};
+use super::reach::{UNREACHED_FOR, unreachable, unreached_since};
 use super::switchover::precheck;
 use super::versions::{older, outdated};
 use super::view::View;
 
 /// Begins the reason of a handover by [`to_reachable`].
 const UNREACHED: &str = "no router can connect to";
-/// Routers report a door after three seconds of failed dials, and forget it eight seconds after the last one. Reports that last for longer
-/// than that are not of one stall.
-const UNREACHED_FOR: Duration = Duration::from_secs(10);
 /// If the next primary is not reached either, the fault is likely the routers', and the role must not wander.
 const UNREACHED_AGAIN_FOR: Duration = Duration::from_secs(60);
 
@@ -92,24 +89,18 @@ pub(crate) fn to_reachable(view: &View<'_>, draft: &mut Draft) {
     let Some(primary) = view.state.primary.as_ref() else {
         return;
     };
-    // A router that this leader has not heard of may write all the while.
-    let all_heard = match &view.state.routers {
-        Admission::Named(names) => names.iter().all(|name| view.seen.routers.contains_key(name)),
-        Admission::Any => true,
-    };
     let has_begun = draft
         .changes
         .iter()
         .any(|change| matches!(change, Change::Begin { .. }));
-    let applies = all_heard && !has_begun && is_beyond_all_routers(view, primary);
-    let Some(since) = view.seen.unreachable.get(primary).filter(|_| applies) else {
+    let Some(since) = unreached_since(view, primary).filter(|_| !has_begun) else {
         return;
     };
     let why = format!("{UNREACHED} {primary}");
     let cause = view.state.operation.as_ref().map(|operation| &operation.cause);
     let again = matches!(cause, Some(Cause::Switchover { why, .. }) if why.starts_with(UNREACHED));
     let patience = if again { UNREACHED_AGAIN_FOR } else { UNREACHED_FOR };
-    let due = view.seen.phase_since.max(*since).after(patience);
+    let due = since.after(patience);
     let what = format!("handover, since {why}");
     match precheck(view, None) {
         _ if view.state.paused.is_some() => draft.hold(what, "resume: the cluster is paused", None),

@@ -1,10 +1,10 @@
 //! Whether others can reach a node's door. Its agent dials the supervisors, so it looks healthy behind a firewall or under a wrong address.
 //!
-//! This only orders candidates that are safe anyway, and tells people.
+//! This ends the term of a primary that serves nobody, orders candidates that are safe anyway, and tells people.
 
 use std::time::Duration;
 
-use quorate_model::{EpochRecord, NodeId, RouterReport};
+use quorate_model::{Admission, EpochRecord, Moment, NodeId, RouterReport};
 
 use super::view::View;
 
@@ -14,6 +14,9 @@ pub(crate) const NO_STREAM: &str = "no stream from the candidate";
 const ROUTERS_ASKED: usize = 16;
 /// Within this time every agent has tried the door of a node that came back.
 const TRIED_WITHIN: Duration = Duration::from_secs(8);
+/// Routers report a door after three seconds of failed dials, and forget it eight seconds after the last one. Reports that last for longer
+/// than that are not of one stall.
+pub(crate) const UNREACHED_FOR: Duration = Duration::from_secs(10);
 
 /// That one node cannot connect to another although both are there, in words.
 pub(crate) fn cut(view: &View<'_>, from: &NodeId, to: &NodeId) -> Option<String> {
@@ -40,6 +43,17 @@ pub(crate) fn is_beyond_all_routers(view: &View<'_>, node: &NodeId) -> bool {
     !view.seen.routers.is_empty()
         && routers
             .all(|seen| view.now.since(seen.at) <= RouterReport::AGE_MAX && seen.value.unreachable.contains_key(node))
+}
+
+/// Since when in this phase it is known that no router can connect to the node.
+pub(crate) fn unreached_since(view: &View<'_>, node: &NodeId) -> Option<Moment> {
+    // A router that this leader has not heard of may write all the while.
+    let all_heard = match &view.state.routers {
+        Admission::Named(names) => names.iter().all(|name| view.seen.routers.contains_key(name)),
+        Admission::Any => true,
+    };
+    let since = view.seen.unreachable.get(node)?;
+    (all_heard && is_beyond_all_routers(view, node)).then(|| view.seen.phase_since.max(*since))
 }
 
 /// How often the node was elected, and given up because no replica reached it, since an epoch was last open.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_model::{Blocked, NodeId, PLANNER, Phase, Progress, Rebuild};
 
 use super::forecast::last_one;
-use super::reach::{cut, is_beyond_all_routers};
+use super::reach::{cut, is_beyond_all_routers, unreached_since};
 use super::stream::{cannot_attach, streams};
 use super::verdict::verdict;
 use super::view::{View, facts, ms};
@@ -19,6 +19,8 @@ const ALONE_AFTER: Duration = Duration::from_secs(10);
 const UNWRITTEN_MAX: Duration = Duration::from_secs(3);
 /// An epoch that is open for less is not judged yet.
 const SETTLED_AFTER: Duration = Duration::from_secs(1);
+/// Ends the advice for a primary that may be replaced.
+const FORECAST: &str = "the forecast says whether another node can take over";
 
 /// Why no write is acknowledged now; none while writes go on.
 pub(crate) fn blocked(view: &View<'_>) -> Option<Blocked> {
@@ -141,6 +143,14 @@ fn silent(view: &View<'_>, primary: &NodeId) -> Option<Blocked> {
     let fed = |node| streams(view, node) && view.stream_silence(node).is_some_and(|silence| silence < lately);
     let silence = ms(view.silence(primary));
     let connected: Vec<&NodeId> = view.state.ack_set.keys().filter(|node| fed(*node)).collect();
+    if !connected.is_empty() && unreached_since(view, primary).is_some() {
+        return Some(Blocked {
+            remedy: Some(format!("mend the network to {primary}; {FORECAST}")),
+            ..passing(&format!(
+                "the primary {primary} is silent for {silence}, and no router can connect to it"
+            ))
+        });
+    }
     if !connected.is_empty() {
         let pauses: Option<Vec<Duration>> = connected.iter().map(|node| unwritten_for(view, node)).collect();
         let pause = ms(pauses?.into_iter().min()?);
@@ -232,7 +242,6 @@ fn open(view: &View<'_>) -> Option<Blocked> {
 
 /// What to do while the primary's server hangs, or its disk takes no writes.
 fn unstick(view: &View<'_>, primary: &NodeId, stuck: Duration) -> String {
-    const FORECAST: &str = "the forecast says whether another node can take over";
     if view.bad_disk(primary).is_none() {
         return format!("see the server and the disk of {primary}; {FORECAST}{}", or_kill(view));
     }

@@ -1,11 +1,12 @@
 //! Whether the term of a primary is over. Proof of death at once; silence only with a second witness and the replicas'
-//! word; never for overload: while replicas still receive, the primary lives.
+//! word, or that of all routers; never for overload: while replicas still receive and a router may write, the primary stays.
 
 use std::time::Duration;
 
 use quorate_model::{AgentReport, Cause, Evidence, Moment, NodeId, Progress, ServerState};
 
 use super::draft::Draft;
+use super::reach::{UNREACHED_FOR, unreachable, unreached_since};
 use super::view::{View, facts, ms};
 
 /// Commits that are stuck for so many times the limit, with everything received by all who may acknowledge, wait for an
@@ -163,6 +164,21 @@ fn silent(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> Option<Vec<Ev
             primary,
             format!("when last heard, commits had been stuck for {}", ms(stuck)),
         ));
+        return Some(evidence);
+    }
+    // Replication may have a network of its own. A primary that is not heard cannot hand over.
+    let is_another_reached = replicas.iter().any(|node| unreachable(view, node).is_none());
+    if let Some(since) = unreached_since(view, primary).filter(|_| is_another_reached) {
+        let due = since.after(UNREACHED_FOR);
+        if view.now < due {
+            draft.hold(
+                what,
+                "certainty that the routers' cut does not pass by itself",
+                Some(due),
+            );
+            return None;
+        }
+        evidence.push(Evidence::new(primary, "no router can connect to it"));
         return Some(evidence);
     }
     let waiting = if replicas.is_empty() {

@@ -43,6 +43,10 @@ fn a_node_that_most_routers_cannot_reach_is_the_last_choice() {
 fn routers_miss(scene: &mut Scene, millis: u64, routers: [&[&str]; 2]) {
     scene.pass(millis);
     scene.refresh();
+    routers_say(scene, routers);
+}
+
+fn routers_say(scene: &mut Scene, routers: [&[&str]; 2]) {
     for (router, missed) in ["r1", "r2"].into_iter().zip(routers) {
         scene.router(router, 1);
         let mut report = scene.seen.routers[&router.into()].value.clone();
@@ -72,6 +76,28 @@ fn a_primary_stays_while_one_router_reaches_it_or_none_reaches_another() {
         routers_miss(&mut scene, 100_000, routers);
         assert!(scene.plan().begins().is_none(), "{routers:?}");
     }
+}
+
+/// Only its replicas still reached it. No application could write, for as long as it lasted, and there was no alarm.
+#[test]
+fn a_primary_that_neither_supervisors_nor_routers_reach_is_replaced() {
+    let plan = |millis: u64, routers: [&[&str]; 2]| {
+        let mut scene = Scene::open();
+        routers_miss(&mut scene, 0, routers);
+        scene.pass(millis);
+        scene.refresh_except(&["m1"]);
+        scene.witness("m1", millis);
+        routers_say(&mut scene, routers);
+        scene.plan()
+    };
+    let early = plan(9_000, [&["m1"]; 2]);
+    assert!(early.begins().is_none() && early.waits_for("certainty"));
+    assert!(early.blocked.unwrap().why.contains("no router can connect to it"));
+    assert_eq!(plan(10_000, [&["m1"]; 2]).begins(), Some(&Cause::PrimarySilent));
+    let serving = plan(60_000, [&[], &["m1"]]);
+    assert!(serving.begins().is_none() && serving.blocked.is_none());
+    let nowhere = plan(60_000, [&["m1", "m2", "m3"]; 2]);
+    assert!(nowhere.begins().is_none() && nowhere.blocked.is_some());
 }
 
 /// The candidate waits for an acknowledgement of its epoch row, and the replica gets no stream from it.

@@ -2,9 +2,10 @@
 //! Routers may be cut off from them too.
 
 use std::cmp::Ordering;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_model::{Moment, NodeId, RouterReport, SupervisorId};
+use quorate_model::{Moment, NodeId, Progress, RouterReport, SupervisorId};
 
 use super::Machine;
 use crate::group::SILENT_AFTER;
@@ -19,14 +20,19 @@ const CUT_AFTER: Duration = Duration::from_secs(5);
 const ROUTERS_MARGIN: usize = 16;
 
 impl Machine {
-    /// Doors that routers cannot reach although their agents report, in words.
+    /// Doors that routers cannot reach although their nodes run, in words. A node runs if its agent reports, or a replica receives from it.
     pub(crate) fn unreachable_doors(&self, now: Moment) -> Vec<String> {
-        let seen = self.observations();
-        let running = seen
-            .agents
-            .iter()
-            .filter(|(_, heard)| now.since(heard.at) < SILENT_AFTER);
-        let doors = running.filter_map(|(node, _)| {
+        let agents = self.observations().agents.iter();
+        let mut running = BTreeSet::new();
+        for (node, heard) in agents.filter(|(_, heard)| now.since(heard.at) < SILENT_AFTER) {
+            running.insert(node);
+            if let Progress::Following { source, .. } = &heard.value.progress
+                && heard.value.source_silence.is_some_and(|silence| silence < HEARD_WITHIN)
+            {
+                running.insert(source);
+            }
+        }
+        let doors = running.into_iter().filter_map(|node| {
             let (who, why) = self.routers_that_say(now, |report| report.unreachable.get(node))?;
             Some(format!("{who} cannot connect to {node} at {why}"))
         });

@@ -180,6 +180,27 @@ fn the_silence_of_the_last_router_is_remembered() {
     assert!(rig.machine.routers_silence(rig.now) > Some(Duration::from_secs(600)));
 }
 
+/// It went on serving other routers, and nothing told that this one's applications could not write.
+#[test]
+fn the_door_of_a_silent_primary_counts_while_it_feeds_a_replica() {
+    for (source_silence, told) in [(Some(Duration::ZERO), 1), (None, 0)] {
+        let mut rig = Rig::following();
+        rig.run_with(Duration::from_secs(10), &["m2", "m3"], |_, report| {
+            report.source_silence = source_silence;
+        });
+        rig.feed(Event::RouterReport(quorate_model::RouterReport {
+            router: "r1".into(),
+            confirmed: rig.state.epoch,
+            index: 0,
+            connections: 0,
+            held: 0,
+            unreachable: [("m1".into(), "timed out".to_owned())].into(),
+            disk_fault: None,
+        }));
+        assert_eq!(rig.machine.unreachable_doors(rig.now).len(), told);
+    }
+}
+
 #[test]
 fn routers_with_a_full_disk_are_named_for_as_long_as_they_say_so() {
     let mut rig = Rig::following();
