@@ -5,6 +5,7 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on stops")]
 
 mod acks;
+mod candidate;
 mod certificates;
 mod chaos;
 mod clusters;

@@ -235,7 +235,7 @@ async fn both_replicas_get_the_data_of_the_primary_after_they_lost_their_disks()
 }
 
 /// A healthy tier, as it was when writers began.
-async fn under_load() -> (Alone, ClusterStatus, SetWorkload) {
+pub(super) async fn under_load() -> (Alone, ClusterStatus, SetWorkload) {
     let alone = Alone::up(&[]);
     SetWorkload::prepare(&alone.options()).await.unwrap();
     let before = alone.lab.wait_healthy(RECOVERY).unwrap();
@@ -591,7 +591,7 @@ async fn a_primary_that_loses_its_binlog_confirms_nothing_more() {
 }
 
 /// What was written meanwhile is on the others by now: the primary may die.
-async fn survives(alone: &Alone, workload: SetWorkload, before: &ClusterStatus) {
+pub(super) async fn survives(alone: &Alone, workload: SetWorkload, before: &ClusterStatus) {
     workload.wait_for(50, RECOVERY).await.unwrap();
     nemesis::kill_server(&alone.lab, before.primary.as_deref().unwrap()).unwrap();
     workload.wait_for(50, RECOVERY).await.unwrap();

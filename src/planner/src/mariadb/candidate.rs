@@ -88,9 +88,14 @@ fn unreached(view: &View<'_>, candidate: &NodeId, report: &AgentReport, draft: &
     None
 }
 
-/// Its disk has taken no writes since it was elected. Its agent waits for the epoch row, so no step fails.
+/// Its disk has taken no writes since it was elected, or its server hangs. Its agent waits for the epoch row, so no step fails.
 fn stalled(view: &View<'_>, candidate: &NodeId, draft: &mut Draft) -> Option<Suspicion> {
-    let why = view.bad_disk(candidate).filter(|_| view.in_phase() >= APPLYING_MAX)?;
+    let (why, wanted) = if let Some(why) = view.bad_disk(candidate) {
+        (view.in_phase() >= APPLYING_MAX).then_some((why, "room on its disk"))?
+    } else {
+        let why = view.hangs(candidate)?;
+        (view.answer_age(candidate)? > STUCK_MAX).then_some((why, "its server"))?
+    };
     let is_ready = |(node, facts): &(&NodeId, &ServerFacts)| readiness(view, node, facts) == Readiness::Soon;
     if alternatives(view).iter().any(is_ready) {
         let evidence = vec![Evidence::new(candidate, why)];
@@ -98,7 +103,7 @@ fn stalled(view: &View<'_>, candidate: &NodeId, draft: &mut Draft) -> Option<Sus
     }
     draft.hold(
         format!("opening of epoch {} on {candidate}", view.epoch()),
-        format!("room on its disk ({why}), or another node that can take over"),
+        format!("{wanted} ({why}), or another node that can take over"),
         None,
     );
     None

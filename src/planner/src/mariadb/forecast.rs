@@ -116,7 +116,7 @@ pub(crate) fn able(view: &View<'_>) -> Forecast {
 pub(crate) fn dead_end(view: &View<'_>) -> Option<String> {
     let elected = view.state.phase == Phase::Elected;
     let found = if returns_as_replica(view) {
-        best(view, false)
+        best(view, elected)
     } else {
         successor(view, elected)
     };
@@ -150,7 +150,7 @@ fn is_back_after_restart(view: &View<'_>, node: &NodeId) -> bool {
 /// Whether a server has hung for longer than `least`, and nothing else is wrong with its machine.
 fn is_restartable(view: &View<'_>, node: &NodeId, least: Duration) -> bool {
     let hangs = view.hangs(node).is_some() && view.answer_age(node) > Some(least);
-    view.state.phase == Phase::Open && hangs && view.bad_disk(node).is_none()
+    hangs && view.bad_disk(node).is_none()
 }
 
 /// Whether the primary's machine is gone for longer than a moment.

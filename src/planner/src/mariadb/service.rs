@@ -51,6 +51,9 @@ fn unacknowledged(view: &View<'_>) -> Option<String> {
     if view.bad_disk(leader).is_some() {
         return Some(format!("{leader} has everything: {}", room_and_more(view, leader)));
     }
+    if view.state.phase == Phase::Elected && view.hangs(leader).is_some() {
+        return Some(format!("see the server of {leader}; {FORECAST}{}", or_kill(view)));
+    }
     let runs = |node: &NodeId| runs(view, node);
     let can_follow = |node: &NodeId| cannot_attach(view, node).is_none() && cut(view, node, leader).is_none();
     let helps = |node: &&NodeId| *node != leader && runs(node) && can_follow(node);

@@ -474,6 +474,33 @@ fn a_silent_candidate_is_given_up_if_there_is_another() {
     assert_eq!(scene.plan().begins(), Some(&Cause::CandidateLost));
 }
 
+/// It hung while it wrote its epoch row, which has no time-out. Writes waited for ever beside two sound nodes.
+#[test]
+fn a_candidate_whose_server_hangs_is_given_up() {
+    let plan = |seconds: u64, is_third_there: bool| {
+        let mut scene = Scene::elected();
+        scene.pass(seconds * 1000);
+        scene.refresh_except(&["m1"]);
+        if is_third_there {
+            scene.hear(super::scene::revoked("m1", 2, "0-1-100"));
+        }
+        scene.again("m2", |report| {
+            if let ServerState::Running { age, .. } = &mut report.server {
+                *age = Duration::from_secs(seconds);
+            }
+        });
+        scene.plan()
+    };
+    assert_eq!(plan(4, true).begins(), None);
+    assert_eq!(plan(6, true).begins(), Some(&Cause::CandidateLost));
+    // Without a third node it must come back to acknowledge, so it gets longer.
+    let waiting = plan(8, false);
+    assert_eq!(waiting.begins(), None);
+    let remedy = waiting.blocked.unwrap().remedy.unwrap();
+    assert!(remedy.contains("The server of m2 hangs and may be killed"), "{remedy}");
+    assert_eq!(plan(11, false).begins(), Some(&Cause::CandidateLost));
+}
+
 #[test]
 fn a_candidate_stuck_for_long_is_given_up() {
     let mut scene = Scene::elected();
