@@ -143,7 +143,8 @@ fn a_master_hands_over_before_its_disk_is_full() -> Result<()> {
     small.start()?;
     cluster.heals()?;
     let (roomy, small) = (&cluster.servers[0], &cluster.servers[3]);
-    small.ask("CLUSTER FAILOVER")?;
+    // An election may time out, and Redis tells nobody. Nothing is written yet.
+    small.ask("CLUSTER FAILOVER TAKEOVER")?;
     until("the roles to change", || roomy.follows(small))?;
     let count = write_many(&cluster)?;
 
