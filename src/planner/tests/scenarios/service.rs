@@ -7,6 +7,26 @@ use quorate_planner::rebuild_precheck;
 
 use super::scene::{Ask as _, Scene, node, revoked, serving, set};
 
+/// An open epoch whose ack set `m3` has left.
+fn without_m3() -> Scene {
+    let mut scene = Scene::open();
+    scene.pass(1_200);
+    scene.refresh_except(&["m3"]);
+    scene.hear(serving("m1", 1, "0-1-100", &["m2"]));
+    assert_eq!(scene.step().ack_set(), Some(vec!["m2"]));
+    scene
+}
+
+/// The link of a node's agent stands from now on.
+fn connects(scene: &mut Scene, name: &str) {
+    let link = Link {
+        connected: true,
+        since: scene.now,
+        reset: false,
+    };
+    scene.seen.links.insert(node(name), link);
+}
+
 fn hangs(scene: &mut Scene, millis: u64) {
     scene.again("m1", |report| {
         report.probes.commit_stuck = Duration::from_millis(millis);
@@ -377,11 +397,7 @@ fn an_elected_primary_that_is_lost_with_a_member_is_not_counted_on() {
 /// The member was brought back as advised, and had nobody to acknowledge its writes.
 #[test]
 fn the_advice_names_a_full_disk_that_the_missing_member_will_need() {
-    let mut scene = Scene::open();
-    scene.pass(1_200);
-    scene.refresh_except(&["m3"]);
-    scene.hear(serving("m1", 1, "0-1-100", &["m2"]));
-    assert_eq!(scene.step().ack_set(), Some(vec!["m2"]));
+    let mut scene = without_m3();
     scene.pass(12_000);
     scene.refresh_except(&["m1", "m2"]);
     scene.streams_end(&["m3"]);
@@ -395,11 +411,7 @@ fn the_advice_names_a_full_disk_that_the_missing_member_will_need() {
 #[test]
 fn a_primary_whose_server_hangs_for_long_is_replaced_by_the_last_replica() {
     let begins = |seconds: u64| {
-        let mut scene = Scene::open();
-        scene.pass(1_200);
-        scene.refresh_except(&["m3"]);
-        scene.hear(serving("m1", 1, "0-1-100", &["m2"]));
-        assert_eq!(scene.step().ack_set(), Some(vec!["m2"]));
+        let mut scene = without_m3();
         scene.streams_end(&["m2"]);
         scene.pass(seconds * 1000);
         scene.refresh_except(&["m3"]);
@@ -418,11 +430,7 @@ fn a_primary_whose_server_hangs_for_long_is_replaced_by_the_last_replica() {
 #[test]
 fn a_replica_whose_server_hangs_for_long_is_restarted_when_the_primary_is_lost() {
     let plan = |seconds: u64| {
-        let mut scene = Scene::open();
-        scene.pass(1_200);
-        scene.refresh_except(&["m3"]);
-        scene.hear(serving("m1", 1, "0-1-100", &["m2"]));
-        assert_eq!(scene.step().ack_set(), Some(vec!["m2"]));
+        let mut scene = without_m3();
         scene.pass(seconds * 1000);
         scene.refresh_except(&["m1"]);
         scene.streams_end(&["m2", "m3"]);
@@ -444,17 +452,8 @@ fn a_replica_whose_server_hangs_for_long_is_restarted_when_the_primary_is_lost()
 #[test]
 fn the_forecast_counts_on_a_hung_server_that_the_failover_will_restart() {
     let forecast = |fault: fn(&mut AgentReport)| {
-        let mut scene = Scene::open();
-        let link = Link {
-            connected: true,
-            since: scene.now,
-            reset: false,
-        };
-        scene.seen.links.insert(node("m2"), link);
-        scene.pass(1_200);
-        scene.refresh_except(&["m3"]);
-        scene.hear(serving("m1", 1, "0-1-100", &["m2"]));
-        assert_eq!(scene.step().ack_set(), Some(vec!["m2"]));
+        let mut scene = without_m3();
+        connects(&mut scene, "m2");
         scene.pass(10_000);
         scene.refresh();
         scene.again("m3", |report| {
@@ -556,12 +555,7 @@ fn the_node_that_would_go_on_alone_is_not_the_one_to_rebuild() {
 #[test]
 fn a_candidate_that_its_replica_cannot_reach_asks_for_a_person() {
     let mut scene = Scene::elected();
-    let link = Link {
-        connected: true,
-        since: scene.now,
-        reset: false,
-    };
-    scene.seen.links.insert(node("m2"), link);
+    connects(&mut scene, "m2");
     scene.pass(15_000);
     scene.refresh_except(&["m1"]);
     scene.again("m3", |report| {
