@@ -5,7 +5,6 @@
 
 use syn::Meta;
 use syn::punctuated::Punctuated;
-use syn::spanned::Spanned as _;
 use syn::visit::{self, Visit};
 
 use crate::context::Context;
@@ -63,7 +62,8 @@ impl Functions<'_> {
 
     /// Lines between the braces that are neither empty nor a comment.
     fn code_lines(&self, block: &syn::Block) -> usize {
-        let span = block.span();
+        // The span of the block itself would be found by printing all of it.
+        let span = block.brace_token.span.join();
         let (first, last) = (span.start().line, span.end().line);
         self.lines
             .iter()
