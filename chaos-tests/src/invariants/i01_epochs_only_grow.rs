@@ -54,6 +54,7 @@ pub fn check(trace: &Trace) -> Result<(), Breach> {
             | Change::Paused { .. }
             | Change::Resumed { .. }
             | Change::Removed { .. }
+            | Change::RedisMapped { .. }
             | Change::Noted { .. } => {}
         }
     }

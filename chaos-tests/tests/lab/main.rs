@@ -39,6 +39,8 @@ use quorate_chaos::workloads::SetWorkload;
 /// Longest wait for the tier to be whole again; far above what it takes, since machines are shared.
 const RECOVERY: Duration = Duration::from_secs(90);
 
+const SUPERVISORS: [&str; 3] = ["s1", "s2", "s3"];
+
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
 /// A lab, and the right to be the only one.
@@ -62,6 +64,20 @@ impl Alone {
         let lab = up(&binary().unwrap()).unwrap();
         lab.wait_healthy(RECOVERY).unwrap();
         Self { lab, _turn: turn }
+    }
+
+    /// Replaces a text in the configuration of each supervisor, from its next start on.
+    fn configure_supervisors(&self, from: &str, to: &str) {
+        for id in SUPERVISORS {
+            let path = self.lab.dir().join(format!("conf/{id}.yaml"));
+            let conf = std::fs::read_to_string(&path).unwrap();
+            assert!(conf.contains(from), "no `{from}` in {conf}");
+            std::fs::write(&path, conf.replace(from, to)).unwrap();
+        }
+    }
+
+    fn raise_the_format_soon(&self) {
+        self.configure_supervisors("upgrade_patience_s: 600", "upgrade_patience_s: 1");
     }
 
     fn options(&self) -> mysql_async::Opts {

@@ -6,8 +6,9 @@ use std::thread;
 use std::time::Duration;
 
 use quorate_api::rest::{RedisStatus, StatusView};
+use quorate_chaos::wait::until;
 
-use super::{Alone, RECOVERY};
+use super::{Alone, RECOVERY, SUPERVISORS};
 
 /// Keys that must all be there in the end.
 const KEYS: usize = 300;
@@ -32,6 +33,24 @@ impl Alone {
         }
         assert!(reached(&status), "{what}: never; last {status:#?}");
         status
+    }
+
+    fn each_supervisor(&self, verb: &str) {
+        for id in SUPERVISORS {
+            self.lab.must(&["lab", verb, id]).unwrap();
+        }
+    }
+
+    /// Kills the master of a shard that has a replica, and waits until its parent has replaced it. Returns its address.
+    fn loses_a_redis_master(&self, status: &RedisStatus) -> String {
+        let shard = status.shards.iter().find(|shard| shard.replicas.len() == 1).unwrap();
+        let (master, info) = (shard.master.clone().unwrap(), self.lab.info().unwrap());
+        assert_eq!(Self::redis_client_at(&master, "WAIT 1 10000\n").trim(), "1");
+        let server = info.redis.iter().find(|server| server.address == master).unwrap();
+        self.lab.must(&["lab", "kill", &server.id]).unwrap();
+        let leads = || Ok(Self::redis_client_at(&shard.replicas[0], "ROLE\n").starts_with("master"));
+        until("a takeover", leads).unwrap();
+        master
     }
 
     /// As an application that knows of clusters, by way of any server that lives.
@@ -96,4 +115,40 @@ async fn two_of_three_redis_masters_are_replaced_without_being_asked() {
         alone.lab.must(&["lab", "restart", id]).unwrap();
     }
     alone.redis_until("a whole cluster again", is_whole);
+}
+
+fn takeovers_from(status: &RedisStatus, master: &str) -> usize {
+    let repairs = status.repairs.iter();
+    repairs.filter(|repair| repair.problem.contains(master)).count()
+}
+
+/// Scenario: All supervisors are restarted. They still tell of a Redis takeover before that and of one meanwhile, and find the cluster
+/// although no configured address leads to it.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_map_of_a_redis_cluster_outlasts_all_supervisors() {
+    let alone = Alone::up(&["--redis", "6", "--restart-delay", "never"]);
+    alone.raise_the_format_soon();
+    alone.each_supervisor("restart");
+    alone.lab.wait_healthy(RECOVERY).unwrap();
+    let writes: String = (0..KEYS).map(|key| format!("SET key:{key} {key}\n")).collect();
+    alone.redis_client(&writes);
+    let whole = alone.redis_until("a map", |status| is_whole(status) && status.generation.is_some());
+
+    let first = alone.loses_a_redis_master(&whole);
+    let before = alone.redis_until("a map with the takeover", |status| {
+        status.generation > whole.generation && takeovers_from(status, &first) == 1
+    });
+    alone.each_supervisor("kill");
+    let second = alone.loses_a_redis_master(&before);
+    for (port, server) in (1..).zip(alone.lab.info().unwrap().redis) {
+        alone.configure_supervisors(&server.address, &format!("127.0.0.1:{port}"));
+    }
+    alone.each_supervisor("restart");
+    alone.lab.wait_healthy(RECOVERY).unwrap();
+
+    let after = alone.redis_until("the cluster, and a newer map", |status| {
+        status.served == SLOTS && status.generation > before.generation
+    });
+    let told = [&first, &second].map(|master| takeovers_from(&after, master));
+    assert_eq!(told, [1, 1], "{after:#?}");
 }

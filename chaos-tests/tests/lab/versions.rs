@@ -98,17 +98,6 @@ impl Tier {
             self.run(id, program).await;
         }
     }
-
-    /// From the next start of each supervisor on.
-    fn finish_soon(&self) {
-        for id in ["s1", "s2", "s3"] {
-            let path = self.alone.lab.dir().join(format!("conf/{id}.yaml"));
-            let conf = fs::read_to_string(&path).unwrap();
-            let sooner = conf.replace("upgrade_patience_s: 600", "upgrade_patience_s: 1");
-            assert_ne!(conf, sooner, "{conf}");
-            fs::write(&path, sooner).unwrap();
-        }
-    }
 }
 
 /// Scenario: Quorate is upgraded under load, its parts in any order, and back again; then for good, and one older supervisor returns.
@@ -126,12 +115,12 @@ async fn versions_meet_in_any_order_and_part_again() {
         }
     }
 
-    tier.finish_soon();
+    tier.alone.raise_the_format_soon();
     for part in ORDERS[0] {
         tier.roll(part, Some(&next)).await;
     }
     let lab = &tier.alone.lab;
-    lab.must_say(&["events"], "write format 2 now", RECOVERY).unwrap();
+    lab.must_say(&["events"], "write format 3 now", RECOVERY).unwrap();
     tier.workload.wait_for(STEP, RECOVERY).await.unwrap();
 
     // It votes, applies nothing that it does not understand, and says so. Nobody waits for it.

@@ -5,7 +5,11 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::redis::{Map, MapUpdate};
 use crate::{Change, ClusterId, Command, Epoch, OperationId, Refusal, Reply, State, UnixMillis};
+
+/// The first [format](crate::FORMAT) with [`Change::RedisMapped`].
+const FORMAT_OF_MAPS: u32 = 2;
 
 /// The replicated state. Changed only by [`Tier::apply`] and [`Tier::lead`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,7 +20,15 @@ pub struct Tier {
     pub clusters: BTreeMap<ClusterId, ClusterState>,
     /// What was removed; none of these ids is ever used again.
     pub removed: BTreeMap<ClusterId, Removed>,
+    /// The maps of Redis Clusters, by their names.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub redis: BTreeMap<ClusterId, SharedMap>,
 }
+
+/// A map that is shared until it changes.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct SharedMap(#[serde(with = "shared")] Arc<Map>);
 
 /// The state of one cluster, by its engine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,6 +100,9 @@ impl Tier {
     /// Applies a committed command to its cluster. Only a declaration begins a new one.
     pub fn apply(&mut self, index: u64, command: &Command) -> Reply {
         self.index = index;
+        if let Change::RedisMapped { update } = &command.change {
+            return self.update_map(index, &command.cluster, update);
+        }
         let id = &self.cluster_of(command);
         if let Some(removed) = self.removed.get(id) {
             return if removed.key == command.key {
@@ -124,6 +139,21 @@ impl Tier {
         }
     }
 
+    fn update_map(&mut self, index: u64, name: &ClusterId, update: &MapUpdate) -> Reply {
+        let SharedMap(map) = self.redis.entry(name.clone()).or_default();
+        let applied = Arc::make_mut(map).apply(index, update);
+        applied.map_or_else(refused, |()| Reply::Applied { index })
+    }
+
+    /// The map of a Redis Cluster, empty before its first update. None until every supervisor understands maps.
+    #[must_use]
+    pub fn redis_map(&self, name: &ClusterId) -> Option<Arc<Map>> {
+        let mut states = self.clusters.keys().filter_map(|id| self.mariadb(id));
+        let is_understood = states.any(|state| state.format >= FORMAT_OF_MAPS);
+        let committed = self.redis.get(name).map(|SharedMap(map)| map.clone());
+        committed.or_else(|| is_understood.then(Arc::default))
+    }
+
     /// The state of a supervisor from before there were several clusters.
     #[must_use]
     pub fn of_one(state: State) -> Self {
@@ -133,7 +163,7 @@ impl Tier {
         Self {
             index,
             clusters: clusters.collect(),
-            removed: BTreeMap::new(),
+            ..Self::default()
         }
     }
 
@@ -235,6 +265,27 @@ mod tests {
         ));
         tier.lead(5);
         assert_eq!(tier.mariadb(&"main".into()).unwrap().index, 5);
+    }
+
+    /// An older supervisor stands still at an entry or a field that it does not know.
+    #[test]
+    fn maps_are_written_only_once_their_format_is_agreed() {
+        let (mut tier, name) = (Tier::default(), ClusterId::from("cache"));
+        declare(&mut tier, 1, "main");
+        tier.apply(2, &command("main", "k", Change::FormatRaised { format: 1 }));
+        assert_eq!(tier.redis_map(&name), None);
+        assert_eq!(serde_json::to_value(&tier).unwrap().get("redis"), None);
+
+        tier.apply(3, &command("main", "l", Change::FormatRaised { format: 2 }));
+        let update = MapUpdate {
+            after: tier.redis_map(&name).unwrap().index,
+            members: Some(BTreeMap::new()),
+            incidents: Vec::new(),
+        };
+        let reply = tier.apply(4, &command("cache", "m", Change::RedisMapped { update }));
+        assert_eq!(reply, Reply::Applied { index: 4 });
+        let restored: Tier = serde_json::from_value(serde_json::to_value(&tier).unwrap()).unwrap();
+        assert_eq!(restored.redis_map(&name).unwrap().generation, 1);
     }
 
     /// A supervisor was upgraded: its log and snapshot are from before there were several clusters.

@@ -5,6 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::redis::MapUpdate;
 use crate::{
     Admission, ClusterId, ClusterSpec, Epoch, Gtid, GtidSet, Incarnation, NodeId, OperationId, RouterId, UnixMillis,
 };
@@ -159,6 +160,11 @@ pub enum Change {
     Removed {
         /// Why.
         why: String,
+    },
+    /// The map of a Redis Cluster changes. The command's `cluster` is that one's name.
+    RedisMapped {
+        /// What changes in it.
+        update: MapUpdate,
     },
     /// A step of the [smallest engine](crate::tally).
     #[cfg(feature = "next")]

@@ -28,7 +28,7 @@ pub mod seaweedfs;
 pub mod tally;
 mod tier;
 
-pub use clusters::{ClusterState, Removed, Tier};
+pub use clusters::{ClusterState, Removed, SharedMap, Tier};
 pub use command::{Cause, Change, Command, Evidence, Refusal, Reply};
 pub use mariadb::admission::Admission;
 pub use mariadb::ailment::{Ailing, Ailment};

@@ -1,12 +1,13 @@
 //! Redis Cluster: what its nodes say of each other, and the steps that mend it.
 //!
-//! Redis has no one truth: each node has a view of all others. So nothing here is "the cluster", only what was seen at each address
-//! ([`Sight`]), and everything that is concluded from it names who says so.
+//! Redis has no one truth: each node has a view of all others. So repairs rest on what was seen at each address ([`Sight`]),
+//! and everything that is concluded from it names who says so. The committed [`Map`] remembers the outcome.
 
 mod command;
 mod examination;
 mod inheritance;
 mod key;
+mod map;
 mod node;
 mod opinion;
 mod policy;
@@ -19,6 +20,7 @@ pub use command::{Asks, Begin, Command, Find, Joins, KeySpec, Words};
 pub use examination::{Examination, Shard};
 pub use inheritance::{Inheritance, Nodes, inherit};
 pub use key::key_slot;
+pub use map::{Incident, Incidents, Map, MapUpdate, Member, Members, masters};
 pub use node::{Failing, NodeId, NodeLine, Role};
 pub use opinion::{Due, Opinion};
 pub use policy::Policy;

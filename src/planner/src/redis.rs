@@ -18,6 +18,7 @@ mod gate;
 mod joining;
 mod layout;
 mod lost;
+mod map;
 mod masters;
 mod members;
 mod migrations;
@@ -39,4 +40,5 @@ pub use gate::{
 };
 pub use joining::{dismiss, emptied, follow, invite, outsider};
 pub use layout::{Wanted, find, rebalance, reshard, vacate};
+pub use map::is_still_there;
 pub use offsets::{Gap, Offsets};

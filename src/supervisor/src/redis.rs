@@ -6,11 +6,12 @@
 //!      └── their opinions ── agreed, and this one leads ─► the steps, one by one
 //! ```
 //!
-//! Nothing of it is in the Raft log: the truth about a Redis Cluster is in its nodes, and each step is right or refused there
-//! whoever sends it. What Raft gives is that one supervisor acts, and proves before each step that it still leads.
+//! The truth about a Redis Cluster is in its nodes, and each step is right or refused there whoever sends it. Raft makes one supervisor
+//! act, which proves before each step that it still leads. The log keeps the map and the incidents, so that both outlast a supervisor.
 
 mod history;
 mod probes;
+mod recorder;
 mod status;
 mod watcher;
 

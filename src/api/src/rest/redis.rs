@@ -24,7 +24,10 @@ pub struct RedisStatus {
     /// Repairs that are not carried out yet, and what they wait for.
     #[serde(default)]
     pub held_back: Vec<HeldBackView>,
-    /// What the answering supervisor has mended since it started, newest last.
+    /// Counts the committed changes of nodes, roles and slots; none before the first map is committed.
+    #[serde(default)]
+    pub generation: Option<u64>,
+    /// The last fifty repairs and takeovers, newest last.
     pub repairs: Vec<RepairView>,
     /// When it was looked at, in milliseconds since 1970.
     pub at_unix_ms: u64,

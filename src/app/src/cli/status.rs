@@ -105,8 +105,12 @@ fn print_redis(console: Console, cluster: &RedisStatus) {
     } else {
         ", nothing is mended by itself"
     };
+    let map = cluster
+        .generation
+        .map(|generation| format!(" (generation {generation})"));
+    let map = map.unwrap_or_default();
     console.line(format_args!(
-        "Redis Cluster {}: {} of {SLOTS} slots are served{mends}",
+        "Redis Cluster {}: {} of {SLOTS} slots are served{mends}{map}",
         cluster.name, cluster.served
     ));
     let shards = cluster.shards.iter().map(|shard| {

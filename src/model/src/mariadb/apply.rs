@@ -105,6 +105,7 @@ impl State {
             | Change::Paused { .. }
             | Change::Resumed { .. }
             | Change::Removed { .. }
+            | Change::RedisMapped { .. }
             | Change::Noted { .. } => self.administer(command),
             #[cfg(feature = "next")]
             Change::Tally { .. } => Err(Refusal::NoChange),
@@ -164,6 +165,7 @@ impl State {
             Change::Noted { what, why } => Ok(("noted", format!("{what}: {why}"))),
             // The whole cluster's matter: see `Tier`.
             Change::Removed { .. }
+            | Change::RedisMapped { .. }
             | Change::PolicyChanged { .. }
             | Change::NodeRegistered { .. }
             | Change::Begin { .. }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{NodeId, SlotSet, Step, Trouble};
+use super::{Members, NodeId, SlotSet, Step, Trouble};
 
 /// A master and those that follow it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,6 +33,9 @@ pub struct Examination {
     pub served: usize,
     /// What is wrong, worst first.
     pub troubles: Vec<Trouble>,
+    /// Every node, for the committed map. None from a view that nothing may be concluded from.
+    #[serde(skip)]
+    pub members: Option<Members>,
 }
 
 impl Examination {

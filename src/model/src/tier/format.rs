@@ -9,7 +9,8 @@
 //!
 //! | format | has |
 //! |---|---|
-//! | 1 | everything up to the first release |
+//! | 1 | MariaDB clusters |
+//! | 2 | the maps of Redis Clusters |
 
 /// The newest format that this build understands.
-pub const FORMAT: u32 = if cfg!(feature = "next") { 2 } else { 1 };
+pub const FORMAT: u32 = if cfg!(feature = "next") { 3 } else { 2 };

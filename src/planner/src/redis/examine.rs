@@ -5,7 +5,7 @@ use quorate_model::redis::{Examination, Policy, Repair, Shard, Sights, Trouble};
 
 use super::picture::Picture;
 use super::trouble::trouble;
-use super::{disks, masters, members, migrations, ownership, placement, replicas, users};
+use super::{disks, map, masters, members, migrations, ownership, placement, replicas, users};
 
 /// Examines a cluster by what was seen at its addresses.
 #[must_use]
@@ -29,7 +29,9 @@ pub fn examine_declared(sights: &Sights, declared: usize, policy: Policy) -> Exa
     };
     let served = serving.map(|shard| shard.slots.len() - refused(&shard)).sum();
     let mut troubles = Vec::new();
-    if let Some(blind) = blind(&picture) {
+    let blind = blind(&picture);
+    let members = blind.is_none().then(|| map::members(&picture)).flatten();
+    if let Some(blind) = blind {
         troubles.push(blind);
     } else {
         masters::examine(&picture, &shards, policy, &mut troubles);
@@ -47,6 +49,7 @@ pub fn examine_declared(sights: &Sights, declared: usize, policy: Policy) -> Exa
         shards,
         served,
         troubles,
+        members,
     }
 }
 

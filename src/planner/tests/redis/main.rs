@@ -5,6 +5,7 @@
 mod disorder;
 mod layout;
 mod loss;
+mod map;
 mod miniature;
 mod moves;
 mod scene;

@@ -1,129 +1,228 @@
-//! What happened to a Redis Cluster of late, whoever did it.
-
-use std::collections::{BTreeMap, VecDeque};
+//! What happened to a Redis Cluster of late, whoever did it, until the committed map has it.
 
 use quorate_api::clock::Clock;
-use quorate_api::rest::RepairView;
-use quorate_model::redis::{NodeId, Shard};
+use quorate_model::redis::{Incident, Incidents, Map, MapUpdate, Member, Members, NodeId, Role, masters};
 use quorate_planner::redis::Gap;
 
-/// Entries that are remembered.
-const ENTRIES_MAX: usize = 50;
+/// Steps of one incident that are kept; the log has all.
+const STEPS_MAX: usize = 64;
 
 /// Repairs of this supervisor, and changes that it has only seen: a server's parent replaces a dead master sooner than it can.
 #[derive(Debug, Default)]
 pub(super) struct History {
-    entries: VecDeque<RepairView>,
-    /// Masters with slots, as seen last.
-    leaders: BTreeMap<NodeId, Shard>,
+    /// What the committed map lacks.
+    pending: Incidents,
+    /// The nodes, as seen last.
+    members: Members,
+    /// Whether `pending` has everything since a committed map. After a start it has not.
+    is_complete: bool,
+    /// The index of the last map that had the masters which were seen here.
+    agreed: Option<u64>,
 }
 
 impl History {
-    /// The oldest first.
-    pub(super) fn entries(&self) -> Vec<RepairView> {
-        self.entries.iter().cloned().collect()
+    /// The committed incidents and then the others.
+    pub(super) fn incidents(&self, map: Option<&Map>) -> Incidents {
+        let mut all = map.map(|map| map.incidents.clone()).unwrap_or_default();
+        self.pending.iter().for_each(|incident| all.push(incident.clone()));
+        all
     }
 
-    /// The same repair again and again is one entry, with the last time.
-    pub(super) fn push(&mut self, entry: RepairView) {
-        let is_same = |last: &RepairView| {
-            (&last.problem, &last.steps, &last.failed) == (&entry.problem, &entry.steps, &entry.failed)
-        };
-        if self.entries.back().is_some_and(is_same) {
-            self.entries.pop_back();
+    pub(super) fn push(&mut self, mut incident: Incident) {
+        if incident.steps.len() > STEPS_MAX {
+            let more = incident.steps.drain(STEPS_MAX - 1..).count();
+            incident.steps.push(format!("and {more} more steps"));
         }
-        if self.entries.len() == ENTRIES_MAX {
-            self.entries.pop_front();
+        self.pending.push(incident);
+    }
+
+    pub(super) const fn is_complete(&self) -> bool {
+        self.is_complete
+    }
+
+    /// Goes on from the newest committed map, so that takeovers since then are noted, also those that no supervisor saw.
+    pub(super) fn resume(&mut self, map: &Map) {
+        self.is_complete = true;
+        if !map.members.is_empty() {
+            self.pending = Incidents::default();
+            self.members.clone_from(&map.members);
         }
-        self.entries.push_back(entry);
+    }
+
+    /// Forgets what is committed. Another supervisor that leads has seen the same takeovers, and committed its own words for them.
+    pub(super) fn settle(&mut self, map: &Map, another_leads: bool) {
+        self.pending.remove_all(&map.incidents);
+        if map.members.is_empty() || masters(&map.members) != masters(&self.members) {
+            return;
+        }
+        // A takeover and one back lead to the same masters again, without any commit.
+        let is_newer = self.agreed.replace(map.index) != Some(map.index);
+        if another_leads && is_newer {
+            (self.pending, self.is_complete) = (Incidents::default(), true);
+        }
+    }
+
+    /// What the map lacks.
+    pub(super) fn update(&self, map: &Map) -> Option<MapUpdate> {
+        let members = (!self.members.is_empty()).then(|| self.members.clone());
+        let update = map.update(members, self.pending.iter().cloned().collect());
+        update.filter(|_| self.is_complete)
     }
 
     /// Notes who leads now, and who took over from whom. `gap` tells what a takeover from one node by another has cost. Returns the bytes that
     /// each new takeover has lost for certain.
-    pub(super) fn note(&mut self, shards: &[Shard], gap: impl Fn(&NodeId, &NodeId) -> Option<Gap>) -> Vec<u64> {
-        // With none there was no look yet, or one that saw nothing.
-        if shards.is_empty() {
-            return Vec::new();
-        }
-        let leaders = shards.iter().map(|shard| (shard.master.clone(), shard.clone()));
-        let before = std::mem::replace(&mut self.leaders, leaders.collect());
+    pub(super) fn note(&mut self, members: &Members, gap: impl Fn(&NodeId, &NodeId) -> Option<Gap>) -> Vec<u64> {
+        let before = std::mem::replace(&mut self.members, members.clone());
+        let (led, lead) = (masters(&before), masters(members));
         let mut lost = Vec::new();
-        for new in shards.iter().filter(|shard| !before.contains_key(&shard.master)) {
-            let shares = |old: &&Shard| old.slots.iter().any(|slot| new.slots.contains(slot));
-            let mut gone = before.values().filter(|old| !self.leaders.contains_key(&old.master));
-            let Some(former) = gone.find(shares) else { continue };
-            let gap = gap(&former.master, &new.master);
+        for new in lead.difference(&led) {
+            let shares = |old: &&&NodeId| {
+                before[**old]
+                    .slots
+                    .iter()
+                    .any(|slot| members[*new].slots.contains(slot))
+            };
+            let Some(former) = led.difference(&lead).find(shares) else {
+                continue;
+            };
+            let gap = gap(former, new);
             lost.push(gap.map_or(0, Gap::bytes));
-            self.takeover(former, new, gap);
+            let was_replica = before.get(*new).map(|it| &it.role) == Some(&Role::Replica { of: (*former).clone() });
+            let cost = gap.map_or_else(|| unknown_gap(was_replica), |gap| gap.to_string());
+            self.takeover((former, &before[*former]), (new, &members[*new]), cost);
         }
         lost
     }
 
-    /// Completes the entry of this supervisor's own takeover, or makes one.
-    fn takeover(&mut self, former: &Shard, new: &Shard, gap: Option<Gap>) {
-        let was_replica = former.replicas.iter().any(|(id, _)| *id == new.master);
-        let unknown = || {
-            let kept = if was_replica {
-                "it has what it had as that master's replica"
-            } else {
-                "all keys are lost unless it was a replica of that master"
-            };
-            format!("offset gap: not known; {kept}")
-        };
-        let gap = gap.map_or_else(unknown, |gap| gap.to_string());
-        let took = format!("{} takes over", new.master);
-        let mut recent = self.entries.iter_mut().rev().take(self.leaders.len());
-        if let Some(own) = recent.find(|entry| entry.steps.last().is_some_and(|step| step.starts_with(&took))) {
-            own.steps.push(gap);
+    /// Completes the incident of this supervisor's own takeover, or makes one.
+    fn takeover(&mut self, former: (&NodeId, &Member), new: (&NodeId, &Member), cost: String) {
+        let took = format!("{} takes over", new.0);
+        let is_own = |incident: &&mut Incident| incident.steps.last().is_some_and(|step| step.starts_with(&took));
+        let recent = masters(&self.members).len();
+        if let Some(own) = self.pending.newest_mut().take(recent).find(is_own) {
+            own.steps.push(cost);
             return;
         }
-        let name = |shard: &Shard| shard.address.clone().unwrap_or_else(|| shard.master.to_string());
-        self.push(RepairView {
-            at_unix_ms: Clock.unix().0,
-            problem: format!("{} leads slots {} no longer", name(former), former.slots),
-            steps: vec![format!("{} took over", name(new)), gap],
+        let name = |(id, member): (&NodeId, &Member)| member.address.clone().unwrap_or_else(|| id.to_string());
+        self.push(Incident {
+            at: Clock.unix(),
+            problem: format!("{} leads slots {} no longer", name(former), former.1.slots),
+            steps: vec![format!("{} took over", name(new)), cost],
             failed: None,
         });
     }
+}
+
+fn unknown_gap(was_replica: bool) -> String {
+    let kept = if was_replica {
+        "it has what it had as that master's replica"
+    } else {
+        "all keys are lost unless it was a replica of that master"
+    };
+    format!("offset gap: not known; {kept}")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn shard(master: &str, slots: &str) -> Shard {
-        Shard {
-            master: NodeId::new(master),
-            address: Some(format!("{master}:6379")),
-            answers: true,
-            serves: true,
-            slots: slots.parse().unwrap(),
-            replicas: Vec::new(),
-            successor: None,
-        }
+    fn led_by(masters: [(&str, &str); 2]) -> Members {
+        let member = |(id, slots): (&str, &str)| {
+            let member = Member {
+                address: Some(format!("{id}:6379")),
+                role: Role::Master,
+                config_epoch: 1,
+                slots: slots.parse().unwrap(),
+            };
+            (NodeId::new(id), member)
+        };
+        masters.into_iter().map(member).collect()
+    }
+
+    fn sees(history: &mut History, master: &str) {
+        history.note(&led_by([(master, "0-5"), ("b", "6-19")]), |_, _| None);
+    }
+
+    fn shown(history: &History, map: Option<&Map>) -> Vec<Incident> {
+        history.incidents(map).iter().cloned().collect()
+    }
+
+    fn commit(leader: &mut History, map: &mut Map) {
+        map.apply(map.index + 1, &leader.update(map).unwrap()).unwrap();
+        leader.settle(map, false);
+        assert_eq!(leader.update(map), None);
+    }
+
+    /// A leader and the map, both of which know that `a` leads.
+    fn mapped() -> (History, Map) {
+        let (mut leader, mut map) = (History::default(), Map::default());
+        leader.resume(&map);
+        sees(&mut leader, "a");
+        commit(&mut leader, &mut map);
+        (leader, map)
     }
 
     #[test]
     fn a_takeover_that_others_did_is_noted_once_and_moved_slots_are_none() {
         let mut history = History::default();
-        history.note(&[shard("a", "0-9"), shard("b", "10-19")], |_, _| None);
-        history.note(&[shard("a", "0-5"), shard("b", "6-19")], |_, _| None);
-        history.note(&[], |_, _| None);
-        assert!(history.entries().is_empty());
-        for _ in 0..2 {
-            history.note(&[shard("c", "0-5"), shard("b", "6-19")], |_, _| None);
-        }
-        let entries = history.entries();
-        assert_eq!(entries.len(), 1);
-        assert_eq!(entries[0].problem, "a:6379 leads slots 0-5 no longer");
-        assert_eq!(entries[0].steps[0], "c:6379 took over");
-        history.push(RepairView {
+        history.note(&led_by([("a", "0-9"), ("b", "10-19")]), |_, _| None);
+        sees(&mut history, "a");
+        assert_eq!(shown(&history, None), []);
+        sees(&mut history, "c");
+        sees(&mut history, "c");
+        let incidents = shown(&history, None);
+        assert_eq!(incidents.len(), 1);
+        assert_eq!(incidents[0].problem, "a:6379 leads slots 0-5 no longer");
+        assert_eq!(incidents[0].steps[0], "c:6379 took over");
+        history.push(Incident {
+            problem: "c is dead".to_owned(),
             steps: vec!["d takes over from c".to_owned()],
-            ..entries[0].clone()
+            ..incidents[0].clone()
         });
         let gap = |_: &NodeId, _: &NodeId| Some(Gap { seen: 90, kept: 60 });
-        assert_eq!(history.note(&[shard("d", "0-5"), shard("b", "6-19")], gap), [30]);
-        assert!(history.entries()[1].steps[1].starts_with("offset gap: 30 bytes"));
-        assert_eq!(history.entries().len(), 2, "it was told already");
+        assert_eq!(history.note(&led_by([("d", "0-5"), ("b", "6-19")]), gap), [30]);
+        let incidents = shown(&history, None);
+        assert!(incidents[1].steps[1].starts_with("offset gap: 30 bytes"));
+        assert_eq!(incidents.len(), 2, "it was told already");
+    }
+
+    #[test]
+    fn a_takeover_that_leader_and_follower_saw_is_shown_once_by_both() {
+        let (mut leader, mut map) = mapped();
+        let mut follower = History::default();
+        sees(&mut follower, "a");
+        sees(&mut follower, "c");
+        follower.settle(&map, true);
+        assert_eq!(shown(&follower, Some(&map)).len(), 1, "not committed yet");
+        sees(&mut leader, "c");
+        commit(&mut leader, &mut map);
+        follower.settle(&map, true);
+        assert_eq!(shown(&leader, Some(&map)).len(), 1);
+        assert_eq!(shown(&follower, Some(&map)), shown(&leader, Some(&map)));
+        assert_eq!(follower.update(&map), None, "it would commit it again when it leads");
+    }
+
+    /// The leader died before it had committed them, and its successor had forgotten both.
+    #[test]
+    fn a_takeover_and_one_back_are_not_taken_for_committed() {
+        let (_, map) = mapped();
+        let mut follower = History::default();
+        for master in ["a", "c", "a"] {
+            sees(&mut follower, master);
+            follower.settle(&map, true);
+        }
+        assert_eq!(follower.update(&map).unwrap().incidents.len(), 2);
+    }
+
+    #[test]
+    fn a_takeover_while_no_supervisor_ran_is_committed_by_the_next_leader() {
+        let (_, mut map) = mapped();
+        let mut next = History::default();
+        sees(&mut next, "c");
+        assert_eq!(next.update(&map), None, "the map must not change without the incident");
+        next.resume(&map);
+        sees(&mut next, "c");
+        commit(&mut next, &mut map);
+        assert_eq!(shown(&History::default(), Some(&map))[0].steps[0], "c:6379 took over");
     }
 }

@@ -2,9 +2,10 @@
 
 use quorate_api::clock::Clock;
 use quorate_api::rest::{HeldBackView, RedisShardView, RedisStatus, RepairView, TroubleView};
-use quorate_model::redis::{Due, Examination, Repair, Shard, Trouble};
+use quorate_model::redis::{Due, Examination, Incident, Map, Repair, Shard, Trouble};
 use quorate_planner::redis::due_at;
 
+use super::history::History;
 use crate::config::{RedisConfig, RepairConfig};
 
 /// Steps of one repair that are shown.
@@ -15,7 +16,7 @@ pub(super) fn status(
     config: &RedisConfig,
     found: &Examination,
     due: &Due,
-    repairs: Vec<RepairView>,
+    (map, history): (Option<&Map>, &History),
 ) -> RedisStatus {
     let automatic = config.repair == RepairConfig::Automatic;
     let held_back = found.troubles.iter().filter_map(|trouble| {
@@ -39,8 +40,18 @@ pub(super) fn status(
         automatic,
         cache: !config.policy.is_store(),
         held_back: held_back.collect(),
-        repairs,
+        generation: map.map(|map| map.generation).filter(|generation| *generation > 0),
+        repairs: history.incidents(map).iter().map(repair).collect(),
         at_unix_ms: Clock.unix().0,
+    }
+}
+
+fn repair(incident: &Incident) -> RepairView {
+    RepairView {
+        at_unix_ms: incident.at.0,
+        problem: incident.problem.clone(),
+        steps: incident.steps.clone(),
+        failed: incident.failed.clone(),
     }
 }
 

@@ -4,13 +4,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_api::log_limit::LogLimit;
-use quorate_api::rest::RepairView;
-use quorate_model::redis::{Due, Examination, NodeId, Opinion, Sight, Sights, Step, Trouble, View};
-use quorate_model::{Moment, SupervisorId};
-use quorate_planner::redis::{Offsets, agree, due, examine_declared};
+use quorate_model::redis::{
+    Due, Examination, Incident, Map, MapUpdate, NodeId, Opinion, Sight, Sights, Step, Trouble, View,
+};
+use quorate_model::{ClusterId, Moment, SupervisorId};
+use quorate_planner::redis::{Offsets, agree, due, examine_declared, is_still_there};
 use quorate_raft::{Node, Role};
 use quorate_redis::{Account, Client, Tls};
 use tokio::sync::watch;
@@ -21,6 +23,7 @@ use tracing::{info, warn};
 use super::Board;
 use super::history::History;
 use super::probes::{Probes, Targets};
+use super::recorder::record;
 use super::status::status;
 use crate::config::{RedisConfig, RepairConfig};
 use crate::metric;
@@ -39,6 +42,9 @@ const RETRY_AFTER: Duration = Duration::from_secs(5);
 const TOLD_EVERY: Duration = Duration::from_secs(60);
 /// Steps of one opinion: it fits into a frame. What is left out is agreed on once the first ones are done.
 const STEPS_MAX: usize = 1024;
+
+/// Addresses from the map that are tried. One node that answers names all others.
+const REMEMBERED_MAX: usize = 32;
 
 /// One cluster's watcher.
 #[derive(Debug)]
@@ -69,14 +75,21 @@ impl Watcher {
     /// Looks and mends until `stop`.
     pub(crate) async fn run(self, stop: CancellationToken) {
         let (targets, probes) = (watch::Sender::new(None), watch::Sender::default());
+        let (name, updates) = (self.id(), watch::Sender::new(None));
         tokio::select! {
             () = stop.cancelled() => {}
-            () = self.watch(&targets, probes.subscribe()) => {}
+            () = self.watch(&targets, probes.subscribe(), &updates) => {}
+            never = record(&self.node, &name, updates.subscribe()) => match never {},
             never = Probes::run(targets.subscribe(), probes.clone()) => match never {},
         }
     }
 
-    async fn watch(&self, targets: &watch::Sender<Targets>, probes: watch::Receiver<Probes>) {
+    async fn watch(
+        &self,
+        targets: &watch::Sender<Targets>,
+        probes: watch::Receiver<Probes>,
+        updates: &watch::Sender<Option<MapUpdate>>,
+    ) {
         let mut seeds = self.config.nodes.clone();
         let mut memory = Memory::default();
         let untold = LogLimit::new(TOLD_EVERY);
@@ -95,18 +108,18 @@ impl Watcher {
                 client.sample(&seeds, round).await
             };
             probes.borrow().complete(&mut sights);
+            self.resume(&mut memory.history).await;
             let found = self.examine(&mut sights, &mut memory);
+            let map = self.map();
+            updates.send_replace(map.as_ref().and_then(|map| self.compare(map, &mut memory.history)));
             let is_waiting = self.mend_what_is_due(&client, &found, &sights, &mut memory).await;
-            let repairs = memory.history.entries();
+            let past = (map.as_deref(), &memory.history);
             self.board.show(
                 &self.name,
-                status(&self.name, &self.config, &found, &memory.necessary, repairs),
+                status(&self.name, &self.config, &found, &memory.necessary, past),
             );
             targets.send_replace(self.leads().then(|| (client.clone(), found.shards.clone())));
-            seeds = self.config.nodes.clone();
-            seeds.extend(answering(&sights).map(|(address, _)| address.clone()));
-            seeds.sort();
-            seeds.dedup();
+            seeds = self.seeds(&client, &sights, map.as_deref()).await;
             // Other repairs name the nodes that are wrong, and these would change with the sample.
             needs_all_views = found.steps().any(|step| !matches!(step, Step::TakeOver { .. }));
             let pause = if found.steps().next().is_some() {
@@ -132,9 +145,54 @@ impl Watcher {
             info!(cluster = self.name, %former, %new, %gap, "a Redis master was replaced");
             Some(gap)
         };
-        let takeovers = memory.history.note(&found.shards, gap);
-        metric::redis(&self.name, &found, &takeovers);
+        let takeovers = found.members.as_ref().map(|members| memory.history.note(members, gap));
+        metric::redis(&self.name, &found, &takeovers.unwrap_or_default());
         found
+    }
+
+    fn id(&self) -> ClusterId {
+        self.name.as_str().into()
+    }
+
+    fn map(&self) -> Option<Arc<Map>> {
+        self.node.state().redis_map(&self.id())
+    }
+
+    /// A leader that has just been started goes on from the committed map, once it is sure to have the newest.
+    async fn resume(&self, history: &mut History) {
+        let is_due = !history.is_complete() && self.leads() && self.map().is_some();
+        if is_due
+            && self.node.read_index().await.is_ok()
+            && let Some(map) = self.map()
+        {
+            history.resume(&map);
+        }
+    }
+
+    /// What this supervisor has to commit, if it leads.
+    fn compare(&self, map: &Map, history: &mut History) -> Option<MapUpdate> {
+        let leadership = *self.node.leadership().borrow();
+        let leads = leadership.role == Role::Leader;
+        history.settle(map, !leads && leadership.leader.is_some());
+        history.update(map).filter(|_| leads)
+    }
+
+    /// Where the next look begins. The map helps when the configured nodes have all been replaced by others.
+    async fn seeds(&self, client: &Client, sights: &Sights, map: Option<&Map>) -> Vec<String> {
+        let mut seeds: BTreeSet<String> = self.config.nodes.iter().cloned().collect();
+        seeds.extend(answering(sights).map(|(address, _)| address.clone()));
+        if let Some(map) = map.filter(|_| answering(sights).all(|(_, view)| view.nodes.len() < 2)) {
+            let placed = map
+                .members
+                .iter()
+                .filter_map(|(id, member)| Some((id, member.address.as_ref()?)));
+            let unseen = placed.filter(|(_, address)| !sights.contains_key(*address));
+            let looks = unseen
+                .take(REMEMBERED_MAX)
+                .map(async |(id, address)| is_still_there(id, &client.look_at(address).await).then(|| address.clone()));
+            seeds.extend(join_all(looks).await.into_iter().flatten());
+        }
+        seeds.into_iter().collect()
     }
 
     /// Tells the others what is due, and carries out what they agree with. Says whether anything is due.
@@ -208,9 +266,9 @@ impl Watcher {
     }
 
     /// Carries out a repair, unless another supervisor leads by now.
-    async fn mend(&self, client: &Client, trouble: &Trouble, sights: &Sights) -> RepairView {
-        let mut repair = RepairView {
-            at_unix_ms: Clock.unix().0,
+    async fn mend(&self, client: &Client, trouble: &Trouble, sights: &Sights) -> Incident {
+        let mut repair = Incident {
+            at: Clock.unix(),
             problem: trouble.problem.clone(),
             steps: Vec::new(),
             failed: None,

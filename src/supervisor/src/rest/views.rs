@@ -164,6 +164,7 @@ fn change(change: &Change) -> String {
         Change::Paused { why, .. } => format!("pause: {why}"),
         Change::Resumed { why } => format!("resume: {why}"),
         Change::Removed { why } => format!("remove the cluster: {why}"),
+        Change::RedisMapped { .. } => "update the map of a Redis Cluster".to_owned(),
         Change::Noted { what, why } => format!("note {what}: {why}"),
         #[cfg(feature = "next")]
         Change::Tally { goal, count } => format!("count to {count} of {goal}"),

@@ -73,6 +73,7 @@ pub(super) fn check(case: &Case<'_>, findings: &mut Findings) {
             | Change::Paused { .. }
             | Change::Resumed { .. }
             | Change::Removed { .. }
+            | Change::RedisMapped { .. }
             | Change::Noted { .. } => not_its_own(findings),
             #[cfg(feature = "next")]
             Change::Tally { .. } => not_its_own(findings),

@@ -1,0 +1,44 @@
+//! What goes into the committed map, and what the map gives back.
+
+use quorate_model::redis::{Member, Members, NodeId, NodeLine, Role, Sight};
+
+use super::picture::Picture;
+
+/// Every node that the cluster knows, as most see it.
+pub(super) fn members(picture: &Picture<'_>) -> Option<Members> {
+    let members: Members = picture.known().filter_map(|id| member(picture, id)).collect();
+    // Servers that all came back empty are no reason to forget what they were.
+    let has_slots = members.values().any(|member| !member.slots.is_empty());
+    has_slots.then_some(members)
+}
+
+fn member(picture: &Picture<'_>, id: &NodeId) -> Option<(NodeId, Member)> {
+    let slots = picture.slots_of(Some(id));
+    let line = match picture.views.get(id) {
+        Some(view) => view.own()?,
+        None => newest(picture, id)?,
+    };
+    let member = Member {
+        address: picture.address(id).map(str::to_owned),
+        role: if slots.is_empty() {
+            line.role.clone()
+        } else {
+            Role::Master
+        },
+        config_epoch: if slots.is_empty() { 0 } else { line.config_epoch },
+        slots,
+    };
+    Some((id.clone(), member))
+}
+
+/// What others have heard last of a node that does not answer.
+fn newest<'a>(picture: &Picture<'a>, id: &NodeId) -> Option<&'a NodeLine> {
+    let lines = picture.others(id).map(|(_, line)| line);
+    lines.max_by_key(|line| line.config_epoch)
+}
+
+/// Whether the map's node `id` still is at its address. A server of another cluster may have got that address since.
+#[must_use]
+pub fn is_still_there(id: &NodeId, sight: &Sight) -> bool {
+    matches!(sight, Sight::Answers(view) if view.id == *id)
+}
