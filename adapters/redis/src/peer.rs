@@ -126,6 +126,17 @@ impl Peer {
         Ok(info.number("aof_enabled") == Some(0) && info.number("loading") == Some(0))
     }
 
+    /// Whether it writes its append-only log anew, or is about to. After a full copy it has no other log until that ends.
+    ///
+    /// # Errors
+    /// If it does not answer.
+    pub async fn is_rewriting_log(&mut self) -> Result<bool, AskError> {
+        let answer: String = cmd("INFO").arg("persistence").query_async(&mut self.connection).await?;
+        let info = Info::of(&answer);
+        let fields = ["aof_rewrite_in_progress", "aof_rewrite_scheduled"];
+        Ok(fields.into_iter().any(|field| info.number(field) == Some(1)))
+    }
+
     /// Changes settings while it runs.
     ///
     /// # Errors

@@ -153,6 +153,18 @@ impl Server {
         Ok(kill_process(self.pid()?, signal)?)
     }
 
+    /// Tells its parent to stop it, as systemd or Kubernetes do.
+    ///
+    /// # Errors
+    /// If it does not run.
+    pub fn terminate(&self) -> Result<()> {
+        let status = fs::read_to_string(format!("/proc/{}/status", self.pid()?.as_raw_nonzero()))?;
+        let parent = status.lines().find_map(|line| line.strip_prefix("PPid:"));
+        let parent = parent.and_then(|pid| Pid::from_raw(pid.trim().parse().ok()?));
+        let parent = parent.filter(|_| self.parent.is_some());
+        Ok(kill_process(parent.context("the server has no parent")?, Signal::TERM)?)
+    }
+
     /// See [`ask`].
     ///
     /// # Errors

@@ -123,6 +123,32 @@ fn s09_a_master_that_has_not_finished_its_first_log_does_not_overwrite_its_repli
     misses_writes(&slowly, |_| Ok(true))
 }
 
+/// In a rolling restart the replica was started a moment ago. It led at once, and its crash then needed a person.
+///
+/// Scenario: A Redis master is stopped while its replica writes its first log. It hands over only when that is written.
+#[test]
+fn s37_a_master_hands_over_once_its_replica_has_a_log() -> Result<()> {
+    let cluster = with_parents()?;
+    write_many(&cluster)?;
+    let (master, replica) = (&cluster.servers[0], &cluster.servers[3]);
+    Cluster::replicated(master)?;
+    for setting in ["rdb-key-save-delay 3000000", "appendonly no", "appendonly yes"] {
+        replica.ask(&format!("CONFIG SET {setting}"))?;
+    }
+    let forks = Forks::of(replica)?;
+    master.terminate()?;
+    let log = master.folder.with_extension("log");
+    until("the parent's word, or a handover", || {
+        Ok(fs::read_to_string(&log)?.contains("the handover waits") || replica.leads()?)
+    })?;
+    ensure!(!replica.leads()?, "it leads without a log");
+    for setting in ["rdb-key-save-delay 0", "appendonly no", "appendonly yes"] {
+        replica.ask(&format!("CONFIG SET {setting}"))?;
+    }
+    drop(forks);
+    until("a handover", || replica.leads())
+}
+
 /// Scenario: The log of a Redis master was switched off for a while. It does not start from that one, and overwrite its replica.
 #[test]
 fn s09_a_master_whose_log_was_switched_off_does_not_overwrite_its_replica() -> Result<()> {

@@ -7,14 +7,17 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use clap::Args;
+use futures_util::FutureExt as _;
 use quorate_api::chain;
 use quorate_api::clock::Clock;
-use quorate_model::redis::{NodeId, Role, Sight, Sights};
-use quorate_planner::redis::{Gate, Offsets, Standstill, believe, gate, standstill, successor, successor_of};
+use quorate_model::redis::{NodeId, Role, Sight, Sights, Step};
+use quorate_planner::redis::{
+    Gate, Offsets, Standstill, believe, gate, is_still_there, standstill, successor, successor_of,
+};
 use quorate_redis::{Client, Home};
 use tokio::process::Child;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::newcomer::{self, LOOK_EVERY, SAY_EVERY};
 use super::{Login, damage, disk, fence};
@@ -32,6 +35,9 @@ const BELIEVED_WITHIN: Duration = Duration::from_secs(15);
 const NOTE_EVERY: Duration = Duration::from_secs(1);
 /// How often the file of its certificate is looked at.
 const CERTIFICATE_EVERY: Duration = Duration::from_secs(5);
+
+/// How long a stop waits for the successor's log: Docker kills after 10 s, and the handover is still to come.
+const SUCCESSORS_LOG_MAX: Duration = Duration::from_secs(7);
 
 /// Which server, and who looks at the cluster.
 #[derive(Debug, Args)]
@@ -109,7 +115,8 @@ pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Re
             }
             Some(status)
         }
-        () = told() => None,
+        // The other duties go on during this wait.
+        () = told().then(|()| wait_for_successors_log(console, &client, &home)) => None,
         never = attended => match never {},
         never = reload_certificate(console, &client, &home, certificate) => match never {},
         never = damage::back_up_state(console, &home) => match never {},
@@ -343,5 +350,34 @@ async fn hand_over(console: Console, client: &Client, home: &Home, own: &NodeId)
     match client.carry_out(&step, &sights).await {
         Ok(()) => console.remark(&step),
         Err(error) => console.remark(format_args!("{step}: {}", chain(&error))),
+    }
+}
+
+/// A replica that was just restarted writes its first log. If it led and died before that ends, neither server could start without a person.
+async fn wait_for_successors_log(console: Console, client: &Client, home: &Home) {
+    let sights = client.look(std::slice::from_ref(&home.address)).await;
+    let Some(Step::HandOver { node, .. }) = home.cluster().and_then(|(own, _)| successor(&own.id, &sights)) else {
+        return;
+    };
+    let Some((address, _)) = sights.iter().find(|(_, sight)| is_still_there(&node, sight)) else {
+        return;
+    };
+    let is_rewriting = async || {
+        let asked = async { client.peer(address).await?.is_rewriting_log().await };
+        asked.await.unwrap_or(false)
+    };
+    if !is_rewriting().await {
+        return;
+    }
+    console.remark(format_args!("the handover waits until {node} has written its log"));
+    let written = async {
+        while is_rewriting().await {
+            sleep(LOOK_EVERY).await;
+        }
+    };
+    if timeout(SUCCESSORS_LOG_MAX, written).await.is_err() {
+        console.remark(format_args!(
+            "{node} still writes its log after {SUCCESSORS_LOG_MAX:?}, and takes over all the same"
+        ));
     }
 }
