@@ -126,7 +126,7 @@ pub enum Error {
         at: String,
     },
     /// Objects of which no copy can be read.
-    #[error("{objects} objects of volume {volume} are corrupt in every copy that has them")]
+    #[error("{objects} objects of volume {volume} are corrupt in every copy that can be read now")]
     Corrupt {
         /// Which volume.
         volume: u32,

@@ -19,6 +19,8 @@ use crate::messages::{Created, Nothing};
 use crate::rules::Rules;
 use crate::{Client, Error, watch};
 
+/// A server that does not know this call lives, too.
+const PING: &str = "/filer_pb.SeaweedFiler/Ping";
 /// For what takes milliseconds.
 const LIMIT: Duration = Duration::from_secs(5);
 /// For a place for data. Where a new volume is needed it takes longer, and nothing hangs on the answer.
@@ -190,6 +192,13 @@ impl Client {
         self.answer("s3").await
     }
 
+    /// Whether a gateway answers at the address that the masters knew.
+    pub async fn gateway_answers(&self, address: &str) -> bool {
+        self.answering(&with_own_port(address), PING, watch::LIMIT)
+            .await
+            .is_some()
+    }
+
     async fn answer(&self, kind: &str) -> Result<BTreeMap<String, bool>, Error> {
         let known = self.known(kind, watch::LIMIT).await?.into_iter();
         Ok(known.map(|(address, server)| (address, server.is_some())).collect())
@@ -202,19 +211,21 @@ impl Client {
         let known: ClusterNodes = self.leader().await?.ask(call, asked, LIMIT).await?;
         let dial = async |ClusterNode { address }: ClusterNode| {
             let shown = http_address(&address).to_owned();
-            // Gateways name their port for gRPC alone.
-            let called = match address.rsplit_once(':') {
-                Some((_, port)) if kind != "filer" && shown == address => format!("{address}.{port}"),
-                _ => address,
+            let called = if kind != "filer" && shown == address {
+                with_own_port(&address)
+            } else {
+                address
             };
-            // One that does not know the call lives, too.
-            (
-                shown,
-                self.answering(&called, "/filer_pb.SeaweedFiler/Ping", limit).await,
-            )
+            (shown, self.answering(&called, PING, limit).await)
         };
         Ok(join_all(known.nodes.into_iter().map(dial)).await)
     }
+}
+
+/// Gateways name their port for gRPC alone.
+fn with_own_port(address: &str) -> String {
+    let port = address.rsplit(':').next().unwrap_or_default();
+    format!("{address}.{port}")
 }
 
 /// Whether all filers do as the rules say.

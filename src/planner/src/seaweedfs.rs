@@ -35,7 +35,8 @@ pub use policy::{rules, writable};
 pub use schedule::{duration, together};
 pub use scrub::{Check, Depth, Scrub};
 pub use servers::{
-    Unread, disks, exhausted, filers, gateways, gone_servers, hangs, masters, new_leader, scripts, unheard,
+    Front, Unread, disks, exhausted, filers, gateways, gone_servers, hangs, last_one, masters, new_leader, scripts,
+    unheard,
 };
 pub use silence::Silence;
 pub use withheld::{released, withheld};

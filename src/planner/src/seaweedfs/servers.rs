@@ -226,3 +226,30 @@ pub fn gateways(answer: &BTreeMap<String, bool>, were_there: bool) -> Option<Tro
         steps: Vec::new(),
     })
 }
+
+/// Filers or gateways: any one of them can do the work of all.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Front {
+    /// Filers.
+    Filers,
+    /// S3 gateways.
+    Gateways,
+}
+
+/// What to say if one is left. The masters forget a server that has died, so only `most`, the most that ever answered together, misses it.
+#[must_use]
+pub fn last_one(front: Front, answer: &BTreeMap<String, bool>, most: usize) -> Option<Trouble> {
+    let (left, _) = answer.first_key_value().filter(|_| answer.len() == 1 && most > 1)?;
+    let (code, what) = match front {
+        Front::Filers => ("filers.one", "filers"),
+        Front::Gateways => ("gateways.one", "S3 gateways"),
+    };
+    Some(Trouble {
+        code,
+        severity: Severity::Warning,
+        problem: format!("of {most} {what} only {left} is left: S3 ends with it"),
+        remedy: "start the others again; if one is all that you want, restart the supervisors one after the other"
+            .to_owned(),
+        steps: Vec::new(),
+    })
+}

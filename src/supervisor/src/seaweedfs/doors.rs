@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use futures_util::future::join_all;
 use quorate_api::chain;
 use quorate_model::seaweedfs::Trouble;
-use quorate_planner::seaweedfs::{Unread, filers, gateways};
+use quorate_planner::seaweedfs::{Front, Unread, filers, gateways, last_one};
 use quorate_seaweedfs::{Client, Error};
 use tracing::debug;
 
@@ -18,12 +19,35 @@ pub(super) struct Doors {
     gateways: Option<Answers>,
     /// Gateways that have answered here. The others may have named an address to the masters that only they themselves reach.
     reached: BTreeSet<String>,
+    filer_count: Count,
+    gateway_count: Count,
+}
+
+/// How many servers of a kind there are.
+#[derive(Debug, Default)]
+struct Count {
+    /// The most that have answered together.
+    most: usize,
+    /// Those that the masters knew at the last look.
+    known: usize,
+}
+
+impl Count {
+    /// Says so if the masters have known only one for two looks, and there were more.
+    fn note(&mut self, front: Front, now: Option<&Answers>) -> Option<Trouble> {
+        let now = now?;
+        self.most = self.most.max(now.values().filter(|answers| **answers).count());
+        let before = std::mem::replace(&mut self.known, now.len());
+        last_one(front, now, self.most).filter(|_| before == now.len())
+    }
 }
 
 impl Doors {
     /// Looks again. Only what two looks in a row say counts: one answer may be late.
     pub(super) async fn look(&mut self, client: &Client, unread: Option<&Unread>) -> Vec<Trouble> {
-        let (named, seen) = tokio::join!(client.filers_answer(), client.gateways_answer());
+        let (named, seen) = tokio::join!(client.filers_answer(), self.gateways_answer(client));
+        let last_filer = self.filer_count.note(Front::Filers, named.as_ref().ok());
+        let last_gateway = self.gateway_count.note(Front::Gateways, seen.as_ref().ok());
         let named = twice(&mut self.filers, named);
         let seen = twice(&mut self.gateways, seen);
         let found = named.and_then(|named| filers(&named, unread));
@@ -38,7 +62,21 @@ impl Doors {
             seen.retain(|gateway, _| self.reached.contains(gateway));
             gateways(&seen, all_gone)
         });
-        found.into_iter().chain(missing).collect()
+        [found.or(last_filer), missing.or(last_gateway)]
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+
+    /// A gateway stays with a master that hangs, and goes on serving. The next leader does not know it.
+    async fn gateways_answer(&self, client: &Client) -> Result<Answers, Error> {
+        let mut answers = client.gateways_answer().await?;
+        let unlisted = self.reached.iter().filter(|gateway| !answers.contains_key(*gateway));
+        let asked =
+            unlisted.map(async |gateway| client.gateway_answers(gateway).await.then(|| (gateway.clone(), true)));
+        let living = join_all(asked).await;
+        answers.extend(living.into_iter().flatten());
+        Ok(answers)
     }
 }
 

@@ -131,7 +131,7 @@ impl Survey {
             client.scripts(),
         );
         // A new leader has not heard of them yet either.
-        found.retain(|trouble| !seen.is_partial || !trouble.code.ends_with(".none"));
+        found.retain(|trouble| !seen.is_partial || ![".none", ".one"].iter().any(|end| trouble.code.ends_with(end)));
         found.extend(masters(&silent, client.masters()));
         found.extend(
             text.ok()
