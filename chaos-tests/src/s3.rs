@@ -155,6 +155,16 @@ impl Client {
         Ok(())
     }
 
+    /// Status and text of a `GET` with one parameter, such as `("versions", "")`. An empty `key` means the bucket.
+    ///
+    /// # Errors
+    /// No answer.
+    pub async fn query(&self, key: &str, query: (&str, &str)) -> Result<(StatusCode, String)> {
+        let url = self.signed(rusty_s3::Method::Get, self.bucket.object_url(key)?, query)?;
+        let answer = self.http.get(url).send().await?;
+        Ok((answer.status(), answer.text().await?))
+    }
+
     /// The library signs these itself only with a feature that brings a parser for XML, or not at all.
     fn signed(&self, method: rusty_s3::Method, url: Url, query: (&str, &str)) -> Result<Url> {
         let now = i64::try_from(Clock.unix().0 / 1000)?;

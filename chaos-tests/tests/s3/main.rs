@@ -5,10 +5,12 @@
 //!   libraries  client libraries of four languages
 //!   during     an upload in parts, a load of a model and a change of policy meet a loss
 //!   failover   writers and readers while servers are killed and frozen: nothing confirmed is lost, nothing fails
+//!   absence    nothing is called missing that only cannot be looked up
 //!   kept       a bucket that can be read while the store is away
 //! ```
 //! One lab serves all tests, one after the other. Nothing here asserts a time.
 
+mod absence;
 #[path = "../shared/cases.rs"]
 mod cases;
 mod completion;
@@ -40,6 +42,7 @@ fn main() -> ExitCode {
         completion::CASES,
         during::CASES,
         failover::CASES,
+        absence::CASES,
     ]
     .into_iter()
     .flatten();

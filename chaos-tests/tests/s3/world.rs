@@ -116,6 +116,14 @@ impl World {
         Client::new(&self.servers()?.gateways[0].address, PLAIN, self.credentials()?)
     }
 
+    /// Past the router, any bucket, at each gateway.
+    pub(crate) fn at_gateways(&self, bucket: &str) -> Result<Vec<Client>> {
+        let gateways = self.servers()?.gateways.into_iter();
+        gateways
+            .map(|gateway| Client::new(&gateway.address, bucket, self.credentials()?))
+            .collect()
+    }
+
     /// What the supervisors say: volume servers, volumes, and those of them that have all their copies.
     pub(crate) fn volumes(&self) -> Result<[u64; 3]> {
         let status = self.lab.run(&["--json", "status"])?.stdout;

@@ -6,24 +6,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use http::{Method, StatusCode};
-use http_body_util::{BodyExt as _, Limited};
-use serde_json::Value;
+use http::Method;
 use tokio::time::timeout;
 
 use super::connections::Connections;
+use super::filers::{Filers, LATEST_VERSION, attribute, entry};
 use super::request::Ask;
 
 /// For all that one filer is asked.
 const FILER_MAX: Duration = Duration::from_secs(3);
-/// Of an object's entry in JSON, in bytes. It lists up to ten thousand parts.
-const ENTRY_MAX: usize = 16 << 20;
 /// Attribute of an object: the upload that it was made of.
 const UPLOAD_ID: &str = "X-Seaweedfs-Upload-Id";
-/// Attribute of the folder with an object's versions: the name of the newest.
-const LATEST_VERSION: &str = "Seaweed-X-Amz-Latest-Version-File-Name";
 
 /// A `CompleteMultipartUpload` or an `AbortMultipartUpload`. `bucket` and `object` are paths at a filer.
 #[derive(Debug, PartialEq, Eq)]
@@ -47,8 +40,8 @@ impl Completion {
     }
 
     /// Whether it can be sent without harm now, whatever became of earlier ones. If no filer can tell, it cannot.
-    pub(super) async fn make_safe(&self, filers: &[Arc<Connections>]) -> bool {
-        for filer in filers {
+    pub(super) async fn make_safe(&self, filers: &Filers) -> bool {
+        for filer in &filers.all {
             if timeout(FILER_MAX, self.make_safe_at(filer)).await == Ok(Some(())) {
                 return true;
             }
@@ -78,24 +71,5 @@ impl Completion {
         );
         let answer = filer.ask(Method::DELETE, path.parse().ok()?).await.ok()?;
         answer.status().is_success().then_some(())
-    }
-}
-
-/// An extended attribute of an entry, as text.
-fn attribute(entry: &Value, name: &str) -> Option<String> {
-    let encoded = entry.get("Extended")?.get(name)?.as_str()?;
-    String::from_utf8(STANDARD.decode(encoded).ok()?).ok()
-}
-
-/// What a filer has at a path; null if nothing, and none if it does not tell.
-async fn entry(filer: &Arc<Connections>, path: &str) -> Option<Value> {
-    let uri = format!("{path}?metadata=true").parse().ok()?;
-    let answer = filer.ask(Method::GET, uri).await.ok()?;
-    let status = answer.status();
-    let body = Limited::new(answer.into_body(), ENTRY_MAX).collect().await.ok()?;
-    match status {
-        StatusCode::OK => serde_json::from_slice(&body.to_bytes()).ok(),
-        StatusCode::NOT_FOUND => Some(Value::Null),
-        _ => None,
     }
 }

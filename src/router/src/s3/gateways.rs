@@ -4,8 +4,6 @@ use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use futures_util::StreamExt as _;
-use futures_util::stream::FuturesUnordered;
 use http::header::SERVER;
 use http::{HeaderMap, Method, Request, Response, Uri};
 use quorate_api::clock::Clock;
@@ -17,6 +15,7 @@ use tokio_util::task::TaskTracker;
 use super::clock::Offset;
 use super::connections::Answered;
 use super::connections::{Connections, Failure};
+use super::filers::Filers;
 use super::late::Late;
 use super::payload::Payload;
 
@@ -43,9 +42,6 @@ const CONDITIONS_HOLD: (u32, u32) = (4, 18);
 const SPREAD_MAX: Duration = Duration::from_secs(3);
 /// Requests that the usual time is the mean of, roughly.
 const USUAL_OF: u64 = 16;
-/// For a filer's word on its store, and where it says it.
-const FILER_MAX: Duration = Duration::from_millis(500);
-const FILER_PATH: &str = "/healthz";
 
 /// One gateway.
 #[derive(Debug)]
@@ -103,8 +99,8 @@ pub(super) struct Gateways {
     all: Vec<Arc<Gateway>>,
     turn: AtomicUsize,
     pub(super) late: Late,
-    /// Behind the gateways, if they are known.
-    pub(super) filers: Vec<Arc<Connections>>,
+    /// Behind the gateways.
+    pub(super) filers: Arc<Filers>,
     reads: Successes,
     writes: Successes,
 }
@@ -132,7 +128,7 @@ impl Gateways {
             all: all.collect(),
             turn: AtomicUsize::new(0),
             late: Late::default(),
-            filers: filers.collect(),
+            filers: Arc::new(Filers::new(filers.collect())),
             reads: Successes::default(),
             writes: Successes::default(),
         })
@@ -140,6 +136,7 @@ impl Gateways {
 
     /// Looks at each from time to time, so that its clock is known, and who is back.
     pub(super) fn watch(&self, tasks: &TaskTracker, stop: &CancellationToken) {
+        tasks.spawn(stop.clone().run_until_cancelled_owned(self.filers.clone().reach()));
         for gateway in &self.all {
             let watching = gateway.clone().watch();
             tasks.spawn(stop.clone().run_until_cancelled_owned(watching));
@@ -148,21 +145,6 @@ impl Gateways {
 
     pub(super) fn all(&self) -> &[Arc<Gateway>] {
         &self.all
-    }
-
-    /// Whether a filer's store works now; true if no filer is known. Without one a gateway says of every bucket that it does not exist.
-    pub(super) async fn store_works(&self) -> bool {
-        let mut looks: FuturesUnordered<_> = self
-            .filers
-            .iter()
-            .map(|filer| timeout(FILER_MAX, look(filer, FILER_PATH)))
-            .collect();
-        while let Some(looked) = looks.next().await {
-            if matches!(looked, Ok(Ok(answer)) if answer.status().is_success()) {
-                return true;
-            }
-        }
-        self.filers.is_empty()
     }
 
     /// A request that began then was carried out.
@@ -199,8 +181,13 @@ impl Gateways {
         if writes { &self.writes } else { &self.reads }
     }
 
-    /// The one with the fewest requests under way; one that was `asked` already, or is in doubt, only if there is no other.
-    pub(super) fn choose(&self, writes: bool, asked: &[Arc<Gateway>]) -> Option<&Arc<Gateway>> {
+    /// The one with the fewest requests under way; one that was `asked` already, is in doubt, or is `avoided`, only if there is no other.
+    pub(super) fn choose(
+        &self,
+        writes: bool,
+        asked: &[Arc<Gateway>],
+        avoided: Option<&Arc<Gateway>>,
+    ) -> Option<&Arc<Gateway>> {
         let now = Clock.now().as_micros();
         let turn = self.turn.fetch_add(1, Ordering::Relaxed);
         let count = self.all.len().max(1);
@@ -208,7 +195,8 @@ impl Gateways {
         all.min_by_key(|gateway| {
             let times = asked.iter().filter(|other| Arc::ptr_eq(other, gateway)).count();
             let doubted = gateway.trust(writes).doubted.load(Ordering::Relaxed) > now;
-            (times, doubted, gateway.under_way.load(Ordering::Relaxed))
+            let is_avoided = avoided.is_some_and(|other| Arc::ptr_eq(other, gateway));
+            (times, doubted, is_avoided, gateway.under_way.load(Ordering::Relaxed))
         })
     }
 
@@ -341,19 +329,29 @@ mod tests {
     fn whoever_failed_is_asked_last() {
         let addresses = ["a:1", "b:1", "c:1"].map(ToOwned::to_owned);
         let gateways = Gateways::new(&addresses, &[], &TaskTracker::new(), &CancellationToken::new());
-        let first = gateways.choose(true, &[]).unwrap().clone();
+        let first = gateways.choose(true, &[], None).unwrap().clone();
         first.doubt(true);
         for _ in 0..9 {
             assert_ne!(
-                gateways.choose(true, &[]).unwrap().connections.address(),
+                gateways.choose(true, &[], None).unwrap().connections.address(),
                 first.connections.address()
             );
         }
         let mut asked = Vec::new();
         for _ in 0..3 {
-            asked.push(gateways.choose(true, &asked).unwrap().clone());
+            asked.push(gateways.choose(true, &asked, None).unwrap().clone());
         }
         assert_eq!(asked.last().unwrap().connections.address(), first.connections.address());
+    }
+
+    #[test]
+    fn a_second_opinion_comes_from_another_gateway_unless_that_fails() {
+        let addresses = ["a:1", "b:1"].map(ToOwned::to_owned);
+        let gateways = Gateways::new(&addresses, &[], &TaskTracker::new(), &CancellationToken::new());
+        let second = || gateways.choose(false, &[], gateways.all.first()).unwrap().address();
+        assert_eq!([second(), second()], ["b:1"; 2]);
+        gateways.all[1].doubt(false);
+        assert_eq!([second(), second()], ["a:1"; 2]);
     }
 
     #[test]

@@ -12,10 +12,12 @@
 //! Start with [`race`]: what is promised, and why a late upload does no harm. Signatures stay valid because nothing that they cover is
 //! changed; the router holds no keys.
 
+mod absence;
 mod cache;
 mod clock;
 mod completion;
 mod connections;
+mod filers;
 mod gateways;
 mod late;
 pub(crate) mod metrics;
@@ -39,9 +41,7 @@ use hyper::body::{Body as _, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use quorate_api::clock::Clock;
 use tokio::net::TcpStream;
-use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -61,8 +61,6 @@ use upload::{Spool, Upload};
 /// For the head of a client's request.
 const HEAD_MAX: Duration = Duration::from_secs(60);
 
-/// Between questions whether a bucket exists while the store is away.
-const STORE_PAUSE: Duration = Duration::from_millis(200);
 /// For the store, when there is a copy of what it is asked for.
 const KEPT_WAIT: Duration = Duration::from_millis(1500);
 /// The same while it has just failed.
@@ -153,6 +151,10 @@ impl S3 {
         self.metrics.requests.increment(1);
         let (head, body) = request.into_parts();
         let ask = Arc::new(Ask::new(head));
+        if absence::is_lossy_list(&ask) {
+            let listed = Box::pin(self.race(&ask, None, &[], self.wait).list()).await;
+            return listed.unwrap_or_else(|ended| self.respond(&ask, ended));
+        }
         if let Some(cache) = &self.cache
             && let Some(key) = cache.key(&ask)
         {
@@ -171,17 +173,22 @@ impl S3 {
                 }
             },
         };
-        let answer = match self.race(&ask, upload.as_ref(), &[], self.wait).await {
-            End::Answer(answer) => {
-                if settings::is_one(&ask) && answer.status().is_success() {
-                    settings::tell_all(&self.gateways, &ask, upload.as_ref()).await;
-                }
-                if let (Some(cache), Some(upload)) = (&self.cache, &upload) {
-                    cache.forget(&ask, upload.small());
-                }
-                answer
+        let ended = self.race(&ask, upload.as_ref(), &[], self.wait).run_confirming().await;
+        if let End::Answer(answer) = &ended {
+            if settings::is_one(&ask) && answer.status().is_success() {
+                settings::tell_all(&self.gateways, &ask, upload.as_ref()).await;
             }
-            End::Nobody(last) => return self.failed(&ask, last),
+            if let (Some(cache), Some(upload)) = (&self.cache, &upload) {
+                cache.forget(&ask, upload.small());
+            }
+        }
+        self.respond(&ask, ended)
+    }
+
+    fn respond(self: &Arc<Self>, ask: &Arc<Ask>, ended: End) -> Response<Payload> {
+        let answer = match ended {
+            End::Answer(answer) => answer,
+            End::Nobody(last) => return self.failed(ask, last),
             End::NotAgain => {
                 self.metrics.failed.increment(1);
                 let text = "the gateway failed, and the upload cannot be sent again from here: it did not fit into the spool (s3.spool_mb)";
@@ -193,37 +200,24 @@ impl S3 {
             }
         };
         let (head, body) = passed_on(answer);
-        let body = Reading::of(&self, &ask, (&head.headers, head.status), body, None);
+        let body = Reading::of(self, ask, (&head.headers, head.status), body, None);
         Response::from_parts(head, body)
     }
 
-    /// Sends a request until it is answered. That a bucket does not exist is believed only while the store works.
-    async fn race(
-        &self,
-        ask: &Ask,
-        upload: Option<&Upload>,
-        further: &[(HeaderName, HeaderValue)],
+    fn race<'a>(
+        &'a self,
+        ask: &'a Ask,
+        upload: Option<&'a Upload>,
+        further: &'a [(HeaderName, HeaderValue)],
         wait: Duration,
-    ) -> End {
-        let end = Clock.now().after(wait);
-        loop {
-            let race = Race {
-                gateways: &self.gateways,
-                metrics: &self.metrics,
-                ask,
-                upload,
-                further,
-                wait,
-            };
-            let ended = race.run().await;
-            let missing = matches!(&ended, End::Answer(answer) if answer.status() == StatusCode::NOT_FOUND);
-            if !missing || ask.kind != Kind::HeadBucket || self.gateways.store_works().await {
-                return ended;
-            }
-            if Clock.now() > end {
-                return End::Nobody(None);
-            }
-            sleep(STORE_PAUSE).await;
+    ) -> Race<'a> {
+        Race {
+            gateways: &self.gateways,
+            metrics: &self.metrics,
+            ask,
+            upload,
+            further,
+            wait,
         }
     }
 
@@ -241,7 +235,7 @@ impl S3 {
             Some(_) => KEPT_WAIT,
             None => self.wait,
         };
-        let answer = match self.race(ask, None, &condition, wait).await {
+        let answer = match self.race(ask, None, &condition, wait).run_confirming().await {
             End::Answer(answer) if answer.status() != StatusCode::NOT_MODIFIED => answer,
             End::Answer(answer) => match copy.as_ref().and_then(from_copy) {
                 Some(answer) => return answer,
@@ -280,7 +274,10 @@ impl S3 {
     }
 
     fn unavailable(&self, ask: &Ask) -> Response<Payload> {
-        let text = format!("no S3 gateway has answered within {:?} (s3.wait_ms)", self.wait);
+        let text = format!(
+            "no S3 gateway with a working filer has answered within {:?} (s3.wait_ms)",
+            self.wait
+        );
         let mut answer = error(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", &text);
         answer.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("1"));
         if ask.head.method == Method::HEAD {

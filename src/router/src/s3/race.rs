@@ -20,6 +20,7 @@ use quorate_api::clock::Clock;
 use quorate_model::Moment;
 use tokio::time::sleep;
 
+use super::absence::is_lossy_list;
 use super::clock::http_date;
 use super::completion::Completion;
 use super::connections::{Answered, Failure};
@@ -57,7 +58,7 @@ const CHANGED_MAX: u32 = 3;
 /// How it ended.
 #[derive(Debug)]
 pub(super) enum End {
-    /// A gateway has answered.
+    /// A gateway has answered. If that is to be [confirmed](super::absence), the answer has this gateway as an extension.
     Answer(Response<Answered>),
     /// Nobody could carry it out. The last answer, if there was any.
     Nobody(Option<Response<Answered>>),
@@ -68,6 +69,7 @@ pub(super) enum End {
 }
 
 /// A request and its means.
+#[derive(Clone, Copy)]
 pub(super) struct Race<'a> {
     pub(super) gateways: &'a Gateways,
     pub(super) metrics: &'a S3Metrics,
@@ -90,6 +92,7 @@ struct Attempt {
 struct Past<'a> {
     begun: Moment,
     asked: Vec<Arc<Gateway>>,
+    avoided: Option<Arc<Gateway>>,
     open: Open<'a>,
     failures: u32,
     /// When it was first seen that other requests succeed, and the failures of attempts that began after that.
@@ -103,11 +106,13 @@ struct Past<'a> {
 }
 
 impl Race<'_> {
-    pub(super) async fn run(self) -> End {
+    /// `avoided` is asked first only if the others are in doubt.
+    pub(super) async fn run(self, avoided: Option<&Arc<Gateway>>) -> End {
         self.give_way().await;
         let mut past = Past {
             begun: Clock.now(),
             asked: Vec::new(),
+            avoided: avoided.cloned(),
             open: Open::new(&self.gateways.late, self.ask.head.uri.path()),
             failures: 0,
             others_since: None,
@@ -139,10 +144,11 @@ impl Race<'_> {
                     if past.failures >= ALONE_MAX
                         && past.last.is_some()
                         && self.ask.needs_no_volume()
-                        && self.gateways.store_works().await
+                        && self.gateways.filers.store_works().await
                     {
                         return End::Nobody(past.last);
                     }
+                    Box::pin(self.review_condition(&mut past)).await;
                     if at_once {
                         running.extend(self.attempt(&mut past));
                     }
@@ -212,7 +218,10 @@ impl Race<'_> {
 
     /// Asks the next gateway.
     fn attempt(&self, past: &mut Past<'_>) -> Option<impl Future<Output = Attempt> + use<>> {
-        let gateway = self.gateways.choose(self.upload.is_some(), &past.asked)?.clone();
+        let gateway = self
+            .gateways
+            .choose(self.upload.is_some(), &past.asked, past.avoided.as_ref())?
+            .clone();
         let condition = self.condition(past);
         let body = self.upload.map_or_else(empty, Upload::body);
         let request = self.ask.request(body, |headers| self.further(headers, condition));
@@ -246,6 +255,17 @@ impl Race<'_> {
         })
     }
 
+    /// Gives the condition up if it is what makes the upload fail.
+    async fn review_condition(&self, past: &mut Past<'_>) {
+        let last = past.last.as_ref().map(Response::status);
+        if last == Some(StatusCode::INTERNAL_SERVER_ERROR)
+            && self.condition(past).is_some()
+            && self.gateways.filers.lack_latest_version(self.ask).await
+        {
+            past.changed = CHANGED_MAX;
+        }
+    }
+
     /// The second since which the object must not have changed.
     fn condition(&self, past: &Past<'_>) -> Option<u64> {
         if self.ask.kind != Kind::Put || self.ask.has_condition() || past.changed >= CHANGED_MAX {
@@ -266,7 +286,7 @@ impl Race<'_> {
 
     /// Whether an attempt ends the race, and if not, whether the next one follows at once.
     fn judge(&self, attempt: Attempt, past: &mut Past<'_>) -> (Option<End>, bool) {
-        let answer = match attempt.result {
+        let mut answer = match attempt.result {
             Ok(answer) => answer,
             Err(failure) => {
                 match failure {
@@ -300,6 +320,11 @@ impl Race<'_> {
             self.gateways.succeeded(self.upload.is_some(), past.begun);
             if status.is_success() && self.ask.stores_data() {
                 self.gateways.stored(attempt.begun);
+            }
+            if (status == StatusCode::NOT_FOUND || is_lossy_list(self.ask))
+                && let Some(gateway) = past.asked.get(attempt.nth)
+            {
+                answer.extensions_mut().insert(gateway.clone());
             }
             return (Some(End::Answer(answer)), false);
         }

@@ -135,7 +135,7 @@ impl Reading {
             further: &further,
             wait: self.s3.wait,
         };
-        let End::Answer(answer) = race.run().await else {
+        let End::Answer(answer) = race.run_confirming().await else {
             return false;
         };
         let found = extent(answer.headers(), answer.status());

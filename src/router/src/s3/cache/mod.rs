@@ -224,13 +224,14 @@ impl Cache {
             return;
         }
         self.writes.fetch_add(1, Ordering::Release);
+        let object = stored_name(object);
         let named = |key: &str| body.is_some_and(|body| names(body, key));
         let mut index = self.index();
         let gone = index.keys(|key| {
             let path = key.split(' ').nth(1).unwrap_or_default();
             let path = path.split('?').next().unwrap_or_default();
             let (of, name) = path.trim_start_matches('/').split_once('/').unwrap_or((path, ""));
-            of.trim_start_matches('/') == bucket && (name.is_empty() || name == object || named(name))
+            of.trim_start_matches('/') == bucket && (name.is_empty() || stored_name(name) == object || named(name))
         });
         for key in gone {
             if let Some(record) = index.remove(&key) {
@@ -303,6 +304,20 @@ fn key(method: &Method, ask: &Ask) -> String {
     format!("{method} {}?{}", uri.path().trim_end_matches('/'), query.join("&"))
 }
 
+/// The one name that SeaweedFS makes of all that mean the same object. `name` is part of a request's path.
+fn stored_name(name: &str) -> String {
+    let plain = percent_encoding::percent_decode_str(name).decode_utf8_lossy();
+    let mut parts = Vec::new();
+    for part in plain.split(['/', '\\']) {
+        match part {
+            "" | "." => {}
+            ".." => drop(parts.pop()),
+            part => parts.push(part),
+        }
+    }
+    parts.join("/")
+}
+
 /// Whether a list of objects to delete has this one. The list is XML, the name is part of a path.
 fn names(list: &Bytes, name: &str) -> bool {
     let plain = percent_encoding::percent_decode_str(name).decode_utf8_lossy();
@@ -322,4 +337,17 @@ fn range(ask: &Ask, length: u64) -> Option<(u64, u64)> {
         _ => return None,
     };
     (from <= to).then_some((from, to))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A write under one of them left the copy of the other.
+    #[test]
+    fn all_spellings_of_a_name_mean_one_object() {
+        for name in ["a/~b", "a//~b", "/a/%7Eb", "a%5C~b", "a/c/.././~b"] {
+            assert_eq!(stored_name(name), "a/~b", "{name}");
+        }
+    }
 }

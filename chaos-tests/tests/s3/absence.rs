@@ -1,0 +1,145 @@
+//! Gateways say that something is not there when they cannot look it up (decision 0068).
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use futures_util::future::try_join_all;
+use quorate_chaos::lab::Server;
+use quorate_chaos::s3::Client;
+use quorate_chaos::seaweedfs::shell;
+use reqwest::{Method, StatusCode};
+use rustix::process::Signal;
+use tokio::time::sleep;
+
+use crate::Case;
+use crate::world::{Hanging, World, hang_parent, signal, until, whole};
+
+pub(crate) const CASES: &[Case] = &[
+    ("nothing_is_called_missing_while_the_filers_are_away", filers_away),
+    (
+        "an_object_whose_newest_version_was_taken_back_can_be_written",
+        taken_back,
+    ),
+    ("the_last_filer_and_the_last_gateway_are_reported", last_ones),
+];
+
+/// The router has heard the gateways' first answers by then.
+const OUTAGE: Duration = Duration::from_secs(3);
+
+/// Kills servers. They are started again when the result is dropped.
+fn keep_down(servers: &[Server]) -> Result<Vec<Hanging>> {
+    let parents = servers.iter().map(hang_parent).collect();
+    servers.iter().try_for_each(|server| signal(server, Signal::KILL))?;
+    parents
+}
+
+/// A request, and a text that a true answer has.
+struct Question<'a> {
+    key: &'a str,
+    query: (&'a str, &'a str),
+    truth: &'a str,
+}
+
+impl Question<'_> {
+    /// The answer, if it denies what is there. A server's error denies nothing.
+    async fn denial(&self, client: &Client) -> Result<Option<String>> {
+        let (status, text) = client.query(self.key, self.query).await?;
+        let denies = !status.is_server_error() && !text.contains(self.truth);
+        Ok(denies.then(|| format!("{:?}: {status} {text}", self.query)))
+    }
+}
+
+/// Scenario: All filers die, and gateways deny that versions and uploads exist. Through the router nothing is missing.
+fn filers_away(world: &World) -> Result<()> {
+    let (client, dir) = (world.through_router("denied")?, tempfile::tempdir()?);
+    let (version, upload) = world.run(async {
+        until("a bucket", async || Ok(client.create_bucket().await?.is_success())).await?;
+        client.keep_versions().await?;
+        client.put("folder/object", b"content".to_vec()).await?;
+        let upload = client.begin_parts("open").await?;
+        client.put_part("open", &upload, 1, vec![1; 100]).await?;
+        Ok((version(&client, "folder/object").await?, upload))
+    })?;
+    let questions = [
+        ("folder/object", ("versionId", version.as_str()), "content"),
+        ("", ("versions", ""), &version),
+        ("", ("uploads", ""), &upload),
+        ("open", ("uploadId", &upload), "<PartNumber>1<"),
+    ];
+    let questions = questions.map(|(key, query, truth)| Question { key, query, truth });
+    let denials = async |client: &Client| -> Result<Vec<String>> {
+        let all = try_join_all(questions.iter().map(|question| question.denial(client))).await?;
+        Ok(all.into_iter().flatten().collect())
+    };
+    let gateways = world.at_gateways("denied")?;
+    world.run(async {
+        for gateway in &gateways {
+            ensure!(denials(gateway).await?.is_empty(), "denied while all is well");
+        }
+        let down = keep_down(&world.servers()?.filers)?;
+        ensure!(!denials(&gateways[0]).await?.is_empty(), "no gateway lies any more");
+        let back = async {
+            sleep(OUTAGE).await;
+            drop(down);
+        };
+        let (denied, ()) = tokio::join!(denials(&client), back);
+        let denied = denied?;
+        ensure!(denied.is_empty(), "{denied:#?}");
+        until("a 404 that is true", async || {
+            Ok(client.ask(Method::GET, "none").await?.status() == StatusCode::NOT_FOUND)
+        })
+        .await
+    })?;
+    whole(world)?;
+    world.run(until("no trouble", async || Ok(world.troubles()?.is_empty())))?;
+    shell(&world.masters()?, dir.path(), "s3.bucket.delete -name denied").map(drop)
+}
+
+/// Every upload through the router got 500 from then on, for its condition. The object stayed missing.
+///
+/// Scenario: A gateway has taken back the version that it had made the newest, or the first one. The upload is repeated, and succeeds.
+fn taken_back(world: &World) -> Result<()> {
+    let (client, dir) = (world.through_router("takenback")?, tempfile::tempdir()?);
+    let shell = |command: &str| shell(&world.masters()?, dir.path(), command);
+    let newest = world.run(async {
+        until("a bucket", async || Ok(client.create_bucket().await?.is_success())).await?;
+        client.keep_versions().await?;
+        client.put("old", b"first".to_vec()).await?;
+        client.put("old", b"second".to_vec()).await?;
+        version(&client, "old").await
+    })?;
+    shell(&format!("fs.rm /buckets/takenback/old.versions/v_{newest}"))?;
+    shell("fs.mkdir /buckets/takenback/new.versions")?;
+    world.run(async {
+        for key in ["old", "new"] {
+            ensure!(client.get(key).await.is_err(), "{key} is sound");
+            client.put(key, b"again".to_vec()).await?;
+            ensure!(client.get(key).await? == b"again");
+        }
+        Ok(())
+    })?;
+    shell("s3.bucket.delete -name takenback").map(drop)
+}
+
+async fn version(client: &Client, key: &str) -> Result<String> {
+    let head = client.ask(Method::HEAD, key).await?;
+    let version = head.headers().get("x-amz-version-id").context("no version")?;
+    Ok(version.to_str()?.to_owned())
+}
+
+/// The masters forget those that die, and `doctor` found nothing.
+///
+/// Scenario: One of two filers dies, and one of two S3 gateways: the operator is told that the next loss ends S3.
+fn last_ones(world: &World) -> Result<()> {
+    let servers = world.servers()?;
+    world.run(async {
+        for (code, all) in [("gateways.one", servers.gateways), ("filers.one", servers.filers)] {
+            let down = keep_down(&all[1..])?;
+            until(code, async || Ok(world.troubles()?.iter().any(|told| told == code))).await?;
+            drop(down);
+            until("no trouble", async || Ok(world.troubles()?.is_empty())).await?;
+        }
+        Ok(())
+    })?;
+    whole(world)
+}

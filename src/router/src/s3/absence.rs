@@ -1,0 +1,128 @@
+//! Answers that say that something is not there (decision 0068).
+//!
+//! SeaweedFS often reports a look-up that has failed as one that has found nothing: with 404, or with a list that lacks entries. One failover
+//! of the filers' database is enough. So such an answer counts only when it is given again after a filer has said that its store works.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::response::Parts;
+use http::{Method, Response, StatusCode};
+use http_body_util::BodyExt as _;
+use hyper::body::Body as _;
+use quorate_api::clock::Clock;
+use quorate_model::Moment;
+use tokio::time::{sleep, timeout};
+
+use super::gateways::Gateway;
+use super::payload::{Payload, full};
+use super::race::{End, Race};
+use super::reading::passed_on;
+use super::request::{Ask, Kind};
+
+/// Between questions whether the store works.
+const STORE_PAUSE: Duration = Duration::from_millis(200);
+/// A longer list is not compared, in bytes. A thousand versions take half a MiB.
+const LIST_MAX: u64 = 4 << 20;
+/// How often a list is read that changes all the time.
+const READS_MAX: usize = 3;
+
+/// Whether it asks for a list of versions, uploads or parts. Gateways leave out of these what they cannot read.
+pub(super) fn is_lossy_list(ask: &Ask) -> bool {
+    let query = ask.head.uri.query().filter(|_| ask.head.method == Method::GET);
+    let mut names = query.into_iter().flat_map(|query| query.split('&'));
+    names.any(|pair| matches!(pair.split('=').next(), Some("versions" | "uploads" | "uploadId")))
+}
+
+impl Race<'_> {
+    /// As [`Race::run`], but a 404 is confirmed. It has changed nothing, so any request may be sent again after it.
+    pub(super) async fn run_confirming(self) -> End {
+        let end = Clock.now().after(self.wait);
+        let first = match self.run(None).await {
+            End::Answer(answer) if answer.status() == StatusCode::NOT_FOUND => answer,
+            ended => return ended,
+        };
+        if let Some(upload) = self.upload
+            && !upload.again().await
+        {
+            return End::Answer(first);
+        }
+        let (head, body) = first.into_parts();
+        // Read to its end, it leaves its connection for the next request.
+        let _ = timeout(STORE_PAUSE, body.collect()).await;
+        self.repeat(&head, end).await
+    }
+
+    /// Reads a [lossy list](is_lossy_list) until two answers are equal. Of one that changes all the time the longest counts.
+    ///
+    /// # Errors
+    /// How it ended, if not with a list that can be compared.
+    pub(super) async fn list(self) -> Result<Response<Payload>, End> {
+        let end = Clock.now().after(self.wait);
+        let mut lists: Vec<(Parts, Bytes)> = Vec::new();
+        while lists.len() < READS_MAX {
+            let ended = match lists.last() {
+                Some((head, _)) => self.repeat(head, end).await,
+                None => self.run_confirming().await,
+            };
+            let (head, list) = self.read_list(ended).await?;
+            if lists.iter().any(|(_, other)| *other == list) {
+                return Ok(Response::from_parts(head, full(list)));
+            }
+            lists.push((head, list));
+        }
+        let longest = lists.into_iter().max_by_key(|(_, list)| list.len());
+        let (head, list) = longest.ok_or(End::Nobody(None))?;
+        Ok(Response::from_parts(head, full(list)))
+    }
+
+    async fn read_list(self, ended: End) -> Result<(Parts, Bytes), End> {
+        let End::Answer(answer) = ended else { return Err(ended) };
+        let is_short = answer.body().size_hint().upper().is_some_and(|bytes| bytes <= LIST_MAX);
+        if answer.status() != StatusCode::OK || !is_short {
+            return Err(End::Answer(answer));
+        }
+        let (head, body) = passed_on(answer);
+        match timeout(self.wait, body.collect()).await {
+            Ok(Ok(list)) => Ok((head, list.to_bytes())),
+            Ok(Err(_)) | Err(_) => Err(End::Nobody(None)),
+        }
+    }
+
+    /// Waits until the store works, and asks another gateway than the one that has answered `before`.
+    async fn repeat(self, before: &Parts, end: Moment) -> End {
+        // Filers that were never reached may be named wrongly, and then no key could ever be missing.
+        let filers = &self.gateways.filers;
+        let is_waited_for = filers.was_reached() || self.ask.kind == Kind::HeadBucket;
+        while is_waited_for && !filers.serve_gateways().await {
+            if Clock.now() > end {
+                return End::Nobody(None);
+            }
+            sleep(STORE_PAUSE).await;
+        }
+        self.run(before.extensions.get::<Arc<Gateway>>()).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use http::Request;
+
+    use super::*;
+
+    #[test]
+    fn lists_of_objects_are_not_read_twice() {
+        for (method, path, expected) in [
+            ("GET", "/b?prefix=a&versions", true),
+            ("GET", "/b?uploads=", true),
+            ("GET", "/b/k?uploadId=1", true),
+            ("POST", "/b/k?uploads", false),
+            ("GET", "/b?list-type=2&prefix=versions", false),
+            ("GET", "/b/k?versionId=1", false),
+        ] {
+            let request = Request::builder().method(method).uri(path).body(()).unwrap();
+            assert_eq!(is_lossy_list(&Ask::new(request.into_parts().0)), expected, "{path}");
+        }
+    }
+}

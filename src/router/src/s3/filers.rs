@@ -1,0 +1,137 @@
+//! The filers behind the gateways: whether their store works, and what it has of an object. They answer without a signature.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use futures_util::StreamExt as _;
+use futures_util::future::join_all;
+use futures_util::stream::FuturesUnordered;
+use http::{Method, StatusCode, Uri};
+use http_body_util::{BodyExt as _, Limited};
+use quorate_api::clock::Clock;
+use serde_json::Value;
+use tokio::time::{sleep, timeout};
+
+use super::connections::Connections;
+use super::request::Ask;
+
+/// For a filer's word on its store, and where it says it.
+const HEALTH_MAX: Duration = Duration::from_millis(500);
+const HEALTH_PATH: &str = "/healthz";
+/// Between looks at filers that were never reached.
+const REACH_EVERY: Duration = Duration::from_secs(1);
+/// A gateway does not change to a filer that has failed within this time (`resetTimeout` in SeaweedFS's `filer_client.go`).
+const SHUNNED_FOR: Duration = Duration::from_secs(30);
+/// Of an object's entry in JSON, in bytes. It lists up to ten thousand parts.
+const ENTRY_MAX: usize = 16 << 20;
+/// For a look at an object's versions. The upload's other attempts wait meanwhile.
+const VERSIONS_MAX: Duration = Duration::from_secs(1);
+/// Attribute of the folder with an object's versions: the name of the newest.
+pub(super) const LATEST_VERSION: &str = "Seaweed-X-Amz-Latest-Version-File-Name";
+
+/// The filers that the configuration names; there may be none.
+#[derive(Debug)]
+pub(super) struct Filers {
+    pub(super) all: Vec<Arc<Connections>>,
+    was_reached: AtomicBool,
+    /// Until then gateways may pass over a filer that works, in microseconds.
+    shunned: AtomicU64,
+}
+
+impl Filers {
+    pub(super) const fn new(all: Vec<Arc<Connections>>) -> Self {
+        Self {
+            all,
+            was_reached: AtomicBool::new(false),
+            shunned: AtomicU64::new(0),
+        }
+    }
+
+    /// Looks until the store has worked once.
+    pub(super) async fn reach(self: Arc<Self>) {
+        while !self.store_works().await {
+            sleep(REACH_EVERY).await;
+        }
+    }
+
+    /// Whether one has ever said that its store works.
+    pub(super) fn was_reached(&self) -> bool {
+        self.was_reached.load(Ordering::Relaxed)
+    }
+
+    /// Whether a filer's store works now; true if no filer is known.
+    pub(super) async fn store_works(&self) -> bool {
+        let mut looks: FuturesUnordered<_> = self.all.iter().map(is_healthy).collect();
+        while let Some(is_healthy) = looks.next().await {
+            if is_healthy {
+                self.was_reached.store(true, Ordering::Relaxed);
+                return true;
+            }
+        }
+        let until = Clock.now().after(SHUNNED_FOR).as_micros();
+        self.shunned.fetch_max(until, Ordering::Relaxed);
+        self.all.is_empty()
+    }
+
+    /// Whether gateways can look names up. After an outage each asks only the filer that it used last, so then all must work.
+    pub(super) async fn serve_gateways(&self) -> bool {
+        if !self.store_works().await {
+            return false;
+        }
+        let is_over = Clock.now().as_micros() > self.shunned.load(Ordering::Relaxed);
+        is_over || !join_all(self.all.iter().map(is_healthy)).await.contains(&false)
+    }
+
+    /// Whether the object has a folder for versions that names no newest one, or one that is not there.
+    ///
+    /// An upload that failed half-way leaves it so. Gateways then refuse every upload with a condition; one without mends it (decision 0068).
+    pub(super) async fn lack_latest_version(&self, ask: &Ask) -> bool {
+        let (bucket, key) = ask.names();
+        let folder = format!("/buckets/{bucket}/{key}.versions");
+        let mut looks = FuturesUnordered::new();
+        for filer in &self.all {
+            looks.push(timeout(VERSIONS_MAX, lacks_latest(filer, &folder)));
+        }
+        while let Some(looked) = looks.next().await {
+            if let Ok(Some(lacks)) = looked {
+                return lacks;
+            }
+        }
+        false
+    }
+}
+
+async fn is_healthy(filer: &Arc<Connections>) -> bool {
+    let asked = timeout(HEALTH_MAX, filer.ask(Method::GET, Uri::from_static(HEALTH_PATH)));
+    matches!(asked.await, Ok(Ok(answer)) if answer.status().is_success())
+}
+
+async fn lacks_latest(filer: &Arc<Connections>, folder: &str) -> Option<bool> {
+    let versions = entry(filer, folder).await?;
+    Some(match attribute(&versions, LATEST_VERSION) {
+        Some(name) => entry(filer, &format!("{folder}/{name}")).await?.is_null(),
+        None => !versions.is_null(),
+    })
+}
+
+/// An extended attribute of an entry, as text.
+pub(super) fn attribute(entry: &Value, name: &str) -> Option<String> {
+    let encoded = entry.get("Extended")?.get(name)?.as_str()?;
+    String::from_utf8(STANDARD.decode(encoded).ok()?).ok()
+}
+
+/// What a filer has at a path; null if nothing, and none if it does not tell.
+pub(super) async fn entry(filer: &Arc<Connections>, path: &str) -> Option<Value> {
+    let uri = format!("{path}?metadata=true").parse().ok()?;
+    let answer = filer.ask(Method::GET, uri).await.ok()?;
+    let status = answer.status();
+    let body = Limited::new(answer.into_body(), ENTRY_MAX).collect().await.ok()?;
+    match status {
+        StatusCode::OK => serde_json::from_slice(&body.to_bytes()).ok(),
+        StatusCode::NOT_FOUND => Some(Value::Null),
+        _ => None,
+    }
+}
