@@ -17,6 +17,12 @@ groups:
         annotations:
           summary: "Routers cannot use a node of cluster {{ $labels.cluster }} that runs; if it is the primary, their clients cannot write"
           description: "`quorate doctor` names the routers, the node and the error."
+      - alert: QuorateNoRouter
+        expr: min by (cluster) (quorate_routers_silence_seconds) > 30
+        labels: { severity: critical }
+        annotations:
+          summary: "No router of cluster {{ $labels.cluster }} is heard; they are down, or will not follow the next failover"
+          description: "Start them, or mend the network between them and the supervisors."
       - alert: QuorateNoQuorum
         expr: max(quorate_quorum) == 0
         for: 15s

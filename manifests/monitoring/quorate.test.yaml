@@ -138,6 +138,16 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 1m
         exp_samples: [{ labels: '{alertname="QuorateDoorUnreachable"}', value: 1 }]
+  - name: routers that no supervisor hears are told, those that one hears are not
+    interval: 15s
+    input_series:
+      - { series: 'quorate_routers_silence_seconds{cluster="cut",instance="s1"}', values: "0+15x8" }
+      - { series: 'quorate_routers_silence_seconds{cluster="heard",instance="s1"}', values: "0+15x8" }
+      - { series: 'quorate_routers_silence_seconds{cluster="heard",instance="s2"}', values: "0x8" }
+    promql_expr_test:
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples: [{ labels: '{alertname="QuorateNoRouter",cluster="cut"}', value: 1 }]
   - name: a missing successor is told where no other alert tells it
     interval: 1m
     input_series:

@@ -131,7 +131,11 @@ fn describe_nodes() {
     describe_gauge!("quorate_ack_set", "Replicas that may acknowledge a commit");
     describe_gauge!(
         "quorate_doors_unreachable",
-        "Nodes that run, and whose door a router has tried in vain for seconds"
+        "Nodes that run, and whose door a router has tried in vain for seconds: it is not reached, or refuses"
+    );
+    describe_gauge!(
+        "quorate_routers_silence_seconds",
+        "Time since any router was last heard of here; NaN if none ever was"
     );
     describe_gauge!("quorate_replicas", "Declared nodes other than the primary");
     describe_gauge!("quorate_node_healthy", "1 while the node does what it shall");
@@ -201,7 +205,7 @@ pub(crate) fn observe(machine: &mut Machine, group: Group, now: Moment) {
     of_cluster("quorate_paused", cluster).set(flag(state.paused.is_some()));
     of_cluster("quorate_writes_blocked", cluster).set(if_known(plan.blocked.is_some()));
     of_cluster("quorate_successor", cluster).set(flag(group.view.quorum && plan.forecast.successor.is_some()));
-    of_cluster("quorate_doors_unreachable", cluster).set(count(machine.unreachable_doors(now).len()));
+    routers(machine, now);
     of_cluster("quorate_ack_set", cluster).set(count(state.ack_set.len()));
     of_cluster("quorate_held_back", cluster).set(count(machine.plan().map_or(0, |plan| plan.held_back.len())));
     let seen = machine.observations();
@@ -230,6 +234,15 @@ fn is_writable(machine: &Machine, plan: &Plan) -> bool {
     state.phase == Phase::Open
         && plan.blocked.is_none()
         && primary.is_some_and(|primary| matches!(primary.state, NodeState::Healthy | NodeState::Silent))
+}
+
+/// Whether applications can get at the nodes.
+fn routers(machine: &Machine, now: Moment) {
+    let cluster = machine.settings().spec.name.as_str();
+    let closed = machine.unreachable_doors(now).len().max(machine.refusing_doors(now));
+    of_cluster("quorate_doors_unreachable", cluster).set(count(closed));
+    let silence = machine.routers_silence(now).map_or(f64::NAN, |span| span.as_secs_f64());
+    of_cluster("quorate_routers_silence_seconds", cluster).set(silence);
 }
 
 /// What is known of each node. What is not known lately is not a number, rather than what it was.

@@ -26,6 +26,7 @@ fn promtool_finds_nothing_to_say_of_any_parts_metrics() {
             vec![
                 "quorate_voters_reachable 3",
                 "quorate_successor{cluster=\"lab\"} 1",
+                "quorate_routers_silence_seconds{cluster=\"lab\"} ",
                 "quorate_writes_blocked{cluster=\"lab\"} 0",
                 "quorate_certificate_expiry_timestamp_seconds{holder=\"m1.agent.quorate\"}",
                 "quorate_writable{cluster=\"lab\"} 1",
@@ -95,6 +96,12 @@ fn a_router_without_supervisors_is_not_ready(lab: &Lab, url: &str, ca: &[u8]) {
     says("no router was heard");
     assert_eq!(crate::run(&["--lab", crate::text(&dir), "switchover"]).0, 0);
     says("router r1 keeps dialling and is refused");
+    let metrics = format!("{}/metrics", lab.inventory()["supervisors"][0]["api"].as_str().unwrap());
+    lab.wait("a metric that tells of it", |_| {
+        let text = read(&metrics, ca).unwrap();
+        let doors = text.lines().find(|line| line.starts_with("quorate_doors_unreachable"));
+        doors.is_some_and(|line| !line.ends_with(" 0"))
+    });
     lab.wait("a router that is not ready", |_| {
         read(url, ca).is_err_and(|error| error.is_status())
     });

@@ -39,6 +39,15 @@ impl Machine {
         doors.collect()
     }
 
+    /// How many doors keep refusing a router. That one is mostly cut off from the supervisors, and cannot tell of it itself.
+    pub(crate) fn refusing_doors(&self, now: Moment) -> usize {
+        let agents = self.observations().agents.values();
+        let heard = agents.filter(|heard| now.since(heard.at) < SILENT_AFTER);
+        heard
+            .filter(|heard| heard.value.findings.iter().any(|it| it.code == "router.refused"))
+            .count()
+    }
+
     /// Routers that cannot write their state file, in words.
     pub(crate) fn router_disks(&self, now: Moment) -> Option<String> {
         let (who, why) = self.routers_that_say(now, |report| report.disk_fault.as_ref())?;

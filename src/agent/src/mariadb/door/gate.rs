@@ -235,11 +235,16 @@ impl Gate {
 
     /// One of the routers that have been refused for some seconds.
     pub(crate) fn refused_router(&self) -> Option<Finding> {
-        let (router, why) = self.refused.unreachable(Clock.now()).pop_first()?;
+        let mut refused = self.refused.unreachable(Clock.now());
+        let (router, why) = refused.pop_first()?;
+        let others = match refused.len() {
+            0 => String::new(),
+            count => format!(", and {count} more"),
+        };
         Some(Finding {
             code: "router.refused".to_owned(),
             severity: Severity::Critical,
-            problem: format!("router {router} keeps dialling and is refused ({why})"),
+            problem: format!("router {router} keeps dialling and is refused ({why}){others}"),
             lost_guarantee: "its clients cannot use this node".to_owned(),
             remedy: "see its log, and the network between it and the supervisors".to_owned(),
         })

@@ -44,11 +44,15 @@ pub(super) fn cluster(machine: &Machine, plan: &Plan, now: Moment, group: &Group
         api: member.api.clone(),
     });
     let routers = routers(machine, now);
-    let mut running = routers.iter().filter(|it| !machine.has_left(&RouterId::new(&it.id)));
+    let running = routers.iter().filter(|it| !machine.has_left(&RouterId::new(&it.id)));
     let phase_ms = phase_ms(machine, now, Clock.unix());
     let is_settled = state.phase == Phase::Open && phase_ms > ROUTER_SILENT_AFTER_MS;
-    let behind = running
-        .find_map(|it| stale(it, state.epoch.0).or_else(|| unconfirmed(it, state.epoch.0).filter(|_| is_settled)));
+    let mut behind = running
+        .filter_map(|it| stale(it, state.epoch.0).or_else(|| unconfirmed(it, state.epoch.0).filter(|_| is_settled)));
+    let behind = behind.next().map(|first| match behind.count() {
+        0 => first,
+        more => format!("{first}; `quorate doctor` names {more} more"),
+    });
     let cut_off = all_silent(machine, now).into_iter().chain(behind);
     ClusterStatus {
         name: spec.name.clone(),
