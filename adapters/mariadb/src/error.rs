@@ -38,7 +38,7 @@ pub enum SqlError {
         source: mysql_async::Error,
     },
     /// The statement was still running when its limit passed. It was not killed: a waiting commit must never be.
-    #[error("no answer within {after:?} to: {operation}; the statement was left alone, its session is given up")]
+    #[error("no answer within {after:.1?} to: {operation}; the statement was left alone, its session is given up")]
     Timeout {
         /// What we wanted, in words.
         operation: &'static str,

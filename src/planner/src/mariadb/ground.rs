@@ -41,7 +41,7 @@ pub(crate) fn member_position<'a>(view: &View<'a>, member: &NodeId) -> Result<&'
     let heard = format!("last heard {} ago", ms(view.silence(member)));
     if view.state.ack_set.get(member) != Some(&report.incarnation) {
         return Err(format!(
-            "{member} may have held acknowledged writes, but its data directory was replaced"
+            "an operator: {member} may have held acknowledged writes, but its data directory was replaced"
         ));
     }
     if !revoked(report, epoch) {

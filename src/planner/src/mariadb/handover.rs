@@ -6,10 +6,10 @@ use std::time::Duration;
 use quorate_model::{Cause, Change, Evidence, NodeId};
 
 use super::draft::Draft;
-use super::reach::{UNREACHED_FOR, unreachable, unreached_since};
+use super::reach::{UNREACHED_FOR, unheard_router, unreachable, unreached_since};
 use super::switchover::precheck;
 use super::versions::{older, outdated};
-use super::view::View;
+use super::view::{View, ms};
 
 /// Begins the reason of a handover by [`to_reachable`].
 const UNREACHED: &str = "no router can connect to";
@@ -93,7 +93,18 @@ pub(crate) fn to_reachable(view: &View<'_>, draft: &mut Draft) {
         .changes
         .iter()
         .any(|change| matches!(change, Change::Begin { .. }));
-    let Some(since) = unreached_since(view, primary).filter(|_| !has_begun) else {
+    if has_begun {
+        return;
+    }
+    let Some(since) = unreached_since(view, primary) else {
+        if let Some(router) = unheard_router(view, primary) {
+            let what = format!("handover, since no router that is heard can connect to {primary}");
+            let patience = ms(view.policy().router_patience);
+            let waiting = format!(
+                "router {router}, which may still write there and is forgotten after {patience} of silence; or `quorate switchover`"
+            );
+            draft.hold(what, waiting, None);
+        }
         return;
     };
     let why = format!("{UNREACHED} {primary}");

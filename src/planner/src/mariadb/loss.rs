@@ -5,7 +5,7 @@ use quorate_model::{Moment, NodeId, Observations, Phase, State};
 use super::refused::Refused;
 use super::service;
 use super::view::{View, facts};
-use super::way_out::{is_lost, leader};
+use super::way_out::{is_lost, keeps_its_directory, leader};
 
 /// What giving a node up would mean now.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,6 +42,10 @@ pub fn loss_precheck(state: &State, seen: &Observations, now: Moment, node: &Nod
     if !is_lost(&view, node) {
         let hint = "give up only nodes that are lost for good; `quorate explain` names those that are waited for";
         return Err(refused(format!("{node} is there, and so is what it has"), hint));
+    }
+    if keeps_its_directory(&view, node) {
+        let hint = format!("`quorate rebuild {node} --cancel` starts its server again, so that what it has counts");
+        return Err(refused(format!("{node} is there with its old data directory"), &hint));
     }
     let leader = leader(&view).ok_or_else(|| {
         let why = "nobody is there who could lead".to_owned();

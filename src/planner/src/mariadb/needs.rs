@@ -69,7 +69,8 @@ pub(crate) fn need(view: &View<'_>, node: &NodeId) -> Option<Need> {
             again: until.is_some(),
         });
     }
-    if outdated(view, node).is_some() {
+    // What ails a server on a full disk is the disk, and a copy needs room too.
+    if outdated(view, node).is_some() || view.bad_disk(node).is_some() {
         return None;
     }
     let ailment = view.seen.ailing.get(node)?;

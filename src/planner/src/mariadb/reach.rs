@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use quorate_model::{Admission, EpochRecord, Moment, NodeId, RouterReport};
+use quorate_model::{Admission, EpochRecord, Moment, NodeId, RouterId, RouterReport};
 
 use super::view::View;
 
@@ -12,8 +12,9 @@ use super::view::View;
 pub(crate) const NO_STREAM: &str = "no stream from the candidate";
 /// Routers whose word is taken; there may be thousands.
 const ROUTERS_ASKED: usize = 16;
-/// Within this time every agent has tried the door of a node that came back.
-const TRIED_WITHIN: Duration = Duration::from_secs(8);
+/// Within this time every agent has tried the door of a node that came back: a round takes up to three seconds. A real cut is hidden for as
+/// long, also when only the link to this supervisor was new.
+const TRIED_WITHIN: Duration = Duration::from_secs(5);
 /// Routers report a door after three seconds of failed dials, and forget it eight seconds after the last one. Reports that last for longer
 /// than that are not of one stall.
 pub(crate) const UNREACHED_FOR: Duration = Duration::from_secs(10);
@@ -54,6 +55,21 @@ pub(crate) fn unreached_since(view: &View<'_>, node: &NodeId) -> Option<Moment> 
     };
     let since = view.seen.unreachable.get(node)?;
     (all_heard && is_beyond_all_routers(view, node)).then(|| view.seen.phase_since.max(*since))
+}
+
+/// A router that is not heard, while all that are heard cannot connect to the node. It may be writing there.
+pub(crate) fn unheard_router<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a RouterId> {
+    let routers = view.seen.routers.iter().take(ROUTERS_ASKED);
+    let (heard, silent): (Vec<_>, Vec<_>) =
+        routers.partition(|(_, seen)| view.now.since(seen.at) <= RouterReport::AGE_MAX);
+    if heard.is_empty() || !heard.iter().all(|(_, seen)| seen.value.unreachable.contains_key(node)) {
+        return None;
+    }
+    let never_heard = match &view.state.routers {
+        Admission::Named(names) => names.iter().find(|name| !view.seen.routers.contains_key(*name)),
+        Admission::Any => None,
+    };
+    silent.first().map(|(router, _)| *router).or(never_heard)
 }
 
 /// How often the node was elected, and given up because no replica reached it, since an epoch was last open.

@@ -74,7 +74,7 @@ fn obstacle(view: &View<'_>, node: &NodeId, need: &Need) -> Option<(String, Opti
     if need.until.is_some() {
         let waiting = if need.again {
             format!(
-                "time to pass since its last one, lest it is copied again and again for a cause that lasts: `quorate rebuild {node}` begins at once"
+                "time to pass since its last one, lest it is copied again and again for a cause that lasts (`quorate rebuild {node}` begins at once)"
             )
         } else {
             "certainty that it does not pass by itself".to_owned()
@@ -303,6 +303,9 @@ fn lacking_room(view: &View<'_>, node: &NodeId, source: &NodeId) -> Option<Strin
     let needed = room_for_copy(view.report(source)?.data_bytes) >> 20;
     let report = view.report(node)?;
     let free = report.probes.space?.free.saturating_add(report.reclaimable_bytes) >> 20;
-    (free < needed)
-        .then(|| format!("{node} has no room for a second copy: {needed} MiB are needed, {free} MiB are free"))
+    (free < needed).then(|| {
+        format!(
+            "{node} has no room for a second copy: {needed} MiB are needed, {free} MiB are free or in its quarantine"
+        )
+    })
 }

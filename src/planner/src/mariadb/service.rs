@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use quorate_model::{Blocked, NodeId, PLANNER, Phase, Progress, Rebuild};
+use quorate_model::{Blocked, NodeId, Phase, Progress};
 
 use super::forecast::last_one;
 use super::reach::{cut, is_beyond_all_routers, unreached_since};
 use super::stream::{cannot_attach, streams};
 use super::verdict::verdict;
 use super::view::{View, facts, ms};
-use super::way_out::{companion, make_room, pass_over, way_out};
+use super::way_out::{companion, keeps_its_directory, make_room, pass_over, way_out};
 
 /// A change of primary that takes longer is called blocked.
 const CHANGING_MAX: Duration = Duration::from_secs(5);
@@ -54,7 +54,9 @@ fn unacknowledged(view: &View<'_>) -> Option<String> {
     if view.state.phase == Phase::Elected && view.hangs(leader).is_some() {
         return Some(format!("see the server of {leader}; {FORECAST}{}", or_kill(view)));
     }
-    let runs = |node: &NodeId| runs(view, node);
+    // A new directory is registered only once an epoch is open.
+    let is_known = |node: &NodeId| view.report(node).is_some_and(|report| view.known_directory(report));
+    let runs = |node: &NodeId| runs(view, node) && is_known(node);
     let can_follow = |node: &NodeId| cannot_attach(view, node).is_none() && cut(view, node, leader).is_none();
     let helps = |node: &&NodeId| *node != leader && runs(node) && can_follow(node);
     if view.degrades() || view.spec.nodes.keys().any(|node| helps(&node)) {
@@ -101,12 +103,9 @@ fn room_and_more(view: &View<'_>, leader: &NodeId) -> String {
 
 /// No copy can be finished while commits wait. A node that only an operator wanted rebuilt still has its directory, and it may be sound.
 fn or_cancel(view: &View<'_>) -> String {
-    let is_optional = |(node, rebuild): &(&NodeId, &Rebuild)| {
-        let has_directory = view.fresh(node).is_some_and(|it| it.incarnation == rebuild.incarnation);
-        rebuild.by != PLANNER && !rebuild.accept_loss && has_directory && view.bad_disk(node).is_none()
-    };
-    let found = view.state.rebuilds.iter().find(is_optional);
-    found.map_or_else(String::new, |(node, _)| {
+    let mut nodes = view.state.rebuilds.keys();
+    let found = nodes.find(|node| keeps_its_directory(view, node) && view.bad_disk(node).is_none());
+    found.map_or_else(String::new, |node| {
         format!(". Or `quorate rebuild {node} --cancel` lets {node} acknowledge from its old directory, unless that has diverged")
     })
 }

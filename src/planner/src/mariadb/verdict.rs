@@ -32,8 +32,9 @@ pub(crate) fn verdicts(view: &View<'_>) -> BTreeMap<NodeId, NodeVerdict> {
 /// The judgement of one node.
 pub(crate) fn verdict(view: &View<'_>, node: &NodeId) -> NodeVerdict {
     let Some(report) = view.report(node) else {
+        let leads = view.state.primary.as_ref() == Some(node);
         return NodeVerdict {
-            role: NodeRole::None,
+            role: if leads { NodeRole::Primary } else { NodeRole::None },
             state: NodeState::Unknown,
             gtid: GtidSet::new(),
             lag_ms: None,
@@ -93,12 +94,27 @@ fn condition(view: &View<'_>, node: &NodeId, report: &AgentReport) -> (NodeState
     if view.state.primary.as_ref() == Some(node) {
         return leading(view, report);
     }
+    if holds_up_the_election(view, report) {
+        let note = "its data directory was replaced: what it had acknowledged is gone from there";
+        return (NodeState::Stuck, note.to_owned());
+    }
     if let Some(why) = diverged(view, node) {
         return (NodeState::Diverged, why);
     }
     if let Some(why) = outdated(view, node) {
         return (NodeState::Joining, why);
     }
+    replicating(view, node, report, facts)
+}
+
+/// Whether a member of the ack set has another directory than the one that acknowledged, while its word is needed.
+fn holds_up_the_election(view: &View<'_>, report: &AgentReport) -> bool {
+    let acknowledged = view.state.ack_set.get(&report.node);
+    view.state.phase == Phase::Revoking && acknowledged.is_some_and(|directory| *directory != report.incarnation)
+}
+
+/// The condition of a replica whose server and data are sound.
+fn replicating(view: &View<'_>, node: &NodeId, report: &AgentReport, facts: &ServerFacts) -> (NodeState, String) {
     let streams = streams(view, node);
     if !streams && facts.applier && facts.unappliable.is_none() && is_leaderless(view) {
         return (NodeState::Joining, "waits for a primary".to_owned());

@@ -1,6 +1,6 @@
 //! What an operator can do while nobody can lead. For people; nothing is decided by it.
 
-use quorate_model::{AgentReport, GtidSet, NodeId, Phase, Rebuild, ServerFacts};
+use quorate_model::{AgentReport, GtidSet, NodeId, PLANNER, Phase, Rebuild, RebuildStep, ServerFacts};
 
 use super::view::{View, facts, revoked};
 
@@ -74,6 +74,16 @@ fn bring_up(view: &View<'_>) -> Option<String> {
         let all = format!("get the servers of {} running and reachable {ROWS}", names(&lost));
         return (lost.len() == view.spec.nodes.len()).then_some(all);
     };
+    if let Some(node) = lost.iter().find(|node| keeps_its_directory(view, node)) {
+        return Some(format!(
+            "first `quorate rebuild {node} --cancel`: {node} is there with its old data directory, and {}",
+            at_stake(leader)
+        ));
+    }
+    let (forgetful, away): (Vec<&NodeId>, Vec<&NodeId>) = lost.iter().partition(|node| has_forgotten(view, node));
+    if !forgetful.is_empty() {
+        return Some(without(view, leader, &forgetful, &away));
+    }
     // The members of the ack set are enough. The old primary seldom is: under load its binlog ends with commits that no replica has.
     let members = view.state.ack_set.keys();
     let members: Vec<&NodeId> = members.filter(|member| is_missing(view, member)).collect();
@@ -88,29 +98,72 @@ fn bring_up(view: &View<'_>) -> Option<String> {
             "{first}. A server that hangs may be killed: its agent starts it again, and nothing is lost"
         ));
     }
-    (!lost.is_empty()).then(|| format!("{first}: {}. {}", at_stake(view, leader), remedy(&lost)))
+    let at_stake = nothing_at_stake(view, leader, &lost).unwrap_or_else(|| at_stake(leader));
+    (!lost.is_empty()).then(|| format!("{first}: {at_stake}. {}", remedy(&lost)))
 }
 
-/// What only the missing nodes may have.
-fn at_stake(view: &View<'_>, leader: &NodeId) -> String {
+/// Whether a node is there and waits for a rebuild that only an operator wanted. Its directory may be sound, and counts again once that is
+/// called off.
+pub(crate) fn keeps_its_directory(view: &View<'_>, node: &NodeId) -> bool {
+    let (Some(rebuild), Some(report)) = (view.state.rebuilds.get(node), view.fresh(node)) else {
+        return false;
+    };
+    let is_untouched = view.copying(node).is_none_or(|copy| copy.step != RebuildStep::Placing);
+    let is_optional = rebuild.by != PLANNER && !rebuild.accept_loss;
+    is_optional && is_untouched && report.incarnation == rebuild.incarnation && !report.pristine
+}
+
+/// Whether a member of the ack set is there, and will never be able to say what it had acknowledged.
+fn has_forgotten(view: &View<'_>, node: &NodeId) -> bool {
+    let (Some(acknowledged), Some(report)) = (view.state.ack_set.get(node), view.fresh(node)) else {
+        return false;
+    };
+    let is_settled = facts(report).is_some() && revoked(report, view.epoch());
+    view.state.phase == Phase::Revoking && (*acknowledged != report.incarnation || (is_settled && !report.vouch))
+}
+
+/// What to do about members that have [forgotten](has_forgotten). The nodes that are `away` may still have what these had.
+fn without(view: &View<'_>, leader: &NodeId, forgetful: &[&NodeId], away: &[&NodeId]) -> String {
+    let (who, commands) = (names(forgetful), accept_loss(forgetful));
+    let useless = format!("do not wait for {who}: what was acknowledged there may be gone from its disk");
+    if away.is_empty() {
+        let cost = nothing_at_stake(view, leader, forgetful)
+            .unwrap_or_else(|| format!("Acknowledged writes that {leader} lacks are lost then"));
+        return format!("{useless}. With {commands} {leader} leads. {cost}");
+    }
+    format!(
+        "{useless}. First get the servers of {} running and reachable {ROWS}: {}. Then {commands} lets the node with most lead. {}",
+        names(away),
+        at_stake(leader),
+        remedy(away)
+    )
+}
+
+fn at_stake(leader: &NodeId) -> String {
+    format!("acknowledged writes may be there that {leader} lacks")
+}
+
+/// Why no write that a client was told of is only on the `lost` nodes, if that is known.
+fn nothing_at_stake(view: &View<'_>, leader: &NodeId, lost: &[&NodeId]) -> Option<String> {
     let received = |node: &NodeId| view.fresh(node).and_then(facts).map(|facts| &facts.received);
     let required = &view.state.required;
     let has = |wanted: &GtidSet| wanted.covers(required) && received(leader).is_some_and(|own| own.covers(wanted));
     // An epoch that has not opened has acknowledged nothing beyond what its election required.
     if view.state.phase == Phase::Elected && has(required) {
-        return format!("{leader} has every acknowledged write, but an election needs the word of the ack set");
+        return Some(format!(
+            "{leader} has every acknowledged write, but an election needs the word of the ack set"
+        ));
     }
     // Recovery truncates no commit that a client was told of (decision 0008).
     let is_back = |old: &&NodeId| {
         let is_settled = |report: &AgentReport| view.known_directory(report) && revoked(report, view.epoch());
         view.state.phase == Phase::Revoking && view.fresh(old).is_some_and(is_settled) && received(old).is_some_and(has)
     };
-    match view.state.deposed.as_ref().filter(is_back) {
-        Some(old) => format!(
-            "{leader} has every write that the old primary {old} confirmed to a client, but readers may have seen later ones there"
-        ),
-        None => format!("acknowledged writes may be there that {leader} lacks"),
-    }
+    view.state.deposed.as_ref().filter(is_back)?;
+    Some(format!(
+        "{leader} has every write that was confirmed to a client, but readers may have seen later ones on {}",
+        names(lost)
+    ))
 }
 
 /// What to do if nothing acknowledged is missing, but those who are there cannot apply it.
@@ -131,18 +184,22 @@ pub(crate) fn pass_over(view: &View<'_>) -> Option<String> {
     ))
 }
 
-pub(crate) fn remedy(nodes: &[&NodeId]) -> String {
+fn accept_loss(nodes: &[&NodeId]) -> String {
     let commands: Vec<String> = nodes
         .iter()
         .map(|node| format!("`quorate rebuild {node} --accept-loss`"))
         .collect();
+    commands.join(" and ")
+}
+
+pub(crate) fn remedy(nodes: &[&NodeId]) -> String {
     let (lost, gives) = match nodes {
         [node] => (format!("{node} is"), "gives"),
         _ => (format!("{} are", names(nodes)), "give"),
     };
     format!(
         "Only if {lost} lost for good: {} {gives} up what nobody else has",
-        commands.join(" and ")
+        accept_loss(nodes)
     )
 }
 

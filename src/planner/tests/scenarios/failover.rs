@@ -76,6 +76,11 @@ fn a_wiped_member_blocks() {
         "not even registered: its old directory is part of the proof"
     );
     assert!(plan.waits_for("its data directory was replaced"));
+    assert!(
+        plan.nodes[&node("m3")]
+            .note
+            .starts_with("its data directory was replaced")
+    );
 }
 
 #[test]

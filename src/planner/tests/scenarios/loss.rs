@@ -1,6 +1,6 @@
 //! Nodes that are lost for good while nobody leads.
 
-use quorate_model::{Change, Epoch, Task};
+use quorate_model::{Change, Epoch, ServerState, Task};
 use quorate_planner::{Loss, loss_precheck};
 
 use super::scene::{Ask as _, Scene, gated, incarnation, node, ready, revoked, serving, set};
@@ -52,6 +52,39 @@ fn the_last_node_leads_once_an_operator_has_given_up_all_others() {
     scene.hear(ready("m2", 2, "0-2-2000000000001", &[]));
     assert!(scene.step().opens());
     assert!(!scene.state.accepts_loss(), "consent is for one outage");
+}
+
+/// Its server was stopped for the copy, and the advice was to give it up. It had acknowledged writes that the other replica lacked.
+#[test]
+fn a_node_that_waits_for_a_copy_of_the_lost_primary_is_not_given_up() {
+    let mut scene = two_lost();
+    scene.commit(Change::RebuildBegan {
+        node: node("m3"),
+        incarnation: incarnation("m3"),
+        source: None,
+        unprotected: true,
+        accept_loss: false,
+        why: "the only way to go on".to_owned(),
+    });
+    scene.state.rebuilds.get_mut(&node("m3")).unwrap().by = "an operator".to_owned();
+    scene.again("m3", |report| report.server = ServerState::Down { exit: None });
+    let remedy = scene.plan().blocked.and_then(|blocked| blocked.remedy).unwrap();
+    assert!(remedy.starts_with("first `quorate rebuild m3 --cancel`"), "{remedy}");
+    assert!(ask(&scene, "m3").unwrap_err().contains("its old data directory"));
+}
+
+/// The empty node was taken for one that could acknowledge, and there was no advice at all.
+#[test]
+fn an_old_primary_with_a_new_disk_does_not_hide_the_way_to_go_on_alone() {
+    let mut scene = Scene::failed_over();
+    scene.state.ack_set.remove(&node("m3"));
+    scene.hear(revoked("m2", 2, "0-1-100"));
+    scene.hear(revoked("m1", 2, ""));
+    scene.again("m1", |report| report.incarnation = incarnation("new"));
+    scene.pass(15_000);
+    scene.refresh_except(&["m3"]);
+    let remedy = scene.plan().blocked.and_then(|blocked| blocked.remedy).unwrap();
+    assert!(remedy.contains("--unprotected` lets m2 go on alone"), "{remedy}");
 }
 
 /// Somebody finds the disk after all.

@@ -67,6 +67,19 @@ fn a_primary_that_no_router_reaches_hands_over() {
     assert!(matches!(plan.begins(), Some(Cause::Switchover { target, .. }) if *target == Some(node("m3"))));
 }
 
+/// Nobody wrote for a minute, and `explain` held nothing back.
+#[test]
+fn a_handover_that_waits_for_a_silent_router_says_so() {
+    let mut scene = Scene::open();
+    routers_miss(&mut scene, 0, [&["m1"], &[]]);
+    assert!(!scene.plan().waits_for("router r2"), "it reaches the primary");
+    let last = scene.seen.routers[&"r2".into()].clone();
+    routers_miss(&mut scene, 30_000, [&["m1"], &[]]);
+    scene.seen.routers.insert("r2".into(), last);
+    let plan = scene.plan();
+    assert!(plan.begins().is_none() && plan.waits_for("router r2, which may still write there"));
+}
+
 #[test]
 fn a_primary_stays_while_one_router_reaches_it_or_none_reaches_another() {
     let cases: [[&[&str]; 2]; 2] = [[&[], &["m1"]], [&["m1", "m2", "m3"]; 2]];

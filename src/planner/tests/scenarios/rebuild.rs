@@ -343,6 +343,14 @@ fn a_server_that_ends_at_every_start_is_rebuilt_and_one_that_was_killed_is_not()
     assert_eq!(scene.plan().copies("m3"), Some("m2"));
 }
 
+#[test]
+fn a_replica_that_is_stuck_on_a_full_disk_is_not_rebuilt() {
+    assert_eq!(stopped(&["m3"], MISSING_TABLE).plan().rebuilds(), Some("m3"));
+    let mut scene = stopped(&["m3"], MISSING_TABLE);
+    scene.again("m3", |report| report.probes.disk_stalled = Duration::from_secs(15));
+    assert_eq!(scene.plan().rebuilds(), None);
+}
+
 /// It was given up after a minute, and then needed room for a second copy on that very disk.
 #[test]
 fn a_server_that_cannot_start_on_a_full_disk_is_not_rebuilt() {

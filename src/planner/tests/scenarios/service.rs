@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::{AgentReport, Change, EmptyAckSet, Link, ServerState};
+use quorate_model::{AgentReport, Change, EmptyAckSet, Incarnation, Link, ServerState};
 use quorate_planner::rebuild_precheck;
 
 use super::scene::{Ask as _, Scene, node, revoked, serving, set};
@@ -515,9 +515,34 @@ fn an_old_primary_with_an_unshared_tail_is_no_way_out_but_tells_what_is_at_stake
     scene.hear(old);
     let said = remedy(&mut scene, &["m3"]);
     assert!(
-        said.contains("has every write that the old primary m1 confirmed"),
+        said.contains("has every write that was confirmed to a client, but readers may have seen later ones on m3"),
         "{said}"
     );
+}
+
+/// The advice was to start the member, which ran. The old primary had the only copy of some writes, and nobody asked for it.
+#[test]
+fn a_member_that_has_forgotten_is_not_waited_for_and_the_old_primary_is() {
+    let wiped = |report: &mut AgentReport| report.incarnation = Incarnation::new("new");
+    let unsure = |report: &mut AgentReport| report.vouch = false;
+    for forget in [wiped, unsure] {
+        let mut scene = Scene::failed_over();
+        scene.hear(revoked("m2", 2, "0-1-90"));
+        scene.hear(revoked("m3", 2, ""));
+        scene.again("m3", forget);
+        scene.pass(15_000);
+        scene.refresh_except(&["m1"]);
+        let said = scene.plan().blocked.unwrap().remedy.unwrap();
+        assert!(said.starts_with("do not wait for m3"), "{said}");
+        assert!(said.contains("First get the servers of m1 running"), "{said}");
+
+        let mut old = revoked("m1", 2, "0-1-100");
+        old.final_binlog = Some(set("0-1-102"));
+        scene.hear(old);
+        let said = scene.plan().blocked.unwrap().remedy.unwrap();
+        let way = "With `quorate rebuild m3 --accept-loss` m1 leads. m1 has every write that was confirmed";
+        assert!(said.contains(way) && !said.contains("running"), "{said}");
+    }
 }
 
 /// The command was refused as printed.
