@@ -81,7 +81,7 @@ pub(super) async fn run(console: Console, global: &Global, options: RebuildOptio
             console.document(&Outcome { reply, node: None })?;
         } else {
             let name = &options.node;
-            console.line(format_args!("{led}. {name} is made anew once its machine is back"));
+            console.line(format_args!("{led}. {name} is made anew when it is there"));
         }
         return Ok(Exit::Ok);
     }
@@ -96,11 +96,18 @@ pub(super) async fn run(console: Console, global: &Global, options: RebuildOptio
     }
     let name = &options.node;
     match (&reply.rebuild, &node) {
-        (Some(plan), _) => console.line(would(plan)),
+        (Some(plan), _) => console.line(would(plan, plan.lost.is_some() && was_unprotected(&client).await?)),
         (None, Some(node)) => console.line(format_args!("{name} is rebuilt and healthy at {}", node.gtid)),
-        (None, None) if options.cancel => console.line(format_args!(
-            "called off: {name} keeps its data directory; the supervisors do not rebuild this one by themselves"
-        )),
+        (None, None) if options.cancel => {
+            console.line(format_args!(
+                "called off: {name} keeps its data directory; the supervisors do not rebuild this one by themselves"
+            ));
+            if was_unprotected(&client).await.unwrap_or(false) {
+                console.line(
+                    "no replica acknowledges writes; a primary that goes on without one does so until one is back",
+                );
+            }
+        }
         (None, None) => console.line(format_args!(
             "{name} will be made anew; `quorate status` shows how far it is"
         )),
@@ -108,15 +115,27 @@ pub(super) async fn run(console: Console, global: &Global, options: RebuildOptio
     Ok(Exit::Ok)
 }
 
-fn would(plan: &RebuildPlan) -> String {
+/// Whether no replica had to have the last writes.
+async fn was_unprotected(client: &Client) -> anyhow::Result<bool> {
+    let clusters = client.status().await.map_err(problem)?.clusters;
+    Ok(clusters.first().is_some_and(|cluster| cluster.ack_set.is_empty()))
+}
+
+fn would(plan: &RebuildPlan, was_unprotected: bool) -> String {
     let RebuildPlan { node, from, .. } = plan;
     if let Some(lost) = plan.lost {
         let missing = match lost {
+            0 if was_unprotected => format!("It is not known how much of {node} is missing there"),
             0 => format!("No transaction of {node} is known to be missing there, but its last ones may be"),
             _ => format!("At least {lost} transactions of {node} are missing there, perhaps more"),
         };
+        let unprotected = if was_unprotected {
+            ". No replica acknowledged writes in the end: all that the last primary took since then is on that one only"
+        } else {
+            ""
+        };
         return format!(
-            "would give up {node}: {from}, or a node that has as much, leads as soon as every other node is there or given up too. {missing}"
+            "would give up {node}: {from}, or a node that has as much, leads as soon as every other node is there or given up too. {missing}{unprotected}"
         );
     }
     let much = match (plan.bytes, plan.copying_ms) {
@@ -204,6 +223,11 @@ async fn look(
 /// With figures where they are drawn in place; else one line for each step, lest they fill a log.
 fn words(console: Console, node: &NodeStatus) -> String {
     match &node.rebuild {
+        Some(_) if node.state == NodeStateView::Silent => format!(
+            "{}: is made anew once its machine is back. What you asked for is decided, and Ctrl-C ends only this wait; \
+             `quorate status` shows whether writes go on",
+            node.id
+        ),
         Some(rebuild) if rebuild.from.is_none() => {
             format!("{}: waits for its turn; `quorate explain` says why", node.id)
         }
@@ -226,5 +250,28 @@ const fn step(step: RebuildStepView) -> &'static str {
         RebuildStepView::Copying => "copying",
         RebuildStepView::Preparing => "preparing the copy",
         RebuildStepView::Placing => "putting the copy in place",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Supervisors that were restarted know no position of a lost primary. They spoke of its last transactions, and hours were at stake.
+    #[test]
+    fn a_loss_without_an_ack_set_is_not_called_small() {
+        let plan = RebuildPlan {
+            node: "m2".to_owned(),
+            from: "m3".to_owned(),
+            bytes: None,
+            copying_ms: None,
+            lost: Some(0),
+        };
+        let said = would(&plan, true);
+        assert!(
+            said.contains("not known how much") && said.contains("on that one only"),
+            "{said}"
+        );
+        assert!(would(&plan, false).ends_with("its last ones may be"));
     }
 }

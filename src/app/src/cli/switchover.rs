@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_api::client::Client;
+use quorate_api::client::{Client, ClientError};
 use quorate_api::rest::{ActionReply, EpochView, PhaseView, SwitchoverRequest};
 use serde::Serialize;
 use tokio::time::Instant;
@@ -96,25 +96,35 @@ fn print_plan(console: Console, reply: &ActionReply) -> anyhow::Result<()> {
 }
 
 /// Waits until `epoch`, or a later one that replaced it, is open.
+///
+/// It is decided by now, so no error may look like a refusal: a supervisor that was just cut off does not know the epoch.
 async fn watch(client: &Client, epoch: u64) -> anyhow::Result<EpochView> {
     let deadline = Instant::now() + WATCH_MAX;
-    while Instant::now() < deadline {
-        let view = client.status().await.map_err(problem)?;
-        let open = view
-            .clusters
-            .iter()
-            .find(|cluster| cluster.epoch >= epoch && cluster.phase == PhaseView::Open);
-        if let Some(cluster) = open {
-            return client.epoch(cluster.epoch).await.map_err(problem);
-        }
-        tokio::time::sleep(LOOK_EVERY).await;
+    loop {
+        let looked = opened(client, epoch).await;
+        let what = match looked {
+            Ok(Some(opened)) => return Ok(opened),
+            _ if Instant::now() < deadline => {
+                tokio::time::sleep(LOOK_EVERY).await;
+                continue;
+            }
+            Ok(None) => format!("epoch {epoch} is not open after {} s", WATCH_MAX.as_secs()),
+            Err(error) => format!("the switchover is decided as epoch {epoch}, and its outcome is not known: {error}"),
+        };
+        let hint = "it goes on by itself as soon as it can; `quorate explain` says what it waits for";
+        return Err(Problem::new(what, hint).exiting(Exit::Refused).into());
     }
-    Err(Problem::new(
-        format!("epoch {epoch} is not open after {} s", WATCH_MAX.as_secs()),
-        "it goes on by itself as soon as it can; `quorate explain` says what it waits for",
-    )
-    .exiting(Exit::Refused)
-    .into())
+}
+
+async fn opened(client: &Client, epoch: u64) -> Result<Option<EpochView>, ClientError> {
+    let clusters = client.status().await?.clusters;
+    let mut open = clusters.iter().filter(|cluster| cluster.phase == PhaseView::Open);
+    let Some(cluster) = open.find(|cluster| cluster.epoch >= epoch) else {
+        return Ok(None);
+    };
+    let view = client.epoch(cluster.epoch).await?;
+    // It may come from a supervisor that lags.
+    Ok(Some(view).filter(|view| view.opened_after_ms.is_some()))
 }
 
 fn print_outcome(console: Console, opened: &EpochView) {
