@@ -12,7 +12,7 @@ use crate::source::Source;
 const MARK: &str = "Scenario:";
 /// Each test in here must say what it stands for.
 const LAB: &str = "chaos-tests/tests/lab";
-/// Cases whose names begin with a number are scenarios here.
+/// Cases whose names begin with a number are scenarios here, too.
 const ROUTERS: [&str; 3] = [
     "chaos-tests/tests/router",
     "chaos-tests/tests/redis",
@@ -125,7 +125,7 @@ struct Test {
 #[derive(Debug, Default)]
 struct Tests {
     functions: Vec<Test>,
-    /// Numbered cases of the router: name and function.
+    /// Cases of the router that have a number or say what they stand for: name and function.
     cases: Vec<(String, String)>,
     /// What functions that are no tests by themselves say.
     explained: BTreeMap<String, String>,
@@ -138,6 +138,10 @@ impl Tests {
         if !is_of_router(file) {
             tests.cases.clear();
         }
+        let explained = &tests.explained;
+        tests
+            .cases
+            .retain(|(name, function)| is_numbered(name) || explained.contains_key(function));
         Ok(tests)
     }
 }
@@ -167,7 +171,6 @@ impl<'ast> Visit<'ast> for Tests {
             if let Expr::Tuple(tuple) = element
                 && let (Some(Expr::Lit(name)), Some(Expr::Path(function))) = (tuple.elems.first(), tuple.elems.get(1))
                 && let (Lit::Str(name), Some(function)) = (&name.lit, function.path.get_ident())
-                && is_numbered(&name.value())
             {
                 self.cases.push((name.value(), function.to_string()));
             }
@@ -235,13 +238,17 @@ mod unit {
     }
 
     #[test]
-    fn numbered_cases_of_the_router_are_scenarios() {
-        let text = "const CASES: &[Case] = &[(\"s65_kill_reaches_it\", kill), (\"other\", other), (\"s7_x\", x)];\n/// Scenario: told.\nfn x() {}";
+    fn cases_of_the_router_with_a_number_or_a_paragraph_are_scenarios() {
+        let text = "const CASES: &[Case] = &[(\"s65_kill_reaches_it\", kill), (\"other\", other), (\"s7_x\", x), (\"plain\", x)];\n/// Scenario: told.\nfn x() {}";
         let found = all(&[source("chaos-tests/tests/router/scenarios/stops.rs", text)]).unwrap();
         let told: Vec<(&str, &str)> = found.iter().map(|it| (it.what.as_str(), it.test.as_str())).collect();
         assert_eq!(
             told,
-            [("65: kill reaches it", "s65_kill_reaches_it"), ("told.", "s7_x")]
+            [
+                ("65: kill reaches it", "s65_kill_reaches_it"),
+                ("told.", "s7_x"),
+                ("told.", "plain")
+            ]
         );
     }
 
