@@ -75,7 +75,9 @@ impl Client {
             }
             Step::Reset { node } => {
                 let mut line = self.line(node, sights, STEP_MAX).await?;
-                line.cluster(&["RESET", "HARD"]).await.map(drop)
+                line.cluster(&["RESET", "HARD"]).await?;
+                // A reset empties a replica's memory only: its next start would load the old keys from its log.
+                line.tell(&cmd("FLUSHALL"), "FLUSHALL").await.map(drop)
             }
             Step::Functions { node, from } => self.functions(node, from, sights).await,
             Step::Claim { node, slots } => self.claim(node, slots, sights).await,

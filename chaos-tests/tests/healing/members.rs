@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use quorate_chaos::redis::{Cluster, Layout, Writer};
 use quorate_chaos::wait::until;
 
-use crate::{WATCHED, promoted, stays, up};
+use crate::{WATCHED, promoted, stays, up, write_many};
 
 /// Scenario: A Redis master comes back on other ports before anybody has replaced it. Its replica is told where it is.
 #[test]
@@ -149,6 +149,26 @@ fn s42_an_orphaned_master_gets_a_spare_replica() -> Result<()> {
     let mut counts = [count(0)?, count(1)?, count(2)?];
     counts.sort();
     ensure!(counts == ["1", "1", "2"], "{counts:?}");
+    Ok(())
+}
+
+/// It was added again as a master, and its next start brought keys back that had been deleted.
+///
+/// Scenario: A Redis replica is removed, and started again later. It has none of its old keys.
+#[test]
+fn a_removed_replica_stays_empty_over_a_restart() -> Result<()> {
+    let mut cluster = up(&Layout::of(6))?;
+    write_many(&cluster)?;
+    Cluster::replicated(&cluster.servers[0])?;
+    cluster.servers[3].ask("CONFIG SET appendfsync always")?;
+    let [any, replica] = [0, 3].map(|nth| cluster.servers[nth].address());
+    let output = cluster.control.quorate(&format!("redis remove {replica} {any}"))?;
+    ensure!(cluster.servers[3].ask("DBSIZE")? == "0", "{output:?}");
+    // The supervisors would take it in again, with a copy.
+    cluster.servers[3].kill()?;
+    cluster.servers[3].change_port()?;
+    cluster.servers[3].start()?;
+    ensure!(cluster.servers[3].ask("DBSIZE")? == "0");
     Ok(())
 }
 
