@@ -71,6 +71,10 @@ fn knows_slots(replica: &View, master: &NodeId) -> bool {
 
 /// A replica that was told to follow another master keeps its keys and its offset until its first copy from that one.
 fn is_foreign(picture: &Picture<'_>, replica: &View) -> bool {
+    // Its own master was seen with this history. Another one may have it too: a replica that left the shard, and leads elsewhere now.
+    if replica.replication.behind_ms.is_some() {
+        return false;
+    }
     let history = &replica.replication.history;
     let shares = |master: &View| {
         let inherited = master.replication.inherited.as_ref();

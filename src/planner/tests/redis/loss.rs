@@ -157,3 +157,17 @@ fn a_barred_replica_is_not_promoted_by_whoever_has_not_seen_its_master() {
     scene.view(4, |view| view.replication.barred = true);
     assert_eq!(codes(&scene), ["shard.lost"]);
 }
+
+/// The sound replica was refused and barred, and then copied from a master that had lost its last second.
+#[test]
+fn a_former_replica_that_leads_another_shard_does_not_make_the_present_one_foreign() {
+    let mut scene = Scene::whole();
+    scene.view(2, |view| {
+        view.replication.inherited = Some(("history 0".to_owned(), 500));
+    });
+    scene.dies(1);
+    let takes_over = |scene: &Scene| steps(scene).iter().any(|step| step.contains("takes over"));
+    assert!(!takes_over(&scene), "nobody knows whose history that is");
+    scene.view(4, |view| view.replication.behind_ms = Some(0));
+    assert!(takes_over(&scene));
+}

@@ -10,22 +10,22 @@ fn nodes_that_die_stay_in_the_map_as_they_were() {
     let mut scene = Scene::whole();
     let whole = examine(&scene.sights).members.unwrap();
     assert_eq!((whole.len(), masters(&whole).len()), (6, 3));
-    scene.dies(0);
-    scene.dies(4);
+    scene.dies(1);
+    scene.dies(5);
     assert_eq!(examine(&scene.sights).members, Some(whole));
 }
 
 #[test]
 fn half_a_view_makes_no_map() {
     let mut scene = Scene::whole();
-    (0..4).for_each(|nth| scene.dies(nth));
+    (1..=4).for_each(|nth| scene.dies(nth));
     assert_eq!(examine(&scene.sights).members, None);
 }
 
 #[test]
 fn servers_that_all_came_back_empty_make_no_map() {
     let mut scene = Scene::whole();
-    (0..6).for_each(|nth| scene.loses_its_disk(nth));
+    (1..=6).for_each(|nth| scene.loses_its_disk(nth));
     assert_eq!(examine(&scene.sights).members, None);
 }
 
