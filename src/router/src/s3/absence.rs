@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::response::Parts;
-use http::{Method, Response, StatusCode};
+use http::{Response, StatusCode};
 use http_body_util::BodyExt as _;
 use hyper::body::Body as _;
 use quorate_api::clock::Clock;
@@ -19,7 +19,7 @@ use super::gateways::Gateway;
 use super::payload::{Payload, full};
 use super::race::{End, Race};
 use super::reading::passed_on;
-use super::request::{Ask, Kind};
+use super::request::Kind;
 
 /// Between questions whether the store works.
 const STORE_PAUSE: Duration = Duration::from_millis(200);
@@ -27,13 +27,6 @@ const STORE_PAUSE: Duration = Duration::from_millis(200);
 const LIST_MAX: u64 = 4 << 20;
 /// How often a list is read that changes all the time.
 const READS_MAX: usize = 3;
-
-/// Whether it asks for a list of versions, uploads or parts. Gateways leave out of these what they cannot read.
-pub(super) fn is_lossy_list(ask: &Ask) -> bool {
-    let query = ask.head.uri.query().filter(|_| ask.head.method == Method::GET);
-    let mut names = query.into_iter().flat_map(|query| query.split('&'));
-    names.any(|pair| matches!(pair.split('=').next(), Some("versions" | "uploads" | "uploadId")))
-}
 
 impl Race<'_> {
     /// As [`Race::run`], but a 404 is confirmed. It has changed nothing, so any request may be sent again after it.
@@ -54,7 +47,7 @@ impl Race<'_> {
         self.repeat(&head, end).await
     }
 
-    /// Reads a [lossy list](is_lossy_list) until two answers are equal. Of one that changes all the time the longest counts.
+    /// Reads a [lossy list](super::request::Ask::is_lossy_list) until two answers are equal. Of one that changes all the time the longest counts.
     ///
     /// # Errors
     /// How it ended, if not with a list that can be compared.
@@ -102,27 +95,5 @@ impl Race<'_> {
             sleep(STORE_PAUSE).await;
         }
         self.run(before.extensions.get::<Arc<Gateway>>()).await
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use http::Request;
-
-    use super::*;
-
-    #[test]
-    fn lists_of_objects_are_not_read_twice() {
-        for (method, path, expected) in [
-            ("GET", "/b?prefix=a&versions", true),
-            ("GET", "/b?uploads=", true),
-            ("GET", "/b/k?uploadId=1", true),
-            ("POST", "/b/k?uploads", false),
-            ("GET", "/b?list-type=2&prefix=versions", false),
-            ("GET", "/b/k?versionId=1", false),
-        ] {
-            let request = Request::builder().method(method).uri(path).body(()).unwrap();
-            assert_eq!(is_lossy_list(&Ask::new(request.into_parts().0)), expected, "{path}");
-        }
     }
 }

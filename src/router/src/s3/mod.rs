@@ -151,7 +151,7 @@ impl S3 {
         self.metrics.requests.increment(1);
         let (head, body) = request.into_parts();
         let ask = Arc::new(Ask::new(head));
-        if absence::is_lossy_list(&ask) {
+        if ask.is_lossy_list() {
             let listed = Box::pin(self.race(&ask, None, &[], self.wait).list()).await;
             return listed.unwrap_or_else(|ended| self.respond(&ask, ended));
         }

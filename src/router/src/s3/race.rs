@@ -20,7 +20,6 @@ use quorate_api::clock::Clock;
 use quorate_model::Moment;
 use tokio::time::sleep;
 
-use super::absence::is_lossy_list;
 use super::clock::http_date;
 use super::completion::Completion;
 use super::connections::{Answered, Failure};
@@ -321,7 +320,7 @@ impl Race<'_> {
             if status.is_success() && self.ask.stores_data() {
                 self.gateways.stored(attempt.begun);
             }
-            if (status == StatusCode::NOT_FOUND || is_lossy_list(self.ask))
+            if (status == StatusCode::NOT_FOUND || self.ask.is_lossy_list())
                 && let Some(gateway) = past.asked.get(attempt.nth)
             {
                 answer.extensions_mut().insert(gateway.clone());

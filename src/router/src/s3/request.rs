@@ -59,6 +59,13 @@ impl Ask {
         reads && (key.is_empty() || names.any(|name| SUBRESOURCES.contains(&name)))
     }
 
+    /// Whether it asks for a list of versions, uploads or parts. Gateways leave out of these what they cannot read.
+    pub(super) fn is_lossy_list(&self) -> bool {
+        let query = self.head.uri.query().filter(|_| self.head.method == Method::GET);
+        let mut names = query.into_iter().flat_map(|query| query.split('&'));
+        names.any(|pair| matches!(pair.split('=').next(), Some("versions" | "uploads" | "uploadId")))
+    }
+
     /// Whether it brings content for a volume server. An empty object is only an entry at the filers.
     pub(super) fn stores_data(&self) -> bool {
         matches!(self.kind, Kind::Put | Kind::Part) && self.length() != Some(0)
@@ -167,6 +174,20 @@ mod tests {
             ("PUT", "/b/k?acl", false),
         ] {
             assert_eq!(ask(method, path).needs_no_volume(), expected, "{method} {path}");
+        }
+    }
+
+    #[test]
+    fn lists_of_objects_are_not_read_twice() {
+        for (method, path, expected) in [
+            ("GET", "/b?prefix=a&versions", true),
+            ("GET", "/b?uploads=", true),
+            ("GET", "/b/k?uploadId=1", true),
+            ("POST", "/b/k?uploads", false),
+            ("GET", "/b?list-type=2&prefix=versions", false),
+            ("GET", "/b/k?versionId=1", false),
+        ] {
+            assert_eq!(ask(method, path).is_lossy_list(), expected, "{path}");
         }
     }
 
