@@ -25,11 +25,13 @@ const PING: &str = "/filer_pb.SeaweedFiler/Ping";
 const LIMIT: Duration = Duration::from_secs(5);
 /// For a place for data. Where a new volume is needed it takes longer, and nothing hangs on the answer.
 const ASSIGN_MAX: Duration = Duration::from_secs(1);
-/// A filer reads its rules anew within milliseconds.
+/// A filer reads its rules anew within milliseconds; in its first seconds, after 1.7 s.
 const LOOKS_MAX: u32 = 20;
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// Times that the rules are written before a filer is given up that does not follow them.
 const WRITES_MAX: u32 = 2;
+/// What a filer says of a path whose rule forbids writes.
+const READ_ONLY: &str = "read only";
 /// Where the filers read their rules.
 const RULES: (&str, &str) = ("/etc/seaweedfs", "filer.conf");
 /// Where the wishes are.
@@ -121,14 +123,16 @@ impl Client {
                 there.insert(bucket.clone(), *placement);
             }
         }
+        let some_are_absent = there.len() < wanted.values().flatten().count();
+        let probe = some_are_absent.then(|| all.add_probe());
         for _ in 0..WRITES_MAX {
             // Each of them: one that was just started hears late of what others write.
             for filer in &filers {
                 write(filer, RULES, all.text(), now_unix_s).await?;
             }
             for _ in 0..LOOKS_MAX {
-                if follow(&filers, &buckets, &there).await {
-                    return Ok(());
+                if have_read(&filers, probe.as_deref()).await && follow(&filers, &buckets, &there).await {
+                    return remove_probes(filer, now_unix_s).await;
                 }
                 sleep(LOOK_EVERY).await;
             }
@@ -241,15 +245,38 @@ async fn follow(filers: &[Server], buckets: &str, rules: &BTreeMap<String, Place
     true
 }
 
+/// Whether all filers that answer go by the rules that have this [probe](Rules::add_probe).
+async fn have_read(filers: &[Server], probe: Option<&str>) -> bool {
+    let Some(probe) = probe else { return true };
+    // A filer with the old rules asks the master, which must not make a volume for that.
+    let answers = join_all(filers.iter().map(|filer| assign(filer, probe, "invalid"))).await;
+    answers.iter().flatten().all(|it| it.error.contains(READ_ONLY))
+}
+
+/// The rules are read anew: others may have changed them meanwhile.
+async fn remove_probes(filer: &Server, now_unix_s: i64) -> Result<(), Error> {
+    let mut all = rules(filer).await?;
+    if all.remove_probes() {
+        write(filer, RULES, all.text(), now_unix_s).await?;
+    }
+    Ok(())
+}
+
 /// What a filer gives to new data at a path now. It does not say so while no volume takes that.
 async fn effect(filer: &Server, path: &str) -> Option<String> {
+    let assigned = assign(filer, path, "").await?;
+    assigned.error.is_empty().then_some(assigned.replication)
+}
+
+/// Asks for a place for data under a path; with an empty `replication`, by the rules.
+async fn assign(filer: &Server, path: &str, replication: &str) -> Option<Assigned> {
     let asked = Assign {
         count: 1,
+        replication: replication.to_owned(),
         path: format!("{path}quorate"),
     };
     let call = "/filer_pb.SeaweedFiler/AssignVolume";
-    let assigned: Assigned = filer.ask(call, asked, ASSIGN_MAX).await.ok()?;
-    assigned.error.is_empty().then_some(assigned.replication)
+    filer.ask(call, asked, ASSIGN_MAX).await.ok()
 }
 
 fn prefix(buckets: &str, collection: &str) -> String {

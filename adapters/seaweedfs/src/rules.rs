@@ -1,5 +1,7 @@
 //! `filer.conf`: what data under a path gets. Whatever is not understood here stays as it is.
 
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
 use serde_json::{Map, Value, json};
 
 const PREFIX: &str = "locationPrefix";
@@ -9,6 +11,9 @@ const COLLECTION: &str = "collection";
 const GROWTH: &str = "volumeGrowthCount";
 /// Volumes that are made at a time. Each change of copies needs new ones, and SeaweedFS would make up to seven.
 const GROWN: u32 = 2;
+
+/// Nothing is ever stored here.
+const PROBES: &str = "/etc/quorate/probe/";
 
 /// The rules of all paths.
 #[derive(Debug, Clone, PartialEq)]
@@ -95,6 +100,29 @@ impl Rules {
         }
     }
 
+    /// Forbids writes to a path that is named after these rules, and returns it. Whoever refuses it has read them.
+    pub(crate) fn add_probe(&mut self) -> String {
+        self.remove_probes();
+        let mut hasher = DefaultHasher::new();
+        self.text().hash(&mut hasher);
+        let path = format!("{PROBES}{:x}/", hasher.finish());
+        if let Some(all) = self.0.get_mut("locations").and_then(Value::as_array_mut) {
+            all.push(json!({PREFIX: path, "readOnly": true}));
+        }
+        path
+    }
+
+    /// Returns whether there were any.
+    pub(crate) fn remove_probes(&mut self) -> bool {
+        let Some(all) = self.0.get_mut("locations").and_then(Value::as_array_mut) else {
+            return false;
+        };
+        let before = all.len();
+        let is_probe = |prefix: &str| prefix.starts_with(PROBES);
+        all.retain(|rule| !rule.get(PREFIX).and_then(Value::as_str).is_some_and(is_probe));
+        all.len() < before
+    }
+
     pub(crate) fn text(&self) -> Vec<u8> {
         serde_json::to_vec_pretty(&self.0).unwrap_or_default()
     }
@@ -117,6 +145,18 @@ mod tests {
         let written: Value = serde_json::from_slice(&rules.text()).unwrap();
         let rule = json!({"locationPrefix": "/buckets/b/", "replication": "010", "volumeGrowthCount": 2});
         assert_eq!(written, json!({"version": 1, "locations": [rule]}));
+    }
+
+    #[test]
+    fn a_probe_is_named_after_its_rules_and_leaves_no_trace() {
+        let mut rules = Rules::parse(b"").unwrap();
+        rules.set("/buckets/b/", Some("010".to_owned()));
+        let first = rules.add_probe();
+        rules.set("/buckets/b/", Some("020".to_owned()));
+        assert_ne!(rules.add_probe(), first);
+        assert_eq!(rules.locations().count(), 2);
+        assert!(rules.remove_probes() && !rules.remove_probes());
+        assert_eq!(rules.replication("/buckets/b/").as_deref(), Some("020"));
     }
 
     #[test]

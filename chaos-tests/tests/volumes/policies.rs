@@ -67,8 +67,32 @@ fn is_shut(store: &Store, replication: &str) -> Result<()> {
     rule(store, replication)?;
     until("the object", || is_read(store, 1))?;
     for id in volumes(store, "data")? {
-        ensure!(!store.is_writable(id)?, "volume {id} takes writes");
+        ensure!(
+            !store.is_writable(id)?,
+            "volume {id} takes writes: {:?}",
+            store.topology()?.copies(id).collect::<Vec<_>>()
+        );
     }
+    Ok(())
+}
+
+/// The command returned at once, and the first objects got two copies.
+///
+/// Scenario: A bucket that does not exist yet gets a policy, at a filer that has just started: its first object has all copies.
+#[test]
+fn a_policy_holds_for_the_first_object() -> Result<()> {
+    let store = up(&Layout {
+        filer: true,
+        ..Layout::of(&[1, 2, 3])
+    })?;
+    store.storage("policy data --copies 3 --minimum 3")?;
+    written(&store, 1)?;
+    let topology = store.topology()?;
+    let copies = |id: &u32| topology.volume(*id).map(|volume| volume.placement.copies());
+    let copies: Vec<_> = volumes(&store, "data")?.iter().filter_map(copies).collect();
+    ensure!(!copies.is_empty() && copies.iter().all(|it| *it == 3), "{copies:?}");
+    let rules = store.shell("fs.configure")?;
+    ensure!(rules.matches("locationPrefix").count() == 1, "{rules}");
     Ok(())
 }
 

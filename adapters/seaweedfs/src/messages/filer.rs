@@ -58,6 +58,8 @@ pub(crate) struct CreateEntry {
 pub(crate) struct Assign {
     #[prost(int32, tag = "1")]
     pub(crate) count: i32,
+    #[prost(string, tag = "3")]
+    pub(crate) replication: String,
     #[prost(string, tag = "6")]
     pub(crate) path: String,
 }
