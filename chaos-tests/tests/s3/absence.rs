@@ -12,7 +12,7 @@ use rustix::process::Signal;
 use tokio::time::sleep;
 
 use crate::Case;
-use crate::world::{Hanging, World, hang_parent, signal, until, whole};
+use crate::world::{Hanging, VERSIONED, World, hang_parent, signal, until, whole};
 
 pub(crate) const CASES: &[Case] = &[
     ("nothing_is_called_missing_while_the_filers_are_away", filers_away),
@@ -20,11 +20,15 @@ pub(crate) const CASES: &[Case] = &[
         "an_object_whose_newest_version_was_taken_back_can_be_written",
         taken_back,
     ),
+    ("no_gateway_forgets_that_a_bucket_keeps_versions", versions_stay),
     ("the_last_filer_and_the_last_gateway_are_reported", last_ones),
 ];
 
 /// The router has heard the gateways' first answers by then.
 const OUTAGE: Duration = Duration::from_secs(3);
+
+/// Between buckets, so that they are spread over the seconds in which gateways connect again.
+const SPREAD: Duration = Duration::from_millis(500);
 
 /// Kills servers. They are started again when the result is dropped.
 fn keep_down(servers: &[Server]) -> Result<Vec<Hanging>> {
@@ -51,10 +55,8 @@ impl Question<'_> {
 
 /// Scenario: All filers die, and gateways deny that versions and uploads exist. Through the router nothing is missing.
 fn filers_away(world: &World) -> Result<()> {
-    let (client, dir) = (world.through_router("denied")?, tempfile::tempdir()?);
+    let client = world.through_router(VERSIONED)?;
     let (version, upload) = world.run(async {
-        until("a bucket", async || Ok(client.create_bucket().await?.is_success())).await?;
-        client.keep_versions().await?;
         client.put("folder/object", b"content".to_vec()).await?;
         let upload = client.begin_parts("open").await?;
         client.put_part("open", &upload, 1, vec![1; 100]).await?;
@@ -71,7 +73,7 @@ fn filers_away(world: &World) -> Result<()> {
         let all = try_join_all(questions.iter().map(|question| question.denial(client))).await?;
         Ok(all.into_iter().flatten().collect())
     };
-    let gateways = world.at_gateways("denied")?;
+    let gateways = world.at_gateways(VERSIONED)?;
     world.run(async {
         for gateway in &gateways {
             ensure!(denials(gateway).await?.is_empty(), "denied while all is well");
@@ -91,25 +93,22 @@ fn filers_away(world: &World) -> Result<()> {
         .await
     })?;
     whole(world)?;
-    world.run(until("no trouble", async || Ok(world.troubles()?.is_empty())))?;
-    shell(&world.masters()?, dir.path(), "s3.bucket.delete -name denied").map(drop)
+    world.run(until("no trouble", async || Ok(world.troubles()?.is_empty())))
 }
 
 /// Every upload through the router got 500 from then on, for its condition. The object stayed missing.
 ///
 /// Scenario: A gateway has taken back the version that it had made the newest, or the first one. The upload is repeated, and succeeds.
 fn taken_back(world: &World) -> Result<()> {
-    let (client, dir) = (world.through_router("takenback")?, tempfile::tempdir()?);
+    let (client, dir) = (world.through_router(VERSIONED)?, tempfile::tempdir()?);
     let shell = |command: &str| shell(&world.masters()?, dir.path(), command);
     let newest = world.run(async {
-        until("a bucket", async || Ok(client.create_bucket().await?.is_success())).await?;
-        client.keep_versions().await?;
         client.put("old", b"first".to_vec()).await?;
         client.put("old", b"second".to_vec()).await?;
         version(&client, "old").await
     })?;
-    shell(&format!("fs.rm /buckets/takenback/old.versions/v_{newest}"))?;
-    shell("fs.mkdir /buckets/takenback/new.versions")?;
+    shell(&format!("fs.rm /buckets/{VERSIONED}/old.versions/v_{newest}"))?;
+    shell(&format!("fs.mkdir /buckets/{VERSIONED}/new.versions"))?;
     world.run(async {
         for key in ["old", "new"] {
             ensure!(client.get(key).await.is_err(), "{key} is sound");
@@ -117,13 +116,49 @@ fn taken_back(world: &World) -> Result<()> {
             ensure!(client.get(key).await? == b"again");
         }
         Ok(())
-    })?;
-    shell("s3.bucket.delete -name takenback").map(drop)
+    })
+}
+
+/// A gateway heard late that the bucket was made, forgot its versioning, and called its objects missing from then on.
+///
+/// Scenario: Buckets are made and told to keep versions while all filers have just started again: every gateway finds their objects.
+fn versions_stay(world: &World) -> Result<()> {
+    // It takes a gateway that connects to its filer after a bucket was made there, which happens in every other round.
+    const ROUNDS: usize = 5;
+    const BUCKETS: usize = 8;
+    let names: Vec<String> = (0..ROUNDS * BUCKETS).map(|nth| format!("late{nth}")).collect();
+    for round in names.chunks(BUCKETS) {
+        drop(keep_down(&world.servers()?.filers)?);
+        for name in round {
+            let client = world.through_router(name)?;
+            world.run(async {
+                until("a bucket", async || Ok(is_made(client.create_bucket().await?))).await?;
+                client.keep_versions().await?;
+                // Without content it needs no volume.
+                client.put("object", Vec::new()).await?;
+                sleep(SPREAD).await;
+                Ok(())
+            })?;
+        }
+        whole(world)?;
+    }
+    for name in &names {
+        for gateway in world.at_gateways(name)? {
+            world.run(until(name, async || version(&gateway, "object").await.map(|_| true)))?;
+        }
+    }
+    world.run(until("no trouble", async || Ok(world.troubles()?.is_empty())))
+}
+
+/// A repeated request may find the bucket of the first.
+fn is_made(status: StatusCode) -> bool {
+    status.is_success() || status == StatusCode::CONFLICT
 }
 
 async fn version(client: &Client, key: &str) -> Result<String> {
     let head = client.ask(Method::HEAD, key).await?;
-    let version = head.headers().get("x-amz-version-id").context("no version")?;
+    let version = head.headers().get("x-amz-version-id");
+    let version = version.with_context(|| format!("no version of {key}: {}", head.status()))?;
     Ok(version.to_str()?.to_owned())
 }
 

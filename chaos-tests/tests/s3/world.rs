@@ -18,6 +18,8 @@ const POLL: Duration = Duration::from_millis(100);
 const PLAIN: &str = "plain";
 /// The lab's router keeps copies of it.
 const KEPT: &str = "models";
+/// Keeps versions. It is made before any filer is killed: right after that a gateway may for a moment not know (decision 0040).
+pub(crate) const VERSIONED: &str = "versioned";
 
 /// What the tests share.
 #[derive(Debug)]
@@ -47,14 +49,15 @@ impl World {
             runtime: Runtime::new()?,
         };
         world.run(async {
-            for bucket in [world.plain()?, world.kept()?] {
+            let versioned = world.through_router(VERSIONED)?;
+            for bucket in [&versioned, &world.plain()?, &world.kept()?] {
                 until("a bucket", async || Ok(bucket.create_bucket().await?.is_success())).await?;
                 until("the first object", async || {
                     Ok(bucket.put("first", vec![1; 10_000]).await.is_ok())
                 })
                 .await?;
             }
-            Ok(())
+            versioned.keep_versions().await
         })?;
         Ok(world)
     }

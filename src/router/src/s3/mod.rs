@@ -175,8 +175,8 @@ impl S3 {
         };
         let ended = self.race(&ask, upload.as_ref(), &[], self.wait).run_confirming().await;
         if let End::Answer(answer) = &ended {
-            if settings::is_one(&ask) && answer.status().is_success() {
-                settings::tell_all(&self.gateways, &ask, upload.as_ref()).await;
+            if ask.kind == Kind::Change && answer.status().is_success() {
+                Box::pin(settings::spread(&self.gateways, &ask, upload.as_ref())).await;
             }
             if let (Some(cache), Some(upload)) = (&self.cache, &upload) {
                 cache.forget(&ask, upload.small());
