@@ -1,11 +1,14 @@
 //! `events`: what was decided, by whom and why; and what happened to Redis and SeaweedFS.
 //!
-//! Decisions about databases are agreed on and kept. Of the other engines each supervisor remembers the last fifty that it mended, since its
-//! start.
+//! Decisions about databases are agreed on and kept, and so are the last fifty incidents of a Redis Cluster. Of SeaweedFS each supervisor
+//! remembers the last fifty that it mended, since its start.
 
+use std::cmp::Reverse;
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use quorate_api::rest::{EventPage, EventView, RepairView, StatusView};
+use serde::Serialize;
 
 use super::connect::{client, problem};
 use super::global::Global;
@@ -16,6 +19,8 @@ use crate::output::{Console, Exit};
 const SAME_WITHIN_MS: u64 = 1000;
 /// How often `--follow` asks for more.
 const FOLLOW_EVERY: Duration = Duration::from_millis(500);
+/// Repairs that are remembered as told; far more than supervisors keep.
+const TOLD_MAX: usize = 4096;
 
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub(super) struct EventsOptions {
@@ -25,89 +30,137 @@ pub(super) struct EventsOptions {
     /// Only those after this log index
     #[arg(long, value_name = "INDEX")]
     after: Option<u64>,
-    /// How many at most
+    /// How many at most. With --after, repairs of Redis and SeaweedFS do not count
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..=1000))]
     limit: u16,
 }
 
+/// What happened to a cluster of another engine than MariaDB.
+#[derive(Debug, Clone, Serialize)]
+struct Repair {
+    engine: &'static str,
+    cluster: String,
+    #[serde(flatten)]
+    view: RepairView,
+}
+
+/// What is printed at a time, each part oldest first.
+#[derive(Debug, Serialize)]
+struct Page {
+    #[serde(flatten)]
+    decisions: EventPage,
+    repairs: Vec<Repair>,
+}
+
+/// The repairs that were seen. Their times cannot tell what is new: one may be committed late, or get its offset gap afterwards.
+#[derive(Debug, Default)]
+struct Told(VecDeque<Repair>);
+
 pub(super) async fn run(console: Console, global: &Global, options: EventsOptions) -> anyhow::Result<Exit> {
     let client = client(global)?;
-    let (mut after, mut told) = (options.after, None);
+    let mut told = Told::default();
+    let decisions = client.events(options.after, Some(options.limit)).await;
+    // Whoever leads now mends; what was mended before, its predecessors remember.
+    let statuses = client.status_of_each().await;
+    let mut page = Page {
+        decisions: decisions.map_err(problem)?,
+        repairs: told.add(statuses.map_err(problem)?.iter().flat_map(repairs).collect()),
+    };
+    match options.after {
+        Some(_) => page.begin_at_first_decision(),
+        None => page.keep_newest(options.limit.into()),
+    }
     loop {
-        let page = client.events(after, Some(options.limit)).await.map_err(problem)?;
-        let mut lines = Vec::new();
-        if !console.json {
-            // An index is one of the log, where these are not: the first event's time stands for it.
-            let first = page.events.first().map_or(u64::MAX, |first| first.at_unix_ms);
-            let from = told.or_else(|| options.after.map(|_| first)).unwrap_or(0);
-            // Whoever leads now mends; what was mended before, its predecessors remember.
-            let all = if told.is_none() {
-                client.status_of_each().await.map_err(problem)?
-            } else {
-                vec![client.status().await.map_err(problem)?]
-            };
-            let mut all: Vec<Repair<'_>> = all.iter().flat_map(others).collect();
-            told = all
-                .iter()
-                .map(|(.., repair)| repair.at_unix_ms)
-                .max()
-                .max(told)
-                .or(Some(0));
-            all.sort_by_key(|(_, name, repair)| (*name, &repair.problem, repair.at_unix_ms));
-            all.dedup_by(|(_, name, later), (_, same, first)| {
-                (name, &later.problem) == (same, &first.problem) && later.at_unix_ms - first.at_unix_ms < SAME_WITHIN_MS
-            });
-            let new = all.into_iter().filter(|(.., repair)| repair.at_unix_ms > from);
-            lines = new
-                .map(|(engine, name, repair)| (repair.at_unix_ms, other(engine, name, repair)))
-                .collect();
-            lines.sort();
-        }
-        print(console, &page, lines, options.follow)?;
-        after = Some(page.next);
+        print(console, &page, options.follow)?;
         if !options.follow {
             return Ok(Exit::Ok);
         }
         tokio::time::sleep(FOLLOW_EVERY).await;
+        let decisions = client.events(Some(page.decisions.next), Some(options.limit)).await;
+        page.decisions = decisions.map_err(problem)?;
+        page.repairs = told.add(repairs(&client.status().await.map_err(problem)?).collect());
     }
 }
 
-/// An engine, the name of one of its clusters, and what happened there.
-type Repair<'a> = (&'static str, &'a String, &'a RepairView);
-
-/// What happened to the other engines.
-fn others(status: &StatusView) -> impl Iterator<Item = Repair<'_>> {
+fn repairs(status: &StatusView) -> impl Iterator<Item = Repair> {
     let redis = status.redis.iter().map(|it| ("Redis", &it.name, &it.repairs));
     let stores = status.seaweedfs.iter().map(|it| ("SeaweedFS", &it.name, &it.repairs));
-    redis
-        .chain(stores)
-        .flat_map(|(engine, name, repairs)| repairs.iter().map(move |repair| (engine, name, repair)))
+    redis.chain(stores).flat_map(|(engine, name, views)| {
+        views.iter().map(move |view| Repair {
+            engine,
+            cluster: name.clone(),
+            view: view.clone(),
+        })
+    })
 }
 
-fn other(engine: &str, name: &str, repair: &RepairView) -> String {
-    let outcome = repair
-        .failed
-        .as_deref()
-        .map_or_else(|| repair.steps.join("; "), |why| format!("failed: {why}"));
-    format!(
-        "{}  {engine} {name}: {}: {outcome}",
-        time::moment(repair.at_unix_ms),
-        repair.problem
-    )
+impl Repair {
+    /// Whether `other` is the same incident, and says no more of it.
+    fn covers(&self, other: &Self) -> bool {
+        (self.engine, &self.cluster, &self.view.problem) == (other.engine, &other.cluster, &other.view.problem)
+            && self.view.at_unix_ms.abs_diff(other.view.at_unix_ms) < SAME_WITHIN_MS
+            && self.view.steps.len() >= other.view.steps.len()
+    }
+
+    fn line(&self) -> String {
+        let Self { engine, cluster, view } = self;
+        let failed = view.failed.as_deref();
+        let outcome = failed.map_or_else(|| view.steps.join("; "), |why| format!("failed: {why}"));
+        let at = time::moment(view.at_unix_ms);
+        format!("{at}  {engine} {cluster}: {}: {outcome}", view.problem)
+    }
 }
 
-fn print(console: Console, page: &EventPage, others: Vec<(u64, String)>, follow: bool) -> anyhow::Result<()> {
+impl Told {
+    /// Returns those that are new, oldest first.
+    fn add(&mut self, mut repairs: Vec<Repair>) -> Vec<Repair> {
+        repairs.sort_by_key(|repair| (Reverse(repair.view.steps.len()), repair.view.at_unix_ms));
+        repairs.retain(|repair| {
+            let is_new = !self.0.iter().any(|told| told.covers(repair));
+            self.0.extend(is_new.then(|| repair.clone()));
+            is_new
+        });
+        self.0.drain(..self.0.len().saturating_sub(TOLD_MAX));
+        repairs.sort_by_key(|repair| repair.view.at_unix_ms);
+        repairs
+    }
+}
+
+impl Page {
+    /// An index is one of the log, where not all repairs are: the first decision's time stands for it.
+    fn begin_at_first_decision(&mut self) {
+        let first = self.decisions.events.first().map_or(u64::MAX, |it| it.at_unix_ms);
+        self.repairs.retain(|repair| repair.view.at_unix_ms > first);
+    }
+
+    fn keep_newest(&mut self, limit: usize) {
+        let (events, repairs) = (&mut self.decisions.events, &mut self.repairs);
+        while events.len() + repairs.len() > limit {
+            let oldest_repair = repairs.first().map_or(u64::MAX, |it| it.view.at_unix_ms);
+            if events.first().is_some_and(|event| event.at_unix_ms <= oldest_repair) {
+                events.remove(0);
+            } else {
+                repairs.remove(0);
+            }
+        }
+    }
+}
+
+fn print(console: Console, page: &Page, follow: bool) -> anyhow::Result<()> {
+    let Page { decisions, repairs } = page;
     if console.json && !follow {
         return console.document(page);
     }
-    if page.gap && !console.json {
+    if console.json {
+        decisions.events.iter().try_for_each(|event| console.record(event))?;
+        return repairs.iter().try_for_each(|repair| console.record(repair));
+    }
+    if decisions.gap {
         console.remark("(older events are no longer kept)");
     }
-    if console.json {
-        return page.events.iter().try_for_each(|event| console.record(event));
-    }
-    let events = page.events.iter().map(|event| (event.at_unix_ms, line(event)));
-    let mut lines: Vec<(u64, String)> = events.chain(others).collect();
+    let events = decisions.events.iter().map(|event| (event.at_unix_ms, line(event)));
+    let repairs = repairs.iter().map(|repair| (repair.view.at_unix_ms, repair.line()));
+    let mut lines: Vec<(u64, String)> = events.chain(repairs).collect();
     lines.sort_by_key(|(at, _)| *at);
     lines.iter().for_each(|(_, line)| console.line(line));
     Ok(())
@@ -123,4 +176,38 @@ fn line(event: &EventView) -> String {
         event.what,
         event.by
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn takeover(at_unix_ms: u64, steps: usize) -> Repair {
+        let view = RepairView {
+            at_unix_ms,
+            problem: "a is dead".to_owned(),
+            steps: vec![String::new(); steps],
+            failed: None,
+        };
+        let cluster = "cache".to_owned();
+        Repair {
+            engine: "Redis",
+            cluster,
+            view,
+        }
+    }
+
+    #[test]
+    fn a_repair_is_told_once_unless_more_is_known_of_it() {
+        let mut told = Told::default();
+        let mut new = |repairs: &[Repair]| told.add(repairs.to_vec()).len();
+        assert_eq!(
+            new(&[takeover(9000, 1), takeover(9100, 1)]),
+            1,
+            "two supervisors saw it"
+        );
+        assert_eq!(new(&[takeover(9000, 1)]), 0);
+        assert_eq!(new(&[takeover(9000, 2)]), 1, "now with its offset gap");
+        assert_eq!(new(&[takeover(3000, 2), takeover(9000, 2)]), 1, "committed late");
+    }
 }
