@@ -6,6 +6,8 @@ use quorate_planner::redis::Gap;
 
 /// Steps of one incident that are kept; the log has all.
 const STEPS_MAX: usize = 64;
+/// Incidents in one update. An entry of the log has 1 MiB at most, and an incident that names every other slot takes 45 kB.
+const AT_ONCE_MAX: usize = 8;
 
 /// Repairs of this supervisor, and changes that it has only seen: a server's parent replaces a dead master sooner than it can.
 #[derive(Debug, Default)]
@@ -64,8 +66,10 @@ impl History {
 
     /// What the map lacks.
     pub(super) fn update(&self, map: &Map) -> Option<MapUpdate> {
-        let members = (!self.members.is_empty()).then(|| self.members.clone());
-        let update = map.update(members, self.pending.iter().cloned().collect());
+        // The map must not change before its incidents: a successor would take them for committed.
+        let is_last = self.pending.iter().count() <= AT_ONCE_MAX;
+        let members = (is_last && !self.members.is_empty()).then(|| self.members.clone());
+        let update = map.update(members, self.pending.iter().take(AT_ONCE_MAX).cloned().collect());
         update.filter(|_| self.is_complete)
     }
 
@@ -212,6 +216,21 @@ mod tests {
             follower.settle(&map, true);
         }
         assert_eq!(follower.update(&map).unwrap().incidents.len(), 2);
+    }
+
+    #[test]
+    fn many_incidents_are_committed_in_parts_and_the_masters_last() {
+        let (mut leader, mut map) = mapped();
+        for nth in 0..=AT_ONCE_MAX {
+            sees(&mut leader, &format!("m{nth}"));
+        }
+        let first = leader.update(&map).unwrap();
+        assert_eq!((first.incidents.len(), &first.members), (AT_ONCE_MAX, &None));
+        map.apply(map.index + 1, &first).unwrap();
+        leader.settle(&map, false);
+        commit(&mut leader, &mut map);
+        assert_eq!(shown(&History::default(), Some(&map)).len(), AT_ONCE_MAX + 1);
+        assert_eq!(map.members, leader.members);
     }
 
     #[test]
