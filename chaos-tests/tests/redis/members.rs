@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, anyhow, ensure};
 use quorate_chaos::lab::Server;
 use redis::Value;
 use rustix::process::Signal;
@@ -20,6 +20,7 @@ pub(crate) const CASES: &[Case] = &[
     ("s49_slots_change_hands_under_load", slots),
     ("s49_a_master_dies_while_its_slots_leave", torn),
     ("s49_a_master_is_restarted_while_its_slots_leave", restarted),
+    ("s49_a_master_is_restarted_while_slots_arrive", receiver),
     ("s23_a_master_dies_after_it_had_given_slots_up", given_up),
 ];
 
@@ -151,6 +152,31 @@ fn restarted(world: &World) -> Result<()> {
     amid_moves(world, |master| world.must(&["lab", "restart", &master.id]).map(drop))
 }
 
+/// The command ended with "is no master".
+///
+/// Scenario: A Redis master is restarted, and hands over, while slots move to it: its successor gets the rest.
+fn receiver(world: &World) -> Result<()> {
+    fill(world)?;
+    let (from, to) = (world.master("a")?, another(world, "a")?);
+    let (leaves, comes) = (from.address.as_str(), to.address.as_str());
+    let words = [
+        "redis", "reshard", "--slots", "1000", "--from", leaves, "--to", comes, leaves,
+    ];
+    std::thread::scope(|scope| {
+        let moving = scope.spawn(|| world.must(&words));
+        world.until("a slot on its way", || Ok(imports(&to)? || moving.is_finished()))?;
+        world.must(&["lab", "restart", &to.id])?;
+        moving.join().map_err(|_| anyhow!("the move panicked"))?
+    })?;
+    world.whole()?;
+    all_there(world)
+}
+
+fn imports(server: &Server) -> Result<bool> {
+    let nodes = Wire::open(&server.address)?.ask("CLUSTER NODES")?;
+    Ok(matches!(nodes, Value::BulkString(text) if String::from_utf8_lossy(&text).contains("-<-")))
+}
+
 fn amid_moves(world: &World, end: impl Fn(&Server) -> Result<()>) -> Result<()> {
     fill(world)?;
     let load = Load::start(world, Writes::Increment, 3)?;
@@ -164,13 +190,7 @@ fn amid_moves(world: &World, end: impl Fn(&Server) -> Result<()>) -> Result<()> 
         ];
         std::thread::scope(|scope| {
             let moving = scope.spawn(|| world.must(&words));
-            let mut there = Wire::open(&to.address)?;
-            world.until("a slot on its way", || {
-                let nodes = there.ask("CLUSTER NODES")?;
-                let is_open =
-                    matches!(nodes, Value::BulkString(text) if String::from_utf8_lossy(&text).contains("-<-"));
-                Ok(is_open || moving.is_finished())
-            })?;
+            world.until("a slot on its way", || Ok(imports(&to)? || moving.is_finished()))?;
             end(&from)?;
             // It may have come to its end all the same.
             drop(moving.join());

@@ -39,6 +39,6 @@ pub use gate::{
     Gate, Standstill, believe, deserted, gate, is_expendable, is_given_away, standstill, successor, successor_of,
 };
 pub use joining::{dismiss, emptied, follow, invite, outsider};
-pub use layout::{Wanted, find, rebalance, reshard, vacate};
+pub use layout::{Wanted, find, rebalance, reshard, resume, vacate};
 pub use map::is_still_there;
 pub use offsets::{Gap, Offsets};

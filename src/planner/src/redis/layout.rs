@@ -131,6 +131,32 @@ pub fn reshard(sights: &Sights, to: &NodeId, wanted: &Wanted) -> Result<Vec<Shif
     accepted(&picture, shifts.filter(|shift| !shift.slots.is_empty()).collect())
 }
 
+/// What is left of `begun`, the moves of a [`reshard`] that was planned on `before`. Whoever has taken over from the receiver gets them.
+///
+/// # Errors
+/// If the cluster must be mended first, or nobody leads in the receiver's place.
+pub fn resume(sights: &Sights, before: &Sights, begun: &[Shift]) -> Result<Vec<Shift>, String> {
+    let Some(Shift { to, .. }) = begun.first() else {
+        return Ok(Vec::new());
+    };
+    let picture = sound(sights)?;
+    let masters = masters(&picture);
+    let coming: SlotSet = begun.iter().flat_map(|shift| shift.slots.iter()).collect();
+    let had = Picture::new(before).slots_of(Some(to)).iter().next();
+    let follows = picture.views.get(to).and_then(|view| view.master());
+    let is_successor = |(id, slots): &(&&NodeId, &SlotSet)| match had {
+        Some(slot) => slots.contains(slot),
+        // One without slots may have been told to follow anybody.
+        None => {
+            let gives = begun.iter().any(|shift| shift.from == ***id);
+            follows == Some(**id) && !gives && slots.iter().all(|slot| coming.contains(slot))
+        }
+    };
+    let successor = masters.iter().find(is_successor).filter(|_| !masters.contains_key(to));
+    let to = successor.map_or(to, |(id, _)| *id);
+    reshard(sights, to, &Wanted::Slots(coming))
+}
+
 /// The moves after which a master has no slots: they go to whoever has fewest.
 ///
 /// # Errors

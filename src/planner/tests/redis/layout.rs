@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_model::redis::{NodeId, Role, SLOTS, Shift, Sight, SlotSet, Step};
-use quorate_planner::redis::{Wanted, dismiss, find, follow, invite, rebalance, reshard, vacate};
+use quorate_planner::redis::{Wanted, dismiss, find, follow, invite, rebalance, reshard, resume, vacate};
 
 use super::scene::{Scene, address, id};
 
@@ -90,6 +90,30 @@ fn so_many_slots_or_these_go_where_they_are_wanted() {
     ] {
         assert!(reshard(&scene.sights, &id(to), &wanted).is_err());
     }
+}
+
+#[test]
+fn who_takes_over_from_the_receiver_gets_the_rest() {
+    let mut scene = Scene::whole();
+    let before = scene.sights.clone();
+    let begun = reshard(&before, &id(1), &Wanted::Number(10, vec![id(2)])).unwrap();
+    assert_eq!(resume(&before, &before, &begun).unwrap(), begun);
+    scene.follows(1, 4);
+    scene.each(|view| {
+        let slots = std::mem::take(&mut view.nodes.get_mut(&id(1)).unwrap().slots);
+        let next = view.nodes.get_mut(&id(4)).unwrap();
+        (next.slots, next.role) = (slots, Role::Master);
+    });
+    let rest = resume(&scene.sights, &before, &begun).unwrap();
+    assert_eq!((&rest[0].to, &rest[0].slots), (&id(4), &begun[0].slots));
+}
+
+#[test]
+fn the_master_that_an_empty_receiver_follows_now_gets_nothing() {
+    let before = with_an_empty_master().sights;
+    let begun = reshard(&before, &id(4), &Wanted::Number(10, vec![id(2)])).unwrap();
+    let refusal = resume(&Scene::whole().sights, &before, &begun).unwrap_err();
+    assert!(refusal.contains("is no master"), "{refusal}");
 }
 
 #[test]

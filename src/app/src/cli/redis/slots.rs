@@ -1,12 +1,12 @@
 //! `redis rebalance` and `redis reshard`: slots change hands while clients are served.
 
-use std::cell::RefCell;
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::pin::pin;
 
 use clap::Args;
 use quorate_model::redis::{NodeId, Policy, Shift, Sight, Sights, SlotSet};
-use quorate_planner::redis::{Wanted, find, rebalance, reshard};
+use quorate_planner::redis::{Wanted, find, rebalance, reshard, resume};
 use quorate_redis::{Client, StepError};
 use tokio::signal::ctrl_c;
 use tokio::signal::unix::{SignalKind, signal};
@@ -63,21 +63,19 @@ pub(super) async fn share_out(console: Console, options: RebalanceOptions) -> an
 /// Brings slots to one master.
 pub(super) async fn bring(console: Console, options: ReshardOptions) -> anyhow::Result<Exit> {
     let client = options.target.client()?;
-    let asked = match (options.slots, options.range) {
-        (Some(number), None) => Err(number),
-        (_, slots) => Ok(slots.unwrap_or_default()),
-    };
     // Which ones is decided once: what was moved before an interruption counts.
-    let chosen: RefCell<Option<SlotSet>> = RefCell::new(asked.as_ref().ok().cloned());
+    let begun: OnceCell<(Sights, Vec<Shift>)> = OnceCell::new();
     let plan = |sights: &Sights| {
-        let to = find(sights, &options.to)?;
-        if let Some(slots) = &*chosen.borrow() {
-            return reshard(sights, &to, &Wanted::Slots(slots.clone()));
+        if let Some((before, shifts)) = begun.get() {
+            return resume(sights, before, shifts);
         }
         let from: Result<Vec<NodeId>, String> = options.from.iter().map(|name| find(sights, name)).collect();
-        let shifts = reshard(sights, &to, &Wanted::Number(asked.clone().err().unwrap_or(0), from?))?;
-        *chosen.borrow_mut() = Some(shifts.iter().flat_map(|shift| shift.slots.iter()).collect());
-        Ok(shifts)
+        let wanted = match &options.range {
+            Some(slots) => Wanted::Slots(slots.clone()),
+            None => Wanted::Number(options.slots.unwrap_or_default(), from?),
+        };
+        let shifts = reshard(sights, &find(sights, &options.to)?, &wanted)?;
+        Ok(begun.get_or_init(|| (sights.clone(), shifts)).1.clone())
     };
     carry(console, &client, &options.target.nodes, options.dry_run, plan).await
 }
