@@ -94,9 +94,22 @@ impl Group {
     fn run(&mut self, role: &str, id: &str, config: &Value) -> Result<()> {
         let file = self.folder.join(format!("{id}.yaml"));
         fs::write(&file, config.to_string())?;
+        self.processes.push(self.spawn(role, id)?);
+        Ok(())
+    }
+
+    fn spawn(&self, role: &str, id: &str) -> Result<Process> {
+        let file = self.folder.join(format!("{id}.yaml"));
         let command = [self.binary.as_path(), role.as_ref(), "--config".as_ref(), &file];
-        self.processes
-            .push(Process::start(command, &file.with_extension("log"))?);
+        Process::start(command, &file.with_extension("log"))
+    }
+
+    /// Kills all supervisors, and starts them again.
+    pub(crate) fn restart(&mut self) -> Result<()> {
+        self.processes.drain(..SUPERVISORS.len());
+        for (nth, id) in SUPERVISORS.into_iter().enumerate() {
+            self.processes.insert(nth, self.spawn("supervise", id)?);
+        }
         Ok(())
     }
 

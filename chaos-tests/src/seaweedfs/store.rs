@@ -223,6 +223,11 @@ impl Store {
         until("a look", || Ok(self.status()?.volumes.is_some()))
     }
 
+    /// Kills all supervisors, and starts them again.
+    pub fn restart_supervisors(&mut self) -> Result<()> {
+        self.group.as_mut().context("no supervisors were started")?.restart()
+    }
+
     /// Its supervisors.
     pub fn group(&self) -> Result<&Group> {
         self.group.as_ref().context("no supervisors were started")

@@ -54,6 +54,19 @@ fn s07_a_server_that_is_back_in_time_costs_no_copy() -> Result<()> {
     no_steps(&store).map(drop)
 }
 
+/// All was called well: the masters forget a server at once.
+///
+/// Scenario: A SeaweedFS volume server without volumes dies, and then all supervisors start again: it is still missed.
+#[test]
+fn a_server_that_is_gone_is_missed_after_a_restart_of_the_supervisors() -> Result<()> {
+    let (mut store, _, [_, _, spare]) = with_a_volume()?;
+    store.supervise(&json!({"grace_s": 3600}))?;
+    store.kill(spare)?;
+    store.told("servers.gone")?;
+    store.restart_supervisors()?;
+    store.told("servers.gone")
+}
+
 /// Restarts these servers in turn, for longer than the grace period.
 fn restarts(choose: impl Fn([usize; 3]) -> Vec<usize>) -> Result<()> {
     const GRACE_S: u64 = 20;

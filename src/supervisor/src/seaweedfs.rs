@@ -15,6 +15,7 @@ mod doors;
 mod guard;
 mod heard;
 mod ids;
+mod note;
 mod repairs;
 mod scrubber;
 mod survey;
@@ -41,7 +42,9 @@ use tracing::{info, warn};
 use crate::config::{RepairConfig, SeaweedfsConfig};
 use crate::metric;
 use guard::Guard;
+use heard::Heard;
 use ids::Ids;
+use note::Note;
 use repairs::{Repairs, mend};
 use scrubber::Scrubber;
 use survey::Survey;
@@ -67,7 +70,7 @@ pub(crate) struct Keeper {
     pub(crate) config: SeaweedfsConfig,
     /// Who leads.
     pub(crate) node: Node,
-    /// Where the highest volume id is kept.
+    /// Where the highest volume id and the known volume servers are kept.
     pub(crate) data_dir: PathBuf,
     /// This supervisor.
     pub(crate) me: SupervisorId,
@@ -93,8 +96,10 @@ impl Keeper {
     }
 
     async fn keep(&self, client: &Client, latest: &Latest, guard: &Guard, scrubber: &Scrubber) {
-        let (mut survey, mut repairs) = (Survey::new(Clock.now(), self.config.grace_s), Repairs::default());
-        let mut ids = Ids::load(&self.data_dir, &self.name);
+        let note = |topic| Note::new(&self.data_dir, &self.name, topic);
+        let heard = Heard::load(note("servers"), Clock.now());
+        let mut survey = Survey::new(Clock.now(), self.config.grace_s, heard);
+        let (mut ids, mut repairs) = (Ids::load(note("volume-id")), Repairs::default());
         loop {
             let hanging = guard.hanging();
             // One of them would hold up its repair until it wakes up, and all later ones with it.

@@ -6,49 +6,90 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_model::Moment;
-use quorate_model::seaweedfs::{Topology, VolumeServer};
+use quorate_api::clock::Clock;
+use quorate_model::seaweedfs::{Place, Topology, VolumeServer};
+use quorate_model::{Moment, UnixMillis};
 use quorate_seaweedfs::Client;
+use serde::{Deserialize, Serialize};
+
+use super::note::Note;
 
 /// A server that was not heard of for longer is not looked for any more.
 const KNOWN_FOR: Duration = Duration::from_hours(1);
 /// One that runs and does not come for so long, while nobody else does either, has left.
 const COMES_WITHIN: Duration = Duration::from_secs(60);
+/// How old the times on disk may get.
+const SAVE_EVERY: Duration = Duration::from_mins(5);
 
-/// What was heard of before.
-#[derive(Debug, Default)]
+/// What was heard of before, also before a restart.
+#[derive(Debug)]
 pub(super) struct Heard {
-    servers: BTreeMap<String, (VolumeServer, Moment)>,
+    servers: BTreeMap<String, Known>,
+    note: Note,
+    saved: Moment,
     /// Since when the leader has heard of the same ones.
     present: BTreeSet<String>,
     changed: Moment,
     silent: BTreeSet<String>,
 }
 
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+struct Known {
+    grpc: u32,
+    heard: UnixMillis,
+}
+
+impl Known {
+    /// Enough of it to be called.
+    fn server(self) -> VolumeServer {
+        VolumeServer {
+            place: Place {
+                center: String::new(),
+                rack: String::new(),
+            },
+            grpc: self.grpc,
+            free: 0,
+            volumes: BTreeMap::new(),
+            shards: BTreeMap::new(),
+        }
+    }
+}
+
 impl Heard {
+    pub(super) fn load(note: Note, now: Moment) -> Self {
+        Self {
+            servers: note.read(),
+            note,
+            saved: now,
+            present: BTreeSet::new(),
+            changed: now,
+            silent: BTreeSet::new(),
+        }
+    }
+
     /// Volume servers that the leader does not list: those that run, and those that are gone.
     pub(super) async fn missing(&mut self, client: &Client, seen: &Topology, now: Moment) -> [BTreeSet<String>; 2] {
-        if !seen.servers.keys().eq(&self.present) {
+        let heard = Clock.unix();
+        for (address, &VolumeServer { grpc, .. }) in &seen.servers {
+            self.servers.insert(address.clone(), Known { grpc, heard });
+        }
+        let age = |known: &Known| Duration::from_millis(heard.0.abs_diff(known.heard.0));
+        self.servers.retain(|_, known| age(known) < KNOWN_FOR);
+        let has_changed = !seen.servers.keys().eq(&self.present);
+        if has_changed {
             self.present = seen.servers.keys().cloned().collect();
             self.changed = now;
         }
-        for (address, server) in &seen.servers {
-            let known = VolumeServer {
-                volumes: BTreeMap::new(),
-                shards: BTreeMap::new(),
-                ..server.clone()
-            };
-            self.servers.insert(address.clone(), (known, now));
+        if has_changed || now.since(self.saved) >= SAVE_EVERY {
+            self.saved = now;
+            self.note.write(&self.servers).await;
         }
-        self.servers.retain(|_, (_, heard)| now.since(*heard) < KNOWN_FOR);
         let away = self
             .servers
             .iter()
             .filter(|(address, _)| !self.present.contains(*address));
         let away = Topology {
-            servers: away
-                .map(|(address, (server, _))| (address.clone(), server.clone()))
-                .collect(),
+            servers: away.map(|(address, known)| (address.clone(), known.server())).collect(),
             ..Topology::default()
         };
         if away.servers.is_empty() {

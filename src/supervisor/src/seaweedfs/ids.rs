@@ -1,33 +1,27 @@
 //! The highest volume id that was ever used, kept on disk: masters that all start anew have forgotten theirs (decision 0054).
 
-use std::fs;
-use std::io::{self, Write as _};
-use std::path::{Path, PathBuf};
-
 use quorate_api::chain;
 use quorate_api::rest::RepairView;
 use quorate_model::seaweedfs::{Topology, VolumeId};
 use quorate_planner::seaweedfs::safe_id;
 use quorate_seaweedfs::Client;
-use tracing::{debug, warn};
+use tracing::debug;
 
 use super::Keeper;
+use super::note::Note;
 
 /// Each supervisor has its own.
 #[derive(Debug)]
 pub(super) struct Ids {
-    file: PathBuf,
+    note: Note,
     used: VolumeId,
 }
 
 impl Ids {
-    /// Without a file nothing is known yet.
-    pub(super) fn load(data_dir: &Path, cluster: &str) -> Self {
-        let file = data_dir.join(format!("seaweedfs-{cluster}.volume-id"));
-        let used = fs::read_to_string(&file).ok().and_then(|text| text.trim().parse().ok());
+    pub(super) fn load(note: Note) -> Self {
         Self {
-            file,
-            used: used.unwrap_or_default(),
+            used: note.read(),
+            note,
         }
     }
 
@@ -40,10 +34,7 @@ impl Ids {
         let highest = ids.max().copied().unwrap_or_default();
         if highest > self.used {
             self.used = highest;
-            let file = self.file.clone();
-            if let Ok(Err(error)) = tokio::task::spawn_blocking(move || save(&file, highest)).await {
-                warn!(file = %self.file.display(), %error, "the highest volume id was not saved");
-            }
+            self.note.write(&highest).await;
         }
         if highest == self.used || !keeper.leads() {
             return None;
@@ -68,12 +59,4 @@ impl Ids {
         let step = format!("new volumes get ids above {next}");
         Some(keeper.record(problem, vec![step], client.skip_ids(living, at, next).await))
     }
-}
-
-fn save(file: &Path, id: VolumeId) -> io::Result<()> {
-    let draft = file.with_extension("new");
-    let mut written = fs::File::create(&draft)?;
-    writeln!(written, "{id}")?;
-    written.sync_all()?;
-    fs::rename(draft, file)
 }

@@ -64,14 +64,14 @@ pub(super) struct Survey {
 }
 
 impl Survey {
-    pub(super) fn new(now: Moment, grace_s: u32) -> Self {
+    pub(super) fn new(now: Moment, grace_s: u32, heard: Heard) -> Self {
         Self {
             keeping: Keeping::new(now),
             compared: Compared::default(),
             grown: now,
             grace_s,
             doors: Doors::default(),
-            heard: Heard::default(),
+            heard,
             memory: Memory::default(),
             last: Examination::default(),
         }
