@@ -28,6 +28,9 @@ const SLEEPERS: &str =
 /// Modes of the backup lock with which nobody else commits.
 const BLOCKING: [&str; 3] = ["MDL_BACKUP_WAIT_COMMIT", "MDL_BACKUP_FTWRL1", "MDL_BACKUP_FTWRL2"];
 
+/// Routers read these tables all the time. Who has had one for less than this is not why commits hang.
+const HELD_MIN: Duration = Duration::from_millis(200);
+
 /// A connection that holds up the commits.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Culprit {
@@ -126,7 +129,7 @@ pub async fn waits_for_room(session: &mut Session, limit: Duration) -> Result<bo
 fn holder(locks: &[Lock]) -> Option<Culprit> {
     let blocking = locks
         .iter()
-        .filter(|lock| lock.table.is_some() || BLOCKING.contains(&lock.mode.as_str()));
+        .filter(|lock| (lock.table.is_some() && lock.held >= HELD_MIN) || BLOCKING.contains(&lock.mode.as_str()));
     blocking.max_by_key(|lock| lock.held).map(|lock| Culprit {
         connection: lock.connection,
         who: lock.who.clone(),

@@ -144,11 +144,18 @@ impl Machine {
         }
     }
 
-    /// Whether threads of the server may still sleep because the disk was full.
+    /// Whether threads of the server may still sleep because the disk was full. That can be over between two probes; then only the
+    /// commits that hang tell of it.
     #[must_use]
     pub fn has_room_again(&self) -> bool {
         let since = self.probes.room_again.map(|since| self.now.since(since));
-        since.is_some_and(|since| (GETS_UP_WITHIN..SLEEPS_MAX).contains(&since))
+        let probes = self.probes.facts(self.now);
+        let is_acknowledged = self.up().is_some_and(|up| up.facts.waiting_commits == 0);
+        let writes = self.probes.trouble.is_none() && probes.disk_stalled.is_zero();
+        match since.filter(|since| *since < SLEEPS_MAX) {
+            Some(since) => since >= GETS_UP_WITHIN,
+            None => writes && is_acknowledged && probes.commit_stuck >= GETS_UP_WITHIN,
+        }
     }
 
     /// A server that found no room sleeps for a minute, and no statement ends that. Started again it goes on at once. A primary is

@@ -15,7 +15,7 @@ const EVERY: Duration = Duration::from_millis(250);
 /// For one look; the list is in memory.
 const LIMIT: Duration = Duration::from_secs(5);
 
-/// Looks for a short while after the disk was full.
+/// Looks for a short while after the disk was full, and while commits hang.
 pub(super) async fn work(site: Arc<Site>, boot: u64) {
     let mut session: Option<Session> = None;
     loop {

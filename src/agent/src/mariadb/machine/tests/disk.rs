@@ -48,6 +48,19 @@ fn a_primary_that_commits_is_not_killed_for_a_thread_that_sleeps() {
     assert_eq!(rig.steps().last().unwrap(), "KILL");
 }
 
+/// Nothing was written for a minute.
+#[test]
+fn a_primary_that_sleeps_is_started_again_though_no_probe_met_the_full_disk() {
+    let mut rig = Rig::serving(1);
+    for _ in 0..3 {
+        rig.tick(600);
+        rig.event(Event::DiskProbed(Disk::Writes));
+    }
+    assert!(!rig.steps().contains(&"KILL".to_owned()), "{:?}", rig.steps());
+    sleeps_on(&mut rig);
+    assert_eq!(rig.steps().last().unwrap(), "KILL");
+}
+
 #[test]
 fn a_server_is_not_attached_while_its_disk_is_full() {
     let mut rig = Rig::booted();
