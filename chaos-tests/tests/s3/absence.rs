@@ -98,7 +98,7 @@ fn filers_away(world: &World) -> Result<()> {
 
 /// Every upload through the router got 500 from then on, for its condition. The object stayed missing.
 ///
-/// Scenario: A gateway has taken back the version that it had made the newest, or the first one. The upload is repeated, and succeeds.
+/// Scenario: A gateway has taken back the version that it had made the newest, or the first one. An object with older versions is not called missing, and the next upload succeeds.
 fn taken_back(world: &World) -> Result<()> {
     let (client, dir) = (world.through_router(VERSIONED)?, tempfile::tempdir()?);
     let shell = |command: &str| shell(&world.masters()?, dir.path(), command);
@@ -110,8 +110,14 @@ fn taken_back(world: &World) -> Result<()> {
     shell(&format!("fs.rm /buckets/{VERSIONED}/old.versions/v_{newest}"))?;
     shell(&format!("fs.mkdir /buckets/{VERSIONED}/new.versions"))?;
     world.run(async {
-        for key in ["old", "new"] {
-            ensure!(client.get(key).await.is_err(), "{key} is sound");
+        for (key, truth) in [
+            ("old", StatusCode::INTERNAL_SERVER_ERROR),
+            ("new", StatusCode::NOT_FOUND),
+        ] {
+            for method in [Method::GET, Method::HEAD] {
+                let status = client.ask(method, key).await?.status();
+                ensure!(status == truth, "{key}: {status}");
+            }
             client.put(key, b"again".to_vec()).await?;
             ensure!(client.get(key).await? == b"again");
         }

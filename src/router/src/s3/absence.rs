@@ -44,7 +44,12 @@ impl Race<'_> {
         let (head, body) = first.into_parts();
         // Read to its end, it leaves its connection for the next request.
         let _ = timeout(STORE_PAUSE, body.collect()).await;
-        self.repeat(&head, end).await
+        let ended = self.repeat(&head, end).await;
+        let is_missing = matches!(&ended, End::Answer(answer) if answer.status() == StatusCode::NOT_FOUND);
+        if is_missing && self.ask.reads_latest() && Box::pin(self.gateways.filers.hide_versions(self.ask)).await {
+            return End::Hidden;
+        }
+        ended
     }
 
     /// Reads a [lossy list](super::request::Ask::is_lossy_list) until two answers are equal. Of one that changes all the time the longest counts.

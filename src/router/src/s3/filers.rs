@@ -9,13 +9,15 @@ use base64::engine::general_purpose::STANDARD;
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
-use http::{Method, StatusCode, Uri};
+use http::header::{ACCEPT, HOST};
+use http::{Method, Request, StatusCode, Uri};
 use http_body_util::{BodyExt as _, Limited};
 use quorate_api::clock::Clock;
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
 use super::connections::Connections;
+use super::payload::empty;
 use super::request::Ask;
 
 /// For a filer's word on its store, and where it says it.
@@ -89,19 +91,40 @@ impl Filers {
     ///
     /// An upload that failed half-way leaves it so. Gateways then refuse every upload with a condition; one without mends it (decision 0068).
     pub(super) async fn lack_latest_version(&self, ask: &Ask) -> bool {
+        self.versions(ask).await != Versions::Sound
+    }
+
+    /// Whether the object's newest version is missing, and older ones are there. Gateways call the object missing then.
+    pub(super) async fn hide_versions(&self, ask: &Ask) -> bool {
+        self.versions(ask).await == Versions::Hidden
+    }
+
+    /// By the first filer that tells.
+    async fn versions(&self, ask: &Ask) -> Versions {
         let (bucket, key) = ask.names();
         let folder = format!("/buckets/{bucket}/{key}.versions");
         let mut looks = FuturesUnordered::new();
         for filer in &self.all {
-            looks.push(timeout(VERSIONS_MAX, lacks_latest(filer, &folder)));
+            looks.push(timeout(VERSIONS_MAX, versions_at(filer, &folder)));
         }
         while let Some(looked) = looks.next().await {
-            if let Ok(Some(lacks)) = looked {
-                return lacks;
+            if let Ok(Some(versions)) = looked {
+                return versions;
             }
         }
-        false
+        Versions::Sound
     }
+}
+
+/// The state of the folder with an object's versions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Versions {
+    /// There is none, or it has the newest version that it names.
+    Sound,
+    /// It names no newest version, or has none at all.
+    Headless,
+    /// It names one that is not there, and has others.
+    Hidden,
 }
 
 async fn is_healthy(filer: &Arc<Connections>) -> bool {
@@ -109,11 +132,24 @@ async fn is_healthy(filer: &Arc<Connections>) -> bool {
     matches!(asked.await, Ok(Ok(answer)) if answer.status().is_success())
 }
 
-async fn lacks_latest(filer: &Arc<Connections>, folder: &str) -> Option<bool> {
+async fn versions_at(filer: &Arc<Connections>, folder: &str) -> Option<Versions> {
     let versions = entry(filer, folder).await?;
-    Some(match attribute(&versions, LATEST_VERSION) {
-        Some(name) => entry(filer, &format!("{folder}/{name}")).await?.is_null(),
-        None => !versions.is_null(),
+    let Some(latest) = attribute(&versions, LATEST_VERSION) else {
+        return Some(if versions.is_null() {
+            Versions::Sound
+        } else {
+            Versions::Headless
+        });
+    };
+    if !entry(filer, &format!("{folder}/{latest}")).await?.is_null() {
+        return Some(Versions::Sound);
+    }
+    let list = json(filer, &format!("{folder}/?limit=1")).await.unwrap_or_default();
+    let has_others = list.pointer("/Entries/0").is_some();
+    Some(if has_others {
+        Versions::Hidden
+    } else {
+        Versions::Headless
     })
 }
 
@@ -125,8 +161,13 @@ pub(super) fn attribute(entry: &Value, name: &str) -> Option<String> {
 
 /// What a filer has at a path; null if nothing, and none if it does not tell.
 pub(super) async fn entry(filer: &Arc<Connections>, path: &str) -> Option<Value> {
-    let uri = format!("{path}?metadata=true").parse().ok()?;
-    let answer = filer.ask(Method::GET, uri).await.ok()?;
+    json(filer, &format!("{path}?metadata=true")).await
+}
+
+async fn json(filer: &Arc<Connections>, path: &str) -> Option<Value> {
+    let request = Request::get(path).header(HOST, filer.address());
+    let request = request.header(ACCEPT, "application/json").body(empty()).ok()?;
+    let answer = filer.send(request).await.ok()?;
     let status = answer.status();
     let body = Limited::new(answer.into_body(), ENTRY_MAX).collect().await.ok()?;
     match status {

@@ -198,6 +198,12 @@ impl S3 {
                 let text = "a gateway was lost before it answered: whether the condition held, and the object was written, is unknown";
                 return error(StatusCode::INTERNAL_SERVER_ERROR, "InternalError", text);
             }
+            End::Hidden => {
+                self.metrics.failed.increment(1);
+                let text = "a failed upload hides this object's versions: read the newest of `?versions` by its id, and write it again";
+                tracing::warn!(path = ask.head.uri.path(), "{text}");
+                return error(StatusCode::INTERNAL_SERVER_ERROR, "InternalError", text);
+            }
         };
         let (head, body) = passed_on(answer);
         let body = Reading::of(self, ask, (&head.headers, head.status), body, None);
@@ -248,7 +254,7 @@ impl S3 {
                     .and_then(from_copy)
                     .unwrap_or_else(|| self.failed(ask, last));
             }
-            End::NotAgain | End::Unknown => return self.failed(ask, None),
+            ended @ (End::NotAgain | End::Unknown | End::Hidden) => return self.respond(ask, ended),
         };
         let (head, body) = passed_on(answer);
         let keeps = matches!(head.status, StatusCode::OK | StatusCode::NOT_FOUND);

@@ -65,6 +65,8 @@ pub(super) enum End {
     NotAgain,
     /// It may have been carried out, and its condition does not allow to find out.
     Unknown,
+    /// Gateways call the object missing, and it has versions: an upload that failed half-way hides them.
+    Hidden,
 }
 
 /// A request and its means.

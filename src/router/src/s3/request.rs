@@ -53,8 +53,7 @@ impl Ask {
     /// Whether it is about names and settings only: filers answer it without any volume server.
     pub(super) fn needs_no_volume(&self) -> bool {
         let (_, key) = self.names();
-        let query = self.head.uri.query().unwrap_or_default();
-        let mut names = query.split('&').filter_map(|pair| pair.split('=').next());
+        let mut names = parameters(self.head.uri.query());
         let reads = matches!(self.head.method, Method::GET | Method::HEAD);
         reads && (key.is_empty() || names.any(|name| SUBRESOURCES.contains(&name)))
     }
@@ -62,8 +61,15 @@ impl Ask {
     /// Whether it asks for a list of versions, uploads or parts. Gateways leave out of these what they cannot read.
     pub(super) fn is_lossy_list(&self) -> bool {
         let query = self.head.uri.query().filter(|_| self.head.method == Method::GET);
-        let mut names = query.into_iter().flat_map(|query| query.split('&'));
-        names.any(|pair| matches!(pair.split('=').next(), Some("versions" | "uploads" | "uploadId")))
+        parameters(query).any(|name| matches!(name, "versions" | "uploads" | "uploadId"))
+    }
+
+    /// Whether it reads an object as it is now: no certain version, and no upload in parts.
+    pub(super) fn reads_latest(&self) -> bool {
+        let mut names = parameters(self.head.uri.query());
+        self.kind == Kind::Read
+            && !self.names().1.is_empty()
+            && !names.any(|name| matches!(name, "versionId" | "uploadId"))
     }
 
     /// Whether it brings content for a volume server. An empty object is only an entry at the filers.
@@ -115,6 +121,14 @@ fn names(path: &str) -> (&str, &str) {
     path.split_once('/').unwrap_or((path, ""))
 }
 
+/// The names in a query.
+fn parameters(query: Option<&str>) -> impl Iterator<Item = &str> {
+    query
+        .unwrap_or_default()
+        .split('&')
+        .filter_map(|pair| pair.split('=').next())
+}
+
 fn kind(head: &Parts) -> Kind {
     let (bucket, key) = names(head.uri.path());
     match head.method {
@@ -126,8 +140,7 @@ fn kind(head: &Parts) -> Kind {
 }
 
 fn put(query: Option<&str>) -> Kind {
-    let names = query.unwrap_or_default().split('&');
-    let names: Vec<&str> = names.map(|pair| pair.split('=').next().unwrap_or_default()).collect();
+    let names: Vec<&str> = parameters(query).collect();
     if names.contains(&"uploadId") {
         Kind::Part
     } else if names.iter().any(|name| SUBRESOURCES.contains(name)) {
