@@ -159,12 +159,14 @@ impl Machine {
     }
 
     /// A server that found no room sleeps for a minute, and no statement ends that. Started again it goes on at once. A primary is
-    /// left alone while it commits: then only a report of somebody's sleeps.
+    /// left alone while it commits: then only a report of somebody's sleeps. And without supervisors: only they could open it again.
     pub(super) fn wake_server(&mut self, boot: u64) {
-        let leads = self.primary().is_some();
         let commits = self.probes.facts(self.now).commit_stuck.is_zero();
+        let stays = self
+            .primary()
+            .is_some_and(|primary| commits || !self.lease.holds(primary.epoch, self.now));
         let sleeps = self.up().is_some_and(|up| up.boot == boot) && self.has_room_again();
-        if sleeps && !(leads && commits) {
+        if sleeps && !stays {
             self.kill();
         }
     }

@@ -42,23 +42,51 @@ fn a_primary_that_commits_is_not_killed_for_a_thread_that_sleeps() {
     rig.event(Event::ProbeDone { probe, ok: true });
     sleeps_on(&mut rig);
     assert!(!rig.steps().contains(&"KILL".to_owned()), "{:?}", rig.steps());
-    rig.tick(600);
-    rig.tick(600);
+    for _ in 0..3 {
+        rig.lease(1, 1500);
+        rig.tick(600);
+    }
     sleeps_on(&mut rig);
     assert_eq!(rig.steps().last().unwrap(), "KILL");
+}
+
+/// Its commits hang, and every probe of the disk has written.
+fn hangs_with_room() -> Rig {
+    let mut rig = Rig::serving(1);
+    for _ in 0..3 {
+        rig.lease(1, 1500);
+        rig.tick(600);
+        rig.event(Event::DiskProbed(Disk::Writes));
+    }
+    assert!(!rig.steps().contains(&"KILL".to_owned()), "{:?}", rig.steps());
+    rig
 }
 
 /// Nothing was written for a minute.
 #[test]
 fn a_primary_that_sleeps_is_started_again_though_no_probe_met_the_full_disk() {
-    let mut rig = Rig::serving(1);
-    for _ in 0..3 {
-        rig.tick(600);
-        rig.event(Event::DiskProbed(Disk::Writes));
-    }
-    assert!(!rig.steps().contains(&"KILL".to_owned()), "{:?}", rig.steps());
+    let mut rig = hangs_with_room();
     sleeps_on(&mut rig);
     assert_eq!(rig.steps().last().unwrap(), "KILL");
+}
+
+/// Nothing was written until a majority of the supervisors was back.
+#[test]
+fn without_supervisors_a_primary_that_sleeps_is_left_to_wake_up() {
+    let mut rig = hangs_with_room();
+    rig.tick(2_000);
+    let mut grant = |by: &str| {
+        let (by, epoch, seq) = (quorate_model::NodeId::new(by), quorate_model::Epoch(1), rig.report.seq);
+        let ttl = std::time::Duration::from_secs(5);
+        rig.event(Event::FailsafeGranted { by, epoch, seq, ttl });
+    };
+    grant("m2");
+    grant("m3");
+    rig.event(Event::DiskProbed(Disk::Full("disk full: /data".to_owned())));
+    rig.event(Event::DiskProbed(Disk::Writes));
+    rig.tick(600);
+    sleeps_on(&mut rig);
+    assert!(!rig.steps().contains(&"KILL".to_owned()), "{:?}", rig.steps());
 }
 
 #[test]
