@@ -27,7 +27,9 @@ pub fn loss_precheck(state: &State, seen: &Observations, now: Moment, node: &Nod
         hint: hint.to_owned(),
     };
     let view = View::new(state, seen, now).filter(|view| view.state.phase != Phase::Forming);
-    let Some(view) = view.filter(|view| service::blocked(view).is_some()) else {
+    // To give up the first of two nodes begins an epoch, which is not called blocked for some seconds.
+    let goes_on = state.phase == Phase::Revoking && state.accepts_loss();
+    let Some(view) = view.filter(|view| goes_on || service::blocked(view).is_some()) else {
         let why = "writes go on, or a change of primary is under way: nothing has to be given up".to_owned();
         return Err(refused(
             why,

@@ -283,7 +283,7 @@ pub fn rebuild_precheck(
 /// acknowledge are gone. The copy is made from there as soon as the epoch is open.
 fn alone(view: &View<'_>, node: &NodeId, from: Option<&NodeId>, unprotected: bool) -> Result<NodeId, String> {
     let Some(blocked) = service::blocked(view) else {
-        return Err("a change of primary is under way".to_owned());
+        return Err("no node can be copied from now: the primary does not report, or is being changed".to_owned());
     };
     if !unprotected {
         return Err(blocked.why);

@@ -6,8 +6,8 @@ use quorate_model::{Blocked, NodeId, Phase, Progress};
 
 use super::forecast::last_one;
 use super::reach::{cut, is_beyond_all_routers, unreached_since};
-use super::stream::{cannot_attach, streams};
-use super::verdict::verdict;
+use super::stream::{cannot_attach, receives, streams};
+use super::verdict::{stopped, verdict};
 use super::view::{View, facts, ms};
 use super::way_out::{companion, keeps_its_directory, make_room, pass_over, way_out};
 
@@ -57,7 +57,11 @@ fn unacknowledged(view: &View<'_>) -> Option<String> {
     // A new directory is registered only once an epoch is open.
     let is_known = |node: &NodeId| view.report(node).is_some_and(|report| view.known_directory(report));
     let runs = |node: &NodeId| runs(view, node) && is_known(node);
-    let can_follow = |node: &NodeId| cannot_attach(view, node).is_none() && cut(view, node, leader).is_none();
+    // Without a candidate an error only says that the source is gone.
+    let is_refused =
+        |node: &NodeId| view.state.phase == Phase::Elected && !receives(view, node) && stopped(view, node).is_some();
+    let can_follow =
+        |node: &NodeId| cannot_attach(view, node).is_none() && cut(view, node, leader).is_none() && !is_refused(node);
     let helps = |node: &&NodeId| *node != leader && runs(node) && can_follow(node);
     if view.degrades() || view.spec.nodes.keys().any(|node| helps(&node)) {
         return None;

@@ -181,7 +181,7 @@ fn behind(report: &AgentReport, lag_ms: u64) -> String {
 }
 
 /// The error that keeps a replica from going on, once it has lasted.
-fn stopped(view: &View<'_>, node: &NodeId) -> Option<String> {
+pub(crate) fn stopped(view: &View<'_>, node: &NodeId) -> Option<String> {
     let ailment = view.seen.ailing.get(node)?;
     match &ailment.kind {
         Ailing::Replication { error } if view.now.since(ailment.since) >= STUCK_AFTER => Some(error.clone()),

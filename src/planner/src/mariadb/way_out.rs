@@ -75,9 +75,13 @@ fn bring_up(view: &View<'_>) -> Option<String> {
         return (lost.len() == view.spec.nodes.len()).then_some(all);
     };
     if let Some(node) = lost.iter().find(|node| keeps_its_directory(view, node)) {
+        let away: Vec<&NodeId> = lost.iter().copied().filter(|it| view.fresh(it).is_none()).collect();
+        let too =
+            (!away.is_empty()).then(|| format!(". Also get the servers of {} running and reachable", names(&away)));
         return Some(format!(
-            "first `quorate rebuild {node} --cancel`: {node} is there with its old data directory, and {}",
-            at_stake(leader)
+            "first `quorate rebuild {node} --cancel`: {node} is there with its old data directory, and {}{}",
+            at_stake(leader),
+            too.unwrap_or_default()
         ));
     }
     let (forgetful, away): (Vec<&NodeId>, Vec<&NodeId>) = lost.iter().partition(|node| has_forgotten(view, node));
@@ -119,7 +123,7 @@ fn has_forgotten(view: &View<'_>, node: &NodeId) -> bool {
         return false;
     };
     let is_settled = facts(report).is_some() && revoked(report, view.epoch());
-    view.state.phase == Phase::Revoking && (*acknowledged != report.incarnation || (is_settled && !report.vouch))
+    *acknowledged != report.incarnation || (view.state.phase == Phase::Revoking && is_settled && !report.vouch)
 }
 
 /// What to do about members that have [forgotten](has_forgotten). The nodes that are `away` may still have what these had.

@@ -1,6 +1,6 @@
 //! Nodes that are lost for good while nobody leads.
 
-use quorate_model::{Change, Epoch, ServerState, Task};
+use quorate_model::{Cause, Change, Epoch, Incarnation, Phase, ServerState, Task};
 use quorate_planner::{Loss, loss_precheck};
 
 use super::scene::{Ask as _, Scene, gated, incarnation, node, ready, revoked, serving, set};
@@ -70,7 +70,49 @@ fn a_node_that_waits_for_a_copy_of_the_lost_primary_is_not_given_up() {
     scene.again("m3", |report| report.server = ServerState::Down { exit: None });
     let remedy = scene.plan().blocked.and_then(|blocked| blocked.remedy).unwrap();
     assert!(remedy.starts_with("first `quorate rebuild m3 --cancel`"), "{remedy}");
+    assert!(remedy.contains("get the servers of m1 running"), "{remedy}");
     assert!(ask(&scene, "m3").unwrap_err().contains("its old data directory"));
+}
+
+/// The advice was to start the empty node, and the second of its two commands was refused: "nothing has to be given up".
+#[test]
+fn a_member_with_a_new_disk_is_not_waited_for_while_the_primary_is_silent() {
+    let mut scene = Scene::open();
+    scene.streams_end(&["m2", "m3"]);
+    scene.again("m3", |report| report.incarnation = Incarnation::new("new"));
+    scene.pass(15_000);
+    scene.refresh_except(&["m1"]);
+    assert_eq!(scene.state.phase, Phase::Open);
+    let remedy = scene.plan().blocked.and_then(|blocked| blocked.remedy).unwrap();
+    assert!(
+        remedy.starts_with("do not wait for m3") && remedy.contains("servers of m1"),
+        "{remedy}"
+    );
+    give_up(&mut scene, "m3");
+    scene.commit(Change::Begin {
+        epoch: Epoch(2),
+        cause: Cause::PrimarySilent,
+        evidence: Vec::new(),
+    });
+    give_up(&mut scene, "m1");
+}
+
+/// The alarm only pointed to `explain`.
+#[test]
+fn a_replica_that_the_candidate_has_no_binlog_for_does_not_hide_the_way_to_go_on_alone() {
+    let mut scene = Scene::elected();
+    scene.facts("m3", |facts| {
+        facts.replication_error = Some("1236: Got fatal error 1236".to_owned());
+    });
+    for _ in 0..30 {
+        scene.pass(500);
+        scene.refresh_except(&["m1"]);
+    }
+    let remedy = scene.plan().blocked.and_then(|blocked| blocked.remedy).unwrap();
+    assert!(
+        remedy.contains("`quorate rebuild m1 --unprotected` lets m2"),
+        "{remedy}"
+    );
 }
 
 /// The empty node was taken for one that could acknowledge, and there was no advice at all.
