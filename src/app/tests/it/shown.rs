@@ -105,7 +105,7 @@ fn a_router_that_misses_an_epoch(lab: &Lab) {
     });
     assert_eq!(ask(lab, &["switchover"]).0, 0);
     lab.wait("an alarm about r1", |cluster| {
-        cluster["alarms"].to_string().contains("has missed epoch")
+        cluster["alarms"].to_string().contains("may have missed epoch")
     });
     signal(&inventory, "routers", "r1", "-CONT");
     lab.wait("its end", |cluster| is_whole(cluster) && cluster["alarms"][0].is_null());

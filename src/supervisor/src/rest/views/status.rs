@@ -230,7 +230,7 @@ pub(super) fn stale(router: &RouterStatus, epoch: u64) -> Option<String> {
     let (id, ms) = (&router.id, router.silent_ms?);
     (ms > ROUTER_SILENT_AFTER_MS && router.confirmed? < epoch).then(|| {
         format!(
-            "router {id} was not heard of for {} s, and has missed epoch {epoch}",
+            "router {id} was not heard of for {} s, and may have missed epoch {epoch}",
             ms / 1000
         )
     })

@@ -252,7 +252,7 @@ fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView, settled: bool)
             "router.stale",
             SeverityView::Warning,
             problem,
-            "availability: if it still runs, its clients can neither read nor write",
+            "availability: if it still runs and has missed it, its clients can neither read nor write",
             "see its log and the network between it and the supervisors; one that is gone for good is forgotten by itself",
         ));
     }
