@@ -14,6 +14,7 @@ mod home;
 mod line;
 mod look;
 mod mover;
+mod orphans;
 mod parse;
 mod peer;
 mod probe;

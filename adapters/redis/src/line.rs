@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_model::redis::{NodeId, Sight, Sights, View};
+use quorate_model::redis::{NodeId, Sight, Sights, SlotSet, View};
 use redis::aio::MultiplexedConnection;
 use redis::{Cmd, FromRedisValue, Pipeline, RedisError, RedisResult, Value, cmd};
 
@@ -53,6 +53,12 @@ impl Line {
         }
         let told = all.query_async::<Vec<Value>>(&mut self.connection).await;
         told.map(drop).map_err(|source| self.refused("CLUSTER SETSLOT", source))
+    }
+
+    /// Of these slots those that it has keys of.
+    pub(crate) async fn filled(&mut self, slots: &[u16]) -> Result<SlotSet, StepError> {
+        let found = filled(&mut self.connection, slots).await;
+        found.map_err(|source| self.refused("CLUSTER COUNTKEYSINSLOT", source))
     }
 
     /// Carries out commands as one.
@@ -105,6 +111,20 @@ impl Client {
             connection,
         })
     }
+}
+
+/// Of these slots those that a server has keys of.
+pub(crate) async fn filled(connection: &mut MultiplexedConnection, slots: &[u16]) -> RedisResult<SlotSet> {
+    if slots.is_empty() {
+        return Ok(SlotSet::default());
+    }
+    let mut count = redis::pipe();
+    for slot in slots {
+        count.cmd("CLUSTER").arg("COUNTKEYSINSLOT").arg(slot);
+    }
+    let counted: Vec<u64> = count.query_async(connection).await?;
+    let filled = slots.iter().zip(counted).filter(|(_, keys)| *keys > 0);
+    Ok(filled.map(|(slot, _)| *slot).collect())
 }
 
 /// The names of those who move slots to or from a node now.

@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::client::{ANSWER_MAX, CONNECT_MAX};
-use crate::line::movers;
+use crate::line::{filled, movers};
 use crate::parse::Info;
 use crate::{Answers, Client, witnesses};
 
@@ -75,7 +75,9 @@ impl Client {
             }
             sights.insert(address, sight);
         }
-        without_aliases(sights)
+        let mut sights = without_aliases(sights);
+        Box::pin(self.find_orphans(&mut sights)).await;
+        sights
     }
 
     /// What one address answers.
@@ -172,15 +174,7 @@ async fn users(connection: &mut MultiplexedConnection) -> RedisResult<Option<BTr
 async fn orphans(connection: &mut MultiplexedConnection, nodes: &BTreeMap<NodeId, NodeLine>) -> RedisResult<SlotSet> {
     let owned = |slot: u16| nodes.values().any(|line| line.slots.contains(slot));
     let unowned: Vec<u16> = (0..SLOTS).filter(|slot| !owned(*slot)).collect();
-    let mut count = redis::pipe();
-    for slot in &unowned {
-        count.cmd("CLUSTER").arg("COUNTKEYSINSLOT").arg(slot);
-    }
-    let counted: Vec<u64> = count.query_async(connection).await?;
-    let mut orphans = SlotSet::default();
-    let filled = unowned.iter().zip(counted).filter(|(_, keys)| *keys > 0);
-    filled.for_each(|(slot, _)| orphans.insert(*slot..=*slot));
-    Ok(orphans)
+    filled(connection, &unowned).await
 }
 
 async fn ask(connection: &mut MultiplexedConnection, command: &str, words: &[&str]) -> RedisResult<String> {

@@ -39,7 +39,12 @@ impl Client {
         }
         let inheritance = inherit(&known, &masters, from);
         let all = takeover(&known, from, &inheritance, planned.valkey);
-        replica.together(&all, "CLUSTER FAILOVER TAKEOVER").await
+        replica.together(&all, "CLUSTER FAILOVER TAKEOVER").await?;
+        // A Valkey's replicas know of moves. The takeover stands whatever becomes of this; Redis does the same at its next start.
+        if !planned.valkey {
+            let _ = replica.mark_orphans(&inheritance.slots).await;
+        }
+        Ok(())
     }
 
     /// Makes sure that no other replica of `from` is promoted until the result is dropped, and that none was.

@@ -36,9 +36,14 @@ fn half_moved() -> Result<(Cluster, String)> {
     let (from, to) = (&cluster.servers[0], &cluster.servers[1]);
     set_slot(to, "IMPORTING", from)?;
     set_slot(from, "MIGRATING", to)?;
-    let half: String = (0..500).map(|nth| format!(" {TAG}many{nth}")).collect();
-    from.ask(&format!("MIGRATE {} {}  0 30000 KEYS{half}", to.host, to.port))?;
+    move_half(from, to)?;
     Ok((cluster, count))
+}
+
+fn move_half(from: &Server, to: &Server) -> Result<()> {
+    let half: String = (0..500).map(|nth| format!(" {TAG}many{nth}")).collect();
+    let command = format!("MIGRATE {} {}  0 30000 KEYS{half}", to.host, to.port);
+    from.ask(&command).map(drop)
 }
 
 /// Scenario: Two Redis masters each take a slot for the other's, and send clients back and forth. It gets an owner again, with every key.
@@ -150,6 +155,65 @@ fn s20_keys_are_found_at_a_successor_that_knows_of_no_move() -> Result<()> {
     })
 }
 
+/// No flag was left, the keys read as missing, and all was called well.
+///
+/// Scenario: Both masters of a half moved Redis slot die, and are replaced. Every key is found again.
+#[test]
+fn s20_both_masters_of_a_half_moved_slot_die() -> Result<()> {
+    let (mut cluster, count) = half_moved()?;
+    (0..2).try_for_each(|nth| Cluster::replicated(&cluster.servers[nth]))?;
+    (0..2).try_for_each(|nth| cluster.servers[nth].kill())?;
+    (3..5).try_for_each(|nth| promoted(&cluster.servers[nth]))?;
+    until("every key in one place", || {
+        cluster
+            .control
+            .says(&format!("redis fix {}", cluster.servers[2].address()))?;
+        Ok(cluster.ask(&count)? == "1000")
+    })
+}
+
+/// The move was ended, the receiver forgotten, and the keys that had left were gone.
+///
+/// Scenario: A new Redis master dies while its first slot arrives. It is waited for, and no key is lost.
+#[test]
+fn s20_a_receiver_without_slots_is_waited_for() -> Result<()> {
+    let mut cluster = up(&Layout::of(7))?;
+    let count = write_many(&cluster)?;
+    let (from, to) = (&cluster.servers[0], &cluster.servers[6]);
+    (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
+    let member = cluster.servers[2].address();
+    // It joins again under another name, as a master without slots.
+    cluster
+        .control
+        .says(&format!("redis remove {} {member}", to.address()))?;
+    let id = to.ask("CLUSTER MYID")?;
+    cluster.announce(to)?;
+    for server in &cluster.servers[..6] {
+        until("a meeting", || Ok(server.ask("CLUSTER NODES")?.contains(&id)))?;
+    }
+    until("a whole cluster", || {
+        Ok(to.ask("CLUSTER INFO")?.contains("cluster_state:ok"))
+    })?;
+    set_slot(to, "IMPORTING", from)?;
+    from.ask(&format!("CLUSTER SETSLOT {SLOT} MIGRATING {id}"))?;
+    // Else it may confirm keys before they are in its log, while the disk is busy.
+    to.ask("CONFIG SET appendfsync always")?;
+    move_half(from, to)?;
+    cluster.servers[6].kill()?;
+    let fix = format!("redis fix {member}");
+    until("the advice", || {
+        Ok(cluster
+            .control
+            .says(&fix)?
+            .contains("keys that have left are only there"))
+    })?;
+    cluster.servers[6].start()?;
+    until("every key in one place", || {
+        cluster.control.says(&fix)?;
+        Ok(cluster.servers[6].ask(&count)? == "1000")
+    })
+}
+
 /// Scenario: A Redis slot is marked as leaving only, then as arriving only. Both are closed, and no key moves.
 #[test]
 fn s21_a_slot_that_is_open_on_one_side_is_closed() -> Result<()> {
@@ -183,7 +247,8 @@ fn s22_foreign_keys_go_to_the_slots_owner() -> Result<()> {
         // It deletes such keys when it starts.
         cluster.heals()?;
     } else {
-        fix(&cluster)?;
+        until("the keys at their owner", || Ok(keys(&cluster.servers[1])? == "0"))?;
+        cluster.heals()?;
         ensure!(cluster.servers[0].ask(&format!("GET {TAG}4"))? == "foreign");
     }
     ensure!(cluster.servers[0].ask(&format!("GET {TAG}0"))? == "own" && keys(&cluster.servers[1])? == "0");

@@ -38,7 +38,7 @@ pub use fence::may_write_alone;
 pub use gate::{
     Gate, Standstill, believe, deserted, gate, is_expendable, is_given_away, standstill, successor, successor_of,
 };
-pub use joining::{dismiss, emptied, follow, invite, outsider};
+pub use joining::{dismiss, emptied, follow, invite, outsider, replaced_by};
 pub use layout::{Wanted, find, rebalance, reshard, resume, vacate};
 pub use map::is_still_there;
 pub use offsets::{Gap, Offsets};

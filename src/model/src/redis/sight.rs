@@ -88,7 +88,7 @@ pub struct View {
     /// How full its disk is, in percent, if its parent says that it is filling.
     #[serde(default)]
     pub disk_percent: Option<u64>,
-    /// Slots that it knows no owner of, and has keys of.
+    /// Slots that it has keys of and does not own: of those without an owner, and of those whose move has broken off.
     #[serde(default)]
     pub orphans: SlotSet,
     /// The names of its ACL users; none if it does not tell them.

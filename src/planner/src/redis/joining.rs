@@ -5,6 +5,7 @@ use quorate_model::redis::{NodeId, Role, Sight, Sights, SlotSet, Step};
 use super::creation::empty;
 use super::following::attach;
 use super::layout::sound;
+use super::migrations::{bound_for, call_off};
 use super::picture::Picture;
 
 /// How an empty server gets to know the cluster. Once it does, [`follow`] lets it follow somebody, unless it shall be a master.
@@ -69,6 +70,15 @@ pub fn follow(sights: &Sights, node: &NodeId, master: Option<&NodeId>) -> Result
     attach(&Picture::new(sights), node, master)
 }
 
+/// A replica that followed `master` in `before`, and leads with slots now.
+#[must_use]
+pub fn replaced_by(before: &Sights, sights: &Sights, master: &NodeId) -> Option<NodeId> {
+    let (before, picture) = (Picture::new(before), Picture::new(sights));
+    let replicas = before.views.iter().filter(|(_, view)| view.master() == Some(master));
+    let mut replicas = replicas.map(|(id, _)| *id);
+    replicas.find(|id| !picture.slots_of(Some(id)).is_empty()).cloned()
+}
+
 /// How a node without slots leaves: its replicas follow others, it forgets everything, and everybody forgets it.
 ///
 /// # Errors
@@ -87,6 +97,9 @@ pub fn dismiss(sights: &Sights, node: &NodeId) -> Result<Vec<Step>, String> {
     let followers = picture.views.iter().filter(|(_, view)| view.master() == Some(node));
     let followers: Result<Vec<Step>, String> = followers.map(|(id, _)| attach(&picture, id, None)).collect();
     let mut steps = followers?;
+    if !picture.views.contains_key(node) {
+        steps.extend(bound_for(&picture, node).flat_map(|(slot, owner)| call_off(&picture, slot, owner)));
+    }
     // First: a Valkey that still runs would come back to those that have forgotten it.
     if picture.views.contains_key(node) {
         steps.push(Step::Reset { node: node.clone() });

@@ -90,6 +90,9 @@ pub fn rebalance(sights: &Sights, weights: &BTreeMap<NodeId, u32>) -> Result<Vec
 pub fn reshard(sights: &Sights, to: &NodeId, wanted: &Wanted) -> Result<Vec<Shift>, String> {
     let picture = sound(sights)?;
     let mut masters = masters(&picture);
+    if !picture.views.contains_key(to) {
+        return Err(format!("{} does not answer", named(&picture, to)));
+    }
     if masters.remove(to).is_none() {
         let follows = picture.views.get(to).and_then(|view| view.master());
         let instead = follows.map(|master| format!("; it follows {}", named(&picture, master)));

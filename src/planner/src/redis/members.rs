@@ -4,6 +4,7 @@ use quorate_model::Severity;
 use quorate_model::redis::{NodeId, Repair, Role, Shard, Step, Trouble, View};
 
 use super::following::attach;
+use super::migrations::bound_for;
 use super::picture::Picture;
 use super::trouble::{named, trouble};
 
@@ -115,7 +116,10 @@ fn replaced(picture: &Picture<'_>, shards: &[Shard]) -> Option<Trouble> {
 
 /// Whether a node is dead, and nobody misses it.
 fn is_gone(picture: &Picture<'_>, shards: &[Shard], node: &NodeId) -> bool {
-    picture.is_dead(node) && shards.iter().all(|shard| shard.master != *node)
+    // To forget the receiver of a move ends the move, and the keys that have left would be lost.
+    picture.is_dead(node)
+        && shards.iter().all(|shard| shard.master != *node)
+        && bound_for(picture, node).next().is_none()
 }
 
 /// Whether a name is known that nobody has any more.

@@ -24,7 +24,9 @@ pub(super) fn examine(picture: &Picture<'_>, troubles: &mut Vec<Trouble>) {
     // Two repairs of one slot would both be carried out, and the second would undo the first at only some nodes.
     let is_torn = |slot: &u16| torn.iter().any(|(other, ..)| other == slot);
     let open = open.into_iter().filter(|slot| !is_torn(slot));
-    troubles.extend(open.filter_map(|slot| of_slot(picture, slot)));
+    let mut found: Vec<Trouble> = open.filter_map(|slot| of_slot(picture, slot)).collect();
+    found.dedup_by(|one, other| one.problem == other.problem);
+    troubles.extend(found);
 }
 
 /// A slot, its sender, its receiver, and whose keys count.
@@ -113,8 +115,7 @@ fn of_slot(picture: &Picture<'_>, slot: u16) -> Option<Trouble> {
     );
     let steps = match leaves_for {
         Some(to) if !picture.views.contains_key(to) => {
-            let repair = without_receiver(picture, slot, owner, to);
-            return Some(trouble("slot.open", Severity::Warning, problem, repair));
+            return Some(without_receiver(picture, slot, owner, to, problem));
         }
         Some(to) if expects(to) => vec![Step::Finish {
             slot,
@@ -152,25 +153,72 @@ fn of_slot(picture: &Picture<'_>, slot: u16) -> Option<Trouble> {
             steps
         }
     };
+    // Of an owner that does not answer it is not known whether it sends clients after the keys.
+    let denies = picture.views.contains_key(owner) && leaves_for.is_none() && !steps.is_empty();
+    if let Some(holder) = holders(picture, slot, owner).next().filter(|_| denies) {
+        let (holder, owner) = (named(picture, holder), named(picture, owner));
+        let problem = format!("{holder} has keys of slot {slot}, and its owner {owner} answers that there are none");
+        return Some(trouble(
+            "slot.stranded",
+            Severity::Critical,
+            problem,
+            Repair::Steps(steps),
+        ));
+    }
     (!steps.is_empty()).then(|| trouble("slot.open", Severity::Warning, problem, Repair::Steps(steps)))
 }
 
-/// The keys that have left are with `to`, or with a replica that Redis has elected in its place. Nothing tells which master that is.
-fn without_receiver(picture: &Picture<'_>, slot: u16, owner: &NodeId, to: &NodeId) -> Repair {
-    if !picture.slots_of(Some(to)).is_empty() {
-        let why = format!("{} or its successor: some of the keys are there", named(picture, to));
-        return Repair::Wait { why };
-    }
+/// Other masters that have keys of a slot.
+fn holders<'a>(picture: &Picture<'a>, slot: u16, owner: &NodeId) -> impl Iterator<Item = &'a NodeId> {
+    let others = picture.views.iter().filter(move |(id, _)| **id != owner);
+    others.filter_map(move |(id, view)| view.orphans.contains(slot).then_some(*id))
+}
+
+/// The slots that leave for a node, each with its owner.
+pub(super) fn bound_for<'a>(picture: &Picture<'a>, to: &NodeId) -> impl Iterator<Item = (u16, &'a NodeId)> {
+    let masters = picture.views.iter().filter(|(_, view)| view.master().is_none());
+    let leaving = masters.flat_map(|(id, view)| {
+        let moves = view.own().into_iter().flat_map(|own| &own.migrating);
+        moves.map(move |(slot, receiver)| (*slot, *id, receiver))
+    });
+    leaving.filter_map(move |(slot, from, receiver)| (receiver == to).then_some((slot, from)))
+}
+
+/// Ends a move, and takes back what other masters have of the slot.
+pub(super) fn call_off(picture: &Picture<'_>, slot: u16, owner: &NodeId) -> Vec<Step> {
     let settle = Step::Settle {
         node: owner.clone(),
         slot,
     };
-    let others = picture.shards().into_iter();
-    let others = others.filter(|shard| shard.answers && shard.master != *owner);
-    let returns = others.map(|shard| Step::Return {
+    let returns = holders(picture, slot, owner).map(|holder| Step::Return {
         slot,
-        from: shard.master,
+        from: holder.clone(),
         to: owner.clone(),
     });
-    Repair::Steps(std::iter::once(settle).chain(returns).collect())
+    std::iter::once(settle).chain(returns).collect()
+}
+
+/// The keys that have left are with `to`, or with a replica that Redis has elected in its place. Only its keys tell which master that is.
+fn without_receiver(picture: &Picture<'_>, slot: u16, owner: &NodeId, to: &NodeId, problem: String) -> Trouble {
+    let receiver = named(picture, to);
+    if !picture.slots_of(Some(to)).is_empty() {
+        let why = format!("{receiver} or its successor: some of the keys are there");
+        return trouble("slot.open", Severity::Warning, problem, Repair::Wait { why });
+    }
+    if bound_for(picture, to).any(|(slot, from)| holders(picture, slot, from).next().is_some()) {
+        let steps = call_off(picture, slot, owner);
+        return trouble("slot.open", Severity::Warning, problem, Repair::Steps(steps));
+    }
+    // A master that had no slots yet has no successor either.
+    let problem =
+        format!("slots were on their way to {receiver}, which does not answer: keys that have left are only there");
+    let remedy = format!(
+        "start it again with its data. Only if that is lost for good: `quorate redis remove {to}` gives those keys up"
+    );
+    trouble(
+        "slot.receiver_down",
+        Severity::Critical,
+        problem,
+        Repair::Person { remedy },
+    )
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_model::redis::{NodeId, Role, SLOTS, Shift, Sight, SlotSet, Step};
-use quorate_planner::redis::{Wanted, dismiss, find, follow, invite, rebalance, reshard, resume, vacate};
+use quorate_planner::redis::{Wanted, dismiss, find, follow, invite, rebalance, replaced_by, reshard, resume, vacate};
 
 use super::scene::{Scene, address, id};
 
@@ -98,12 +98,14 @@ fn who_takes_over_from_the_receiver_gets_the_rest() {
     let before = scene.sights.clone();
     let begun = reshard(&before, &id(1), &Wanted::Number(10, vec![id(2)])).unwrap();
     assert_eq!(resume(&before, &before, &begun).unwrap(), begun);
+    assert_eq!(replaced_by(&before, &before, &id(1)), None);
     scene.follows(1, 4);
     scene.each(|view| {
         let slots = std::mem::take(&mut view.nodes.get_mut(&id(1)).unwrap().slots);
         let next = view.nodes.get_mut(&id(4)).unwrap();
         (next.slots, next.role) = (slots, Role::Master);
     });
+    assert_eq!(replaced_by(&before, &scene.sights, &id(1)), Some(id(4)));
     let rest = resume(&scene.sights, &before, &begun).unwrap();
     assert_eq!((&rest[0].to, &rest[0].slots), (&id(4), &begun[0].slots));
 }

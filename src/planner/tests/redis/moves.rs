@@ -45,3 +45,40 @@ fn a_slot_that_two_masters_take_for_each_others_goes_back_with_its_keys() {
     scene.dies(2);
     assert!(!codes(&scene).contains(&"slots.given_up".to_owned()));
 }
+
+/// The move was ended and the receiver forgotten, with the keys that had left.
+#[test]
+fn a_dead_receiver_without_slots_is_given_up_only_by_a_person() {
+    let mut scene = Scene::whole();
+    scene.others_say(5, |line| line.role = quorate_model::redis::Role::Master);
+    scene.dies(5);
+    scene.view(1, |view| {
+        view.nodes.get_mut(&id(1)).unwrap().migrating = [(7, id(5)), (8, id(5))].into();
+    });
+    let found = codes(&scene);
+    assert_eq!(found.iter().filter(|code| *code == "slot.receiver_down").count(), 1);
+    assert!(!found.iter().any(|code| code.starts_with("node.")), "{found:?}");
+    assert!(
+        steps(&scene).iter().all(|step| !step.contains("slot")),
+        "{:?}",
+        steps(&scene)
+    );
+    let ends = format!("{} ends the migration of slot 7", id(1));
+    let removal = quorate_planner::redis::dismiss(&scene.sights, &id(5)).unwrap();
+    assert_eq!(removal[0].to_string(), ends);
+    // It had a successor after all.
+    scene.view(2, |view| view.orphans = "8".parse().unwrap());
+    let back = format!("keys of slot 8 go back from {} to {}", id(2), id(1));
+    assert!(steps(&scene).contains(&ends) && steps(&scene).contains(&back));
+}
+
+#[test]
+fn keys_that_their_owner_knows_nothing_of_go_back_at_once() {
+    let mut scene = Scene::whole();
+    scene.view(2, |view| {
+        view.nodes.get_mut(&id(2)).unwrap().importing.insert(7, id(1));
+    });
+    assert_eq!(codes(&scene), ["slot.open"], "somebody may be about to begin a move");
+    scene.view(2, |view| view.orphans = "7".parse().unwrap());
+    assert_eq!(crate::due_after(&scene, 1000), ["slot.stranded"]);
+}

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 use quorate_model::redis::{NodeId, Policy, Sight, Sights, Step, View};
-use quorate_planner::redis::{dismiss, emptied, find, follow, invite, outsider, rebalance, vacate};
+use quorate_planner::redis::{dismiss, emptied, find, follow, invite, outsider, rebalance, replaced_by, vacate};
 use quorate_redis::{AskError, Client};
 use tokio::time::sleep;
 
@@ -166,7 +166,13 @@ pub(super) async fn remove(console: Console, options: RemoveOptions) -> anyhow::
     if has_slots {
         carry(console, &client, &seeds, false, |sights| vacate(sights, &node)).await?;
     }
+    let before = sights;
     let (sights, _) = look(&client, &seeds).await?;
+    if let Some(successor) = replaced_by(&before, &sights, &node).filter(|_| has_slots) {
+        let what = format!("{successor} has taken over from {node} meanwhile, and has the rest of its slots");
+        let remedy = format!("`quorate redis remove {successor}`, and then this command again");
+        return Err(Problem::new(what, remedy).exiting(Exit::Refused).into());
+    }
     let steps = dismiss(&sights, &node).map_err(refused)?;
     if options.dry_run {
         tell(console, &steps)?;

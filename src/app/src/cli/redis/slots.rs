@@ -221,7 +221,7 @@ async fn move_all(console: Console, client: &Client, shifts: &[Shift], sights: &
                 progress.done();
                 let what = format!("stopped after {slots} of {all} slots");
                 let remedy = format!(
-                    "nothing is half done; to go on, repeat the command, with `--slots {}` if it had that option",
+                    "nothing is half done; to go on, repeat the command, with `--slots {}` if it had that option; after `add`, run `quorate redis rebalance`",
                     all - slots
                 );
                 return Err(Problem::new(what, remedy).into());
