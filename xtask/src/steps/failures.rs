@@ -16,7 +16,8 @@ pub(super) struct Failures {
 }
 
 impl Failures {
-    /// A failure begins with `---- name stdout ----`, or `---- name ----`, and ends at the next one or at `failures:`.
+    /// A failure begins with `---- name stdout ----`, or `---- name ----`, and ends at the next one or at `failures:`; or at its backtrace,
+    /// which would push the message out.
     pub(super) fn read(&mut self, line: &str) {
         if let Some(title) = line.strip_prefix("---- ").and_then(|rest| rest.strip_suffix(" ----")) {
             self.inside = self.tests.len() < TESTS_MAX;
@@ -24,7 +25,7 @@ impl Failures {
                 self.tests
                     .push((title.trim_end_matches(" stdout").to_owned(), Vec::new()));
             }
-        } else if line == "failures:" {
+        } else if line == "failures:" || line.eq_ignore_ascii_case("stack backtrace:") {
             self.inside = false;
         } else if let Some((_, said)) = self.tests.last_mut().filter(|_| self.inside && !line.is_empty()) {
             if said.len() == LINES_MAX {
@@ -56,6 +57,14 @@ mod unit {
         let output = "test a ... FAILED\n\nfailures:\n\n---- a stdout ----\nleft: 1\nright: 2\n\n---- s69 ----\n0,1,7\n\n\
                       failures:\n    a\n    s69\n\ntest result: FAILED.\nrunning 3 tests\n";
         assert_eq!(findings(output), ["a: left: 1\n      right: 2", "s69: 0,1,7"]);
+    }
+
+    #[test]
+    fn a_backtrace_does_not_push_the_message_out() {
+        for title in ["stack backtrace:", "Stack backtrace:"] {
+            let output = format!("---- a stdout ----\nError: why\n\n{title}\n{}", "   1: frame\n".repeat(20));
+            assert_eq!(findings(&output), ["a: Error: why"]);
+        }
     }
 
     #[test]
