@@ -51,9 +51,13 @@ fn s06_a_store_waits_for_a_lost_shard() -> Result<()> {
 #[test]
 fn s07_a_cache_gives_a_lost_shard_to_its_neighbour() -> Result<()> {
     let mut cluster = lose_shard("cache")?;
+    // The last slot is claimed after the others, which are served by then.
+    until("the neighbour with all of the slots", || {
+        let slots = cluster.servers[1].ask("CLUSTER NODES")?;
+        ensure!(slots.contains(" 0-10921\n"), "{slots}");
+        Ok(true)
+    })?;
     cluster.ask(&format!("SET {TAG} new"))?;
-    let slots = cluster.servers[1].ask("CLUSTER NODES")?;
-    ensure!(slots.contains(" 0-10921\n"), "{slots}");
     let (left, all) = cluster.kept()?;
     ensure!(left < all, "no key was in that shard");
     until("the report", || {

@@ -308,7 +308,7 @@ fn slots_that_were_abandoned_on_their_way_are_closed_with_all_their_keys() {
     assert_eq!(cluster.ask(0, &["CLUSTER", "SETSLOT", back, "STABLE"]), "OK");
 
     let (_, found) = cluster.quorate("check", &[0]);
-    assert_eq!(codes(&found), ["slot.open", "slot.open"], "{found:#}");
+    assert_eq!(codes(&found), ["slot.stranded", "slot.open"], "{found:#}");
     let found = cluster.heals(&[0]);
     assert_eq!(codes(&found), Vec::<&str>::new(), "{found:#}");
     assert_eq!((count(0, forward), count(1, back)), ("0".to_owned(), "0".to_owned()));
