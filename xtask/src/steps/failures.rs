@@ -62,7 +62,10 @@ mod unit {
     #[test]
     fn a_backtrace_does_not_push_the_message_out() {
         for title in ["stack backtrace:", "Stack backtrace:"] {
-            let output = format!("---- a stdout ----\nError: why\n\n{title}\n{}", "   1: frame\n".repeat(20));
+            let output = format!(
+                "---- a stdout ----\nError: why\n\n{title}\n{}",
+                "   1: frame\n".repeat(20)
+            );
             assert_eq!(findings(&output), ["a: Error: why"]);
         }
     }
