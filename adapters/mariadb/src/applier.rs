@@ -1,13 +1,13 @@
 //! What keeps a replica's applier busy, for people: a lock, a table without a key, or one long statement.
 //!
-//! Only the list of connections and that of metadata locks are read, and of one table whether it has a key.
+//! Only the lists of connections and of locks are read, and of one table whether it has a key.
 
 use std::time::Duration;
 
 use mysql_async::Row;
 
 use crate::error::SqlError;
-use crate::locks::{Culprit, culprit};
+use crate::locks::{Culprit, culprit, millis};
 use crate::session::{Session, cell};
 use crate::sql::{literal, masked};
 
@@ -18,6 +18,19 @@ const OPERATION: &str = "look what the applier is busy with";
 const LOCKS: &str = "SELECT p.ID, COALESCE(l.LOCK_TIME_MS, p.TIME_MS), l.TABLE_SCHEMA, l.TABLE_NAME, p.USER, p.HOST, p.COMMAND, p.STATE, p.INFO \
     FROM information_schema.PROCESSLIST p LEFT JOIN information_schema.METADATA_LOCK_INFO l ON l.THREAD_ID = p.ID \
     WHERE l.THREAD_ID IS NOT NULL OR p.STATE LIKE 'Waiting for % lock' OR p.STATE LIKE 'Waiting until MASTER_DELAY%'";
+
+/// Who has locked a row that an applying thread waits for. The list of connections does not show such a wait. Transactions that have written
+/// nothing all have the number 0: of these only those count that have locked rows, and have that table open.
+const ROW_LOCKS: &str = "SELECT h.ID, h.USER, h.HOST, CONCAT(m.TABLE_SCHEMA, '.', m.TABLE_NAME), m.LOCK_TIME_MS \
+    FROM information_schema.INNODB_LOCK_WAITS w \
+    JOIN information_schema.INNODB_LOCKS l ON l.lock_id = w.requested_lock_id \
+    JOIN information_schema.INNODB_TRX r ON r.trx_id = w.requesting_trx_id \
+    JOIN information_schema.INNODB_TRX b ON b.trx_id = w.blocking_trx_id AND b.trx_rows_locked > 0 \
+    JOIN information_schema.METADATA_LOCK_INFO m ON m.THREAD_ID = b.trx_mysql_thread_id \
+    AND LOCATE(CONCAT('`', m.TABLE_SCHEMA, '`.`', m.TABLE_NAME, '`'), l.lock_table) = 1 \
+    JOIN information_schema.PROCESSLIST a ON a.ID = r.trx_mysql_thread_id AND a.COMMAND LIKE 'Slave%' \
+    JOIN information_schema.PROCESSLIST h ON h.ID = b.trx_mysql_thread_id AND h.COMMAND NOT LIKE 'Slave%' \
+    ORDER BY m.LOCK_TIME_MS DESC";
 
 /// Of a statement's text.
 const STATEMENT_MAX: usize = 120;
@@ -62,10 +75,9 @@ struct Lock {
 impl Lock {
     fn from(row: &Row) -> Option<Self> {
         let text = |at| cell::<String>(row, at).filter(|text| !text.is_empty());
-        let millis: f64 = cell(row, 1).unwrap_or_default();
         Some(Self {
             thread: cell(row, 0)?,
-            held: Duration::try_from_secs_f64(millis / 1e3).unwrap_or_default(),
+            held: millis(cell(row, 1)),
             table: text(2).zip(text(3)),
             who: format!("{}@{}", text(4).unwrap_or_default(), text(5).unwrap_or_default()),
             applies: text(6).is_some_and(|command| command.starts_with("Slave_")),
@@ -115,6 +127,8 @@ pub async fn work(session: &mut Session, own: &str, limit: Duration) -> Result<O
             None => culprit(session, own, limit).await?,
         }
         .map(Obstacle::Lock)
+    } else if let Some(found) = row_holder(session, own, limit).await? {
+        Some(Obstacle::Lock(found))
     } else if first.state.contains("find_row")
         && let Some((schema, name)) = table
         && !has_unique_key(session, schema, name, limit).await?
@@ -196,6 +210,20 @@ fn holder(locks: &[Lock], waiter: &Lock, own: &str) -> Option<Culprit> {
         what: format!("has locked {schema}.{name}"),
         held: first.held,
     })
+}
+
+/// The oldest transaction of somebody else's that has a row which the applier waits for.
+async fn row_holder(session: &mut Session, own: &str, limit: Duration) -> Result<Option<Culprit>, SqlError> {
+    let rows = session.rows(OPERATION, ROW_LOCKS, limit).await?;
+    Ok(rows.iter().find_map(|row| {
+        let text = |at| cell::<String>(row, at).unwrap_or_default();
+        (text(1) != own).then_some(Culprit {
+            connection: cell(row, 0)?,
+            who: format!("{}@{}", text(1), text(2)),
+            what: format!("has locked rows of {}", text(3)),
+            held: millis(cell(row, 4)),
+        })
+    }))
 }
 
 async fn has_unique_key(session: &mut Session, schema: &str, table: &str, limit: Duration) -> Result<bool, SqlError> {

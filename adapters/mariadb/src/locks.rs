@@ -66,7 +66,7 @@ impl Lock {
     }
 }
 
-fn millis(value: Option<f64>) -> Duration {
+pub(crate) fn millis(value: Option<f64>) -> Duration {
     Duration::try_from_secs_f64(value.unwrap_or_default() / 1e3).unwrap_or_default()
 }
 

@@ -133,6 +133,29 @@ fn reports_on_the_replicas_do_not_keep_them_from_leading() {
     leads_in_spite_of("BEGIN; SELECT * FROM locks.t; SELECT SLEEP(600)", alter);
 }
 
+/// The failover waited for as long as these sessions lived, and the advice was to wait.
+///
+/// Scenario: On both replicas somebody's open transaction has locked rows that are changed then, and the primary's machine hangs.
+#[test]
+fn row_locks_on_the_replicas_are_named_and_do_not_keep_them_from_leading() {
+    let change = |alone: &Alone| {
+        let info = alone.lab.info().unwrap();
+        let sleeps = "SELECT 1 FROM information_schema.PROCESSLIST WHERE STATE = 'User sleep'";
+        for replica in alone.lab.status().unwrap().ack_set {
+            let taken = |_: &ClusterStatus| !client(&info, &replica, sleeps).output().unwrap().stdout.is_empty();
+            alone.lab.wait("the lock", RECOVERY, taken).unwrap();
+        }
+        let mut admin = session(&info, &info.node(&alone.primary()).unwrap().direct);
+        admin.run("INSERT INTO locks.t VALUES (2)").unwrap();
+        let said = alone.lab.must_say(&["doctor"], "has locked rows of locks.t", RECOVERY);
+        assert!(said.unwrap().contains("KILL"));
+    };
+    leads_in_spite_of(
+        "BEGIN; SELECT * FROM locks.t LOCK IN SHARE MODE; SELECT SLEEP(600)",
+        change,
+    );
+}
+
 /// Both replicas have a session that keeps them from applying what comes `then`; the primary is lost, and one of them leads.
 fn leads_in_spite_of(statements: &str, then: impl Fn(&Alone)) {
     let alone = prepared();
