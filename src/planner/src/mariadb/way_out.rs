@@ -48,9 +48,17 @@ pub(crate) fn make_room(view: &View<'_>, first: &NodeId) -> String {
 
 /// What to do if only one node is there, and would have nobody to acknowledge its writes.
 pub(crate) fn companion(view: &View<'_>) -> Option<String> {
-    let is_there = |node: &&NodeId| view.fresh(node).and_then(facts).is_some() || view.bad_disk(node).is_some();
+    // A new directory is registered only once an epoch is open.
+    let is_known = |node: &NodeId| view.report(node).is_some_and(|report| view.known_directory(report));
+    let answers = |node: &NodeId| view.fresh(node).and_then(facts).is_some() && view.hangs(node).is_none();
+    let is_there = |node: &&NodeId| is_known(node) && (answers(node) || view.bad_disk(node).is_some());
     let is_alone = view.spec.nodes.keys().filter(is_there).count() < 2 && !view.degrades();
-    is_alone.then(|| "get the server of another node running and reachable".to_owned())
+    let mut nodes = view.spec.nodes.keys();
+    let empty = nodes.find(|node| view.fresh(node).is_some() && !is_known(node));
+    let but = empty.map_or_else(String::new, |node| {
+        format!(" ({node} will not do: its data directory is new)")
+    });
+    is_alone.then(|| format!("get the server of another node running and reachable{but}"))
 }
 
 /// A node whose disk takes no writes, if the members of the ack set would have no other one to acknowledge theirs.
@@ -102,7 +110,14 @@ fn bring_up(view: &View<'_>) -> Option<String> {
             "{first}. A server that hangs may be killed: its agent starts it again, and nothing is lost"
         ));
     }
-    let at_stake = nothing_at_stake(view, leader, &lost).unwrap_or_else(|| at_stake(leader));
+    let others: Vec<&NodeId> = lost.iter().copied().filter(|node| *node != leader).collect();
+    let at_stake = nothing_at_stake(view, leader, &lost).unwrap_or_else(|| {
+        if members.contains(&leader) && !others.is_empty() {
+            format!("acknowledged writes that {leader} lacks may be on {}", names(&others))
+        } else {
+            at_stake(leader)
+        }
+    });
     (!lost.is_empty()).then(|| format!("{first}: {at_stake}. {}", remedy(&lost)))
 }
 

@@ -283,6 +283,40 @@ fn a_person_is_asked_for_room_when_only_one_could_lead() {
     assert!(remedy.contains("make room on the disk of m3"), "{remedy}");
 }
 
+/// Room was made, and nobody was there to acknowledge: a server that hangs, or one without data, had counted.
+#[test]
+fn room_is_not_enough_beside_a_server_that_hangs_or_is_empty() {
+    for is_empty in [false, true] {
+        let mut scene = without_m3();
+        scene.pass(15_000);
+        scene.refresh_except(&["m1"]);
+        scene.streams_end(&["m2", "m3"]);
+        scene.again("m2", |report| report.probes.disk_stalled = Duration::from_secs(15));
+        scene.again("m3", |report| match &mut report.server {
+            ServerState::Running { age, .. } if !is_empty => *age = Duration::from_secs(15),
+            _ => report.incarnation = Incarnation::new("new"),
+        });
+        let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
+        assert!(remedy.contains("then get the server of another node"), "{remedy}");
+        assert_eq!(remedy.contains("m3 will not do"), is_empty, "{remedy}");
+    }
+}
+
+/// It was said that writes may be on m2 and m3 that m2 lacks.
+#[test]
+fn a_server_that_hangs_is_not_said_to_lack_what_it_has() {
+    let mut scene = Scene::open();
+    scene.pass(15_000);
+    scene.refresh_except(&["m1", "m3"]);
+    scene.again("m2", |report| {
+        if let ServerState::Running { age, .. } = &mut report.server {
+            *age = Duration::from_secs(15);
+        }
+    });
+    let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
+    assert!(remedy.contains("that m2 lacks may be on m1 and m3"), "{remedy}");
+}
+
 /// The supervisors were said to act on it.
 #[test]
 fn a_person_is_asked_for_room_when_no_server_can_start() {
