@@ -9,6 +9,7 @@ mod answers;
 mod application;
 mod claim;
 mod client;
+mod duplicates;
 mod error;
 mod home;
 mod line;

@@ -26,7 +26,7 @@ const NODE_TIMEOUT_MS: u64 = 5000;
 /// Keys that move together. Both servers do nothing else meanwhile, and a value may have megabytes.
 const BATCH: usize = 10;
 /// Keys that may have moved before the receiver's replica is waited for. The sender has deleted them, and so has its replica.
-const UNCOPIED_MAX: usize = 100;
+pub(crate) const UNCOPIED_MAX: usize = 100;
 
 /// Moves slots between two masters.
 #[derive(Debug)]
@@ -203,15 +203,28 @@ impl Mover<'_> {
     }
 
     fn migrate(&self, database: u32, keys: &[Vec<u8>], winner: Winner) -> Cmd {
-        let target = self.target.address();
+        self.client
+            .migrate(self.target.address(), (database, keys), winner, self.patience)
+    }
+}
+
+impl Client {
+    /// The command that sends keys of a database to `target`, and waits for it for `patience`.
+    pub(crate) fn migrate(
+        &self,
+        target: &str,
+        (database, keys): (u32, &[Vec<u8>]),
+        winner: Winner,
+        patience: Duration,
+    ) -> Cmd {
         let (host, port) = target.rsplit_once(':').unwrap_or((target, "6379"));
-        let limit = self.patience.as_millis().to_string();
+        let limit = patience.as_millis().to_string();
         let mut command = cmd("MIGRATE");
         command.arg(&[host, port, "", &database.to_string(), &limit]);
         if winner == Winner::Sender {
             command.arg("REPLACE");
         }
-        let account = &self.client.account;
+        let account = &self.account;
         match (&account.user, &account.password) {
             (Some(user), Some(password)) => drop(command.arg(&["AUTH2", user, password])),
             (None, Some(password)) => drop(command.arg(&["AUTH", password])),
@@ -228,7 +241,7 @@ fn has_key(error: &RedisError) -> bool {
 }
 
 impl Line {
-    async fn keys(&mut self, slot: u16, most: usize) -> Result<Vec<Vec<u8>>, StepError> {
+    pub(crate) async fn keys(&mut self, slot: u16, most: usize) -> Result<Vec<Vec<u8>>, StepError> {
         let mut listed = cmd("CLUSTER");
         listed.arg(&["GETKEYSINSLOT", &slot.to_string(), &most.to_string()]);
         self.ask(&listed, "CLUSTER GETKEYSINSLOT").await
@@ -236,7 +249,7 @@ impl Line {
 
     /// A receiver that stands still is replaced after the node timeout. Awake again it confirms the keys in its socket, and loses them. So
     /// the sender must have given up before, and kept them.
-    async fn patience(&mut self) -> Duration {
+    pub(crate) async fn patience(&mut self) -> Duration {
         let said = self
             .ask(cmd("CONFIG").arg(&["GET", "cluster-node-timeout"]), "CONFIG GET")
             .await;

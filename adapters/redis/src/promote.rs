@@ -39,7 +39,12 @@ impl Client {
         }
         let inheritance = inherit(&known, &masters, from);
         let all = takeover(&known, from, &inheritance, planned.valkey);
+        let resends = self.resends(replica, &inheritance.open, sights).await;
         replica.together(&all, "CLUSTER FAILOVER TAKEOVER").await?;
+        // What fails here is sent when the move is finished.
+        for resend in resends.unwrap_or_default() {
+            let _ = replica.tell(&resend, "MIGRATE").await;
+        }
         // A Valkey's replicas know of moves. The takeover stands whatever becomes of this; Redis does the same at its next start.
         if !planned.valkey {
             let _ = replica.mark_orphans(&inheritance.slots).await;

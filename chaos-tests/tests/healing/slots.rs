@@ -9,7 +9,7 @@ use quorate_model::redis::{NodeId, Step};
 use quorate_redis::{Client, StepError};
 use rustix::process::Signal;
 
-use crate::{SLOT, TAG, promoted, up, write_many};
+use crate::{SLOT, TAG, promoted, takeovers, up, write_many};
 
 fn set_slot(server: &Server, state: &str, other: &Server) -> Result<()> {
     server
@@ -116,6 +116,28 @@ fn s20_the_owner_of_a_half_moved_slot_dies() -> Result<()> {
         .says(&format!("redis fix {}", cluster.servers[2].address()))?;
     cluster.heals()?;
     ensure!(cluster.ask(&count)? == "1000" && cluster.ask(&format!("GET {TAG}many999"))? == "newer");
+    Ok(())
+}
+
+/// The successor deleted its own, and then sent clients to the receiver's.
+///
+/// Scenario: The same while a key is on its way, so that both have it. A client deletes it, and it stays deleted.
+#[test]
+fn s20_a_key_that_was_on_its_way_does_not_return_after_its_deletion() -> Result<()> {
+    let (mut cluster, count) = half_moved()?;
+    let (key, to) = (format!("{TAG}many999"), &cluster.servers[1]);
+    cluster.servers[0].ask(&format!("MIGRATE {} {} {key} 0 30000 COPY", to.host, to.port))?;
+    Cluster::replicated(&cluster.servers[0])?;
+    cluster.servers[0].kill()?;
+    // Its report follows the whole takeover, and the move goes on only later.
+    until("the takeover's end", || Ok(takeovers(&cluster)? > 0))?;
+    ensure!(cluster.ask(&format!("DEL {key}"))? == "1");
+    ensure!(cluster.ask(&format!("EXISTS {key}"))? == "0", "the key is back");
+    cluster
+        .control
+        .says(&format!("redis fix {}", cluster.servers[2].address()))?;
+    cluster.heals()?;
+    ensure!(cluster.ask(&count)? == "999");
     Ok(())
 }
 
