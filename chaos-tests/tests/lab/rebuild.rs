@@ -117,6 +117,8 @@ async fn a_node_that_diverged_is_rebuilt_by_itself_while_writes_go_on() {
         "{text}"
     );
 
+    lab.must_say(&["doctor"], lost.to_str().unwrap(), RECOVERY).unwrap();
+
     // Outside the shared history this time. What was known of the old directory is not held against the new one: it was rebuilt
     // again and again.
     let made = server_id(&alone, replica).await;
@@ -587,6 +589,8 @@ async fn a_primary_that_loses_its_binlog_confirms_nothing_more() {
     .unwrap();
     let both = |status: &ClusterStatus| status.is_whole() && status.ack_set.len() == 2;
     let after = lab.wait("both in the ack set", 2 * RECOVERY, both).unwrap();
+    let log = fs::read_to_string(lab.dir().join("log").join(format!("{old}.log"))).unwrap();
+    assert!(log.contains("killed by its agent, since it"), "{log}");
     survives(&alone, workload, &after).await;
 }
 

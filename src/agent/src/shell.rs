@@ -99,10 +99,10 @@ impl Shell {
                 tracing::info!(boot, "starting mariadbd behind the gate");
                 self.boot = Some(Boot::start(&self.site, boot, binlog));
             }
-            Effect::Kill { boot } => {
-                tracing::warn!(boot, "killing mariadbd");
+            Effect::Kill { boot, why } => {
+                tracing::warn!(boot, why, "killing mariadbd");
                 if let Some(running) = &self.boot {
-                    running.kill(boot);
+                    running.kill(boot, why);
                 }
             }
             Effect::Step { id, step } => {

@@ -25,7 +25,7 @@ impl World {
                 );
             }
             Effect::Start { boot, binlog } => self.start_server(at, boot, binlog),
-            Effect::Kill { boot } => self.kill_server(at, boot, "killed by signal 9"),
+            Effect::Kill { boot, .. } => self.kill_server(at, boot, "killed by signal 9"),
             Effect::Step { id, step } => {
                 self.judge_step(at, &step);
                 self.trace.say(self.now, || format!("m{}: step {id} {step:?}", at + 1));

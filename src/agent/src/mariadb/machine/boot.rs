@@ -104,7 +104,7 @@ impl Machine {
     }
 
     /// SIGKILL, the only way in which a server is stopped (invariant I13).
-    pub(super) fn kill(&mut self) {
+    pub(super) fn kill(&mut self, why: &'static str) {
         let (boot, killed) = match &mut self.server {
             Server::Down(_) => return,
             Server::Starting { boot, killed } => (*boot, killed),
@@ -113,7 +113,7 @@ impl Machine {
         if !*killed {
             *killed = true;
             self.sync_ports();
-            self.out.push(Effect::Kill { boot });
+            self.out.push(Effect::Kill { boot, why });
         }
     }
 

@@ -24,6 +24,8 @@ pub enum Effect {
     Kill {
         /// Which start.
         boot: u64,
+        /// For people: what follows "since".
+        why: &'static str,
     },
     /// Work on the server. At most one step is under way; [`super::Event::StepDone`] follows.
     Step {

@@ -50,7 +50,7 @@ impl Machine {
     /// A server makes Quorate's own accounts anew when it starts. The next epoch begins with them.
     fn restart_for_accounts(&mut self, epoch: Epoch) {
         self.findings.retain(|finding| finding.code != REPLICAS_ACCOUNT);
-        self.kill();
+        self.kill("only a new start brings the replicas' account back");
         self.trouble = Some(format!(
             "the replicas' account is missing, so nobody could acknowledge epoch {epoch}; the server makes it anew while it starts"
         ));
@@ -119,7 +119,7 @@ impl Machine {
                  sets gtid_domain_id, and take SUPER and BINLOG REPLAY from its account"
             ),
         });
-        self.kill();
+        self.kill("somebody wrote to it what no replica gets");
     }
 
     /// An aborted handover: the same server goes on as primary, under a new epoch and with a new epoch row.

@@ -20,12 +20,15 @@ const HALTED_MAX: Duration = Duration::from_secs(600);
 /// and noting its position comes back so. A salvage begins after what is in the binlog.
 const LOGGED_ALREADY: &str = "(error 1950)";
 
+/// Why a former primary is killed.
+const DEPOSED: &str = "its epoch as the primary was over";
+
 impl Machine {
     /// Receives nothing under any lower epoch.
     pub(super) fn be_revoked(&mut self) {
         match self.role() {
             None => self.start_server(),
-            Some(Role::Primary(_)) => self.kill(),
+            Some(Role::Primary(_)) => self.kill(DEPOSED),
             Some(Role::Gated) => self.start_step(Step::Salvage),
             Some(Role::Quiet) => {
                 self.replay();
@@ -33,7 +36,7 @@ impl Machine {
             Some(Role::Replica { .. }) => {
                 if self.now >= self.order_at.after(self.settings.hard_revoke_after) {
                     // A server that hangs may still write to its relay log; dead, it cannot.
-                    self.kill();
+                    self.kill("it did not stop receiving when a new epoch began");
                 } else {
                     self.start_step(Step::StopReceiving);
                 }
@@ -49,7 +52,7 @@ impl Machine {
         }
         match self.role() {
             None => self.start_server(),
-            Some(Role::Primary(_)) => self.kill(),
+            Some(Role::Primary(_)) => self.kill(DEPOSED),
             Some(Role::Gated) => self.start_step(Step::Salvage),
             // Attaching truncates `mysql.gtid_slave_pos`. Where that fails for want of room, InnoDB does not recover from its next crash
             // ("Missing FILE_CREATE", seen on 10.11.19).
@@ -155,7 +158,7 @@ impl Machine {
             let applied = facts.applied.clone();
             if why.ends_with(LOGGED_ALREADY) && self.salvaged_again.as_ref() != Some(&applied) {
                 self.salvaged_again = Some(applied);
-                self.kill();
+                self.kill("only a new start gets its applier past a transaction that it has already");
                 return;
             }
             self.trouble = Some(format!("{why}; received transactions wait to be applied"));

@@ -7,11 +7,13 @@ use std::time::Duration;
 
 use quorate_api::clock::Clock;
 use quorate_mariadb::backup::tree_bytes;
-use quorate_model::{GtidSet, Incarnation, NodeId, OperationId, UnixMillis};
+use quorate_model::{Finding, GtidSet, Incarnation, NodeId, OperationId, Severity, UnixMillis};
 use serde::{Deserialize, Serialize};
 
 /// Folder in the node's home.
 pub(super) const QUARANTINE: &str = "quarantine";
+/// The transactions that only a replaced directory has, in its folder.
+pub(super) const LOST_SQL: &str = "lost.sql";
 const NOTE: &str = "note.json";
 const GIB: u64 = 1024 * 1024 * 1024;
 /// Directories of one name; each incarnation is replaced once.
@@ -96,7 +98,7 @@ impl Limits {
 
 struct Kept {
     path: PathBuf,
-    at: UnixMillis,
+    note: Note,
 }
 
 /// Deletes what is too old or, the oldest first, too much. Never what alone holds something.
@@ -107,7 +109,7 @@ pub(super) fn tidy(home: &Path, limits: Limits) -> io::Result<()> {
     let mut total: u64 = sizes.iter().sum();
     let age = u64::try_from(limits.age.as_millis()).unwrap_or(u64::MAX);
     for (old, bytes) in kept.into_iter().zip(sizes) {
-        if total > limits.bytes || Clock.unix().0.saturating_sub(old.at.0) > age {
+        if total > limits.bytes || Clock.unix().0.saturating_sub(old.note.at.0) > age {
             total = total.saturating_sub(bytes);
             tracing::info!(path = %old.path.display(), "deleting a replaced data directory: its time is over");
             fs::remove_dir_all(&old.path)?;
@@ -138,8 +140,50 @@ fn free(home: &Path) -> io::Result<u64> {
     Ok(found.f_bavail.saturating_mul(found.f_frsize))
 }
 
+/// Tells of the newest directory that alone holds something, or may: only a person knows whether that is still wanted.
+pub(crate) fn unclaimed(home: &Path) -> Option<Finding> {
+    let mut kept = all(home).ok()?;
+    kept.retain(|kept| !kept.note.expendable());
+    let Kept { path, note } = kept.pop()?;
+    let (what, look) = match note.lost {
+        Some(lost) => (
+            format!("has transactions that no other node has ({lost})"),
+            format!(
+                "read {}; what is still wanted can be replayed on the primary",
+                path.join(LOST_SQL).display()
+            ),
+        ),
+        None => (
+            "could not be compared with the other nodes".to_owned(),
+            "look at its binlog with mariadb-binlog".to_owned(),
+        ),
+    };
+    let more = match kept.len() {
+        0 => String::new(),
+        more => format!("; older ones of the kind lie beside it ({more})"),
+    };
+    Some(Finding {
+        code: "quarantine.lost".to_owned(),
+        severity: Severity::Notice,
+        problem: format!("the data directory that was replaced at {} {what}{more}", note.when),
+        lost_guarantee: "none, unless `--accept-loss` or a write past Quorate gave up what somebody still wants"
+            .to_owned(),
+        remedy: format!(
+            "{look}. Then move or delete {}, which is kept until you do",
+            path.display()
+        ),
+    })
+}
+
 /// The oldest first.
 fn expendable(home: &Path) -> io::Result<Vec<Kept>> {
+    let mut kept = all(home)?;
+    kept.retain(|kept| kept.note.expendable());
+    Ok(kept)
+}
+
+/// The oldest first.
+fn all(home: &Path) -> io::Result<Vec<Kept>> {
     let entries = match fs::read_dir(home.join(QUARANTINE)) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -150,11 +194,9 @@ fn expendable(home: &Path) -> io::Result<Vec<Kept>> {
         let path = entry?.path();
         // Without a note it was put there by somebody else.
         let Ok(Some(note)) = Note::read(&path) else { continue };
-        if note.expendable() {
-            kept.push(Kept { path, at: note.at });
-        }
+        kept.push(Kept { path, note });
     }
-    kept.sort_by_key(|kept| kept.at);
+    kept.sort_by_key(|kept| kept.note.at);
     Ok(kept)
 }
 
@@ -213,6 +255,25 @@ mod tests {
         assert_eq!(left(home.path()), ["only-copy", "recent", "somebody-elses", "unknown"]);
         make_room(home.path(), u64::MAX).unwrap();
         assert_eq!(left(home.path()), ["only-copy", "somebody-elses", "unknown"]);
+    }
+
+    #[test]
+    fn what_nobody_else_has_is_told_until_it_is_taken_away() {
+        let home = tempfile::tempdir().unwrap();
+        keep(home.path(), "same", UnixMillis(3), Some(0), 10);
+        assert_eq!(unclaimed(home.path()), None);
+        keep(home.path(), "unknown", UnixMillis(1), None, 10);
+        keep(home.path(), "only-copy", UnixMillis(2), Some(3), 10);
+        let found = unclaimed(home.path()).unwrap();
+        assert!(found.problem.contains("(3); older ones"), "{found:?}");
+        assert!(found.remedy.contains("only-copy/lost.sql"), "{found:?}");
+        fs::remove_dir_all(home.path().join("quarantine/only-copy")).unwrap();
+        assert!(
+            unclaimed(home.path())
+                .unwrap()
+                .problem
+                .contains("could not be compared")
+        );
     }
 
     #[test]

@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use super::copy::{Counts, blocking, clear, copy};
 use super::error::RebuildError;
 use super::place::{place, workplace};
-use super::quarantine::{Limits, Note, tidy};
+use super::quarantine::{LOST_SQL, Limits, Note, tidy};
 use crate::mariadb::feed::Caller;
 use crate::mariadb::machine::{self, Event, Job};
 use crate::mariadb::server::{Site, UNLOGGED};
@@ -36,8 +36,6 @@ const TELL_EVERY: Duration = Duration::from_millis(500);
 const TIDY_EVERY: Duration = Duration::from_secs(3600);
 /// Starting on a copy that was made consistent takes seconds; large buffer pools and slow disks longer.
 const START_MAX: Duration = Duration::from_secs(600);
-/// Where transactions that only the old directory has are written.
-const LOST_SQL: &str = "lost.sql";
 
 /// The task that rebuilds. Dropping its future ends every program that it has started.
 pub(crate) struct Worker {

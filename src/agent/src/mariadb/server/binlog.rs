@@ -14,9 +14,9 @@ use std::time::Duration;
 use rustix::fs::fstat;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
-use tokio_util::sync::CancellationToken;
 
 use super::Site;
+use super::kill::Kill;
 use super::start::has_data;
 use quorate_api::chain;
 
@@ -125,9 +125,9 @@ impl Log {
 }
 
 /// Kills a server that writes no binlog any more, or whose files were deleted under it: it would go on with what it has open.
-pub(super) async fn work(site: Arc<Site>, kill: CancellationToken) {
+pub(super) async fn work(site: Arc<Site>, kill: Kill) {
     let mut missing = 0;
-    loop {
+    let why = loop {
         let _early = timeout(LOOK_EVERY, site.binlog.found.notified()).await;
         if !site.binlog.goes_on() {
             tracing::error!("the server has given up its binlog: it is killed");
@@ -135,7 +135,7 @@ pub(super) async fn work(site: Arc<Site>, kill: CancellationToken) {
             if let Err(error) = marked {
                 tracing::error!(error = %chain(&error), "the data cannot be marked as different");
             }
-            break;
+            break "it had given up its binlog";
         }
         if site.binlog.has_skipped.swap(false, Ordering::AcqRel) {
             tracing::error!("the applier was told to pass over transactions: the data differ from the others'");
@@ -149,10 +149,10 @@ pub(super) async fn work(site: Arc<Site>, kill: CancellationToken) {
         missing = if gone { missing + 1 } else { 0 };
         if missing >= 2 {
             tracing::error!(datadir = %datadir.display(), "the data files were deleted under the server: it is killed");
-            break;
+            break "its data files were deleted";
         }
-    }
-    kill.cancel();
+    };
+    kill.order(why);
     sleep(Duration::MAX).await;
 }
 

@@ -9,9 +9,9 @@ use quorate_mariadb::Session;
 use quorate_mariadb::doctor::Connections;
 use quorate_model::{Finding, Severity};
 use tokio::time::sleep;
-use tokio_util::sync::CancellationToken;
 
 use super::Site;
+use super::kill::Kill;
 
 /// For one login. Those who are logged in are answered several times meanwhile.
 const LOGIN_MAX: Duration = Duration::from_secs(2);
@@ -26,7 +26,7 @@ const SOON: Duration = Duration::from_secs(20);
 
 /// Logs in again and again, as clients do. A server without file descriptors, or whose thread for new connections hangs, answers
 /// everybody who is in, and nobody else: it is killed. One that refuses, for whatever reason, says so to its clients.
-pub(super) async fn work(site: Arc<Site>, kill: CancellationToken) {
+pub(super) async fn work(site: Arc<Site>, kill: Kill) {
     // Whoever is in can make room for others.
     let mut inside = site.connector.connect(LOGIN_MAX).await.ok();
     let (mut unanswered, began) = (0, Clock.now());
@@ -57,7 +57,7 @@ pub(super) async fn work(site: Arc<Site>, kill: CancellationToken) {
         };
         if unanswered >= UNANSWERED_MAX && Clock.now().since(began) > SOON {
             tracing::error!("the server lets nobody in any more: it is killed");
-            kill.cancel();
+            kill.order("it let nobody in any more");
             return;
         }
     }

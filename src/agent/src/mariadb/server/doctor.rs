@@ -10,12 +10,14 @@ use quorate_mariadb::doctor::{Connections, PREPARED, Role, examine, give_back, r
 use quorate_mariadb::identity::Identity;
 use quorate_mariadb::locks::Culprit;
 use quorate_model::{Finding, Severity};
-use tokio::time::{Instant, sleep};
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::Site;
 use super::crowd::{self, Crowd};
 use super::sizes::{judge, memory_mib};
 use crate::mariadb::machine::Event;
+use crate::mariadb::rebuild::unclaimed;
 
 /// First check after a start.
 const FIRST_AFTER: Duration = Duration::from_secs(2);
@@ -60,6 +62,7 @@ pub(super) async fn work(site: Arc<Site>) {
                     found.extend(kept_waiting(open, &site.secrets.agent.user).await);
                 }
                 found.extend(unreachable(&site));
+                found.extend(given_up(&site).await);
                 // Once is their normal life.
                 let now = found.iter().find(|finding| finding.code == PREPARED).cloned();
                 if now != prepared {
@@ -121,6 +124,15 @@ fn unreachable(site: &Site) -> Option<Finding> {
         remedy: "restart this node's agent, which makes it anew; if it is the primary, `quorate switchover` first"
             .to_owned(),
     })
+}
+
+/// What lies in quarantine and nowhere else. The disk may stall.
+async fn given_up(site: &Site) -> Option<Finding> {
+    let home = site.config.layout.home().to_owned();
+    timeout(LIMIT, spawn_blocking(move || unclaimed(&home)))
+        .await
+        .ok()?
+        .ok()?
 }
 
 /// Clients that wait for a table lock do so without an error, and more of them come.

@@ -11,6 +11,7 @@ use quorate_mariadb::{Facts, Session};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
+use super::kill::Kill;
 use super::start::Doubt;
 use super::{
     Job, Site, behind, binlog, crowd, doctor, locks, observe as watching, probes, refill, room, schedule, size, start,
@@ -31,7 +32,7 @@ pub(super) struct Life {
     pub(super) site: Arc<Site>,
     pub(super) boot: u64,
     pub(super) binlog: Binlog,
-    pub(super) kill: CancellationToken,
+    pub(super) kill: Kill,
 }
 
 impl Life {
@@ -80,7 +81,7 @@ impl Life {
     ) -> String {
         let ready = tokio::select! {
             ready = server.ready(&self.site.connector, READY_MAX) => Some(ready),
-            () = self.kill.cancelled() => None,
+            _ = self.kill.ordered() => None,
         };
         let tasks = CancellationToken::new();
         let _end_of_boot = tasks.clone().drop_guard();
@@ -96,25 +97,26 @@ impl Life {
                     self.welcome(facts, session, jobs, asked, &tasks).await;
                 } else {
                     tracing::error!(boot = self.boot, "the server let us in but does not answer; killing it");
-                    self.kill.cancel();
+                    self.kill.order("it did not answer after its start");
                 }
             }
             Some(Err(error @ ProcessError::DiedAtStart { .. })) => return chain(&error),
             Some(Err(error)) => {
                 tracing::error!(error = %chain(&error), "the server does not come up; killing it");
-                self.kill.cancel();
+                self.kill.order("it did not come up");
             }
             None => {}
         }
-        tokio::select! {
+        let why = tokio::select! {
             exit = server.exited() => return exit.to_string(),
-            () = self.kill.cancelled() => {}
-        }
+            why = self.kill.ordered() => why,
+        };
         if let Err(error) = server.kill() {
             tracing::error!(error = %chain(&error), "cannot kill the server");
         }
         // A process that hangs in the kernel does not end here: then its death is not told either.
-        server.exited().await.to_string()
+        server.exited().await;
+        format!("killed by its agent, since {why}")
     }
 
     async fn welcome(

@@ -5,6 +5,7 @@ mod binlog;
 mod crowd;
 mod disk;
 mod doctor;
+mod kill;
 mod life;
 mod locks;
 mod observe;
@@ -33,6 +34,7 @@ use tokio::sync::{Notify, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use self::kill::Kill;
 use crate::mariadb::feed::{Caller, OwnServer};
 use crate::mariadb::machine::{Binlog, Event, Probe, Step, Target};
 
@@ -212,7 +214,7 @@ struct Job {
 #[derive(Debug)]
 pub(crate) struct Boot {
     boot: u64,
-    kill: CancellationToken,
+    kill: Kill,
     steps: mpsc::Sender<Job>,
     probes: mpsc::Sender<Probe>,
     current: Option<(u64, CancellationToken)>,
@@ -221,7 +223,7 @@ pub(crate) struct Boot {
 impl Boot {
     /// Starts the server; what comes of it is told in events.
     pub(crate) fn start(site: &Arc<Site>, boot: u64, binlog: Binlog) -> Self {
-        let kill = CancellationToken::new();
+        let kill = Kill::default();
         let (steps, jobs) = mpsc::channel(4);
         let (probes, asked) = mpsc::channel(4);
         let life = life::Life {
@@ -240,9 +242,9 @@ impl Boot {
         }
     }
 
-    pub(crate) fn kill(&self, boot: u64) {
+    pub(crate) fn kill(&self, boot: u64, why: &'static str) {
         if boot == self.boot {
-            self.kill.cancel();
+            self.kill.order(why);
         }
     }
 
@@ -269,7 +271,7 @@ impl Boot {
 
 impl Drop for Boot {
     fn drop(&mut self) {
-        self.kill.cancel();
+        self.kill.order("it is not needed any more");
     }
 }
 

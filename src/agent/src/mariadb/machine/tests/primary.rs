@@ -83,7 +83,8 @@ fn the_fence_is_confirmed_only_when_the_server_is_reaped() {
         "clients out before anything"
     );
     let effects = rig.machine.handle(rig.now, Event::Persisted(*durable));
-    assert!(effects.contains(&Effect::Kill { boot: 1 }));
+    let why = "its epoch as the primary was over";
+    assert!(effects.contains(&Effect::Kill { boot: 1, why }));
     let report = super::rig::reports(&effects).pop().unwrap();
     assert_eq!((report.promised, report.fenced), (Epoch(2), Epoch(1)));
     let effects = rig.machine.handle(

@@ -120,7 +120,7 @@ impl Rig {
                         facts: self.facts.clone(),
                     });
                 }
-                Effect::Kill { boot } => self.end(boot, "killed by signal 9"),
+                Effect::Kill { boot, .. } => self.end(boot, "killed by signal 9"),
                 Effect::Step { id, step } => self.step(id, &step),
                 Effect::Door(door) => self.door = door,
                 Effect::Relay(relay) => self.relay = relay,

@@ -1,0 +1,26 @@
+//! The agent's decision to kill a server, with the reason that `status` and `events` give afterwards.
+
+use std::sync::{Arc, OnceLock};
+
+use tokio_util::sync::CancellationToken;
+
+/// Of one boot. Clones share the decision.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Kill {
+    ordered: CancellationToken,
+    why: Arc<OnceLock<&'static str>>,
+}
+
+impl Kill {
+    /// The first reason stays.
+    pub(super) fn order(&self, why: &'static str) {
+        self.why.get_or_init(|| why);
+        self.ordered.cancel();
+    }
+
+    /// Waits for the order, and returns its reason.
+    pub(super) async fn ordered(&self) -> &'static str {
+        self.ordered.cancelled().await;
+        self.why.get().copied().unwrap_or_default()
+    }
+}
