@@ -18,8 +18,9 @@ pub(crate) struct Context {
 impl Context {
     /// `quiet_stdout` keeps stdout free for a JSON report: tools then write to stderr only.
     pub(crate) fn discover(quiet_stdout: bool) -> anyhow::Result<Self> {
-        let manifest = Path::new(env!("CARGO_MANIFEST_DIR"));
-        let root = manifest
+        // Asked when it runs: clones share the folder of builds, and this program may have been built from another.
+        let manifest = std::env::var_os("CARGO_MANIFEST_DIR").context("run it as `cargo xtask`")?;
+        let root = Path::new(&manifest)
             .parent()
             .context("xtask lies inside the workspace")?
             .to_path_buf();
