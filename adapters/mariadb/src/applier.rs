@@ -4,20 +4,13 @@
 
 use std::time::Duration;
 
-use mysql_async::Row;
-
 use crate::error::SqlError;
 use crate::locks::{Culprit, culprit, millis};
+use crate::metadata_locks::{self, Lock, holder};
 use crate::session::{Session, cell};
 use crate::sql::{literal, masked};
 
 const OPERATION: &str = "look what the applier is busy with";
-
-/// Every lock with the connection that has it, and what that does; and every thread that waits for its first one. Needs the plugin that
-/// [`crate::config`] loads.
-const LOCKS: &str = "SELECT p.ID, COALESCE(l.LOCK_TIME_MS, p.TIME_MS), l.TABLE_SCHEMA, l.TABLE_NAME, p.USER, p.HOST, p.COMMAND, p.STATE, p.INFO \
-    FROM information_schema.PROCESSLIST p LEFT JOIN information_schema.METADATA_LOCK_INFO l ON l.THREAD_ID = p.ID \
-    WHERE l.THREAD_ID IS NOT NULL OR p.STATE LIKE 'Waiting for % lock' OR p.STATE LIKE 'Waiting until MASTER_DELAY%'";
 
 /// Who has locked a row that an applying thread waits for. The list of connections does not show such a wait. Transactions that have written
 /// nothing all have the number 0: of these only those count that have locked rows, and have that table open.
@@ -59,46 +52,12 @@ pub enum Obstacle {
     Delay,
 }
 
-/// A row of [`LOCKS`].
-#[derive(Debug, Clone)]
-struct Lock {
-    thread: u64,
-    held: Duration,
-    /// Schema and name; none for locks of other things.
-    table: Option<(String, String)>,
-    who: String,
-    applies: bool,
-    state: String,
-    statement: Option<String>,
-}
-
-impl Lock {
-    fn from(row: &Row) -> Option<Self> {
-        let text = |at| cell::<String>(row, at).filter(|text| !text.is_empty());
-        Some(Self {
-            thread: cell(row, 0)?,
-            held: millis(cell(row, 1)),
-            table: text(2).zip(text(3)),
-            who: format!("{}@{}", text(4).unwrap_or_default(), text(5).unwrap_or_default()),
-            applies: text(6).is_some_and(|command| command.starts_with("Slave_")),
-            state: text(7).unwrap_or_default(),
-            statement: text(8),
-        })
-    }
-
-    /// Its table, unless it is one of the server's own.
-    fn users_table(&self) -> Option<&(String, String)> {
-        self.table.as_ref().filter(|(schema, _)| schema != "mysql")
-    }
-}
-
 /// What the applier is busy with; none if it has nothing under way. `own` is the agent's user, whose probes hold locks for a moment.
 ///
 /// # Errors
 /// No answer within the limit, or the server has no list of locks.
 pub async fn work(session: &mut Session, own: &str, limit: Duration) -> Result<Option<Work>, SqlError> {
-    let rows = session.rows(OPERATION, LOCKS, limit).await?;
-    let locks: Vec<Lock> = rows.iter().filter_map(Lock::from).collect();
+    let locks = metadata_locks::list(session, limit).await?;
     if let Some(waits) = locks
         .iter()
         .find(|lock| lock.state.starts_with("Waiting until MASTER_DELAY"))
@@ -145,35 +104,6 @@ pub async fn work(session: &mut Session, own: &str, limit: Duration) -> Result<O
     }))
 }
 
-/// Who has locked a table that clients have waited for at least as long as `patience`, if that can be told. `own` is the agent's user.
-///
-/// # Errors
-/// No answer within the limit, or the server has no list of locks.
-pub async fn blocker(
-    session: &mut Session,
-    own: &str,
-    patience: Duration,
-    limit: Duration,
-) -> Result<Option<Culprit>, SqlError> {
-    let rows = session.rows(OPERATION, LOCKS, limit).await?;
-    let locks: Vec<Lock> = rows.iter().filter_map(Lock::from).collect();
-    Ok(blocks(&locks, own, patience))
-}
-
-fn blocks(locks: &[Lock], own: &str, patience: Duration) -> Option<Culprit> {
-    let waits = |lock: &&Lock| lock.state.starts_with("Waiting for table");
-    let waiters = locks
-        .iter()
-        .filter(|lock| !lock.applies && lock.held >= patience)
-        .filter(waits);
-    let first = waiters.max_by_key(|lock| lock.held)?;
-    let others: Vec<Lock> = locks.iter().filter(|lock| !waits(lock)).cloned().collect();
-    // What it has locked itself says which table it waits for.
-    let own_locks = locks.iter().filter(|lock| lock.thread == first.thread).cloned();
-    holder(&others.into_iter().chain(own_locks).collect::<Vec<_>>(), first, own)
-        .filter(|culprit| culprit.connection != first.thread)
-}
-
 /// The lock of an applying thread that waits for none of the other threads.
 fn oldest(locks: &[Lock]) -> Option<&Lock> {
     let applying = locks
@@ -186,30 +116,6 @@ fn oldest(locks: &[Lock]) -> Option<&Lock> {
 fn table<'a>(locks: &'a [Lock], of: &Lock) -> Option<&'a (String, String)> {
     let own = locks.iter().filter(|lock| lock.thread == of.thread);
     own.filter_map(Lock::users_table).next()
-}
-
-/// Who has locked the table of an applying thread for the longest time. One that has no lock yet needs a table that its statement names; without
-/// a text it may be any.
-fn holder(locks: &[Lock], waiter: &Lock, own: &str) -> Option<Culprit> {
-    let agent = format!("{own}@");
-    let table = table(locks, waiter);
-    let named = |(_, name): &(String, String)| waiter.statement.as_ref().is_none_or(|text| text.contains(name));
-    let others = locks
-        .iter()
-        .filter(|lock| !lock.applies && !lock.who.starts_with(&agent));
-    let others = others.filter(|lock| lock.thread != waiter.thread);
-    let there = others.filter(|lock| match table {
-        Some(_) => lock.users_table() == table,
-        None => lock.users_table().is_some_and(named),
-    });
-    let first = there.max_by_key(|lock| lock.held)?;
-    let (schema, name) = first.users_table()?;
-    Some(Culprit {
-        connection: first.thread,
-        who: first.who.clone(),
-        what: format!("has locked {schema}.{name}"),
-        held: first.held,
-    })
 }
 
 /// The oldest transaction of somebody else's that has a row which the applier waits for.
@@ -249,77 +155,14 @@ fn shown(statement: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn lock(thread: u64, held: u64, table: Option<(&str, &str)>, applies: bool, state: &str) -> Lock {
-        Lock {
-            thread,
-            held: Duration::from_secs(held),
-            table: table.map(|(schema, name)| (schema.to_owned(), name.to_owned())),
-            who: format!("user{thread}@host"),
-            applies,
-            state: state.to_owned(),
-            statement: None,
-        }
-    }
-
-    /// As a server showed them: an `ALTER TABLE` behind a reader, and later transactions behind the `ALTER TABLE`.
-    fn real() -> Vec<Lock> {
-        vec![
-            lock(24, 3, None, true, "Waiting for table metadata lock"),
-            lock(36, 4, Some(("app", "t")), false, ""),
-            lock(37, 9, Some(("app", "other")), false, ""),
-            lock(24, 3, Some(("app", "t")), true, "Waiting for table metadata lock"),
-            lock(
-                17,
-                8,
-                Some(("app", "u")),
-                true,
-                "Waiting for prior transaction to commit",
-            ),
-        ]
-    }
+    use crate::metadata_locks::tests::{applier, waits};
 
     #[test]
-    fn the_oldest_transaction_and_who_has_its_table_are_found() {
-        let locks = real();
-        let first = oldest(&locks).unwrap();
-        assert_eq!(first.thread, 24);
-        let found = holder(&locks, first, "quorate_agent").unwrap();
-        assert_eq!((found.connection, found.what.as_str()), (36, "has locked app.t"));
-        assert!(holder(&locks, first, "user36").is_none());
-    }
-
-    /// As a server showed them: writers behind an `ALTER TABLE` that waits for a transaction, and writers behind `LOCK TABLES`.
-    #[test]
-    fn who_keeps_clients_from_a_table_is_named() {
-        let waits = "Waiting for table metadata lock";
-        let mut writer = lock(52, 9, None, false, waits);
-        writer.statement = Some("insert into t values (1)".to_owned());
-        let altered = vec![
-            lock(50, 60, Some(("app", "t")), false, ""),
-            lock(51, 10, Some(("app", "t")), false, waits),
-            writer.clone(),
-        ];
-        let found = |locks: &[Lock], patience| blocks(locks, "quorate_agent", Duration::from_secs(patience));
-        assert_eq!(found(&altered, 5).unwrap().connection, 50);
-        assert_eq!(found(&altered, 11), None);
-        let locked = vec![lock(60, 12, Some(("app", "t")), false, ""), writer];
-        assert_eq!(found(&locked, 5).unwrap().connection, 60);
-    }
-
-    /// Behind `LOCK TABLES` it had none itself, and no reason was found.
-    #[test]
-    fn of_a_thread_without_any_lock_the_statement_tells_the_table() {
-        let mut waiter = lock(22, 10, None, true, "Waiting for table metadata lock");
-        waiter.statement = Some("insert into `app`.`t` values (9)".to_owned());
-        let locks = vec![
-            lock(31, 90, Some(("app", "other")), false, ""),
-            lock(32, 11, Some(("app", "t")), false, ""),
-            waiter,
-        ];
-        let first = oldest(&locks).unwrap();
-        assert_eq!(first.thread, 22);
-        assert_eq!(holder(&locks, first, "quorate_agent").unwrap().connection, 32);
+    fn the_oldest_transaction_is_one_that_waits_for_no_other() {
+        let mut later = applier(waits(17, 8, "SHARED_WRITE app.u", "insert into u values (1)"));
+        later.state = "Waiting for prior transaction to commit".to_owned();
+        let first = applier(waits(24, 3, "SHARED_UPGRADABLE app.t", "alter table t add x int"));
+        assert_eq!(oldest(&[later, first]).unwrap().thread, 24);
     }
 
     #[test]

@@ -40,6 +40,7 @@ mod layout;
 mod local;
 pub mod locks;
 pub mod memory_tables;
+pub mod metadata_locks;
 mod observe;
 mod own_tables;
 mod owner;

@@ -156,6 +156,53 @@ fn row_locks_on_the_replicas_are_named_and_do_not_keep_them_from_leading() {
     );
 }
 
+/// The oldest transaction on a table whose name was a part of the statement was named, and ended; the lock stayed.
+///
+/// Scenario: On both replicas somebody has locked a table, others have older transactions, and the primary's machine hangs.
+#[test]
+fn only_the_session_in_the_way_is_named_and_ended() {
+    let alone = prepared();
+    let lab = &alone.lab;
+    let info = lab.info().unwrap();
+    let old = alone.primary();
+    let mut admin = session(&info, &info.node(&old).unwrap().direct);
+    admin.run("CREATE TABLE locks.o (id INT PRIMARY KEY)").unwrap();
+    let before = lab.wait_healthy(RECOVERY).unwrap();
+    let ask = |node: &str, sql: &str| client(&info, node, sql).output().unwrap().stdout;
+    let sleeper = |seconds| format!("SELECT ID FROM information_schema.PROCESSLIST WHERE INFO = 'DO SLEEP({seconds})'");
+    let mut sessions = Vec::new();
+    for replica in &before.ack_set {
+        let made = |_: &ClusterStatus| !ask(replica, "SHOW TABLES FROM locks LIKE 'o'").is_empty();
+        lab.wait("the table", RECOVERY, made).unwrap();
+        for (seconds, first) in [
+            (600, "BEGIN; SELECT * FROM locks.o"),
+            (601, "BEGIN; SELECT * FROM locks.t"),
+            (602, "LOCK TABLES locks.t READ"),
+        ] {
+            sessions.push(Local::run(&info, replica, &format!("{first}; DO SLEEP({seconds})")));
+            let taken = |_: &ClusterStatus| !ask(replica, &sleeper(seconds)).is_empty();
+            lab.wait("the lock", RECOVERY, taken).unwrap();
+        }
+    }
+    admin.run("INSERT INTO locks.t VALUES (2)").unwrap();
+    for replica in &before.ack_set {
+        let id = String::from_utf8(ask(replica, &sleeper(602))).unwrap();
+        let named = format!("connection {} (", id.trim());
+        lab.must_say(&["doctor"], &named, RECOVERY).unwrap();
+    }
+    nemesis::freeze(lab, &old).unwrap();
+    let open = |status: &ClusterStatus| status.epoch > before.epoch && status.phase == "open";
+    let after = lab.wait("another primary", RECOVERY, open);
+    nemesis::thaw(lab, &old).unwrap();
+    let primary = after.unwrap().primary;
+    // A promotion ends every local session, but only there.
+    for replica in before.ack_set.iter().filter(|node| Some(*node) != primary.as_ref()) {
+        for seconds in [600, 601] {
+            assert!(!ask(replica, &sleeper(seconds)).is_empty(), "{seconds} on {replica}");
+        }
+    }
+}
+
 /// Both replicas have a session that keeps them from applying what comes `then`; the primary is lost, and one of them leads.
 fn leads_in_spite_of(statements: &str, then: impl Fn(&Alone)) {
     let alone = prepared();

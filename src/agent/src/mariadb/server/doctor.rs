@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_mariadb::Session;
-use quorate_mariadb::applier::blocker;
 use quorate_mariadb::doctor::{Connections, PREPARED, Role, examine, give_back, restore, settings};
 use quorate_mariadb::identity::Identity;
 use quorate_mariadb::locks::Culprit;
+use quorate_mariadb::metadata_locks::blocker;
 use quorate_model::{Finding, Severity};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};

@@ -1,0 +1,165 @@
+//! Who keeps a thread from a table. The server lists the metadata locks that were granted, but not the one that a thread waits for: that
+//! is concluded from what the thread has already, and from its statement.
+//!
+//! Whoever is named here may be ended for a failover, so only a lock counts whose mode conflicts. The modes are those seen on 10.11.
+
+use std::time::Duration;
+
+use mysql_async::Row;
+
+use crate::error::SqlError;
+use crate::locks::{Culprit, millis};
+use crate::session::{Session, cell};
+
+/// Every lock with the connection that has it, and what that does; and every thread that waits for its first one. Needs the plugin that
+/// [`crate::config`] loads.
+const LOCKS: &str = "SELECT p.ID, COALESCE(l.LOCK_TIME_MS, p.TIME_MS), l.TABLE_SCHEMA, l.TABLE_NAME, p.USER, p.HOST, p.COMMAND, p.STATE, p.INFO, \
+    l.LOCK_MODE FROM information_schema.PROCESSLIST p LEFT JOIN information_schema.METADATA_LOCK_INFO l ON l.THREAD_ID = p.ID \
+    WHERE l.THREAD_ID IS NOT NULL OR p.STATE LIKE 'Waiting for % lock' OR p.STATE LIKE 'Waiting until MASTER_DELAY%'";
+
+/// Modes that keep writers out: of `LOCK TABLES … READ`, `FLUSH TABLES … FOR EXPORT`, `LOCK TABLES … WRITE`, and DDL.
+const BAR_WRITERS: [&str; 4] = [
+    "MDL_SHARED_READ_ONLY",
+    "MDL_SHARED_NO_WRITE",
+    "MDL_SHARED_NO_READ_WRITE",
+    "MDL_EXCLUSIVE",
+];
+/// Modes of those who write, or are about to.
+const WRITE: [&str; 3] = ["MDL_SHARED_WRITE", "MDL_SHARED_NO_READ_WRITE", "MDL_EXCLUSIVE"];
+
+/// A row of [`LOCKS`].
+#[derive(Debug, Clone)]
+pub(crate) struct Lock {
+    pub(crate) thread: u64,
+    pub(crate) held: Duration,
+    pub(crate) applies: bool,
+    pub(crate) state: String,
+    pub(crate) statement: Option<String>,
+    /// Schema and name; none for locks of other things.
+    table: Option<(String, String)>,
+    /// Of a lock of a whole schema.
+    schema: Option<String>,
+    /// Empty for a thread that has no lock.
+    mode: String,
+    who: String,
+}
+
+impl Lock {
+    fn from(row: &Row) -> Option<Self> {
+        let text = |at| cell::<String>(row, at).filter(|text| !text.is_empty());
+        Some(Self {
+            thread: cell(row, 0)?,
+            held: millis(cell(row, 1)),
+            applies: text(6).is_some_and(|command| command.starts_with("Slave_")),
+            state: text(7).unwrap_or_default(),
+            statement: text(8),
+            table: text(2).zip(text(3)),
+            schema: text(2).filter(|_| text(3).is_none()),
+            mode: text(9).unwrap_or_default(),
+            who: format!("{}@{}", text(4).unwrap_or_default(), text(5).unwrap_or_default()),
+        })
+    }
+
+    /// Its table, unless it is one of the server's own.
+    pub(crate) fn users_table(&self) -> Option<&(String, String)> {
+        self.table.as_ref().filter(|(schema, _)| schema != "mysql")
+    }
+
+    fn waits_for_table(&self) -> bool {
+        self.state.starts_with("Waiting for table")
+    }
+
+    /// Whether its statement has the name of that lock's table as a word of its own.
+    fn names(&self, other: &Self) -> bool {
+        let (Some(text), Some((_, name))) = (&self.statement, other.users_table()) else {
+            return false;
+        };
+        let is_word = |c: char| c.is_alphanumeric() || c == '_' || c == '$';
+        let starts = text.match_indices(name.as_str()).map(|(at, _)| at);
+        let mut around = starts.filter_map(|at| text.get(..at).zip(text.get(at + name.len()..)));
+        around.any(|(before, after)| !before.ends_with(is_word) && !after.starts_with(is_word))
+    }
+}
+
+/// Every lock, and every thread that waits for its first.
+pub(crate) async fn list(session: &mut Session, limit: Duration) -> Result<Vec<Lock>, SqlError> {
+    let rows = session.rows("list the metadata locks", LOCKS, limit).await?;
+    Ok(rows.iter().filter_map(Lock::from).collect())
+}
+
+/// Who has locked a table that clients have waited for at least as long as `patience`, if that can be told. `own` is the agent's user.
+///
+/// # Errors
+/// No answer within the limit, or the server has no list of locks.
+pub async fn blocker(
+    session: &mut Session,
+    own: &str,
+    patience: Duration,
+    limit: Duration,
+) -> Result<Option<Culprit>, SqlError> {
+    Ok(blocks(&list(session, limit).await?, own, patience))
+}
+
+fn blocks(locks: &[Lock], own: &str, patience: Duration) -> Option<Culprit> {
+    let waiters = locks
+        .iter()
+        .filter(|lock| !lock.applies && lock.held >= patience && lock.waits_for_table());
+    holder(locks, waiters.max_by_key(|lock| lock.held)?, own)
+}
+
+/// Who keeps that thread from a table; none if it waits for something else. `own` is the agent's user.
+pub(crate) fn holder(locks: &[Lock], waiter: &Lock, own: &str) -> Option<Culprit> {
+    if !waiter.waits_for_table() {
+        return None;
+    }
+    let agent = format!("{own}@");
+    let is_somebodys = |lock: &&Lock| !lock.applies && !lock.who.starts_with(&agent) && lock.thread != waiter.thread;
+    // Whoever waits to have a table alone keeps out all who come later, for as long as he is kept out himself.
+    let queued: Vec<&Lock> = locks
+        .iter()
+        .filter(|lock| lock.thread != waiter.thread && lock.waits_for_table() && lock.schema.is_some())
+        .collect();
+    let in_the_way =
+        |lock: &&Lock| conflicts(locks, waiter, lock) || queued.iter().any(|ahead| conflicts(locks, ahead, lock));
+    let others = locks.iter().filter(is_somebodys).filter(in_the_way);
+    // A table that the statement does not name may be a trigger's, or a view's.
+    let first = others.max_by_key(|lock| (waiter.names(lock), !lock.waits_for_table(), lock.held))?;
+    let (schema, name) = first.users_table()?;
+    Some(Culprit {
+        connection: first.thread,
+        who: first.who.clone(),
+        what: format!("has locked {schema}.{name}"),
+        held: first.held,
+    })
+}
+
+/// Whether that lock can be the one that the thread waits for.
+fn conflicts(locks: &[Lock], waiter: &Lock, lock: &Lock) -> bool {
+    let Some((schema, _)) = lock.users_table().filter(|_| lock.thread != waiter.thread) else {
+        return false;
+    };
+    let has = || locks.iter().filter(|own| own.thread == waiter.thread);
+    let has_table = has().any(|own| own.table == lock.table);
+    let is_meant = waiter.statement.is_none() || waiter.names(lock);
+    // MyISAM and Aria lock tables themselves, after the metadata lock was granted.
+    if waiter.state != "Waiting for table metadata lock" {
+        return has_table && is_meant;
+    }
+    // DDL and `LOCK TABLES … WRITE` lock the schema first, and then want their tables alone; `DROP DATABASE` wants all of them.
+    if has().any(|own| own.schema.is_some()) {
+        let mut there = has().filter(|own| own.schema.as_ref() == Some(schema));
+        return there.any(|own| is_meant || has_table || own.mode == "MDL_EXCLUSIVE");
+    }
+    let mode = lock.mode.as_str();
+    let first_word = waiter
+        .statement
+        .as_ref()
+        .and_then(|text| text.split_whitespace().next());
+    if first_word.is_some_and(|word| ["lock", "flush"].contains(&word.to_ascii_lowercase().as_str())) {
+        return is_meant && WRITE.contains(&mode);
+    }
+    BAR_WRITERS.contains(&mode)
+}
+
+#[cfg(test)]
+pub(crate) mod tests;
