@@ -7,7 +7,7 @@ use quorate_model::{Blocked, NodeId, Phase, Progress};
 use super::forecast::last_one;
 use super::reach::{cut, is_beyond_all_routers, unreached_since};
 use super::stream::{cannot_attach, receives, streams};
-use super::verdict::{stopped, verdict};
+use super::verdict::{asleep, stopped, verdict};
 use super::view::{View, facts, ms};
 use super::way_out::{companion, keeps_its_directory, make_room, pass_over, way_out};
 
@@ -219,6 +219,12 @@ fn open(view: &View<'_>) -> Option<Blocked> {
         return Some(Blocked {
             remedy: Some(unstick(view, primary, stuck)),
             ..passing(&format!("the primary {primary} is stuck ({why})"))
+        });
+    }
+    if let Some(finding) = asleep(report) {
+        return Some(Blocked {
+            remedy: Some(finding.remedy.clone()),
+            ..passing(&format!("the primary {primary} is stuck ({})", finding.problem))
         });
     }
     let sound = view.state.ack_set.keys().filter(|node| streams(view, node));

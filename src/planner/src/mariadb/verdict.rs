@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_model::{
-    AgentReport, Ailing, Bytes, GtidSet, IoThread, NodeId, NodeRole, NodeState, NodeVerdict, Phase, Progress,
+    AgentReport, Ailing, Bytes, Finding, GtidSet, IoThread, NodeId, NodeRole, NodeState, NodeVerdict, Phase, Progress,
     RebuildProgress, RebuildStep, ServerFacts, ServerState,
 };
 
@@ -146,7 +146,7 @@ fn replicating(view: &View<'_>, node: &NodeId, report: &AgentReport, facts: &Ser
             let since = ms(Duration::from_millis(lag));
             (
                 NodeState::Healthy,
-                format!("has everything; the primary has written nothing for {since}"),
+                format!("has applied all that was sent; the primary has committed nothing for {since}"),
             )
         }
         _ => (NodeState::Healthy, "replicating".to_owned()),
@@ -218,9 +218,17 @@ fn rebuilding(view: &View<'_>, progress: &RebuildProgress) -> String {
     note
 }
 
+/// What the agent says of a primary that was left to wake up by itself after a full disk.
+pub(crate) fn asleep(report: &AgentReport) -> Option<&Finding> {
+    report.findings.iter().find(|finding| finding.code == "commits.asleep")
+}
+
 fn leading(view: &View<'_>, report: &AgentReport) -> (NodeState, String) {
     match &report.progress {
         Progress::Serving { epoch } if *epoch == view.epoch() => {
+            if let Some(finding) = asleep(report) {
+                return (NodeState::Stuck, finding.problem.clone());
+            }
             let is_lock = |code: &str| ["commits.locked", "statements.locked"].contains(&code);
             let locked = report.findings.iter().find(|finding| is_lock(&finding.code));
             let serving = || format!("serving under epoch {epoch}");

@@ -626,3 +626,22 @@ fn a_candidate_that_its_replica_cannot_reach_asks_for_a_person() {
         "{remedy}"
     );
 }
+
+/// It was shown as healthy, and the advice was to look for a lock.
+#[test]
+fn a_primary_that_sleeps_after_a_full_disk_is_stuck() {
+    let mut scene = Scene::open();
+    scene.again("m1", |report| {
+        report.probes.commit_stuck = Duration::from_secs(12);
+        report.findings.push(quorate_model::Finding {
+            code: "commits.asleep".to_owned(),
+            severity: quorate_model::Severity::Warning,
+            problem: "its disk was full".to_owned(),
+            lost_guarantee: String::new(),
+            remedy: "wait".to_owned(),
+        });
+    });
+    let blocked = scene.plan().blocked.unwrap();
+    assert!(blocked.why.contains("m1 is stuck (its disk was full)"), "{blocked:?}");
+    assert_eq!(blocked.remedy.as_deref(), Some("wait"));
+}

@@ -55,6 +55,7 @@ impl Machine {
             self.strangers
                 .finding(self.now)
                 .filter(|_| !deposed && matches!(self.role(), Some(Role::Primary(_)))),
+            self.probes.is_asleep(self.now).then(asleep),
             self.held_up.clone(),
             self.behind.clone(),
             self.lacks_rows.clone(),
@@ -99,5 +100,15 @@ impl Machine {
                      (`server.sizes.binlog_days`)"
                 .to_owned(),
         })
+    }
+}
+
+fn asleep() -> Finding {
+    Finding {
+        code: "commits.asleep".to_owned(),
+        severity: Severity::Warning,
+        problem: "its disk was full, and the server looks for room again only once a minute".to_owned(),
+        lost_guarantee: "no write is confirmed until then; nothing is lost".to_owned(),
+        remedy: "wait for up to a minute; with a majority of the supervisors it is started again at once".to_owned(),
     }
 }

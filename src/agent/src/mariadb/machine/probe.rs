@@ -15,6 +15,8 @@ const HANGING_AFTER: Duration = Duration::from_millis(300);
 const GETS_UP_WITHIN: Duration = Duration::from_millis(500);
 /// For how long the server sleeps before it looks for room again, and a little more.
 const SLEEPS_MAX: Duration = Duration::from_secs(70);
+/// A server that sleeps is seen to several times within this.
+const ASLEEP_FRESH: Duration = Duration::from_secs(2);
 
 /// Nudges that may hang at once, so that an outage of all replicas does not eat up the server's sessions.
 const NUDGES_MAX: u8 = 16;
@@ -71,6 +73,8 @@ pub(super) struct Probes {
     trouble: Option<Disk>,
     /// When there was room again after the disk was full.
     room_again: Option<Moment>,
+    /// When the server was last seen to sleep, and was left to.
+    asleep: Option<Moment>,
     commit: Track,
     nudges: Nudges,
 }
@@ -110,6 +114,13 @@ impl Probes {
         self.commit = Track::default();
         self.nudges = Nudges::default();
         self.room_again = None;
+        self.asleep = None;
+    }
+
+    /// Whether commits hang because the server has not yet noticed that there is room.
+    pub(super) fn is_asleep(&self, now: Moment) -> bool {
+        let is_fresh = self.asleep.is_some_and(|seen| now.since(seen) < ASLEEP_FRESH);
+        is_fresh && !self.commit.stuck(now).is_zero()
     }
 
     pub(super) fn due(&self, settings: &Settings) -> Option<Moment> {
@@ -168,6 +179,8 @@ impl Machine {
         let sleeps = self.up().is_some_and(|up| up.boot == boot) && self.has_room_again();
         if sleeps && !stays {
             self.kill("it slept on after its full disk had room again");
+        } else if sleeps {
+            self.probes.asleep = Some(self.now);
         }
     }
 

@@ -87,6 +87,12 @@ fn without_supervisors_a_primary_that_sleeps_is_left_to_wake_up() {
     rig.tick(600);
     sleeps_on(&mut rig);
     assert!(!rig.steps().contains(&"KILL".to_owned()), "{:?}", rig.steps());
+    rig.tick(600);
+    let findings = &rig.report.findings;
+    assert!(
+        findings.iter().any(|found| found.code == "commits.asleep"),
+        "{findings:?}"
+    );
 }
 
 #[test]
