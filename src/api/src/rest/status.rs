@@ -242,8 +242,16 @@ pub struct ForecastView {
     pub applying_ms: u64,
     /// Why so, or why nobody could.
     pub note: String,
-    /// How long a silence would be taken for a death, in milliseconds.
+    /// How long a silence would be taken for a death, in milliseconds; none while there is no primary.
     pub silence_threshold_ms: Option<u64>,
+}
+
+impl ForecastView {
+    /// Whether there is a primary that could be lost.
+    #[must_use]
+    pub const fn has_primary(&self) -> bool {
+        self.silence_threshold_ms.is_some()
+    }
 }
 
 /// Automatic action is paused.

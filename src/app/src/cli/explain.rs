@@ -107,6 +107,10 @@ fn print_redis(console: Console, cluster: &RedisStatus) {
 
 /// A server that merely crashes may come back before anybody takes over, and go on.
 pub(super) fn print_forecast(console: Console, forecast: &ForecastView) {
+    // Amid a failover "nobody takes over" would be read as its outcome.
+    if !forecast.has_primary() {
+        return;
+    }
     let nobody = if forecast.uncertain { "perhaps nobody" } else { "nobody" };
     let next = forecast.successor.as_deref().unwrap_or(nobody);
     console.line(format_args!(

@@ -68,11 +68,12 @@ export function headline(cluster) {
     open: primary?.state === "healthy" ? ["Open for writes", "good"] : ["The primary is " + (primary?.state || "unknown"), "bad"],
   }[cluster.phase];
   const next = cluster.forecast, backlog = next.backlog ? `, after ${next.backlog} transactions (${span(next.applying_ms)})` : "";
+  const outcome = next.successor ? [el("b", {}, next.successor), " would take over" + backlog + "."]
+    : [el("b", { class: "bad" }, (next.uncertain ? "perhaps " : "") + "nobody would take over"), ": " + next.note + "."];
   return el("div", { id: "headline" }, el("p", { class: "headline " + mood }, text),
     el("p", {}, cluster.phase === "open" ? [el("b", {}, cluster.primary), " has been primary for " + span(cluster.phase_ms) + ", epoch " + cluster.epoch + ". "]
       : "Epoch " + cluster.epoch + ", for " + span(cluster.phase_ms) + ". ",
-    "If the primary's machine were lost now, ", next.successor ? [el("b", {}, next.successor), " would take over" + backlog + "."]
-      : [el("b", { class: "bad" }, (next.uncertain ? "perhaps " : "") + "nobody would take over"), ": " + next.note + "."]));
+    !cluster.primary ? [] : ["If the primary's machine were lost now, ", ...outcome]));
 }
 
 function node(cluster, it) {

@@ -19,7 +19,7 @@ pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
         epoch,
         phase,
         phase_ms,
-        primary: _,
+        primary,
         // `of_node` and `untold`.
         nodes: _,
         ack_set: _,
@@ -44,7 +44,7 @@ pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
             "wait a moment; if it lasts, `quorate explain` says what it waits for",
         ));
     }
-    if *quorum && forecast.successor.is_none() && paused.is_none() {
+    if *quorum && primary.is_some() && forecast.successor.is_none() && paused.is_none() {
         findings.push(found(
             "no_successor",
             SeverityView::Warning,
