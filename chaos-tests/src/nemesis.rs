@@ -76,6 +76,14 @@ pub fn thaw(lab: &Lab, node: &str) -> Result<()> {
     signal(node.agent_pid, Signal::CONT, &node.id)
 }
 
+/// Lets a frozen node's agent go on, and not its server.
+///
+/// # Errors
+/// If the agent is not there.
+pub fn thaw_agent(lab: &Lab, node: &str) -> Result<()> {
+    signal(lab.info()?.node(node)?.agent_pid, Signal::CONT, node)
+}
+
 /// SIGKILLs a supervisor.
 ///
 /// # Errors

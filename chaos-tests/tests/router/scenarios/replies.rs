@@ -29,6 +29,20 @@ fn is_at_rest(pid: Option<i32>) -> Result<bool> {
     Ok(states.all(|status| status.contains("State:\tS")))
 }
 
+/// Agents first. A server that was frozen for longer than `slave_net_timeout` drops its stream unless there is something to read when it wakes.
+fn thaw_with_stream(world: &World, replicas: &[String]) -> Result<()> {
+    let info = world.info()?;
+    for replica in replicas {
+        nemesis::thaw_agent(&world.lab, replica)?;
+        let agent = info.node(replica)?.agent_pid;
+        until("the agent has passed the stream on", || {
+            Ok(is_at_rest(agent)? && is_at_rest(agent)?)
+        })?;
+        nemesis::thaw(&world.lab, replica)?;
+    }
+    Ok(())
+}
+
 /// Sends each statement so that it is committed and the primary dies before anybody is told.
 fn without_replies(world: &World, statements: Vec<(Session, &'static str)>) -> Result<Vec<(Session, Reply)>> {
     world.lab.wait_healthy(RECOVERY)?;
@@ -61,7 +75,7 @@ fn without_replies(world: &World, statements: Vec<(Session, &'static str)>) -> R
     })?;
     // The replicas receive it, and nobody hears them say so.
     nemesis::freeze(&world.lab, primary)?;
-    replicas.iter().try_for_each(|node| nemesis::thaw(&world.lab, node))?;
+    thaw_with_stream(world, &replicas)?;
     // Asked again and again: on a slow machine the failover begins meanwhile, and ends sessions.
     let applied = format!("SELECT MASTER_GTID_WAIT('{}', 0.1)", position.trim());
     until("a replica has them", || {
