@@ -41,16 +41,16 @@ fn aborted(world: &World) -> Result<()> {
 
 /// Scenario: In a bucket with versions a gateway has made a version of its parts, and the request is repeated: the version stays whole.
 fn versioned(world: &World) -> Result<()> {
-    let (client, dir) = (world.through_router("versioned")?, tempfile::tempdir()?);
+    let (client, dir) = (world.through_router("completed")?, tempfile::tempdir()?);
     world.run(async {
         until("a bucket", async || Ok(client.create_bucket().await?.is_success())).await?;
         client.keep_versions().await?;
         client.put("object", vec![1; 10_000]).await
     })?;
-    let upload = Unfinished::make(world, "versioned", "object")?;
+    let upload = Unfinished::make(world, "completed", "object")?;
     world.run(client.end_parts(upload.key, &upload.id, &upload.tags))?;
     let shell = |command: &str| shell(&world.masters()?, dir.path(), command);
-    let folder = "/buckets/versioned/object.versions";
+    let folder = "/buckets/completed/object.versions";
     let listed = shell(&format!("fs.ls {folder}"))?;
     let versions: Vec<&str> = listed
         .split_whitespace()
@@ -59,7 +59,7 @@ fn versioned(world: &World) -> Result<()> {
     ensure!(versions.len() == 2, "not two versions: {listed}");
     // Their names count down.
     upload.stays_whole(world, &format!("{folder}/{}", versions[0]))?;
-    shell("s3.bucket.delete -name versioned")?;
+    shell("s3.bucket.delete -name completed")?;
     whole(world)
 }
 
