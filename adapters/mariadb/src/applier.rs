@@ -5,25 +5,13 @@
 use std::time::Duration;
 
 use crate::error::SqlError;
-use crate::locks::{Culprit, culprit, millis};
+use crate::locks::{Culprit, culprit};
 use crate::metadata_locks::{self, Lock, holder};
+use crate::row_locks;
 use crate::session::{Session, cell};
 use crate::sql::{literal, masked};
 
 const OPERATION: &str = "look what the applier is busy with";
-
-/// Who has locked a row that an applying thread waits for. The list of connections does not show such a wait. Transactions that have written
-/// nothing all have the number 0: of these only those count that have locked rows, and have that table open.
-const ROW_LOCKS: &str = "SELECT h.ID, h.USER, h.HOST, CONCAT(m.TABLE_SCHEMA, '.', m.TABLE_NAME), m.LOCK_TIME_MS \
-    FROM information_schema.INNODB_LOCK_WAITS w \
-    JOIN information_schema.INNODB_LOCKS l ON l.lock_id = w.requested_lock_id \
-    JOIN information_schema.INNODB_TRX r ON r.trx_id = w.requesting_trx_id \
-    JOIN information_schema.INNODB_TRX b ON b.trx_id = w.blocking_trx_id AND b.trx_rows_locked > 0 \
-    JOIN information_schema.METADATA_LOCK_INFO m ON m.THREAD_ID = b.trx_mysql_thread_id \
-    AND LOCATE(CONCAT('`', m.TABLE_SCHEMA, '`.`', m.TABLE_NAME, '`'), l.lock_table) = 1 \
-    JOIN information_schema.PROCESSLIST a ON a.ID = r.trx_mysql_thread_id AND a.COMMAND LIKE 'Slave%' \
-    JOIN information_schema.PROCESSLIST h ON h.ID = b.trx_mysql_thread_id AND h.COMMAND NOT LIKE 'Slave%' \
-    ORDER BY m.LOCK_TIME_MS DESC";
 
 /// Of a statement's text.
 const STATEMENT_MAX: usize = 120;
@@ -46,6 +34,8 @@ pub struct Work {
 pub enum Obstacle {
     /// Somebody's lock.
     Lock(Culprit),
+    /// A row lock of at least one of these sessions, oldest first. The server does not tell which.
+    Suspects(Vec<Culprit>),
     /// Each changed row is looked for among many of this table, `schema.table`: no key tells it from others.
     NoKey(String),
     /// Somebody told it to wait with everything (`MASTER_DELAY`).
@@ -86,8 +76,8 @@ pub async fn work(session: &mut Session, own: &str, limit: Duration) -> Result<O
             None => culprit(session, own, limit).await?,
         }
         .map(Obstacle::Lock)
-    } else if let Some(found) = row_holder(session, own, limit).await? {
-        Some(Obstacle::Lock(found))
+    } else if let Some(found) = row_lock(session, own, limit).await? {
+        Some(found)
     } else if first.state.contains("find_row")
         && let Some((schema, name)) = table
         && !has_unique_key(session, schema, name, limit).await?
@@ -118,18 +108,14 @@ fn table<'a>(locks: &'a [Lock], of: &Lock) -> Option<&'a (String, String)> {
     own.filter_map(Lock::users_table).next()
 }
 
-/// The oldest transaction of somebody else's that has a row which the applier waits for.
-async fn row_holder(session: &mut Session, own: &str, limit: Duration) -> Result<Option<Culprit>, SqlError> {
-    let rows = session.rows(OPERATION, ROW_LOCKS, limit).await?;
-    Ok(rows.iter().find_map(|row| {
-        let text = |at| cell::<String>(row, at).unwrap_or_default();
-        (text(1) != own).then_some(Culprit {
-            connection: cell(row, 0)?,
-            who: format!("{}@{}", text(1), text(2)),
-            what: format!("has locked rows of {}", text(3)),
-            held: millis(cell(row, 4)),
-        })
-    }))
+/// The row lock that the applier waits for, if it does.
+async fn row_lock(session: &mut Session, own: &str, limit: Duration) -> Result<Option<Obstacle>, SqlError> {
+    let mut holders = row_locks::holders(session, own, limit).await?;
+    Ok(if holders.len() > 1 {
+        Some(Obstacle::Suspects(holders))
+    } else {
+        holders.pop().map(Obstacle::Lock)
+    })
 }
 
 async fn has_unique_key(session: &mut Session, schema: &str, table: &str, limit: Duration) -> Result<bool, SqlError> {

@@ -49,6 +49,7 @@ pub mod probe;
 pub mod process;
 pub mod raw;
 mod relay_logs;
+mod row_locks;
 pub mod schedule;
 pub mod secrets;
 mod session;

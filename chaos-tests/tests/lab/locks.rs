@@ -142,7 +142,7 @@ fn row_locks_on_the_replicas_are_named_and_do_not_keep_them_from_leading() {
         let info = alone.lab.info().unwrap();
         let sleeps = "SELECT 1 FROM information_schema.PROCESSLIST WHERE STATE = 'User sleep'";
         for replica in alone.lab.status().unwrap().ack_set {
-            let taken = |_: &ClusterStatus| !client(&info, &replica, sleeps).output().unwrap().stdout.is_empty();
+            let taken = |_: &ClusterStatus| !ask(&info, &replica, sleeps).is_empty();
             alone.lab.wait("the lock", RECOVERY, taken).unwrap();
         }
         let mut admin = session(&info, &info.node(&alone.primary()).unwrap().direct);
@@ -154,6 +154,54 @@ fn row_locks_on_the_replicas_are_named_and_do_not_keep_them_from_leading() {
         "BEGIN; SELECT * FROM locks.t LOCK IN SHARE MODE; SELECT SLEEP(600)",
         change,
     );
+}
+
+/// Neither transaction has an id. The older one was named, and ended in the failover; the holder lived on.
+///
+/// Scenario: On both replicas two open transactions have locked rows of a table, one of them in the applier's way; then the primary's machine hangs.
+#[test]
+fn a_bystander_with_row_locks_is_not_blamed_and_is_spared_where_another_can_lead() {
+    let alone = prepared();
+    let (lab, old) = (&alone.lab, alone.primary());
+    let info = lab.info().unwrap();
+    let mut admin = session(&info, &info.node(&old).unwrap().direct);
+    admin.run("INSERT INTO locks.t VALUES (2)").unwrap();
+    let before = lab.wait_healthy(RECOVERY).unwrap();
+    let [unsure, sure] = before.ack_set.as_slice() else {
+        panic!("{:?}", before.ack_set);
+    };
+    let lock = |replica: &str, id: u32| {
+        let has_row = |_: &ClusterStatus| !ask(&info, replica, "SELECT 1 FROM locks.t WHERE id = 2").is_empty();
+        lab.wait("the row", RECOVERY, has_row).unwrap();
+        let first = format!("BEGIN; SELECT * FROM locks.t WHERE id = {id} LOCK IN SHARE MODE");
+        Sleeper::after(&alone, replica, &first, 600 + id)
+    };
+    let (bystander, holder, known) = (lock(unsure, 1), lock(unsure, 2), lock(sure, 2));
+    admin.run("DELETE FROM locks.t WHERE id = 2").unwrap();
+    let said = lab.must_say(&["doctor"], "one of the connections", RECOVERY).unwrap();
+    for suspect in [&bystander, &holder] {
+        assert!(said.contains(&format!(" {} (", suspect.id)), "{said}");
+    }
+    let named = format!("connection {} (", known.id);
+    lab.must_say(&["doctor"], &named, RECOVERY).unwrap();
+    assert_eq!(&fail_over(&alone, &before), sure);
+    assert!(bystander.lives(&info) && holder.lives(&info));
+}
+
+/// Scenario: On both replicas several open transactions have locked rows that are changed then, and the primary's machine hangs.
+#[test]
+fn row_locks_of_several_sessions_on_each_replica_do_not_keep_them_from_leading() {
+    let alone = prepared();
+    let before = alone.lab.wait_healthy(RECOVERY).unwrap();
+    let info = alone.lab.info().unwrap();
+    let first = "BEGIN; SELECT * FROM locks.t LOCK IN SHARE MODE";
+    let both = |replica: &String| [600, 601].map(|seconds| Sleeper::after(&alone, replica, first, seconds));
+    let _holders: Vec<_> = before.ack_set.iter().map(both).collect();
+    let mut admin = session(&info, &info.node(&alone.primary()).unwrap().direct);
+    admin.run("INSERT INTO locks.t VALUES (2)").unwrap();
+    let named = alone.lab.must_say(&["doctor"], "one of the connections", RECOVERY);
+    named.unwrap();
+    assert!(before.ack_set.contains(&fail_over(&alone, &before)));
 }
 
 /// The oldest transaction on a table whose name was a part of the statement was named, and ended; the lock stayed.
@@ -168,39 +216,37 @@ fn only_the_session_in_the_way_is_named_and_ended() {
     let mut admin = session(&info, &info.node(&old).unwrap().direct);
     admin.run("CREATE TABLE locks.o (id INT PRIMARY KEY)").unwrap();
     let before = lab.wait_healthy(RECOVERY).unwrap();
-    let ask = |node: &str, sql: &str| client(&info, node, sql).output().unwrap().stdout;
-    let sleeper = |seconds| format!("SELECT ID FROM information_schema.PROCESSLIST WHERE INFO = 'DO SLEEP({seconds})'");
     let mut sessions = Vec::new();
     for replica in &before.ack_set {
-        let made = |_: &ClusterStatus| !ask(replica, "SHOW TABLES FROM locks LIKE 'o'").is_empty();
+        let made = |_: &ClusterStatus| !ask(&info, replica, "SHOW TABLES FROM locks LIKE 'o'").is_empty();
         lab.wait("the table", RECOVERY, made).unwrap();
-        for (seconds, first) in [
+        let statements = [
             (600, "BEGIN; SELECT * FROM locks.o"),
             (601, "BEGIN; SELECT * FROM locks.t"),
             (602, "LOCK TABLES locks.t READ"),
-        ] {
-            sessions.push(Local::run(&info, replica, &format!("{first}; DO SLEEP({seconds})")));
-            let taken = |_: &ClusterStatus| !ask(replica, &sleeper(seconds)).is_empty();
-            lab.wait("the lock", RECOVERY, taken).unwrap();
-        }
+        ];
+        sessions.push(statements.map(|(seconds, first)| Sleeper::after(&alone, replica, first, seconds)));
     }
     admin.run("INSERT INTO locks.t VALUES (2)").unwrap();
-    for replica in &before.ack_set {
-        let id = String::from_utf8(ask(replica, &sleeper(602))).unwrap();
-        let named = format!("connection {} (", id.trim());
+    for [_, _, holder] in &sessions {
+        let named = format!("connection {} (", holder.id);
         lab.must_say(&["doctor"], &named, RECOVERY).unwrap();
     }
-    nemesis::freeze(lab, &old).unwrap();
-    let open = |status: &ClusterStatus| status.epoch > before.epoch && status.phase == "open";
-    let after = lab.wait("another primary", RECOVERY, open);
-    nemesis::thaw(lab, &old).unwrap();
-    let primary = after.unwrap().primary;
+    let primary = fail_over(&alone, &before);
     // A promotion ends every local session, but only there.
-    for replica in before.ack_set.iter().filter(|node| Some(*node) != primary.as_ref()) {
-        for seconds in [600, 601] {
-            assert!(!ask(replica, &sleeper(seconds)).is_empty(), "{seconds} on {replica}");
-        }
+    for [first, second, _] in sessions.iter().filter(|it| it[0].node != primary) {
+        assert!(first.lives(&info) && second.lives(&info), "on {}", first.node);
     }
+}
+
+/// The primary's machine hangs until another node leads; that node.
+fn fail_over(alone: &Alone, before: &ClusterStatus) -> String {
+    let old = before.primary.as_ref().unwrap();
+    nemesis::freeze(&alone.lab, old).unwrap();
+    let open = |status: &ClusterStatus| status.epoch > before.epoch && status.phase == "open";
+    let after = alone.lab.wait("another primary", RECOVERY, open);
+    nemesis::thaw(&alone.lab, old).unwrap();
+    after.unwrap().primary.unwrap()
 }
 
 /// Both replicas have a session that keeps them from applying what comes `then`; the primary is lost, and one of them leads.
@@ -214,13 +260,8 @@ fn leads_in_spite_of(statements: &str, then: impl Fn(&Alone)) {
         .map(|replica| Local::run(&info, replica, statements))
         .collect();
     then(&alone);
-    let old = before.primary.unwrap();
-    nemesis::freeze(&alone.lab, &old).unwrap();
-    let open = |status: &ClusterStatus| status.epoch > before.epoch && status.phase == "open";
-    let after = alone.lab.wait("another primary", RECOVERY, open);
-    nemesis::thaw(&alone.lab, &old).unwrap();
+    assert_ne!(Some(fail_over(&alone, &before)), before.primary);
     drop(holders);
-    assert_ne!(after.unwrap().primary, Some(old));
 }
 
 /// No write to that table got through, and nobody said why.
@@ -255,11 +296,44 @@ fn client(info: &Info, node: &str, statements: &str) -> std::process::Command {
     client
 }
 
+/// The rows of a query on a server's own socket.
+fn ask(info: &Info, node: &str, query: &str) -> String {
+    String::from_utf8(client(info, node, query).output().unwrap().stdout).unwrap()
+}
+
+/// A local session that has run some statements and sleeps.
+struct Sleeper {
+    node: String,
+    /// Of its connection.
+    id: String,
+    _client: Local,
+}
+
+impl Sleeper {
+    /// The seconds tell it from the others on that node.
+    fn after(alone: &Alone, node: &str, statements: &str, seconds: u32) -> Self {
+        let info = alone.lab.info().unwrap();
+        let client = Local::run(&info, node, &format!("{statements}; DO SLEEP({seconds})"));
+        let query = format!("SELECT ID FROM information_schema.PROCESSLIST WHERE INFO = 'DO SLEEP({seconds})'");
+        let sleeps = |_: &ClusterStatus| !ask(&info, node, &query).is_empty();
+        alone.lab.wait("the lock", RECOVERY, sleeps).unwrap();
+        Self {
+            node: node.to_owned(),
+            id: ask(&info, node, &query).trim().to_owned(),
+            _client: client,
+        }
+    }
+
+    fn lives(&self, info: &Info) -> bool {
+        let query = format!("SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = {}", self.id);
+        !ask(info, &self.node, &query).is_empty()
+    }
+}
+
 /// Whether somebody holds a lock on a table of this schema.
 fn is_locked(info: &Info, node: &str, schema: &str) -> bool {
     let query = format!("SELECT 1 FROM information_schema.METADATA_LOCK_INFO WHERE TABLE_SCHEMA = '{schema}'");
-    let answer = client(info, node, &query).output().unwrap();
-    !answer.stdout.is_empty()
+    !ask(info, node, &query).is_empty()
 }
 
 /// A client on a server's own socket, past the door, until it is ended.

@@ -87,6 +87,12 @@ impl AgentReport {
     pub fn is_stuck(&self) -> bool {
         matches!(self.server, ServerState::Running { age, .. } if self.probes.disk_stalled.max(age) > Self::STUCK_AFTER)
     }
+
+    /// Its finding with that code.
+    #[must_use]
+    pub fn finding(&self, code: &str) -> Option<&Finding> {
+        self.findings.iter().find(|finding| finding.code == code)
+    }
 }
 
 /// What the door admits.

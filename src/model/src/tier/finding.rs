@@ -28,3 +28,15 @@ pub struct Finding {
     /// What to do.
     pub remedy: String,
 }
+
+/// The codes by which the planner knows an agent's findings.
+impl Finding {
+    /// A replica's applier waits for a lock of a local session.
+    pub const APPLIER_LOCKED: &str = "applier.locked";
+    /// A primary was left to wake up by itself after a full disk.
+    pub const COMMITS_ASLEEP: &str = "commits.asleep";
+    /// A lock holds up every commit of a primary.
+    pub const COMMITS_LOCKED: &str = "commits.locked";
+    /// Clients of a primary wait for a locked table.
+    pub const STATEMENTS_LOCKED: &str = "statements.locked";
+}

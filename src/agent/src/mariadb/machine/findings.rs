@@ -105,7 +105,7 @@ impl Machine {
 
 fn asleep() -> Finding {
     Finding {
-        code: "commits.asleep".to_owned(),
+        code: Finding::COMMITS_ASLEEP.to_owned(),
         severity: Severity::Warning,
         problem: "its disk was full, and the server looks for room again only once a minute".to_owned(),
         lost_guarantee: "no write is confirmed until then; nothing is lost".to_owned(),

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quorate_mariadb::Session;
 use quorate_mariadb::applier::{Obstacle, Work, work as applier_work};
+use quorate_mariadb::locks::Culprit;
 use quorate_model::{Finding, Severity};
 use tokio::time::sleep;
 
@@ -18,6 +19,8 @@ const EVERY: Duration = Duration::from_secs(2);
 const BEHIND: Duration = Duration::from_secs(5);
 /// A transaction that takes no longer is not the reason: there are too many of them.
 const LONG: Duration = Duration::from_secs(2);
+/// Sessions that a finding names.
+const NAMED_MAX: usize = 8;
 /// For one look; the lists are in memory.
 const LIMIT: Duration = Duration::from_secs(5);
 
@@ -52,7 +55,7 @@ pub(super) async fn work(site: Arc<Site>) {
 struct Reason {
     thread: u64,
     statement: Option<String>,
-    locked_by: Option<u64>,
+    locked_by: Vec<u64>,
     lacks_key: bool,
     is_delayed: bool,
 }
@@ -63,8 +66,9 @@ impl Reason {
             thread: work.thread,
             statement: work.statement.clone(),
             locked_by: match &work.obstacle {
-                Some(Obstacle::Lock(culprit)) => Some(culprit.connection),
-                _ => None,
+                Some(Obstacle::Lock(culprit)) => vec![culprit.connection],
+                Some(Obstacle::Suspects(all)) => all.iter().map(|it| it.connection).collect(),
+                _ => Vec::new(),
             },
             lacks_key: matches!(work.obstacle, Some(Obstacle::NoKey(_))),
             is_delayed: matches!(work.obstacle, Some(Obstacle::Delay)),
@@ -87,7 +91,7 @@ fn finding(work: &Work) -> Finding {
     let since = clock_time(work.busy);
     let (code, problem, remedy) = match &work.obstacle {
         Some(Obstacle::Lock(culprit)) => (
-            "applier.locked",
+            Finding::APPLIER_LOCKED,
             format!(
                 "its applier waits for a lock with {statement}: connection {} ({}) {}, since {}",
                 culprit.connection,
@@ -96,6 +100,12 @@ fn finding(work: &Work) -> Finding {
                 clock_time(culprit.held)
             ),
             format!("let it finish, or end it on this server: KILL {}", culprit.connection),
+        ),
+        Some(Obstacle::Suspects(all)) => (
+            Finding::APPLIER_LOCKED,
+            format!("its applier waits for a lock with {statement}: {}", one_of(all)),
+            "let these transactions finish, or end one after the other on this server with KILL, until it goes on"
+                .to_owned(),
         ),
         Some(Obstacle::NoKey(table)) => (
             "applier.no_key",
@@ -124,4 +134,18 @@ fn finding(work: &Work) -> Finding {
             "speed: reads go to other nodes, and if it took over it would first have to apply what it lacks".to_owned(),
         remedy,
     }
+}
+
+/// "one of the connections 7 (a@h), 9 (b@h) has locked rows of app.t; …"
+fn one_of(suspects: &[Culprit]) -> String {
+    let named = suspects.iter().take(NAMED_MAX);
+    let mut names: Vec<String> = named.map(|it| format!("{} ({})", it.connection, it.who)).collect();
+    if suspects.len() > NAMED_MAX {
+        names.push(format!("{} more", suspects.len() - NAMED_MAX));
+    }
+    let what = suspects.first().map_or("", |it| it.what.as_str());
+    format!(
+        "one of the connections {} {what}; the server does not tell which",
+        names.join(", ")
+    )
 }

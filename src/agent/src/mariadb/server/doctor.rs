@@ -143,7 +143,7 @@ async fn kept_waiting(session: &mut Session, own: &str) -> Option<Finding> {
         connection, who, what, ..
     } = found.ok()??;
     Some(Finding {
-        code: "statements.locked".to_owned(),
+        code: Finding::STATEMENTS_LOCKED.to_owned(),
         severity: Severity::Warning,
         problem: format!("statements wait for a lock: connection {connection} ({who}) {what}"),
         lost_guarantee: "speed: whoever uses that table waits. Nothing is lost, and no failover would help".to_owned(),

@@ -17,6 +17,8 @@ use crate::mariadb::machine::Event;
 const EVERY: Duration = Duration::from_millis(250);
 /// A failover that waits for so long for an applier behind a lock waits for the lock. All writes wait with it, and a backup can be repeated.
 const LOCKED_MAX: Duration = Duration::from_secs(2);
+/// As long again, where the holder is one of several sessions: a replica that knows its holder is ready first, and no bystander is ended.
+const SUSPECTED_MAX: Duration = Duration::from_secs(4);
 /// For one look; the lists are in memory.
 const LIMIT: Duration = Duration::from_secs(5);
 
@@ -29,8 +31,9 @@ pub(super) async fn work(site: Arc<Site>) {
         sleep(EVERY).await;
         let now = Clock.now();
         waits_since = site.mood.must_apply().then(|| waits_since.unwrap_or(now));
-        if waits_since.is_some_and(|since| now.since(since) > LOCKED_MAX) {
-            unlock(&site, &mut session).await;
+        let waited = waits_since.map(|since| now.since(since)).unwrap_or_default();
+        if waited > LOCKED_MAX {
+            unlock(&site, &mut session, waited).await;
         }
         let found = if site.mood.held_up() {
             look(&site, &mut session).await
@@ -53,24 +56,27 @@ pub(super) async fn work(site: Arc<Site>) {
 }
 
 /// Ends the connection whose lock the applier waits for, if it does: a backup's, or a report's that reads a table which is to be altered.
-async fn unlock(site: &Site, session: &mut Option<Session>) {
+async fn unlock(site: &Site, session: &mut Option<Session>, waited: Duration) {
     let Some(open) = opened(site, session).await else {
         return;
     };
-    let culprit = match applier_work(open, &site.secrets.agent.user, LIMIT).await {
-        Ok(Some(work)) => match work.obstacle {
-            Some(Obstacle::Lock(culprit)) => culprit,
-            Some(Obstacle::NoKey(_) | Obstacle::Delay) | None => return,
-        },
-        Ok(None) => return,
+    let obstacle = match applier_work(open, &site.secrets.agent.user, LIMIT).await {
+        Ok(work) => work.and_then(|work| work.obstacle),
         Err(error) => return tracing::debug!(%error, "it cannot be seen what the applier waits for"),
     };
-    let Culprit {
-        connection, who, what, ..
-    } = &culprit;
-    match end(open, &culprit, LIMIT).await {
-        Ok(()) => tracing::warn!(connection, who, what, "ended: a failover waited for its lock"),
-        Err(error) => tracing::debug!(%error, connection, "it cannot be ended"),
+    let (culprits, why) = match obstacle {
+        Some(Obstacle::Lock(culprit)) => (vec![culprit], "a failover waited for its lock"),
+        Some(Obstacle::Suspects(all)) if waited > SUSPECTED_MAX => {
+            (all, "a failover waited for a row lock that it may have held")
+        }
+        Some(Obstacle::Suspects(_) | Obstacle::NoKey(_) | Obstacle::Delay) | None => return,
+    };
+    for culprit in &culprits {
+        let Culprit { connection, who, .. } = culprit;
+        match end(open, culprit, LIMIT).await {
+            Ok(()) => tracing::warn!(connection, who, what = culprit.what, "ended: {why}"),
+            Err(error) => tracing::debug!(%error, connection, "it cannot be ended"),
+        }
     }
 }
 
@@ -106,7 +112,7 @@ fn finding(culprit: &Culprit) -> Finding {
     } = culprit;
     let since = clock_time(*held);
     Finding {
-        code: "commits.locked".to_owned(),
+        code: Finding::COMMITS_LOCKED.to_owned(),
         severity: Severity::Warning,
         problem: format!("writes wait for a lock: connection {connection} ({who}) {what}, since {since}"),
         lost_guarantee: "no write is confirmed until the lock is gone; nothing is lost, and no failover would help"
