@@ -8,7 +8,7 @@ use quorate_model::{AgentReport, Cause, Change, Evidence, GtidSet, Incarnation, 
 
 use super::draft::Draft;
 use super::ground::{Ground, Kind};
-use super::reach::{failed_elections, unreachable};
+use super::reach::{failed_elections, missed_by, unreachable};
 use super::readiness::{is_sound, obstacle, readiness};
 use super::returned::only;
 use super::safe::{grounds, safe};
@@ -142,7 +142,7 @@ fn all_busy(view: &View<'_>, candidates: &[Candidate<'_>], draft: &mut Draft) ->
 }
 
 /// Order of preference: a disk that takes writes, ready soonest, reachable, elected in vain least often, the older major version,
-/// most received, least to apply, not the one that just failed or wants to go, priority, name.
+/// missed by the fewest routers, most received, least to apply, not the one that just failed or wants to go, priority, name.
 pub(crate) fn rank<'a>(view: &View<'_>, node: &'a NodeId, facts: &ServerFacts) -> impl Ord + use<'a> {
     let leaving = view.report(node).is_some_and(|report| report.wants_handover);
     let priority = view.spec.nodes.get(node).map(|spec| spec.priority).unwrap_or_default();
@@ -152,6 +152,7 @@ pub(crate) fn rank<'a>(view: &View<'_>, node: &'a NodeId, facts: &ServerFacts) -
         unreachable(view, node).is_some(),
         failed_elections(view, node),
         series(view, node),
+        missed_by(view, node),
         Reverse(extent(&facts.received)),
         facts.applied.missing(&facts.received),
         Some(node) == view.state.deposed.as_ref(),

@@ -26,16 +26,22 @@ pub(crate) fn cut(view: &View<'_>, from: &NodeId, to: &NodeId) -> Option<String>
     (view.now.since(link.since) > TRIED_WITHIN).then(|| format!("{from} cannot connect to {to} at {why}"))
 }
 
+/// The reports of the routers whose word is taken.
+fn asked<'a>(view: &View<'a>) -> impl Iterator<Item = &'a RouterReport> {
+    let (routers, now) = (view.seen.routers.values(), view.now);
+    let heard = routers.filter(move |seen| now.since(seen.at) <= RouterReport::AGE_MAX);
+    heard.take(ROUTERS_ASKED).map(|seen| &seen.value)
+}
+
+/// How many routers cannot reach the node.
+pub(crate) fn missed_by(view: &View<'_>, node: &NodeId) -> usize {
+    asked(view).filter(|it| it.unreachable.contains_key(node)).count()
+}
+
 /// Why most routers cannot reach the node, if so.
 pub(crate) fn unreachable<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a str> {
-    let heard = view
-        .seen
-        .routers
-        .values()
-        .filter(|seen| view.now.since(seen.at) <= RouterReport::AGE_MAX);
-    let asked = heard.take(ROUTERS_ASKED);
-    let mut errors = asked.clone().filter_map(|seen| seen.value.unreachable.get(node));
-    (errors.clone().count() * 2 > asked.count()).then(|| errors.next().map(String::as_str))?
+    let why = asked(view).find_map(|it| it.unreachable.get(node))?;
+    (missed_by(view, node) * 2 > asked(view).count()).then_some(why)
 }
 
 /// Whether there are routers, and each of them is heard and cannot reach the node.

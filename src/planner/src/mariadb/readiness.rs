@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use quorate_model::{AgentReport, NodeId, ServerFacts};
+use quorate_model::{AgentReport, Finding, NodeId, ServerFacts};
 
 use super::view::{View, ms};
 
@@ -112,15 +112,25 @@ pub(crate) fn lacking(report: &AgentReport) -> Option<String> {
     Some(format!("{}; {}", finding.problem, finding.remedy))
 }
 
+/// The lock of a local session that keeps `node` from applying, as its agent names it. Waiting does not help against that.
+pub(crate) fn lock<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a Finding> {
+    view.fresh(node)?.finding(Finding::APPLIER_LOCKED)
+}
+
 /// What `node` waits for before it could open; none if that is soon.
 pub(crate) fn obstacle(view: &View<'_>, node: &NodeId, facts: &ServerFacts) -> Option<String> {
     match readiness(view, node, facts) {
         Readiness::Soon | Readiness::Tried => None,
-        Readiness::Applying(needs) => Some(format!(
-            "{node} to apply what it has received ({} transactions, busy for {}: count on as long again)",
-            facts.applied.missing(&facts.received),
-            ms(needs)
-        )),
+        Readiness::Applying(needs) => {
+            let outlook = match lock(view, node) {
+                Some(lock) => format!("; {}; a failover ends that within seconds", lock.problem),
+                None => format!(", busy for {}: count on as long again", ms(needs)),
+            };
+            let missing = facts.applied.missing(&facts.received);
+            Some(format!(
+                "{node} to apply what it has received ({missing} transactions{outlook})"
+            ))
+        }
         Readiness::Hindered => Some(format!(
             "{node} to get its privileges back: {}",
             view.report(node).and_then(lacking).unwrap_or_default()

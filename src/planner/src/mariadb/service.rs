@@ -312,7 +312,7 @@ fn bring_back(view: &View<'_>, primary: &NodeId, missed: Duration) -> String {
         None if view.others().all(|node| view.fresh(node).is_some()) => {
             format!("see its server, and its network to {primary}")
         }
-        None => "start its machine or its agent, or mend its network".to_owned(),
+        None => "see that its machine, its agent and its server run, or mend its network".to_owned(),
     };
     // A rebuild needs room.
     let first = view.others().find(|node| view.bad_disk(node).is_none());

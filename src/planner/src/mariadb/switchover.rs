@@ -10,7 +10,7 @@ use quorate_model::{
 use super::draft::Draft;
 use super::elect::rank;
 use super::reach::unreachable;
-use super::readiness::obstacle;
+use super::readiness::{lock, obstacle};
 use super::refused::Refused;
 use super::safe::is_switchover;
 use super::versions::too_new;
@@ -84,10 +84,10 @@ pub(crate) fn precheck<'a>(view: &View<'a>, target: Option<&NodeId>) -> Result<&
         }
         return match caught_up(view, primary, node) {
             Ok(_) => Ok(node),
-            Err(why) => Err(Refused::new(
-                why,
-                "wait until it has caught up and can be reached, or name another node",
-            )),
+            Err(why) => {
+                let first = lock(view, node).map_or("wait until it has caught up and can be reached", |it| &it.remedy);
+                Err(Refused::new(why, format!("{first}, or name another node")))
+            }
         };
     }
     let mut whys = Vec::new();
@@ -150,6 +150,9 @@ fn caught_up<'a>(view: &View<'a>, primary: &NodeId, node: &NodeId) -> Result<&'a
     }
     if let Some(why) = too_new(view, node) {
         return Err(why);
+    }
+    if let Some(lock) = lock(view, node).filter(|_| !facts.applied.covers(&facts.received)) {
+        return Err(format!("{node} is behind: {}", lock.problem));
     }
     let position = view.report(primary).and_then(super::view::facts);
     let missing = position.map_or(0, |position| facts.applied.missing(&position.binlog_pos));

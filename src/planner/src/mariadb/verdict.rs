@@ -85,7 +85,12 @@ fn condition(view: &View<'_>, node: &NodeId, report: &AgentReport) -> (NodeState
             return (NodeState::Down, note);
         }
         (_, None) if report.wants_handover => return (NodeState::Down, "its agent was told to stop".to_owned()),
-        (_, None) => return (NodeState::Joining, "server starting".to_owned()),
+        (_, None) => {
+            return match view.bad_disk(node) {
+                Some(why) => (NodeState::Stuck, format!("its server is not up: {why}")),
+                None => (NodeState::Joining, "server starting".to_owned()),
+            };
+        }
         (_, Some(facts)) => facts,
     };
     if let Some(why) = view.stuck(node) {
@@ -220,7 +225,7 @@ fn rebuilding(view: &View<'_>, progress: &RebuildProgress) -> String {
 
 /// What the agent says of a primary that was left to wake up by itself after a full disk.
 pub(crate) fn asleep(report: &AgentReport) -> Option<&Finding> {
-    report.findings.iter().find(|finding| finding.code == "commits.asleep")
+    report.finding(Finding::COMMITS_ASLEEP)
 }
 
 fn leading(view: &View<'_>, report: &AgentReport) -> (NodeState, String) {
@@ -229,8 +234,8 @@ fn leading(view: &View<'_>, report: &AgentReport) -> (NodeState, String) {
             if let Some(finding) = asleep(report) {
                 return (NodeState::Stuck, finding.problem.clone());
             }
-            let is_lock = |code: &str| ["commits.locked", "statements.locked"].contains(&code);
-            let locked = report.findings.iter().find(|finding| is_lock(&finding.code));
+            let locked = report.finding(Finding::COMMITS_LOCKED);
+            let locked = locked.or_else(|| report.finding(Finding::STATEMENTS_LOCKED));
             let serving = || format!("serving under epoch {epoch}");
             (
                 NodeState::Healthy,

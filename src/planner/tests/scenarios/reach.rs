@@ -24,17 +24,19 @@ fn a_primary_that_only_the_supervisors_miss_blocks_no_writes() {
     }
 }
 
+/// A failover left the application of one router without a primary, though the other replica was as fit.
 #[test]
-fn a_node_that_most_routers_cannot_reach_is_the_last_choice() {
+fn the_node_that_the_fewest_routers_miss_is_preferred() {
     let mut scene = Scene::open();
     scene.seen.routers.clear();
-    let routers = [("r1", "m2"), ("r2", "m3"), ("r3", "m3")];
-    for (router, _) in routers {
+    let routers = [("r1", "m2", "m3"), ("r2", "m3", "m2"), ("r3", "m2", "m3")];
+    for (router, ..) in routers {
         scene.router(router, 1);
     }
-    for (router, successor) in routers {
+    assert_eq!(scene.plan().forecast.successor, Some(node("m2")));
+    for (router, missed, successor) in routers {
         let report = &mut scene.seen.routers.get_mut(&router.into()).unwrap().value;
-        report.unreachable.insert(node("m2"), "refused".to_owned());
+        report.unreachable.insert(node(missed), "refused".to_owned());
         assert_eq!(scene.plan().forecast.successor, Some(node(successor)), "{router}");
     }
 }

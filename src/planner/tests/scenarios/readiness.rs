@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{Cause, Epoch, Finding, Phase, Progress, Severity};
+use quorate_model::{Cause, Epoch, Finding, NodeState, Phase, Progress, ServerState, Severity};
+use quorate_planner::switchover_precheck;
 
 use super::scene::{Ask, Scene, following, node, revoked, set};
 
@@ -183,7 +184,7 @@ fn a_handover_to_a_replica_that_applies_for_minutes_is_refused() {
     applies(&mut scene, &["m2"], 10_000);
     scene.refresh();
     let check = |scene: &Scene, target: Option<&str>| {
-        quorate_planner::switchover_precheck(&scene.state, &scene.seen, scene.now, target.map(node).as_ref())
+        switchover_precheck(&scene.state, &scene.seen, scene.now, target.map(node).as_ref())
     };
     assert!(check(&scene, Some("m2")).unwrap_err().why.contains("apply"));
     assert_eq!(check(&scene, None), Ok(node("m3")));
@@ -255,4 +256,43 @@ fn a_granted_privilege_is_a_reason_to_try_again() {
     assert_eq!(scene.plan().begins(), None);
     scene.again("m3", |report| report.findings.clear());
     assert_eq!(scene.plan().begins(), Some(&Cause::CandidateLost));
+}
+
+/// The wait was forecast as work, and the advice for the switchover was to wait.
+#[test]
+fn a_lock_that_holds_up_the_applier_is_named_in_the_forecast_and_in_a_refusal() {
+    let mut scene = Scene::open();
+    applies(&mut scene, &["m2", "m3"], 9_000);
+    scene.refresh();
+    for name in ["m2", "m3"] {
+        scene.again(name, |report| {
+            report.findings = vec![Finding {
+                code: Finding::APPLIER_LOCKED.to_owned(),
+                severity: Severity::Warning,
+                problem: "connection 7 has locked app.t".to_owned(),
+                lost_guarantee: String::new(),
+                remedy: "KILL 7".to_owned(),
+            }];
+        });
+    }
+    let note = scene.plan().forecast.note;
+    assert!(
+        note.contains("connection 7") && !note.contains("as long again"),
+        "{note}"
+    );
+    let refused = switchover_precheck(&scene.state, &scene.seen, scene.now, Some(&node("m2"))).unwrap_err();
+    assert!(refused.why.contains("connection 7"), "{refused:?}");
+    assert!(refused.hint.starts_with("KILL 7"), "{refused:?}");
+}
+
+/// It was shown as "joining", with the advice to wait a moment.
+#[test]
+fn a_server_that_cannot_start_on_its_full_disk_is_stuck() {
+    let mut scene = Scene::open();
+    scene.again("m3", |report| {
+        report.server = ServerState::Starting;
+        report.probes.disk_stalled = Duration::from_secs(15);
+    });
+    let verdict = &scene.plan().nodes[&node("m3")];
+    assert_eq!(verdict.state, NodeState::Stuck, "{}", verdict.note);
 }

@@ -53,7 +53,7 @@ fn two_lost_replicas_are_named_and_the_writes_wait() {
     for words in ["m1 leads", "m2 (killed by signal 9)", "m3 (nothing heard"] {
         assert!(blocked.why.contains(words), "{words}: {blocked:?}");
     }
-    assert!(blocked.remedy.unwrap().contains("start its machine"));
+    assert!(blocked.remedy.unwrap().contains("its machine, its agent"));
     scene.policy(|policy| policy.empty_ack_set = EmptyAckSet::Degrade);
     hangs(&mut scene, 0);
     assert_eq!(scene.plan().blocked, None, "commits go on unprotected, as declared");
