@@ -152,7 +152,7 @@ impl Group {
                 .to_owned()
         } else {
             format!(
-                "no majority of the supervisors is there, missing: {}{first}; start them again, or mend the network",
+                "no majority of the supervisors is there, missing: {}{first}; see that they run and do not hang, or mend the network",
                 missing.join(", ")
             )
         })

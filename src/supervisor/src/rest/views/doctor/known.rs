@@ -277,7 +277,7 @@ fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView, settled: bool)
             return Some(found(
                 "router.holds",
                 SeverityView::Notice,
-                format!("{held} clients of router {id} wait for a server"),
+                format!("clients of router {id} wait for a server: {held}"),
                 "none: they go on as soon as there is a primary",
                 "`quorate explain` says what that waits for",
             ));
@@ -302,14 +302,14 @@ fn of_held_back(held: &HeldBackView, phase: PhaseView, paused: bool) -> FindingV
     let lost = match (paused, phase) {
         (true, _) => "whatever it is for: nothing is done in a pause",
         (false, PhaseView::Open) => "whatever it is for; it is done as soon as it can be",
-        (false, _) => "availability: clients that write wait until the epoch is open",
+        (false, _) => "availability: clients that write wait meanwhile",
     };
     let remedy = match (paused, until_ms) {
         (true, _) => "`quorate resume`",
         (false, Some(_)) => "`quorate explain` says until when",
         (false, None) => "if it lasts, mend what it waits for",
     };
-    let problem = format!("{what} waits for {waiting_for}");
+    let problem = format!("held back: {what}; waits for {waiting_for}");
     found("held_back", SeverityView::Notice, problem, lost, remedy)
 }
 
