@@ -25,6 +25,8 @@ pub(crate) struct Group {
     last_disks: Vec<String>,
     /// A majority follows a leader, and only these disks speak against a quorum. A log on a full disk may have room left in its file.
     pub(crate) only_disks: bool,
+    /// This supervisor leads, and a majority acknowledges that over Raft, whatever comes over the links.
+    acknowledged: bool,
 }
 
 /// How many vote, and how many of them are there.
@@ -73,6 +75,7 @@ impl Group {
             bad_disks: Vec::new(),
             last_disks: Vec::new(),
             only_disks: false,
+            acknowledged: false,
         }
     }
 
@@ -105,6 +108,9 @@ impl Group {
             }
         }
         let acknowledged = machine.quorum_silence(now).is_none_or(|silence| silence < SILENT_AFTER);
+        self.acknowledged = machine
+            .quorum_silence(now)
+            .is_some_and(|silence| silence < SILENT_AFTER / 2);
         let voting = voters.reachable.saturating_sub(self.bad_disks.len());
         let is_led = voters.reachable * 2 > voters.all && self.leaderless < SILENT_AFTER && acknowledged;
         self.view.quorum = is_led && voting * 2 > voters.all;
@@ -150,6 +156,12 @@ impl Group {
         } else if missing.is_empty() {
             "the supervisors have no leader whom a majority acknowledges; see their logs, and the network between them"
                 .to_owned()
+        } else if self.acknowledged {
+            format!(
+                "the leader has its majority, but no link from {}: nobody confirms the loss of a machine, though a server that crashes is \
+                 still replaced; mend the network to the leader's link port",
+                missing.join(", ")
+            )
         } else {
             format!(
                 "no majority of the supervisors is there, missing: {}{first}; see that they run and do not hang, or mend the network",
@@ -241,6 +253,7 @@ mod tests {
             bad_disks: Vec::new(),
             last_disks: Vec::new(),
             only_disks: false,
+            acknowledged: false,
         }
     }
 
@@ -287,6 +300,17 @@ mod tests {
         let (seen, _) = group(Duration::ZERO).seen_by(&machine, START.after(SILENT_AFTER));
         let why = seen.powerless().unwrap();
         assert!(why.contains("missing: s2, s3") && why.contains("s2 is full"), "{why}");
+    }
+
+    /// It was said that no majority is there, while the leader committed a failover.
+    #[test]
+    fn a_leader_without_links_says_that_and_not_that_its_majority_is_gone() {
+        let (mut machine, now) = (machine(), START.after(SILENT_AFTER));
+        machine.handle(now, Event::Leadership { leading: true, term: 1 });
+        machine.handle(now, Event::QuorumAcked { age: Duration::ZERO });
+        let why = |now| group(Duration::ZERO).seen_by(&machine, now).0.powerless().unwrap();
+        assert!(why(now).contains("no link from s2, s3"), "{}", why(now));
+        assert!(why(now.after(SILENT_AFTER)).starts_with("no majority"));
     }
 
     #[test]

@@ -9,6 +9,7 @@ use quorate_api::backoff::Backoff;
 use quorate_api::link::{Hello, LinkError, PROTOCOL, Peer, RefusalCode, ToSupervisor, Welcome, receive, send};
 use quorate_api::tls::{Role, Tls, TlsError, server_name};
 use quorate_model::{ClusterId, SupervisorId, redis, seaweedfs};
+use rustix::net::sockopt::set_tcp_user_timeout;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -23,6 +24,10 @@ use crate::core::Views;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// For one view.
 const SEND_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A link whose data is not acknowledged for this long is dialled anew. After a cut TCP would wait for as long again before it sends, and
+/// then deliver old views.
+const STALLED_MS: u32 = 2_000;
 
 /// What dialling another supervisor needs.
 #[derive(Debug, Clone)]
@@ -159,6 +164,7 @@ async fn connect(
     let name = server_name(Role::Supervisor, Some(id))?;
     let stream = TcpStream::connect(addr).await.map_err(DialError::Connect)?;
     stream.set_nodelay(true).map_err(DialError::Connect)?;
+    set_tcp_user_timeout(&stream, STALLED_MS).map_err(|error| DialError::Connect(error.into()))?;
     let connector = TlsConnector::from(dialler.tls.link_client());
     let mut stream = connector.connect(name, stream).await.map_err(DialError::Handshake)?;
     let peer = Peer::Supervisor {

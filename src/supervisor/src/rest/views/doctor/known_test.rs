@@ -88,7 +88,10 @@ fn clients_that_wait_are_told_while_the_epoch_is_not_open() {
     assert_eq!(findings(status.clone()), []);
     status["phase"] = json!("revoking");
     let found = findings(status);
-    assert!(found.iter().any(|it| it.problem.contains("12 clients")), "{found:#?}");
+    assert!(
+        found.iter().any(|it| it.problem.contains("wait for a server: 12")),
+        "{found:#?}"
+    );
 }
 
 #[test]
