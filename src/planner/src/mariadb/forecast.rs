@@ -44,6 +44,8 @@ fn despite_cuts(view: &View<'_>, able: Forecast) -> Forecast {
             .filter(|other| *other != node && (there(view, other).is_some() || is_back_after_restart(view, other)));
         let hindrance = |witness: &NodeId| match cut(view, witness, node) {
             Some(why) => Some(format!("{why}; check the firewalls between them")),
+            // Its orders fail because it hangs, and the failover ends that.
+            None if is_back_after_restart(view, witness) => None,
             None => cannot_attach(view, witness).map(|why| format!("{witness} is stuck: {why}")),
         };
         let cuts: Option<Vec<String>> = witnesses.map(hindrance).collect();
@@ -223,7 +225,7 @@ fn nobody(bad_disk: Option<String>) -> String {
 }
 
 /// A node that could take part now: one whose disk takes no writes, or whose server hangs, can neither lead nor acknowledge.
-fn there<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a ServerFacts> {
+pub(crate) fn there<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a ServerFacts> {
     with_our_data(view, node).filter(|_| view.stuck(node).is_none())
 }
 

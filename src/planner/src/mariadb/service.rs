@@ -19,8 +19,6 @@ const ALONE_AFTER: Duration = Duration::from_secs(10);
 const UNWRITTEN_MAX: Duration = Duration::from_secs(3);
 /// An epoch that is open for less is not judged yet.
 const SETTLED_AFTER: Duration = Duration::from_secs(1);
-/// Ends the advice for a primary that may be replaced.
-const FORECAST: &str = "the forecast says whether another node can take over";
 
 /// Why no write is acknowledged now; none while writes go on.
 pub(crate) fn blocked(view: &View<'_>) -> Option<Blocked> {
@@ -52,7 +50,11 @@ fn unacknowledged(view: &View<'_>) -> Option<String> {
         return Some(format!("{leader} has everything: {}", room_and_more(view, leader)));
     }
     if view.state.phase == Phase::Elected && view.hangs(leader).is_some() {
-        return Some(format!("see the server of {leader}; {FORECAST}{}", or_kill(view)));
+        return Some(format!(
+            "see the server of {leader}; {}{}",
+            or_replace(view),
+            or_kill(view)
+        ));
     }
     // A new directory is registered only once an epoch is open.
     let is_known = |node: &NodeId| view.report(node).is_some_and(|report| view.known_directory(report));
@@ -151,7 +153,7 @@ fn silent(view: &View<'_>, primary: &NodeId) -> Option<Blocked> {
     let connected: Vec<&NodeId> = view.state.ack_set.keys().filter(|node| fed(*node)).collect();
     if !connected.is_empty() && unreached_since(view, primary).is_some() {
         return Some(Blocked {
-            remedy: Some(format!("mend the network to {primary}; {FORECAST}")),
+            remedy: Some(format!("mend the network to {primary}; {}", or_replace(view))),
             ..passing(&format!(
                 "the primary {primary} is silent for {silence}, and no router can connect to it"
             ))
@@ -255,7 +257,11 @@ fn open(view: &View<'_>) -> Option<Blocked> {
 /// What to do while the primary's server hangs, or its disk takes no writes.
 fn unstick(view: &View<'_>, primary: &NodeId, stuck: Duration) -> String {
     if view.bad_disk(primary).is_none() {
-        return format!("see the server and the disk of {primary}; {FORECAST}{}", or_kill(view));
+        return format!(
+            "see the server and the disk of {primary}; {}{}",
+            or_replace(view),
+            or_kill(view)
+        );
     }
     let only_successor = last_one(view).ok().filter(|_| !view.degrades()).and_then(|leader| {
         let rest = || view.others().filter(|node| *node != leader);
@@ -263,8 +269,9 @@ fn unstick(view: &View<'_>, primary: &NodeId, stuck: Duration) -> String {
         Some(alone(view, stuck, leader, first))
     });
     format!(
-        "{}; {FORECAST}{}",
+        "{}; {}{}",
         room_and_more(view, primary),
+        or_replace(view),
         only_successor.unwrap_or_default()
     )
 }
@@ -272,6 +279,14 @@ fn unstick(view: &View<'_>, primary: &NodeId, stuck: Duration) -> String {
 /// Whether a node's server answers, on a disk that takes writes.
 fn runs(view: &View<'_>, node: &NodeId) -> bool {
     view.fresh(node).and_then(facts).is_some() && view.stuck(node).is_none()
+}
+
+/// Ends the advice for a primary that may be replaced.
+const fn or_replace(view: &View<'_>) -> &'static str {
+    match view.state.paused {
+        Some(_) => "or `quorate resume`: the forecast says whether another node takes over then",
+        None => "the forecast says whether another node can take over",
+    }
 }
 
 /// Names a server that hangs, if there is one: its end is the quickest way on.

@@ -9,6 +9,7 @@ use quorate_model::{
 
 use super::draft::Draft;
 use super::elect::rank;
+use super::forecast::there;
 use super::reach::unreachable;
 use super::readiness::{lock, obstacle};
 use super::refused::Refused;
@@ -85,7 +86,8 @@ pub(crate) fn precheck<'a>(view: &View<'a>, target: Option<&NodeId>) -> Result<&
         return match caught_up(view, primary, node) {
             Ok(_) => Ok(node),
             Err(why) => {
-                let first = lock(view, node).map_or("wait until it has caught up and can be reached", |it| &it.remedy);
+                let usual = "mend that, or wait until it has caught up and can be reached";
+                let first = lock(view, node).map_or(usual, |it| &it.remedy);
                 Err(Refused::new(why, format!("{first}, or name another node")))
             }
         };
@@ -153,6 +155,13 @@ fn caught_up<'a>(view: &View<'a>, primary: &NodeId, node: &NodeId) -> Result<&'a
     }
     if let Some(lock) = lock(view, node).filter(|_| !facts.applied.covers(&facts.received)) {
         return Err(format!("{node} is behind: {}", lock.problem));
+    }
+    // The old primary acknowledges its successor where nobody else does.
+    let has_witness = view.degrades() || view.others().any(|other| other != node && there(view, other).is_some());
+    if let Some(why) = view.bad_disk(primary).filter(|_| !has_witness) {
+        return Err(format!(
+            "nobody could acknowledge the writes of {node}: no other replica is there, and {primary} is stuck: {why}"
+        ));
     }
     let position = view.report(primary).and_then(super::view::facts);
     let missing = position.map_or(0, |position| facts.applied.missing(&position.binlog_pos));

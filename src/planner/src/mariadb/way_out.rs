@@ -79,7 +79,12 @@ fn bring_up(view: &View<'_>) -> Option<String> {
     let waited_for = |node: &&NodeId| is_lost(view, node) && consent(view, node).is_none();
     let lost: Vec<&NodeId> = view.spec.nodes.keys().filter(waited_for).collect();
     let Some(leader) = leader(view) else {
-        let all = format!("get the servers of {} running and reachable {ROWS}", names(&lost));
+        let mut all = format!("get the servers of {} running and reachable {ROWS}", names(&lost));
+        if let Some(node) = lost.iter().find(|node| keeps_its_directory(view, node)) {
+            all.push_str(&format!(
+                ". That of {node} was stopped for a copy: `quorate rebuild {node} --cancel` starts it"
+            ));
+        }
         return (lost.len() == view.spec.nodes.len()).then_some(all);
     };
     if let Some(node) = lost.iter().find(|node| keeps_its_directory(view, node)) {

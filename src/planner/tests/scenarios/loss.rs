@@ -72,6 +72,11 @@ fn a_node_that_waits_for_a_copy_of_the_lost_primary_is_not_given_up() {
     assert!(remedy.starts_with("first `quorate rebuild m3 --cancel`"), "{remedy}");
     assert!(remedy.contains("get the servers of m1 running"), "{remedy}");
     assert!(ask(&scene, "m3").unwrap_err().contains("its old data directory"));
+    // Also when it is the only one that is there.
+    scene.pass(12_000);
+    scene.refresh_except(&["m1", "m2"]);
+    let remedy = scene.plan().blocked.and_then(|blocked| blocked.remedy).unwrap();
+    assert!(remedy.contains("`quorate rebuild m3 --cancel`"), "{remedy}");
 }
 
 /// The advice was to start the empty node, and the second of its two commands was refused: "nothing has to be given up".

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::{AgentReport, Change, EmptyAckSet, Incarnation, Link, ServerState};
+use quorate_model::{AgentReport, Change, EmptyAckSet, Incarnation, Link, Progress, ServerState};
 use quorate_planner::rebuild_precheck;
 
 use super::scene::{Ask as _, Scene, node, revoked, serving, set};
@@ -506,6 +506,28 @@ fn the_forecast_counts_on_a_hung_server_that_the_failover_will_restart() {
     let cut = forecast(|report| report.unreachable = [(node("m2"), "timed out".to_owned())].into());
     assert_eq!(cut.successor, None, "{cut:?}");
     assert!(cut.note.contains("m3 cannot connect to m2"), "{cut:?}");
+}
+
+/// It hung through a switchover, so it could not be attached, and the forecast said "nobody". The failover worked.
+#[test]
+fn the_forecast_counts_on_a_hung_server_whose_order_fails() {
+    let mut scene = without_m3();
+    connects(&mut scene, "m2");
+    for _ in 0..10 {
+        scene.pass(1_000);
+        scene.refresh();
+        scene.again("m3", |report| {
+            report.progress = Progress::Stuck {
+                epoch: report.promised,
+                why: "no agent session".to_owned(),
+            };
+            if let ServerState::Running { age, .. } = &mut report.server {
+                *age = Duration::from_secs(4);
+            }
+        });
+    }
+    let forecast = scene.plan().forecast;
+    assert_eq!(forecast.successor, Some(node("m2")), "{forecast:?}");
 }
 
 /// Each election began the five seconds anew: `quorate_writes_blocked` was 0 through sixteen seconds without a write.

@@ -1,5 +1,7 @@
 //! The planned handover.
 
+use std::time::Duration;
+
 use quorate_model::{Cause, Epoch, Phase, Progress, Task};
 use quorate_planner::switchover_precheck;
 
@@ -35,6 +37,21 @@ fn the_dry_run_names_the_successor_or_the_obstacle() {
     scene.facts("m1", |facts| facts.binlog_pos = set("0-1-9000"));
     assert!(check(&scene, None).unwrap_err().contains("8900 transactions behind"));
     assert!(check(&Scene::failed_over(), None).unwrap_err().contains("not open"));
+}
+
+/// The dry run promised a handover, and the real one left no primary at all.
+#[test]
+fn a_primary_on_a_full_disk_does_not_hand_over_to_the_last_replica() {
+    let mut scene = Scene::open();
+    let full = |scene: &mut Scene| scene.again("m1", |report| report.probes.disk_stalled = Duration::from_secs(15));
+    full(&mut scene);
+    assert_eq!(check(&scene, Some("m2")).unwrap(), "m2", "m3 acknowledges");
+    scene.pass(8_000);
+    scene.refresh_except(&["m3"]);
+    full(&mut scene);
+    for target in [None, Some("m2")] {
+        assert!(check(&scene, target).unwrap_err().contains("nobody could acknowledge"));
+    }
 }
 
 #[test]

@@ -81,6 +81,8 @@ impl State {
             .map_or_else(String::new, |source| format!(" from {source}"));
         let loss = if *accept_loss {
             ", and given up with all that only it had"
+        } else if *unprotected {
+            ", and writes may be confirmed without a replica meanwhile"
         } else {
             ""
         };
