@@ -551,8 +551,10 @@ async fn the_last_machine_leads_once_the_others_are_given_up() {
     );
     assert!(!give_up(last).status.success(), "it is there");
     let first = give_up(lost);
-    let said = String::from_utf8_lossy(&first.stderr).into_owned();
-    assert!(!first.status.success() && said.contains(primary.as_str()), "{said}");
+    let said = String::from_utf8_lossy(&first.stdout).into_owned();
+    let next = format!("`quorate rebuild {primary} --accept-loss`");
+    assert!(first.status.success() && said.contains(&next), "{first:?}");
+    assert!(lab.status().unwrap().phase != "open");
     let second = give_up(primary);
     let said = String::from_utf8_lossy(&second.stdout).into_owned();
     assert!(

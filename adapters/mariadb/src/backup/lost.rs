@@ -127,8 +127,8 @@ pub async fn write_lost(tools: &Tools, lost: &Lost, path: &Path) -> Result<(), B
     let mut output = create(path).map_err(failed)?;
     writeln!(
         output,
-        "-- {} transactions that only this data directory held; the last: {}.\n\
-         -- Nobody else has them. Read them, and replay what is still wanted on the primary: mariadb < {}\n\
+        "-- {} transactions that this data directory held and the primary lacked; the last: {}.\n\
+         -- Read them, and replay what is still wanted on the primary, once (another node's file may have the same): mariadb < {}\n\
          -- Passwords are masked, and rows of tables in `mysql` are left out.",
         lost.count,
         lost.last,

@@ -22,6 +22,8 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 const UNANSWERED_MAX: Duration = Duration::from_secs(60);
 /// Whoever can lead does so within this time.
 const LED_WITHIN: Duration = Duration::from_secs(20);
+/// An election that needs no other lost node is over by then.
+const OTHERS_AFTER: Duration = Duration::from_secs(3);
 /// Events that are looked through for the end of it: as many as are kept.
 const EVENTS_MAX: u16 = 1000;
 
@@ -81,7 +83,9 @@ pub(super) async fn run(console: Console, global: &Global, options: RebuildOptio
             console.document(&Outcome { reply, node: None })?;
         } else {
             let name = &options.node;
-            console.line(format_args!("{led}. {name} is made anew when it is there"));
+            console.line(format_args!(
+                "{led}. {name} is given up, and made anew when it is there"
+            ));
         }
         return Ok(Exit::Ok);
     }
@@ -159,6 +163,21 @@ async fn led(console: Console, client: &Client) -> anyhow::Result<String> {
         if let (PhaseView::Open, Some(primary)) = (cluster.phase, &cluster.primary) {
             progress.done();
             return Ok(format!("{primary} leads in epoch {}", cluster.epoch));
+        }
+        let is_missing = |node: &&NodeStatus| {
+            matches!(node.state, NodeStateView::Silent | NodeStateView::Unknown) && node.rebuild.is_none()
+        };
+        // No failure: the advice is one command for each lost node, and the next one shall follow.
+        if let Some(NodeStatus { id, .. }) = cluster
+            .nodes
+            .iter()
+            .find(is_missing)
+            .filter(|_| begun.elapsed() > OTHERS_AFTER)
+        {
+            progress.done();
+            return Ok(format!(
+                "nobody leads yet: the election also waits for {id}. Bring it back, or `quorate rebuild {id} --accept-loss`"
+            ));
         }
         if begun.elapsed() > LED_WITHIN {
             let why = cluster.alarms.into_iter().next();

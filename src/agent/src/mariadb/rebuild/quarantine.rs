@@ -147,9 +147,9 @@ pub(crate) fn unclaimed(home: &Path) -> Option<Finding> {
     let Kept { path, note } = kept.pop()?;
     let (what, look) = match note.lost {
         Some(lost) => (
-            format!("has transactions that no other node has ({lost})"),
+            format!("has transactions that the primary lacked then ({lost})"),
             format!(
-                "read {}; what is still wanted can be replayed on the primary",
+                "read {}; what is still wanted can be replayed on the primary, once: that of another node may have the same",
                 path.join(LOST_SQL).display()
             ),
         ),

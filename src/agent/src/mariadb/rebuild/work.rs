@@ -285,7 +285,7 @@ fn why(job: &Job, lost: Option<&Lost>) -> String {
             "Everything in it is on other nodes too; it is deleted after a while.".to_owned()
         }
         Some(lost) => format!(
-            "It alone holds {} transactions, which are in {LOST_SQL}; it is never deleted by itself.",
+            "It holds {} transactions that the primary lacks, which are in {LOST_SQL}; it is never deleted by itself.",
             lost.count
         ),
     };
