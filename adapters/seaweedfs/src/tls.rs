@@ -1,4 +1,4 @@
-//! Mutual TLS for gRPC, which carries every command and all names of objects (decision 0055).
+//! Mutual TLS for gRPC, which carries every command and all names of objects, and for the filers' HTTP (decision 0055).
 
 use std::fmt::Write as _;
 use std::fs;
@@ -42,8 +42,8 @@ impl Tls {
     }
 }
 
-/// The content of `security.toml` for a server with these files. Only certificates with a common name in `callers` may call it: the same
-/// authority signs those of application pods.
+/// The content of `security.toml` for a server with these files. Only certificates with a common name in `callers` may call it over gRPC: the
+/// same authority signs those of application pods. A filer's HTTP takes every certificate of the authority, since routers ask there.
 #[must_use]
 pub fn security(files: &Tls, callers: &[String]) -> String {
     // A string of JSON is one of TOML.
@@ -54,5 +54,5 @@ pub fn security(files: &Tls, callers: &[String]) -> String {
     for server in SERVERS {
         let _it_cannot_fail = write!(text, "\n[grpc.{server}]\n{pair}allowed_commonNames = {callers}\n");
     }
-    text
+    text + &format!("\n[https.filer]\n{pair}ca = {}\n", quoted(&files.ca))
 }

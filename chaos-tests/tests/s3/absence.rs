@@ -54,7 +54,7 @@ impl Question<'_> {
 }
 
 /// Scenario: All filers die, and gateways deny that versions and uploads exist. Through the router nothing is missing.
-fn filers_away(world: &World) -> Result<()> {
+pub(crate) fn filers_away(world: &World) -> Result<()> {
     let client = world.through_router(VERSIONED)?;
     let (version, upload) = world.run(async {
         client.put("folder/object", b"content".to_vec()).await?;

@@ -6,6 +6,7 @@
 //!   during     an upload in parts, a load of a model and a change of policy meet a loss
 //!   failover   writers and readers while servers are killed and frozen: nothing confirmed is lost, nothing fails
 //!   absence    nothing is called missing that only cannot be looked up
+//!   strangers  with mutual TLS the HTTP ports neither tell nor delete anything
 //!   kept       a bucket that can be read while the store is away
 //! ```
 //! One lab serves all tests, one after the other. Nothing here asserts a time.
@@ -21,6 +22,7 @@ mod libraries;
 mod load;
 mod masters;
 mod requests;
+mod strangers;
 mod world;
 
 use std::process::ExitCode;
@@ -43,6 +45,7 @@ fn main() -> ExitCode {
         during::CASES,
         failover::CASES,
         absence::CASES,
+        strangers::CASES,
     ]
     .into_iter()
     .flatten();

@@ -43,7 +43,13 @@ impl Drop for Hanging {
 
 impl World {
     pub(crate) fn up() -> Result<Self> {
-        let lab = Lab::up_with(&binary()?, &["--seaweedfs", "4", "--restart-delay", "1s"])?;
+        Self::up_with(&[])
+    }
+
+    /// With further options of `lab up`.
+    pub(crate) fn up_with(further: &[&str]) -> Result<Self> {
+        let options = [&["--seaweedfs", "4", "--restart-delay", "1s"], further].concat();
+        let lab = Lab::up_with(&binary()?, &options)?;
         let world = Self {
             lab,
             runtime: Runtime::new()?,

@@ -238,6 +238,7 @@ pub(super) fn command(dir: &LabDir, role: WeedRole, id: &str) -> anyhow::Result<
         .arg(format!("-port={}", own.port))
         .arg(format!("-port.grpc={}", own.grpc))
         .args(further)
+        .args((spec.seaweedfs_tls && role == WeedRole::Master).then_some("-disableHttp"))
         // It looks for its settings here.
         .current_dir(&data);
     Ok(command)

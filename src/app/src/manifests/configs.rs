@@ -206,10 +206,11 @@ pub(super) fn router(answers: &Answers, cluster: &str, beside: bool) -> quorate_
             tls: Some(redis::tls(given(CA), &own("router.crt"), &own("router.key"))),
             ..quorate_router::RedisSide::usual(redis::addresses(answers, servers), listen(6379))
         }),
-        s3: answers.seaweedfs.as_ref().map(|_| {
+        s3: answers.seaweedfs.as_ref().map(|store| {
             let [gateways, filers] = seaweedfs::gateways(answers);
             quorate_router::S3Side {
                 filers,
+                filers_tls: store.tls,
                 cache: routers::cache(answers, beside),
                 spool_dir: Some(PathBuf::from(routers::SPOOL)),
                 ..quorate_router::S3Side::usual(gateways, listen(8333))

@@ -137,6 +137,28 @@ fn a_seaweedfs_keeps_its_names_in_the_first_database_and_every_router_serves_it(
     assert!(accounts.contains(&"quorate/seaweedfs".to_owned()), "{accounts:?}");
 }
 
+/// Every pod could delete a bucket's volumes at a master.
+#[test]
+fn of_a_seaweedfs_only_gateways_and_filers_are_open_to_other_pods() {
+    let home = tempfile::tempdir().unwrap();
+    fs::write(home.path().join(FILE), "seaweedfs: {}\n").unwrap();
+    write(home.path()).unwrap();
+    let text = fs::read_to_string(home.path().join("seaweedfs.yaml")).unwrap();
+    assert!(text.contains("-disableHttp"));
+    let objects: Vec<Value> = serde_saphyr::from_multiple(&text).unwrap();
+    let mut open = Vec::new();
+    for policy in objects.iter().filter(|it| it["kind"] == "NetworkPolicy") {
+        let rules = policy["spec"]["ingress"].as_array().unwrap();
+        for rule in rules.iter().filter(|rule| rule["from"].is_null()) {
+            let ports = rule["ports"].as_array().unwrap().iter();
+            open.extend(ports.map(|port| format!("{} {}", policy["metadata"]["name"], port["port"]).replace('"', "")));
+        }
+    }
+    assert_eq!(open, ["seaweedfs-filer http", "seaweedfs-filer s3"]);
+    let config: quorate_router::Config = read_checked(&home.path().join("sidecar-mariadb/router.yaml")).unwrap();
+    assert!(config.s3.unwrap().filers_tls);
+}
+
 /// Kubernetes refuses to change a Job, so the second version could not be installed. And whoever changed a server's settings had to start its
 /// pods anew by hand.
 #[test]

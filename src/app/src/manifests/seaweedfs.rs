@@ -14,7 +14,7 @@ use super::databases::{PROGRAM, program_container};
 use super::files::CA;
 use super::objects::{
     FILERS_ACCOUNT, container_security, disruption_budget, job, labels, network_policy, pod_host, pod_security,
-    secrets_volume, service, stateful_set, whereabouts,
+    secrets_volume, selector, service, stateful_set, whereabouts,
 };
 use super::routers::TUNNEL;
 use super::{sidecar, supervisors};
@@ -151,6 +151,8 @@ pub(super) fn objects(answers: &Answers, config: &Seaweedfs) -> Vec<Value> {
     master.extend(words(&["-electionTimeout=3s", "-heartbeatInterval=300ms"]));
     // Or masters that all start anew give out the ids of volumes whose servers come later.
     master.push("-resumeState=true".to_owned());
+    // Or whoever reaches that port deletes a bucket's volumes with one request.
+    master.push("-disableHttp".to_owned());
     master.extend([
         format!("-peers={peers}"),
         format!("-volumeSizeLimitMB={}", config.volume_mib),
@@ -203,12 +205,23 @@ pub(super) fn objects(answers: &Answers, config: &Seaweedfs) -> Vec<Value> {
         if kind.set == FILER.set {
             ports.push(("s3", S3, "s3"));
         }
-        let names: Vec<&str> = ports.iter().map(|(name, ..)| *name).collect();
         objects.push(service(kind.set, kind.set, true, &ports));
         objects.push(disruption_budget(kind.set));
-        objects.push(network_policy(kind.set, &names));
+        objects.push(ingress(kind));
     }
     objects
+}
+
+/// Routers, which may be in any pod, reach the gateways and the filers' HTTP. All else is for the servers and the supervisors.
+fn ingress(kind: Kind) -> Value {
+    let is_filer = kind.set == FILER.set;
+    let mut policy = network_policy(kind.set, if is_filer { &["grpc"] } else { &["http", "grpc"] });
+    let callers = [MASTER.set, VOLUME.set, FILER.set, supervisors::SET];
+    let mut own = policy["spec"]["ingress"][0].take();
+    own["from"] = json!(callers.map(|set| json!({"podSelector": {"matchLabels": selector(set)}})));
+    let open = json!({"ports": [{"protocol": "TCP", "port": "http"}, {"protocol": "TCP", "port": "s3"}]});
+    policy["spec"]["ingress"] = [own].into_iter().chain(is_filer.then_some(open)).collect();
+    policy
 }
 
 /// Lets a rolling restart wait until writes go on after one election, before it causes the next.

@@ -13,10 +13,13 @@ use serde::{Deserialize, Serialize};
 pub struct S3Side {
     /// `host:port` of every gateway (`weed s3`). They are spoken to in plain HTTP.
     pub gateways: Vec<String>,
-    /// `host:port` of the filers behind them, for plain HTTP. Without a filer a gateway says of every bucket that it does not exist;
+    /// `host:port` of the filers behind them, their ports for HTTP. Without a filer a gateway says of every bucket that it does not exist;
     /// with this the router knows better, and waits.
     #[serde(default)]
     pub filers: Vec<String>,
+    /// Call the filers with mutual TLS and the router's own certificate. Needed where they have the `security.toml` of `quorate storage security`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub filers_tls: bool,
     /// For applications. Signatures cover this address: it must reach the gateways as clients wrote it, and does.
     #[serde(default = "usual_listen")]
     pub listen: SocketAddr,
@@ -70,6 +73,7 @@ impl S3Side {
         Self {
             gateways,
             filers: Vec::new(),
+            filers_tls: false,
             listen,
             wait_ms: usual_wait_ms(),
             spool_dir: None,

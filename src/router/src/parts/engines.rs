@@ -43,6 +43,7 @@ impl Parts {
         });
         let s3 = S3::start(
             side,
+            &self.identity,
             cache,
             self.metrics.s3.clone(),
             &self.tasks,

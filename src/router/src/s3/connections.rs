@@ -1,4 +1,4 @@
-//! Connections to one gateway, kept open between requests.
+//! Connections to one gateway or filer, kept open between requests.
 
 use std::io;
 use std::pin::Pin;
@@ -13,9 +13,13 @@ use hyper::body::{Body, Frame, Incoming, SizeHint};
 use hyper::client::conn::http1::{Builder, SendRequest};
 use hyper_util::rt::TokioIo;
 use quorate_api::clock::Clock;
+use quorate_api::tls::{Role, server_name};
 use quorate_model::Moment;
+use rustls::ClientConfig;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -45,18 +49,26 @@ pub(super) enum Failure {
 #[derive(Debug)]
 pub(super) struct Connections {
     address: String,
+    /// None: plain HTTP.
+    tls: Option<Arc<ClientConfig>>,
     idle: Mutex<Vec<(Moment, SendRequest<Payload>)>>,
     tasks: TaskTracker,
     stop: CancellationToken,
 }
 
 impl Connections {
-    pub(super) fn to(address: String, tasks: TaskTracker, stop: CancellationToken) -> Arc<Self> {
+    pub(super) fn to(
+        address: &str,
+        tls: Option<Arc<ClientConfig>>,
+        tasks: &TaskTracker,
+        stop: &CancellationToken,
+    ) -> Arc<Self> {
         Arc::new(Self {
-            address,
+            address: address.to_owned(),
+            tls,
             idle: Mutex::default(),
-            tasks,
-            stop,
+            tasks: tasks.clone(),
+            stop: stop.clone(),
         })
     }
 
@@ -100,6 +112,18 @@ impl Connections {
     async fn dial(&self) -> io::Result<SendRequest<Payload>> {
         let stream = timeout(DIAL_MAX, TcpStream::connect(&self.address)).await??;
         stream.set_nodelay(true)?;
+        let Some(tls) = &self.tls else {
+            return self.speak_http(stream).await;
+        };
+        let encrypted = TlsConnector::from(tls.clone()).connect(server_name(Role::Seaweedfs, None)?, stream);
+        let encrypted = timeout(DIAL_MAX, Box::pin(encrypted)).await??;
+        self.speak_http(Box::new(encrypted)).await
+    }
+
+    async fn speak_http(
+        &self,
+        stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    ) -> io::Result<SendRequest<Payload>> {
         let (connection, driver) = Builder::new()
             .max_headers(HEADERS_MAX)
             .handshake(TokioIo::new(stream))

@@ -25,6 +25,8 @@ const HEALTH_MAX: Duration = Duration::from_millis(500);
 const HEALTH_PATH: &str = "/healthz";
 /// Between looks at filers that were never reached.
 const REACH_EVERY: Duration = Duration::from_secs(1);
+/// Looks in vain before that is logged: a router may start before the filers.
+const UNREACHED_AFTER: u32 = 30;
 /// A gateway does not change to a filer that has failed within this time (`resetTimeout` in SeaweedFS's `filer_client.go`).
 const SHUNNED_FOR: Duration = Duration::from_secs(30);
 /// Of an object's entry in JSON, in bytes. It lists up to ten thousand parts.
@@ -54,7 +56,15 @@ impl Filers {
 
     /// Looks until the store has worked once.
     pub(super) async fn reach(self: Arc<Self>) {
+        let mut looks = 0_u32;
         while !self.store_works().await {
+            looks = looks.saturating_add(1);
+            if looks == UNREACHED_AFTER {
+                tracing::warn!(
+                    "no filer has said that its store works, so a 404 of a gateway is passed on unchecked: check `s3.filers`, and that \
+                     `s3.filers_tls` is set if and only if they have a security.toml"
+                );
+            }
             sleep(REACH_EVERY).await;
         }
     }

@@ -108,16 +108,13 @@ pub(super) struct Gateways {
 impl Gateways {
     pub(super) fn new(
         addresses: &[String],
-        filers: &[String],
+        filers: Filers,
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) -> Arc<Self> {
-        let filers = filers
-            .iter()
-            .map(|address| Connections::to(address.clone(), tasks.clone(), stop.clone()));
         let all = addresses.iter().map(|address| {
             Arc::new(Gateway {
-                connections: Connections::to(address.clone(), tasks.clone(), stop.clone()),
+                connections: Connections::to(address, None, tasks, stop),
                 under_way: AtomicUsize::new(0),
                 reads: Trust::default(),
                 writes: Trust::default(),
@@ -128,7 +125,7 @@ impl Gateways {
             all: all.collect(),
             turn: AtomicUsize::new(0),
             late: Late::default(),
-            filers: Arc::new(Filers::new(filers.collect())),
+            filers: Arc::new(filers),
             reads: Successes::default(),
             writes: Successes::default(),
         })
@@ -328,7 +325,12 @@ mod tests {
     #[test]
     fn whoever_failed_is_asked_last() {
         let addresses = ["a:1", "b:1", "c:1"].map(ToOwned::to_owned);
-        let gateways = Gateways::new(&addresses, &[], &TaskTracker::new(), &CancellationToken::new());
+        let gateways = Gateways::new(
+            &addresses,
+            Filers::new(Vec::new()),
+            &TaskTracker::new(),
+            &CancellationToken::new(),
+        );
         let first = gateways.choose(true, &[], None).unwrap().clone();
         first.doubt(true);
         for _ in 0..9 {
@@ -347,7 +349,12 @@ mod tests {
     #[test]
     fn a_second_opinion_comes_from_another_gateway_unless_that_fails() {
         let addresses = ["a:1", "b:1"].map(ToOwned::to_owned);
-        let gateways = Gateways::new(&addresses, &[], &TaskTracker::new(), &CancellationToken::new());
+        let gateways = Gateways::new(
+            &addresses,
+            Filers::new(Vec::new()),
+            &TaskTracker::new(),
+            &CancellationToken::new(),
+        );
         let second = || gateways.choose(false, &[], gateways.all.first()).unwrap().address();
         assert_eq!([second(), second()], ["b:1"; 2]);
         gateways.all[1].doubt(false);

@@ -41,10 +41,13 @@ use hyper::body::{Body as _, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use quorate_api::tls::Tls;
 use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use self::connections::Connections;
+use self::filers::Filers;
 use crate::config::S3Side;
 use crate::core::listener::Slot;
 pub(crate) use cache::Cache;
@@ -82,12 +85,16 @@ impl S3 {
     /// Begins to look at the gateways.
     pub(crate) fn start(
         side: &S3Side,
+        identity: &Tls,
         cache: Option<Arc<Cache>>,
         metrics: Arc<S3Metrics>,
         tasks: &TaskTracker,
         [stop, stopping, stopped]: [&CancellationToken; 3],
     ) -> Arc<Self> {
-        let gateways = Gateways::new(&side.gateways, &side.filers, tasks, stop);
+        let tls = side.filers_tls.then(|| identity.link_client());
+        let filers = side.filers.iter();
+        let filers = filers.map(|address| Connections::to(address, tls.clone(), tasks, stop));
+        let gateways = Gateways::new(&side.gateways, Filers::new(filers.collect()), tasks, stop);
         gateways.watch(tasks, stop);
         Arc::new(Self {
             gateways,
