@@ -59,7 +59,7 @@ pub(crate) fn elect(view: &View<'_>, draft: &mut Draft) {
         let mut waiting = if grounds.holding.is_empty() {
             grounds.missing
         } else {
-            unfit
+            vec![format!("a fit candidate: {}", unfit.join("; "))]
         };
         if only(view).is_some() {
             waiting.push("or resume: in the pause nobody else may lead".to_owned());

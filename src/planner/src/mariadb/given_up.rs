@@ -30,7 +30,7 @@ pub(crate) fn given_up(view: &View<'_>, grounds: &mut Grounds) {
             }
             Err(why) => match consent {
                 Some(consent) => evidence.push(told(node, consent)),
-                None => missing.push(format!("{why}; {}", remedy(&[node]))),
+                None => missing.push(format!("{why}. {}", remedy(&[node]))),
             },
         }
     }
@@ -57,16 +57,11 @@ fn position<'a>(view: &View<'a>, node: &NodeId) -> Result<&'a GtidSet, String> {
     }
     let report = view
         .report(node)
-        .ok_or_else(|| format!("{node} was not heard of yet"))?;
+        .ok_or_else(|| format!("{node}, which was not heard of yet"))?;
     if !view.known_directory(report) {
-        return Err(format!("{node} has lost its data directory"));
+        return Err(format!("{node}, which has lost its data directory"));
     }
     let settled = facts(report).filter(|_| revoked(report, view.epoch()));
     let settled = settled.map(|facts| &facts.received);
-    settled.ok_or_else(|| {
-        format!(
-            "{node} does not say what it has (last heard {} ago)",
-            ms(view.silence(node))
-        )
-    })
+    settled.ok_or_else(|| format!("{node} to say what it has (last heard {} ago)", ms(view.silence(node))))
 }

@@ -35,7 +35,7 @@ pub(crate) fn member_position<'a>(view: &View<'a>, member: &NodeId) -> Result<&'
     let epoch = view.epoch();
     let Some(report) = view.report(member) else {
         return Err(format!(
-            "{member} may hold acknowledged writes and was not heard of yet"
+            "{member}, which may hold acknowledged writes and was not heard of yet"
         ));
     };
     let heard = format!("last heard {} ago", ms(view.silence(member)));
@@ -56,7 +56,7 @@ pub(crate) fn member_position<'a>(view: &View<'a>, member: &NodeId) -> Result<&'
     }
     if !report.vouch {
         return Err(format!(
-            "{member} does not vouch for everything that it has received ({heard})"
+            "{member}, which does not vouch for everything that it has received ({heard})"
         ));
     }
     facts(report).map(|facts| &facts.received).ok_or_else(|| {

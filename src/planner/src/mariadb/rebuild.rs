@@ -245,7 +245,7 @@ pub fn rebuild_precheck(
     if state.primary.as_ref() == Some(node) {
         return Err(refused(
             format!("{node} is the primary"),
-            "hand its role over first: `quorate switchover`",
+            "hand its role over first; `quorate switchover --dry-run` says whether another node can take it",
         ));
     }
     if !unprotected {

@@ -125,7 +125,7 @@ fn frozen(view: &View<'_>, grounds: &mut Grounds) {
                 evidence: vec![Evidence::new(old, format!("commits frozen at {position}"))],
             });
         }
-        _ => grounds.missing.push(format!("{old} has not frozen its commits yet")),
+        _ => grounds.missing.push(format!("{old} to freeze its commits")),
     }
 }
 
