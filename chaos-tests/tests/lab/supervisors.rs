@@ -1,10 +1,12 @@
 //! Faults of the supervisors.
 
+use std::time::Duration;
+
 use quorate_chaos::bench::without_supervisors;
 use quorate_chaos::nemesis;
 use quorate_chaos::workloads::SetWorkload;
 
-use super::{Alone, RECOVERY};
+use super::{Alone, RECOVERY, SUPERVISORS};
 
 /// How often a phase is waited for that may be over before it is seen.
 const ATTEMPTS: u32 = 5;
@@ -107,4 +109,55 @@ async fn a_failover_whose_leader_dies_while_elected_is_completed_by_the_next() {
         }
     }
     panic!("no leader was caught between its election of a primary and the opening in {ATTEMPTS} attempts");
+}
+
+/// It called the cluster blocked, or forming, and advised restoring Raft logs. Asked together with a better informed one, it was believed.
+///
+/// Scenario: A supervisor that has missed a switchover, or lost its disk, reaches the agents and no other supervisor.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_supervisor_whose_log_is_behind_says_that_it_does_not_know() {
+    let alone = Alone::up(&[]);
+    let lab = &alone.lab;
+    let before = lab.wait_healthy(RECOVERY).unwrap();
+    let leader = before.leader().unwrap();
+    let followers: Vec<&str> = SUPERVISORS.into_iter().filter(|id| *id != leader).collect();
+    let (late, other) = (followers[0], followers[1]);
+    let api = |id| lab.info().unwrap().supervisor(id).unwrap().api.clone();
+    let (late_api, other_api) = (api(late), api(other));
+
+    nemesis::freeze_supervisor(lab, late).unwrap();
+    lab.must(&["--api", &other_api, "switchover"]).unwrap();
+    // The other follower learns with the next heartbeat that the last entry is committed.
+    std::thread::sleep(Duration::from_secs(2));
+    nemesis::freeze_supervisor(lab, leader).unwrap();
+    nemesis::freeze_supervisor(lab, other).unwrap();
+    let says = |text: &str| {
+        let status = lab.must_say(&["--api", &late_api, "status"], text, RECOVERY).unwrap();
+        assert!(status.contains("UNKNOWN"), "{status}");
+        let doctor = lab.run(&["--api", &late_api, "doctor"]).unwrap().stdout;
+        let said = status + &String::from_utf8_lossy(&doctor);
+        for wrong in [
+            "no write is acknowledged",
+            "restore",
+            "--accept-loss",
+            "joining",
+            "numbers.foreign",
+        ] {
+            assert!(!said.contains(wrong), "{said}");
+        }
+    };
+    // The entries that wait in its sockets go with it.
+    nemesis::kill_supervisor(lab, late).unwrap();
+    says("has reached epoch");
+
+    nemesis::freeze_supervisor(lab, late).unwrap();
+    std::fs::remove_dir_all(lab.dir().join("data").join(late)).unwrap();
+    nemesis::kill_supervisor(lab, late).unwrap();
+    says("is empty, and m");
+
+    nemesis::thaw_supervisor(lab, other).unwrap();
+    let both = ["--api", &late_api, "--api", &other_api, "status"];
+    lab.must_say(&both, "writes go on meanwhile", RECOVERY).unwrap();
+    nemesis::thaw_supervisor(lab, leader).unwrap();
+    lab.wait_healthy(RECOVERY).unwrap();
 }

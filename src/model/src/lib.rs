@@ -34,7 +34,7 @@ pub use mariadb::admission::Admission;
 pub use mariadb::ailment::{Ailing, Ailment};
 pub use mariadb::alike::{ALIKE, Alike, differing};
 pub use mariadb::gtid::{Gtid, GtidSet, HISTORY_DOMAIN, LOCAL_DOMAIN, ParseGtidError};
-pub use mariadb::observations::{Failure, Link, Observations, Seen, VoterView};
+pub use mariadb::observations::{Failure, Hindrance, Link, Observations, Seen, VoterView};
 pub use mariadb::order::{LeaseGrant, Order, Task};
 pub use mariadb::plan::{Blocked, Forecast, HeldBack, NodeRole, NodeState, NodeVerdict, Plan, Reason};
 pub use mariadb::rebuild::{Bytes, Rebuild, RebuildProgress, RebuildStep, made_by, room_for_copy};

@@ -1,9 +1,11 @@
 //! The supervisors as a group: who is there, and whether they can decide anything.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::rest::{MemberRole, MemberView, RaftView};
-use quorate_model::{Moment, SupervisorId};
+use quorate_model::{Hindrance, Moment, Plan, SupervisorId};
+use quorate_planner::mariadb::{doubt, if_behind};
 use quorate_raft::Node;
 
 use crate::config::PeerConfig;
@@ -25,8 +27,10 @@ pub(crate) struct Group {
     last_disks: Vec<String>,
     /// A majority follows a leader, and only these disks speak against a quorum. A log on a full disk may have room left in its file.
     pub(crate) only_disks: bool,
-    /// This supervisor leads, and a majority acknowledges that over Raft, whatever comes over the links.
-    acknowledged: bool,
+    /// There is a leader with a majority in Raft, and this keeps it from failing over.
+    pub(crate) hindrance: Option<Hindrance>,
+    /// The agents prove that this supervisor's log lacks decisions. Known after [`Group::look`].
+    pub(crate) is_behind: bool,
 }
 
 /// How many vote, and how many of them are there.
@@ -75,7 +79,8 @@ impl Group {
             bad_disks: Vec::new(),
             last_disks: Vec::new(),
             only_disks: false,
-            acknowledged: false,
+            hindrance: None,
+            is_behind: false,
         }
     }
 
@@ -107,12 +112,16 @@ impl Group {
                 member.role = MemberRole::Unreachable;
             }
         }
-        let acknowledged = machine.quorum_silence(now).is_none_or(|silence| silence < SILENT_AFTER);
-        self.acknowledged = machine
-            .quorum_silence(now)
-            .is_some_and(|silence| silence < SILENT_AFTER / 2);
+        let is_deserted = machine.is_deserted(now);
+        let are_linked = voters.reachable * 2 > voters.all;
+        self.hindrance = match machine.hindrance(now) {
+            Some(Hindrance::Uncommitted) => Some(Hindrance::Uncommitted),
+            // Raft knows better who votes than the configuration does.
+            _ if machine.leads() => (machine.is_acknowledged(now) && !are_linked).then_some(Hindrance::Unlinked),
+            _ => self.hindrance_of_leader(machine, now),
+        };
         let voting = voters.reachable.saturating_sub(self.bad_disks.len());
-        let is_led = voters.reachable * 2 > voters.all && self.leaderless < SILENT_AFTER && acknowledged;
+        let is_led = are_linked && self.leaderless < SILENT_AFTER && !is_deserted && self.hindrance.is_none();
         self.view.quorum = is_led && voting * 2 > voters.all;
         self.only_disks = is_led && !self.view.quorum;
         // Raft keeps its title until it hears of a higher term.
@@ -120,7 +129,7 @@ impl Group {
             .view
             .members
             .iter_mut()
-            .find(|it| it.id == me && it.role == MemberRole::Leader && !acknowledged);
+            .find(|it| it.id == me && it.role == MemberRole::Leader && is_deserted);
         if let Some(me) = deserted {
             me.role = MemberRole::Follower;
             self.view.leader = None;
@@ -128,7 +137,39 @@ impl Group {
         (self, voters)
     }
 
-    /// Why nothing can be decided, if so: nobody takes over from a primary that dies now.
+    /// What another supervisor that leads has said of itself lately.
+    fn hindrance_of_leader(&self, machine: &Machine, now: Moment) -> Option<Hindrance> {
+        let leader = self.view.members.iter().find(|it| it.role == MemberRole::Leader)?;
+        let heard = machine.observations().voters.get(&SupervisorId::new(&leader.id))?;
+        heard.value.hindrance.filter(|_| now.since(heard.at) < SILENT_AFTER)
+    }
+
+    /// What people are shown: who is there, and the plan without what this supervisor cannot know.
+    pub(crate) fn look(self, machine: &mut Machine, now: Moment) -> (Self, Voters, Arc<Plan>) {
+        let plan = machine.look(now);
+        let (mut group, voters) = self.seen_by(machine, now);
+        if machine.is_acknowledged(now) {
+            return (group, voters, plan);
+        }
+        let (state, seen) = (machine.state(), machine.observations());
+        let behind = if_behind(state, &machine.settings().spec, seen, now);
+        group.is_behind = behind.is_some();
+        let qualified = behind.or_else(|| {
+            let blocked = doubt(&plan, state, seen, now).filter(|_| !group.has_majority())?;
+            Some(Plan {
+                blocked: Some(blocked),
+                ..Plan::clone(&plan)
+            })
+        });
+        (group, voters, qualified.map_or(plan, Arc::new))
+    }
+
+    /// Whether a majority follows a leader, whatever else may stand in the way of a failover.
+    pub(crate) const fn has_majority(&self) -> bool {
+        self.view.quorum || self.only_disks || self.hindrance.is_some()
+    }
+
+    /// Why nothing can be decided, if so: nobody takes over if the primary's machine is lost now.
     pub(crate) fn powerless(&self) -> Option<String> {
         if self.view.quorum {
             return None;
@@ -153,21 +194,39 @@ impl Group {
                 "no majority of the supervisors is sure to write its next log entry (a full disk may take a few more): {}{away}",
                 self.bad_disks.join(", ")
             )
+        } else if let Some(hindrance) = self.hindrance {
+            hindered(hindrance, &missing)
         } else if missing.is_empty() {
             "the supervisors have no leader whom a majority acknowledges; see their logs, and the network between them"
                 .to_owned()
-        } else if self.acknowledged {
-            format!(
-                "the leader has its majority, but no link from {}: nobody confirms the loss of a machine, though a server that crashes is \
-                 still replaced; mend the network to the leader's link port",
-                missing.join(", ")
-            )
         } else {
+            let rest = if missing.len() * 2 > self.view.members.len() {
+                format!(" (if only {} is cut off, they go on without it)", self.view.answered_by)
+            } else {
+                " (a supervisor with an emptied disk has no vote until a majority has let it in)".to_owned()
+            };
             format!(
-                "no majority of the supervisors is there, missing: {}{first}; see that they run and do not hang, or mend the network",
+                "no majority of the supervisors is there, missing: {}{first}; see that they run and do not hang, or mend the network{rest}",
                 missing.join(", ")
             )
         })
+    }
+}
+
+fn hindered(hindrance: Hindrance, missing: &[&str]) -> String {
+    match hindrance {
+        Hindrance::Uncommitted => "the leader's heartbeats are answered, but its last log entry has not been committed for seconds; see \
+                                   the supervisors' disks, and whether large packets pass between their Raft ports (MTU)"
+            .to_owned(),
+        Hindrance::Unlinked => format!(
+            "the leader has its majority, but no link from {}: nobody confirms the loss of a machine, though a server that crashes is \
+             still replaced; mend the network to the leader's link port",
+            if missing.is_empty() {
+                "the other supervisors".to_owned()
+            } else {
+                missing.join(", ")
+            }
+        ),
     }
 }
 
@@ -176,151 +235,5 @@ fn millis(span: Duration) -> u64 {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::collections::BTreeMap;
-
-    use quorate_model::{ClusterSpec, DiskSpace, Policy, VoterView};
-
-    use super::*;
-    use crate::machine::{Event, Settings};
-
-    const START: Moment = Moment::from_micros(1_000_000_000);
-
-    fn machine() -> Machine {
-        let spec = ClusterSpec {
-            cluster: "lab".into(),
-            name: "lab".to_owned(),
-            nodes: BTreeMap::new(),
-            policy: Policy::default(),
-        };
-        let settings = Settings {
-            me: "s1".into(),
-            spec,
-            declares: Some(String::new()),
-            supervisors: 1,
-            upgrade_patience: Duration::from_secs(600),
-            nonce: 7,
-            authority: Duration::from_millis(700),
-        };
-        Machine::new(settings, START)
-    }
-
-    fn hears(machine: &mut Machine, now: Moment, voter: &str) {
-        hears_of_disk(machine, now, voter, None);
-    }
-
-    fn hears_of_disk(machine: &mut Machine, now: Moment, voter: &str, disk: Option<DiskSpace>) {
-        let view = VoterView {
-            voter: voter.into(),
-            silence: BTreeMap::new(),
-            disconnected: Vec::new(),
-            unheard: BTreeMap::new(),
-            disk,
-            routers: None,
-            disk_hangs: false,
-            outdated: None,
-            understands: 0,
-            declares: None,
-            cluster: "lab".into(),
-        };
-        machine.handle(now, Event::VoterView(view));
-    }
-
-    fn group(leaderless: Duration) -> Group {
-        let member = |id: &str, role| MemberView {
-            id: id.to_owned(),
-            role,
-            silent_ms: None,
-            raft: String::new(),
-            api: String::new(),
-        };
-        let view = RaftView {
-            answered_by: "s1".to_owned(),
-            term: 1,
-            leader: None,
-            quorum_ms: None,
-            quorum: false,
-            applied: 1,
-            members: vec![
-                member("s1", MemberRole::Follower),
-                member("s2", MemberRole::Leader),
-                member("s3", MemberRole::Follower),
-            ],
-        };
-        Group {
-            view,
-            leaderless,
-            bad_disks: Vec::new(),
-            last_disks: Vec::new(),
-            only_disks: false,
-            acknowledged: false,
-        }
-    }
-
-    /// Two dead supervisors read `follower`, and the forecast named a successor.
-    #[test]
-    fn supervisors_that_are_gone_are_unreachable_and_the_last_one_decides_nothing() {
-        let mut machine = machine();
-        hears(&mut machine, START, "s2");
-        hears(&mut machine, START, "s3");
-        let soon = START.after(Duration::from_millis(500));
-        let (seen, voters) = group(Duration::ZERO).seen_by(&machine, soon);
-        assert_eq!((voters.reachable, seen.powerless()), (3, None));
-
-        let later = START.after(Duration::from_secs(5));
-        hears(&mut machine, later, "s2");
-        let (seen, voters) = group(Duration::ZERO).seen_by(&machine, later);
-        assert_eq!((voters.all, voters.reachable, seen.powerless()), (3, 2, None));
-        assert_eq!(seen.view.members[2].role, MemberRole::Unreachable);
-        assert_eq!(seen.view.members[2].silent_ms, Some(5_000));
-
-        let end = later.after(Duration::from_secs(3));
-        let (seen, voters) = group(Duration::ZERO).seen_by(&machine, end);
-        assert_eq!((voters.all, voters.reachable, seen.view.quorum), (3, 1, false));
-        assert!(seen.powerless().unwrap().contains("missing: s2, s3"));
-    }
-
-    /// They ended and were started again all the time, and the forecast named a successor.
-    #[test]
-    fn a_supervisor_with_a_full_disk_makes_no_majority() {
-        let (mut machine, now) = (machine(), START.after(SILENT_AFTER));
-        hears(&mut machine, now, "s2");
-        machine.handle(now, Event::Disk(DiskSpace { size: 1000, free: 0 }));
-        let (seen, _) = group(Duration::ZERO).seen_by(&machine, now);
-        assert!(seen.powerless().unwrap().contains("s1 is full") && seen.only_disks);
-        hears(&mut machine, now, "s3");
-        assert_eq!(group(Duration::ZERO).seen_by(&machine, now).0.powerless(), None);
-    }
-
-    /// The advice was to start them again, and they ended again.
-    #[test]
-    fn of_supervisors_that_ended_with_a_full_disk_that_is_said() {
-        let mut machine = machine();
-        hears_of_disk(&mut machine, START, "s2", Some(DiskSpace { size: 1000, free: 0 }));
-        let (seen, _) = group(Duration::ZERO).seen_by(&machine, START.after(SILENT_AFTER));
-        let why = seen.powerless().unwrap();
-        assert!(why.contains("missing: s2, s3") && why.contains("s2 is full"), "{why}");
-    }
-
-    /// It was said that no majority is there, while the leader committed a failover.
-    #[test]
-    fn a_leader_without_links_says_that_and_not_that_its_majority_is_gone() {
-        let (mut machine, now) = (machine(), START.after(SILENT_AFTER));
-        machine.handle(now, Event::Leadership { leading: true, term: 1 });
-        machine.handle(now, Event::QuorumAcked { age: Duration::ZERO });
-        let why = |now| group(Duration::ZERO).seen_by(&machine, now).0.powerless().unwrap();
-        assert!(why(now).contains("no link from s2, s3"), "{}", why(now));
-        assert!(why(now.after(SILENT_AFTER)).starts_with("no majority"));
-    }
-
-    #[test]
-    fn a_majority_without_a_leader_decides_nothing_either() {
-        let mut machine = machine();
-        hears(&mut machine, START, "s2");
-        hears(&mut machine, START, "s3");
-        let (seen, _) = group(Duration::from_secs(3)).seen_by(&machine, START);
-        assert!(seen.powerless().unwrap().contains("have no leader"));
-        let (seen, _) = group(Duration::from_millis(300)).seen_by(&machine, START);
-        assert_eq!(seen.powerless(), None, "an election takes a moment");
-    }
-}
+#[path = "group_test.rs"]
+mod tests;

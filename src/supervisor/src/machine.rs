@@ -15,6 +15,7 @@
 mod decide;
 mod declaration;
 mod event;
+mod hindrance;
 mod lease;
 mod observe;
 mod orders;
@@ -89,6 +90,8 @@ pub struct Machine {
     leading: Option<u64>,
     /// When a quorum last acknowledged this leader, at the latest.
     quorum: Option<Moment>,
+    /// Since when it has won elections without being acknowledged. Outlasts the term: a starved group elects again and again.
+    unacknowledged: Option<Moment>,
     /// Leases granted under a longer term than the present one have ended by then.
     longer_leases_until: Moment,
     plan: Option<Arc<Plan>>,
@@ -129,6 +132,7 @@ impl Machine {
             wall: (now, UnixMillis(0)),
             leading: None,
             quorum: None,
+            unacknowledged: None,
             longer_leases_until: Moment::ZERO,
             plan: None,
             shown: None,

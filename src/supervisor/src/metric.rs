@@ -175,17 +175,16 @@ fn describe_nodes() {
 
 /// Sets the gauges that follow the machine.
 pub(crate) fn observe(machine: &mut Machine, group: Group, now: Moment) {
-    let plan = machine.look(now);
+    let (group, voters, plan) = group.look(machine, now);
     let (machine, state) = (&*machine, machine.state());
     let cluster = machine.settings().spec.name.as_str();
-    let (group, voters) = group.seen_by(machine, now);
     gauge!("quorate_voters").set(count(voters.all));
     gauge!("quorate_voters_reachable").set(count(voters.reachable));
     gauge!("quorate_quorum").set(flag(group.view.quorum));
     let is_blind = plan.blocked.as_ref().is_some_and(|blocked| blocked.unknown);
-    let if_known = |set| if is_blind { f64::NAN } else { flag(set) };
+    let if_known = |set| unless(is_blind, flag(set));
     of_cluster("quorate_writable", cluster).set(if_known(is_writable(machine, &plan)));
-    nodes(machine, &plan);
+    nodes(machine, &plan, group.is_behind);
     #[expect(clippy::cast_precision_loss, reason = "epochs stay far below 2^52")]
     of_cluster("quorate_epoch", cluster).set(state.epoch.0 as f64);
     for (phase, name) in [
@@ -204,9 +203,10 @@ pub(crate) fn observe(machine: &mut Machine, group: Group, now: Moment) {
     gauge!("quorate_acting").set(flag(machine.may_act(now)));
     of_cluster("quorate_paused", cluster).set(flag(state.paused.is_some()));
     of_cluster("quorate_writes_blocked", cluster).set(if_known(plan.blocked.is_some()));
-    of_cluster("quorate_successor", cluster).set(flag(group.view.quorum && plan.forecast.successor.is_some()));
+    let has_successor = group.view.quorum && plan.forecast.successor.is_some();
+    of_cluster("quorate_successor", cluster).set(unless(group.is_behind, flag(has_successor)));
     routers(machine, now);
-    of_cluster("quorate_ack_set", cluster).set(count(state.ack_set.len()));
+    of_cluster("quorate_ack_set", cluster).set(unless(group.is_behind, count(state.ack_set.len())));
     of_cluster("quorate_held_back", cluster).set(count(machine.plan().map_or(0, |plan| plan.held_back.len())));
     let seen = machine.observations();
     disks(machine, now);
@@ -246,14 +246,14 @@ fn routers(machine: &Machine, now: Moment) {
 }
 
 /// What is known of each node. What is not known lately is not a number, rather than what it was.
-fn nodes(machine: &Machine, plan: &Plan) {
+fn nodes(machine: &Machine, plan: &Plan, is_behind: bool) {
     let cluster = machine.settings().spec.name.as_str();
     let primary = machine.state().primary.as_ref();
     let replicas = plan.nodes.keys().filter(|node| Some(*node) != primary);
-    of_cluster("quorate_replicas", cluster).set(count(replicas.count()));
+    of_cluster("quorate_replicas", cluster).set(unless(is_behind, count(replicas.count())));
     for (node, verdict) in &plan.nodes {
         let healthy = verdict.state == NodeState::Healthy;
-        of_node("quorate_node_healthy", cluster, node).set(flag(healthy));
+        of_node("quorate_node_healthy", cluster, node).set(unless(is_behind, flag(healthy)));
         let age = verdict.age.map_or(f64::NAN, |age| age.as_secs_f64());
         of_node("quorate_node_answer_age_seconds", cluster, node).set(age);
         #[expect(clippy::cast_precision_loss, reason = "a lag of years needs no milliseconds")]
@@ -368,6 +368,11 @@ fn of_cluster(name: &'static str, cluster: &str) -> Gauge {
 
 fn of_node(name: &'static str, cluster: &str, node: &NodeId) -> Gauge {
     gauge!(name, "cluster" => cluster.to_owned(), "node" => node.to_string())
+}
+
+/// `max` over the supervisors passes over what is not a number.
+const fn unless(is_unknown: bool, value: f64) -> f64 {
+    if is_unknown { f64::NAN } else { value }
 }
 
 const fn flag(set: bool) -> f64 {

@@ -133,6 +133,7 @@ impl World {
                 disk: None,
                 routers: None,
                 disk_hangs: false,
+                hindrance: None,
                 outdated: None,
                 understands: 0,
                 declares: None,

@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use reqwest::Method;
 
 use super::{Client, ClientError};
-use crate::rest::{ErrorBody, ErrorCode, StatusView};
+use crate::rest::{ErrorBody, ErrorCode, PhaseView, StatusView};
 
 const SECOND_OPINION: Duration = Duration::from_secs(2);
 
@@ -42,12 +42,12 @@ impl Client {
         if first.clusters.iter().any(|cluster| !cluster.quorum) {
             // Perhaps only this one is cut off, and the others have a leader.
             let asked: Vec<_> = self.bases.iter().map(|base| self.second_opinion(base)).collect();
-            return Ok(join_all(asked)
-                .await
-                .into_iter()
-                .flatten()
-                .find(decides)
-                .unwrap_or(first));
+            let others = join_all(asked).await.into_iter().flatten();
+            let rank = |view: &StatusView| (decides(view), knowledge(view));
+            return Ok(others.fold(
+                first,
+                |best, other| if rank(&other) > rank(&best) { other } else { best },
+            ));
         }
         // The leader sees more; without one, a follower's view is what there is.
         let leader = first.clusters.iter().flat_map(|cluster| &cluster.supervisors);
@@ -80,4 +80,11 @@ impl Client {
         let others = join_all(asked).await;
         Ok([first].into_iter().chain(others.into_iter().flatten()).collect())
     }
+}
+
+/// Orders the answers of supervisors that do not decide: the later log first, then the one that knows whether writes go on.
+fn knowledge(view: &StatusView) -> (u64, usize) {
+    let epochs = view.clusters.iter().map(|cluster| cluster.epoch);
+    let known = view.clusters.iter().filter(|it| it.phase != PhaseView::Unknown);
+    (epochs.fold(0, u64::saturating_add), known.count())
 }

@@ -187,8 +187,13 @@ fn print_cluster(console: Console, cluster: &ClusterStatus) {
     } else {
         format!(" for {}", time::span(cluster.phase_ms))
     };
+    let last_known = if cluster.phase == PhaseView::Unknown {
+        "last known "
+    } else {
+        ""
+    };
     console.line(format_args!(
-        "cluster {}: epoch {} {}{since}, primary {}",
+        "cluster {}: epoch {} {}{since}, {last_known}primary {}",
         cluster.name,
         cluster.epoch,
         phase(cluster.phase),

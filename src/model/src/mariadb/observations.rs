@@ -63,6 +63,19 @@ pub struct VoterView {
     /// Digest of the cluster's declaration in its configuration file; none if the file does not have the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub declares: Option<String>,
+    /// What keeps it from failing over, although it leads and a majority acknowledges that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hindrance: Option<Hindrance>,
+}
+
+/// Why a leader with a majority cannot fail over. Its followers cannot see that for themselves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Hindrance {
+    /// Heartbeats are answered, and its proposal has not been committed for seconds.
+    Uncommitted,
+    /// Too few supervisors have a link to it, so nobody confirms the loss of a machine.
+    Unlinked,
 }
 
 /// Everything that one supervisor has seen: the input of the planner beside the agreed state.

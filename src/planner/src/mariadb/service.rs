@@ -301,18 +301,6 @@ fn without_replicas(view: &View<'_>, primary: &NodeId, stuck: Duration) -> Block
     let missing = |node: &NodeId| format!("{node} ({})", verdict(view, node).note);
     let missing = view.others().map(missing).collect::<Vec<_>>().join(", ");
     let (span, remedy) = (ms(stuck), bring_back(view, primary, stuck));
-    // This may be the small side of a cut.
-    let is_alone = !view.seen.voters.is_empty() && view.voters().next().is_none();
-    if is_alone && view.others().all(|node| view.fresh(node).is_none()) {
-        return Blocked {
-            why: format!(
-                "it is not known whether writes are acknowledged: {primary} confirms none for {span}, every replica is missing: {missing}, \
-                 and so are the other supervisors, which may have gone on with another primary"
-            ),
-            remedy: Some(format!("ask another supervisor (`--api`). If they are down: {remedy}")),
-            unknown: true,
-        };
-    }
     Blocked {
         why: format!("no write is acknowledged for {span}: {primary} leads, but every replica is missing: {missing}"),
         remedy: Some(remedy),

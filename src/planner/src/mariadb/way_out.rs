@@ -227,7 +227,7 @@ pub(crate) fn remedy(nodes: &[&NodeId]) -> String {
     )
 }
 
-fn names(nodes: &[&NodeId]) -> String {
+pub(crate) fn names(nodes: &[&NodeId]) -> String {
     let names: Vec<&str> = nodes.iter().map(|node| node.as_str()).collect();
     names.join(" and ")
 }

@@ -317,6 +317,7 @@ impl Scene {
                 disk: None,
                 routers: None,
                 disk_hangs: false,
+                hindrance: None,
                 outdated: None,
                 understands: 0,
                 declares: None,

@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
-use quorate_model::{AgentReport, Change, EmptyAckSet, Incarnation, Link, Progress, ServerState};
+use quorate_model::{
+    AgentReport, Change, EmptyAckSet, Incarnation, Link, NodeRole, NodeState, Phase, Progress, ServerState, State,
+};
+use quorate_planner::mariadb::{doubt, if_behind};
 use quorate_planner::rebuild_precheck;
 
-use super::scene::{Ask as _, Scene, node, revoked, serving, set};
+use super::scene::{Ask as _, Scene, node, revoked, serving, set, spec};
 
 /// An open epoch whose ack set `m3` has left.
 fn without_m3() -> Scene {
@@ -83,13 +86,38 @@ fn a_rebuild_that_an_operator_began_can_be_called_off_to_end_an_outage() {
 #[test]
 fn the_small_side_of_a_cut_does_not_know() {
     let mut scene = Scene::open();
-    scene.witness("m1", 0);
+    let doubts = |scene: &Scene| doubt(&scene.plan(), &scene.state, &scene.seen, scene.now);
     scene.pass(12_000);
     scene.refresh_except(&["m2", "m3"]);
     hangs(&mut scene, 11_500);
-    assert!(scene.plan().blocked.unwrap().unknown);
-    scene.witness("m1", 0);
-    assert!(!scene.plan().blocked.unwrap().unknown);
+    assert!(doubts(&scene).unwrap().unknown);
+    scene.crash("m1");
+    assert!(doubts(&scene).unwrap().why.contains("does not hear m2 and m3"));
+    scene.refresh_except(&["m3"]);
+    assert!(scene.plan().blocked.is_some());
+    assert_eq!(doubts(&scene), None, "one node serves nobody");
+}
+
+/// It called a sound cluster blocked, and advised restoring Raft logs and `--accept-loss`.
+#[test]
+fn a_supervisor_that_missed_a_failover_repeats_the_agents_and_advises_nothing() {
+    let declared = spec(&["m1", "m2", "m3"]);
+    let (before, during, mut after) = (Scene::open(), Scene::elected(), Scene::elected());
+    after.state.phase = Phase::Open;
+    let mut seen = after.seen.clone();
+    let primary = after.state.primary.clone().unwrap();
+    let epoch = after.state.epoch;
+    seen.agents.get_mut(&primary).unwrap().value.progress = Progress::Serving { epoch };
+    assert_eq!(if_behind(&after.state, &declared, &seen, after.now), None);
+    assert_eq!(if_behind(&during.state, &declared, &during.seen, during.now), None);
+    for missed in [&State::default(), &before.state, &during.state] {
+        let plan = if_behind(missed, &declared, &seen, after.now).unwrap();
+        let blocked = plan.blocked.unwrap();
+        assert!(blocked.unknown && blocked.remedy.unwrap().starts_with("ask another"));
+        assert!(plan.held_back.is_empty() && plan.forecast.successor.is_none());
+        let judged = &plan.nodes[&primary];
+        assert_eq!((judged.role, judged.state), (NodeRole::Primary, NodeState::Unknown));
+    }
 }
 
 #[test]
@@ -538,7 +566,7 @@ fn an_election_does_not_restart_the_time_of_an_outage() {
     scene.hear(revoked("m2", 2, "0-1-100"));
     scene.hear(revoked("m3", 2, "0-1-100"));
     scene.step();
-    assert_eq!(scene.state.phase, quorate_model::Phase::Elected);
+    assert_eq!(scene.state.phase, Phase::Elected);
     scene.pass(3_000);
     scene.refresh();
     assert!(

@@ -219,6 +219,7 @@ impl Machine {
             outdated: self.outdated.clone(),
             understands: FORMAT,
             declares: self.settings.declares.clone(),
+            hindrance: self.hindrance(now),
         }));
     }
 

@@ -22,6 +22,8 @@ pub(super) struct InFlight {
     key: OperationId,
     change: Change,
     asked: Option<Asked>,
+    /// When it was proposed.
+    pub(super) since: Moment,
     /// The log index that the state must reach before the next proposal is planned.
     applied_at: Option<u64>,
 }
@@ -108,6 +110,7 @@ impl Machine {
             key: key.clone(),
             change: change.clone(),
             asked,
+            since: now,
             applied_at: None,
         });
         effects.push(Effect::Propose(Command {

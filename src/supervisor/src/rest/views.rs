@@ -91,8 +91,11 @@ pub(super) fn route(table: &RouteTable) -> RouteView {
 }
 
 pub(super) fn explain(machine: &mut Machine, now: Moment, group: Group) -> ExplainView {
-    let (group, _) = group.seen_by(machine, now);
-    let plan = machine.look(now);
+    let (group, _, plan) = group.look(machine, now);
+    let behind = group.is_behind.then(|| ReasonView {
+        about: "supervisors".to_owned(),
+        because: plan.forecast.note.clone(),
+    });
     let violations = machine.violations().iter();
     ExplainView {
         redis: Vec::new(),
@@ -113,6 +116,7 @@ pub(super) fn explain(machine: &mut Machine, now: Moment, group: Group) -> Expla
                 about: "supervisors".to_owned(),
                 because: why,
             })
+            .chain(behind)
             .chain(reasons(&plan))
             .collect(),
         held_back: plan.held_back.iter().map(|it| held_back(it, now, &group)).collect(),
@@ -190,7 +194,7 @@ fn task(task: &Task) -> String {
 
 fn held_back(held: &HeldBack, now: Moment, group: &Group) -> HeldBackView {
     // The planner counts on its orders being sent.
-    let first = if group.view.quorum {
+    let first = if group.view.quorum || group.hindrance.is_some() {
         ""
     } else {
         "a majority of the supervisors, and then for "
@@ -205,6 +209,13 @@ fn held_back(held: &HeldBack, now: Moment, group: &Group) -> HeldBackView {
 /// The planner's forecast, unless nobody could carry it out.
 fn forecast(forecast: &Forecast, group: &Group) -> ForecastView {
     let silence_threshold_ms = forecast.silence_threshold.map(millis);
+    if group.is_behind {
+        return ForecastView {
+            note: format!("that is not known here: {}", forecast.note),
+            uncertain: true,
+            ..ForecastView::default()
+        };
+    }
     if let Some(why) = group.powerless() {
         // Full disks alone only make it uncertain.
         let has_other_reason = group.only_disks && forecast.successor.is_none();

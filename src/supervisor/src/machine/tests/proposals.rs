@@ -39,6 +39,7 @@ fn a_declaration_counts_once_most_supervisors_have_it() {
             disk: None,
             routers: None,
             disk_hangs: false,
+            hindrance: None,
             outdated: None,
             understands: 0,
             declares: Some(others.to_owned()),

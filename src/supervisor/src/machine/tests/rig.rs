@@ -197,6 +197,7 @@ impl Rig {
             disk: None,
             routers: None,
             disk_hangs: false,
+            hindrance: None,
             outdated: None,
             understands: 0,
             declares: None,

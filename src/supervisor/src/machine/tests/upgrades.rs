@@ -28,6 +28,7 @@ fn what_is_new_is_written_once_all_have_understood_it_for_a_while() {
                     disk: None,
                     routers: None,
                     disk_hangs: false,
+                    hindrance: None,
                     outdated: None,
                     understands,
                     declares: None,

@@ -15,8 +15,7 @@ use crate::machine::Machine;
 mod known;
 
 pub(in crate::rest) fn doctor(machine: &mut Machine, now: Moment, group: Group) -> DoctorView {
-    let (group, _) = group.seen_by(machine, now);
-    let plan = machine.look(now);
+    let (group, _, plan) = group.look(machine, now);
     let (machine, seen) = (&*machine, machine.observations());
     let shown = status::cluster(machine, &plan, now, &group);
     let nodes: Vec<NodeFindings> = shown
@@ -190,8 +189,12 @@ fn of_supervisors(machine: &Machine, group: &Group) -> Vec<FindingView> {
             "supervisors.no_quorum",
             SeverityView::Critical,
             why,
-            "failover: nobody takes over from a primary that dies now",
-            "get a majority of the supervisors running, with working disks, before any maintenance on a database node",
+            if group.is_behind {
+                "failover, unless the other supervisors go on without this one"
+            } else {
+                "failover: nobody takes over if the primary's machine is lost now"
+            },
+            "get a majority of the supervisors running and connected, with working disks, before any maintenance on a database node",
         )
     });
     let filling = machine.disks().filter(|(_, disk)| disk.is_filling()).map(|(id, disk)| {
@@ -260,6 +263,11 @@ fn of_plan(machine: &Machine, plan: &Plan, now: Moment, group: &Group) -> Vec<Fi
     if let Some(blocked) = &plan.blocked {
         let remedy = status::remedy(blocked, group);
         let remedy = remedy.as_deref().unwrap_or("`quorate explain` says what is done");
+        let runbook = if group.is_behind {
+            ""
+        } else {
+            "; see docs/runbooks/blocked-failover.md"
+        };
         findings.push(found(
             "writes.blocked",
             SeverityView::Critical,
@@ -269,10 +277,10 @@ fn of_plan(machine: &Machine, plan: &Plan, now: Moment, group: &Group) -> Vec<Fi
             } else {
                 "availability: clients that write wait"
             },
-            &format!("{remedy}; see docs/runbooks/blocked-failover.md"),
+            &format!("{remedy}{runbook}"),
         ));
     }
-    findings.extend(status::alone(machine.state()).map(|problem| {
+    findings.extend(status::alone(machine.state(), group).map(|problem| {
         found(
             "writes.unprotected",
             SeverityView::Critical,

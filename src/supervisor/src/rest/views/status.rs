@@ -20,8 +20,7 @@ pub(in crate::rest) fn status(machines: Vec<&mut Machine>, now: Moment, group: &
     let mut from_leader = false;
     let clusters = machines.into_iter().map(|machine| {
         from_leader |= machine.leads();
-        let (group, _) = group.clone().seen_by(machine, now);
-        let plan = machine.look(now);
+        let (group, _, plan) = group.clone().look(machine, now);
         cluster(machine, &plan, now, &group)
     });
     StatusView {
@@ -80,7 +79,7 @@ pub(super) fn cluster(machine: &Machine, plan: &Plan, now: Moment, group: &Group
         }),
         held_back: plan.held_back.iter().map(|held| held_back(held, now, group)).collect(),
         alarms: service(plan.blocked.as_ref(), group, state)
-            .chain(alarms(machine, now))
+            .chain(alarms(machine, now, group))
             .chain(cut_off)
             .collect(),
     }
@@ -88,6 +87,9 @@ pub(super) fn cluster(machine: &Machine, plan: &Plan, now: Moment, group: &Group
 
 /// The primary shuts a replica out before its removal is committed. Without a quorum it stays that way.
 fn acknowledging(machine: &Machine, group: &Group) -> Vec<String> {
+    if group.is_behind {
+        return Vec::new();
+    }
     let state = machine.state();
     let report = state
         .primary
@@ -116,8 +118,8 @@ fn phase_ms(machine: &Machine, now: Moment, today: UnixMillis) -> u64 {
 
 const fn phase(phase: Phase, blocked: Option<&Blocked>) -> PhaseView {
     match phase {
-        Phase::Forming => PhaseView::Forming,
         _ if matches!(blocked, Some(Blocked { unknown: true, .. })) => PhaseView::Unknown,
+        Phase::Forming => PhaseView::Forming,
         _ if blocked.is_some() => PhaseView::Blocked,
         Phase::Revoking => PhaseView::Revoking,
         Phase::Elected => PhaseView::Elected,
@@ -246,7 +248,7 @@ pub(super) fn unconfirmed(router: &RouterStatus, epoch: u64) -> Option<String> {
 
 /// What to do while writes are blocked. The planner's advice counts on a quorum.
 pub(super) fn remedy(blocked: &Blocked, group: &Group) -> Option<String> {
-    if group.view.quorum || group.only_disks {
+    if group.has_majority() || group.is_behind {
         return blocked.remedy.clone();
     }
     let first = "first bring a majority of the supervisors back: without it no agent that was restarted is let in, and no rebuild begins";
@@ -284,7 +286,11 @@ fn service(blocked: Option<&Blocked>, group: &Group, state: &State) -> impl Iter
         } else {
             ""
         };
-        let perhaps = if group.only_disks { "perhaps " } else { "" };
+        let perhaps = if group.only_disks || group.is_behind {
+            "perhaps "
+        } else {
+            ""
+        };
         format!("{perhaps}no failover is possible: {why}{meanwhile}")
     });
     let blocked = blocked.map(move |blocked @ Blocked { why, .. }| match remedy(blocked, group) {
@@ -306,7 +312,7 @@ pub(super) fn outdated(supervisor: &SupervisorId, why: &str) -> String {
 }
 
 /// What the audit, the links and the agents find. An agent that fell silent may have found something that is over.
-fn alarms(machine: &Machine, now: Moment) -> Vec<String> {
+fn alarms(machine: &Machine, now: Moment, group: &Group) -> Vec<String> {
     let violations = machine.violations().iter();
     let violations = violations.map(|it| format!("the audit stops the plan: {}: {}", it.invariant, it.what));
     let reports = machine.observations().agents.iter();
@@ -321,7 +327,7 @@ fn alarms(machine: &Machine, now: Moment) -> Vec<String> {
     });
     let twice = machine.rivals(now).into_iter().map(twice);
     let outdated = machine.outdated().map(|(id, why)| outdated(id, why));
-    let alone = alone(machine.state());
+    let alone = alone(machine.state(), group);
     let refused = machine
         .declaration_finding()
         .filter(|found| found.code == "config.refused");
@@ -352,8 +358,8 @@ pub(super) fn cuts(machine: &Machine, now: Moment) -> Vec<String> {
 }
 
 /// Writes are confirmed that exist on one machine only, or an operator allows it for now: in words.
-pub(super) fn alone(state: &State) -> Option<String> {
-    let primary = state.primary.as_ref()?;
+pub(super) fn alone(state: &State, group: &Group) -> Option<String> {
+    let primary = state.primary.as_ref().filter(|_| !group.is_behind)?;
     let is_alone = state.phase == Phase::Open && state.unprotected && state.ack_set.is_empty();
     if is_alone {
         return Some(format!(

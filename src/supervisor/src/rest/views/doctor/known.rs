@@ -44,7 +44,7 @@ pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
             "wait a moment; if it lasts, `quorate explain` says what it waits for",
         ));
     }
-    if *quorum && primary.is_some() && forecast.successor.is_none() && paused.is_none() {
+    if *quorum && primary.is_some() && forecast.successor.is_none() && !forecast.uncertain && paused.is_none() {
         findings.push(found(
             "no_successor",
             SeverityView::Warning,
@@ -53,7 +53,8 @@ pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
             "mend what the problem names; `quorate status` shows the replicas' condition",
         ));
     }
-    findings.extend(foreign_numbers(status));
+    // A supervisor whose log is behind sees the numbers of later epochs.
+    findings.extend(foreign_numbers(status).filter(|_| *phase == PhaseView::Open));
     let settled = *phase_ms > ROUTER_SILENT_AFTER_MS;
     findings.extend(
         routers
@@ -138,7 +139,8 @@ pub(super) fn of_node(node: &NodeStatus) -> Option<FindingView> {
             "mend that, and the next attempt begins by itself; `quorate rebuild --cancel` with its name lets it go on with the data that it has",
         ),
         NodeStateView::Rebuilding => ("rebuilding", "wait; `quorate status` shows how far it is"),
-        NodeStateView::Joining | NodeStateView::Unknown => (
+        NodeStateView::Unknown => ("unknown", "ask the leader, once there is one"),
+        NodeStateView::Joining => (
             "joining",
             "wait a moment; if it lasts, `quorate explain` says what it waits for",
         ),
@@ -161,6 +163,7 @@ const fn lost_with(role: NodeRoleView, state: NodeStateView) -> &'static str {
         (NodeRoleView::Primary, NodeStateView::Silent) => {
             "availability: if it is gone, writes wait for a successor; they go on if it is only cut off from the supervisors"
         }
+        (_, NodeStateView::Unknown) => "none that is known: this supervisor cannot judge the node",
         (NodeRoleView::Primary, _) => "availability: writes wait until it serves, or another node has taken over",
         (_, NodeStateView::Lagging) => {
             "speed: reads go to other nodes, and if it took over it would first have to apply what it lacks"
@@ -172,7 +175,7 @@ const fn lost_with(role: NodeRoleView, state: NodeStateView) -> &'static str {
         (_, NodeStateView::Silent) => {
             "availability: it cannot take over, and acknowledges no writes unless it is only cut off from the supervisors"
         }
-        (_, NodeStateView::Joining | NodeStateView::Unknown) => "availability: it does not acknowledge writes yet",
+        (_, NodeStateView::Joining) => "availability: it does not acknowledge writes yet",
         _ => "availability: the node neither takes over nor acknowledges writes meanwhile",
     }
 }
@@ -216,7 +219,7 @@ fn of_supervisor(supervisor: &SupervisorStatus, quorum: bool) -> Option<FindingV
         if quorum {
             "failover: with the next supervisor that is lost, nobody takes over from a primary that dies"
         } else {
-            "failover: nobody takes over from a primary that dies now"
+            "failover: there is no quorum without it, as seen from here"
         },
         "start it, or mend its network, and see its log; with a lost disk see docs/runbooks/lost-supervisor-disk.md",
     ))
@@ -288,7 +291,7 @@ fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView, settled: bool)
         "router.away",
         SeverityView::Notice,
         problem,
-        "none for the data. Its clients go on with the last route table if it runs; they wait if it hangs",
+        "none for the data. Its clients go on with the last route table if it runs and reaches the nodes; otherwise they wait",
         "if it should be there, see its log and the network; one that is gone for good is forgotten by itself",
     ))
 }

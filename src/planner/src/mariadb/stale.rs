@@ -1,0 +1,117 @@
+//! What a supervisor may say while its log is not the latest, or may not be. For people; nothing is decided by it.
+//!
+//! A plan takes the agreed state for the truth. That holds on a leader whom a majority acknowledges. Any other supervisor may have
+//! missed a failover, and would then call a sound cluster blocked and advise giving up its data.
+
+use quorate_model::{
+    AgentReport, Blocked, ClusterSpec, Forecast, Moment, NodeId, NodeRole, NodeState, NodeVerdict, Observations, Phase,
+    Plan, Progress, State,
+};
+
+use super::verdict::verdict;
+use super::view::{View, facts};
+use super::way_out::names;
+
+const NOT_KNOWN: &str = "it is not known whether writes are acknowledged";
+const ASK_ANOTHER: &str = "ask another supervisor (`--api`)";
+
+/// What to show instead of the plan if the agents prove that the log lacks decisions: their own words, and no advice about them.
+///
+/// `declared` stands in for the agreed declaration while the log has none. Not for an acknowledged leader, whose log is the latest
+/// that there is.
+#[must_use]
+pub fn if_behind(state: &State, declared: &ClusterSpec, seen: &Observations, now: Moment) -> Option<Plan> {
+    let spec = state.spec.as_ref().unwrap_or(declared);
+    let view = View { state, seen, now, spec };
+    let reports = spec.nodes.keys().filter_map(|node| view.report(node));
+    let ahead = reports
+        .filter(|report| is_ahead(state, report))
+        .max_by_key(|report| (report.promised, matches!(report.progress, Progress::Serving { .. })))?;
+    let known = match (&state.spec, state.phase) {
+        (None, _) => "is empty".to_owned(),
+        (_, Phase::Open) => format!("ends in epoch {}", state.epoch),
+        _ => format!("ends before epoch {} opens", state.epoch),
+    };
+    let why = format!(
+        "the log of supervisor {} {known}, and {} has reached epoch {}",
+        seen.observer, ahead.node, ahead.promised
+    );
+    let nodes = spec.nodes.keys();
+    Some(Plan {
+        changes: Vec::new(),
+        orders: [].into(),
+        routes: None,
+        lease: None,
+        reasons: Vec::new(),
+        held_back: Vec::new(),
+        nodes: nodes.map(|node| (node.clone(), as_reported(&view, node))).collect(),
+        blocked: Some(Blocked {
+            why: format!("{NOT_KNOWN}: {why}"),
+            remedy: Some(format!(
+                "{ASK_ANOTHER}. This one catches up by itself once it reaches a leader: do nothing to its log or to the nodes"
+            )),
+            unknown: true,
+        }),
+        forecast: Forecast {
+            note: why,
+            ..Forecast::default()
+        },
+    })
+}
+
+/// Why nothing is known of writes at a supervisor without a quorum, if nodes that it does not hear could serve by themselves.
+#[must_use]
+pub fn doubt(plan: &Plan, state: &State, seen: &Observations, now: Moment) -> Option<Blocked> {
+    let me = &seen.observer;
+    let Some(view) = View::new(state, seen, now) else {
+        return seen.agents.is_empty().then(|| Blocked {
+            why: format!("{NOT_KNOWN}: the log of supervisor {me} is empty, and no agent reports to it"),
+            remedy: Some(format!("{ASK_ANOTHER}, unless the cluster is new")),
+            unknown: true,
+        });
+    };
+    let blocked = plan.blocked.as_ref().filter(|blocked| !blocked.unknown)?;
+    let nodes = view.spec.nodes.keys();
+    let unheard: Vec<&NodeId> = nodes.filter(|node| view.fresh(node).is_none()).collect();
+    // A primary, and a replica that acknowledges.
+    (unheard.len() >= 2).then(|| Blocked {
+        why: format!(
+            "{NOT_KNOWN}: supervisor {me} has no quorum and does not hear {}, which may have gone on with the other supervisors",
+            names(&unheard)
+        ),
+        remedy: Some(match &blocked.remedy {
+            Some(remedy) => format!("{ASK_ANOTHER}. If they are down: {remedy}"),
+            None => ASK_ANOTHER.to_owned(),
+        }),
+        unknown: true,
+    })
+}
+
+/// Agents promise and serve only what was committed before.
+fn is_ahead(state: &State, report: &AgentReport) -> bool {
+    let serves = report.progress == Progress::Serving { epoch: state.epoch };
+    report.promised > state.epoch || (serves && state.phase != Phase::Open)
+}
+
+/// The judgement of a node, as far as it does not rest on the log.
+fn as_reported(view: &View<'_>, node: &NodeId) -> NodeVerdict {
+    let judged = verdict(view, node);
+    let running = view.fresh(node).filter(|report| facts(report).is_some());
+    let Some(report) = running.filter(|_| view.stuck(node).is_none()) else {
+        return NodeVerdict {
+            role: NodeRole::None,
+            ..judged
+        };
+    };
+    let (role, says) = match &report.progress {
+        Progress::Serving { epoch } => (NodeRole::Primary, format!("serves epoch {epoch}")),
+        Progress::Following { epoch, source } => (NodeRole::Replica, format!("follows {source} in epoch {epoch}")),
+        _ => (NodeRole::None, format!("has promised epoch {}", report.promised)),
+    };
+    NodeVerdict {
+        role,
+        state: NodeState::Unknown,
+        note: format!("its agent says that it {says}"),
+        ..judged
+    }
+}

@@ -1,0 +1,194 @@
+//! Who counts as there, and what is said while nothing can be decided.
+
+use std::collections::BTreeMap;
+
+use quorate_model::{ClusterSpec, DiskSpace, Policy, UnixMillis, VoterView};
+
+use super::*;
+use crate::machine::{Effect, Event, Settings};
+
+const START: Moment = Moment::from_micros(1_000_000_000);
+
+fn machine() -> Machine {
+    let spec = ClusterSpec {
+        cluster: "lab".into(),
+        name: "lab".to_owned(),
+        nodes: BTreeMap::new(),
+        policy: Policy::default(),
+    };
+    let settings = Settings {
+        me: "s1".into(),
+        spec,
+        declares: Some(String::new()),
+        supervisors: 1,
+        upgrade_patience: Duration::from_secs(600),
+        nonce: 7,
+        authority: Duration::from_millis(700),
+    };
+    Machine::new(settings, START)
+}
+
+fn hears(machine: &mut Machine, now: Moment, voter: &str) {
+    hears_of_disk(machine, now, voter, None);
+}
+
+fn hears_of_disk(machine: &mut Machine, now: Moment, voter: &str, disk: Option<DiskSpace>) {
+    let view = VoterView {
+        voter: voter.into(),
+        silence: BTreeMap::new(),
+        disconnected: Vec::new(),
+        unheard: BTreeMap::new(),
+        disk,
+        routers: None,
+        disk_hangs: false,
+        hindrance: None,
+        outdated: None,
+        understands: 0,
+        declares: None,
+        cluster: "lab".into(),
+    };
+    machine.handle(now, Event::VoterView(view));
+}
+
+fn group(leaderless: Duration) -> Group {
+    let member = |id: &str, role| MemberView {
+        id: id.to_owned(),
+        role,
+        silent_ms: None,
+        raft: String::new(),
+        api: String::new(),
+    };
+    let view = RaftView {
+        answered_by: "s1".to_owned(),
+        term: 1,
+        leader: None,
+        quorum_ms: None,
+        quorum: false,
+        applied: 1,
+        members: vec![
+            member("s1", MemberRole::Follower),
+            member("s2", MemberRole::Leader),
+            member("s3", MemberRole::Follower),
+        ],
+    };
+    Group {
+        view,
+        leaderless,
+        bad_disks: Vec::new(),
+        last_disks: Vec::new(),
+        only_disks: false,
+        hindrance: None,
+        is_behind: false,
+    }
+}
+
+/// Two dead supervisors read `follower`, and the forecast named a successor.
+#[test]
+fn supervisors_that_are_gone_are_unreachable_and_the_last_one_decides_nothing() {
+    let mut machine = machine();
+    hears(&mut machine, START, "s2");
+    hears(&mut machine, START, "s3");
+    let soon = START.after(Duration::from_millis(500));
+    let (seen, voters) = group(Duration::ZERO).seen_by(&machine, soon);
+    assert_eq!((voters.reachable, seen.powerless()), (3, None));
+
+    let later = START.after(Duration::from_secs(5));
+    hears(&mut machine, later, "s2");
+    let (seen, voters) = group(Duration::ZERO).seen_by(&machine, later);
+    assert_eq!((voters.all, voters.reachable, seen.powerless()), (3, 2, None));
+    assert_eq!(seen.view.members[2].role, MemberRole::Unreachable);
+    assert_eq!(seen.view.members[2].silent_ms, Some(5_000));
+
+    let end = later.after(Duration::from_secs(3));
+    let (seen, voters) = group(Duration::ZERO).seen_by(&machine, end);
+    assert_eq!((voters.all, voters.reachable, seen.view.quorum), (3, 1, false));
+    assert!(seen.powerless().unwrap().contains("missing: s2, s3"));
+}
+
+/// They ended and were started again all the time, and the forecast named a successor.
+#[test]
+fn a_supervisor_with_a_full_disk_makes_no_majority() {
+    let (mut machine, now) = (machine(), START.after(SILENT_AFTER));
+    hears(&mut machine, now, "s2");
+    machine.handle(now, Event::Disk(DiskSpace { size: 1000, free: 0 }));
+    let (seen, _) = group(Duration::ZERO).seen_by(&machine, now);
+    assert!(seen.powerless().unwrap().contains("s1 is full") && seen.only_disks);
+    hears(&mut machine, now, "s3");
+    assert_eq!(group(Duration::ZERO).seen_by(&machine, now).0.powerless(), None);
+}
+
+/// The advice was to start them again, and they ended again.
+#[test]
+fn of_supervisors_that_ended_with_a_full_disk_that_is_said() {
+    let mut machine = machine();
+    hears_of_disk(&mut machine, START, "s2", Some(DiskSpace { size: 1000, free: 0 }));
+    let (seen, _) = group(Duration::ZERO).seen_by(&machine, START.after(SILENT_AFTER));
+    let why = seen.powerless().unwrap();
+    assert!(why.contains("missing: s2, s3") && why.contains("s2 is full"), "{why}");
+}
+
+/// It was said that no majority is there, while the leader committed a failover.
+#[test]
+fn a_leader_without_links_says_that_and_not_that_its_majority_is_gone() {
+    let (mut machine, now) = (machine(), START.after(SILENT_AFTER));
+    machine.handle(now, Event::Leadership { leading: true, term: 1 });
+    machine.handle(now, Event::QuorumAcked { age: Duration::ZERO });
+    let why = |now| group(Duration::ZERO).seen_by(&machine, now).0.powerless().unwrap();
+    assert!(why(now).contains("no link from s2, s3"), "{}", why(now));
+    assert!(why(now.after(SILENT_AFTER)).starts_with("no majority"));
+}
+
+#[test]
+fn a_majority_without_a_leader_decides_nothing_either() {
+    let mut machine = machine();
+    hears(&mut machine, START, "s2");
+    hears(&mut machine, START, "s3");
+    let (seen, _) = group(Duration::from_secs(3)).seen_by(&machine, START);
+    assert!(seen.powerless().unwrap().contains("have no leader"));
+    let (seen, _) = group(Duration::from_millis(300)).seen_by(&machine, START);
+    assert_eq!(seen.powerless(), None, "an election takes a moment");
+}
+
+/// A starved group elected leaders that nobody ever acknowledged, and each of them named a successor.
+#[test]
+fn leaders_that_are_never_acknowledged_make_no_quorum() {
+    let mut machine = machine();
+    let mut has_quorum = |term: u64| {
+        let now = START.after(Duration::from_secs(term));
+        machine.handle(now, Event::Leadership { leading: false, term });
+        machine.handle(now, Event::Leadership { leading: true, term });
+        hears(&mut machine, now, "s2");
+        group(Duration::ZERO).seen_by(&machine, now).0.view.quorum
+    };
+    assert!(has_quorum(1), "the first answer takes a moment");
+    assert!(!has_quorum(3));
+}
+
+/// Small packets passed and large ones did not: the forecast named a successor, and nothing named the cause.
+#[test]
+fn a_leader_that_commits_nothing_says_so_and_its_followers_too() {
+    let mut leader = machine();
+    leader.handle(START, Event::Leadership { leading: true, term: 1 });
+    let mut after = |seconds| {
+        let now = START.after(Duration::from_secs(seconds));
+        hears(&mut leader, now, "s2");
+        // It proposes the declaration at once.
+        leader.handle(now, Event::QuorumAcked { age: Duration::ZERO });
+        let effects = leader.handle(now, Event::Tick { unix: UnixMillis(0) });
+        let told = effects.into_iter().find_map(|effect| match effect {
+            Effect::View(view) => Some(view),
+            _ => None,
+        });
+        let mut follower = machine();
+        let view = VoterView {
+            voter: "s2".into(),
+            ..told.unwrap()
+        };
+        follower.handle(now, Event::VoterView(view));
+        [&leader, &follower].map(|machine| group(Duration::ZERO).seen_by(machine, now).0.powerless())
+    };
+    assert_eq!(after(0), [None, None]);
+    for why in after(4) {
+        assert!(why.unwrap().contains("has not been committed"));
+    }
+}
