@@ -28,6 +28,7 @@ use crate::lanes::Lanes;
 use crate::link::{LinkEvent, Live};
 use crate::machine::{Asked, Denied, Done, Event, ProposalOutcome, Request, RequestId};
 use crate::metric;
+use crate::stragglers::Stragglers;
 
 use wake::Wake;
 
@@ -133,6 +134,7 @@ pub(crate) struct Core {
     requests: RequestId,
     /// Checks in a row at which another supervisor heard more agents than this leader.
     outheard: u32,
+    stragglers: Stragglers,
     /// Ticks so far.
     ticks: u64,
 }
@@ -164,6 +166,7 @@ impl Core {
             wake: Wake::new(Clock.now()),
             requests: 0,
             outheard: 0,
+            stragglers: Stragglers::default(),
             ticks: 0,
         }
     }
@@ -213,6 +216,7 @@ impl Core {
         self.feed_all(&Event::Tick { unix: Clock.unix() });
         if self.ticks.is_multiple_of(OBSERVE_TICKS) {
             self.yield_if_cut_off();
+            self.find_stragglers();
             let group = Group::read(&self.me, &self.peers, &self.node);
             for machine in self.lanes.machines() {
                 metric::observe(machine, group.clone(), Clock.now());

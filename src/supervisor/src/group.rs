@@ -14,6 +14,10 @@ use crate::machine::Machine;
 /// Who was not heard of for this long is not there: supervisors and agents speak several times a second.
 pub(crate) const SILENT_AFTER: Duration = Duration::from_secs(2);
 
+/// What to look at if Raft does not work between supervisors that run.
+pub(crate) const RAFT_PORT: &str = "check the supervisors' logs and disks (one that was emptied has no vote until a majority lets it in), \
+                                    and that packets of full size pass between their Raft ports (MTU)";
+
 /// What Raft says of the group at one moment, and what was heard of its members.
 #[derive(Debug, Clone)]
 pub(crate) struct Group {
@@ -27,6 +31,8 @@ pub(crate) struct Group {
     last_disks: Vec<String>,
     /// A majority follows a leader, and only these disks speak against a quorum. A log on a full disk may have room left in its file.
     pub(crate) only_disks: bool,
+    /// Voters that have a link, and that the leader's log does not reach.
+    stragglers: Vec<String>,
     /// There is a leader with a majority in Raft, and this keeps it from failing over.
     pub(crate) hindrance: Option<Hindrance>,
     /// The agents prove that this supervisor's log lacks decisions. Known after [`Group::look`].
@@ -79,6 +85,7 @@ impl Group {
             bad_disks: Vec::new(),
             last_disks: Vec::new(),
             only_disks: false,
+            stragglers: Vec::new(),
             hindrance: None,
             is_behind: false,
         }
@@ -87,61 +94,68 @@ impl Group {
     /// Adds who is there, as the machine hears of them.
     pub(crate) fn seen_by(mut self, machine: &Machine, now: Moment) -> (Self, Voters) {
         let me = self.view.answered_by.clone();
-        let mut voters = Voters { all: 0, reachable: 0 };
-        for member in &mut self.view.members {
-            let heard = machine.observations().voters.get(&SupervisorId::new(&member.id));
-            let silence = if member.id == me {
-                Some(Duration::ZERO)
-            } else {
-                heard.map(|heard| now.since(heard.at))
-            };
-            member.silent_ms = silence.map(millis);
-            let there = silence.unwrap_or_else(|| machine.watches_for(now)) < SILENT_AFTER;
-            if matches!(member.role, MemberRole::Leader | MemberRole::Follower) {
-                voters.all += 1;
-                voters.reachable += usize::from(there);
-                let fault = machine.disk_fault(&SupervisorId::new(&member.id));
-                let disks = if there {
-                    &mut self.bad_disks
-                } else {
-                    &mut self.last_disks
-                };
-                disks.extend(fault.map(|fault| format!("the disk with the log of supervisor {} {fault}", member.id)));
-            }
-            if !there && member.role != MemberRole::Absent {
-                member.role = MemberRole::Unreachable;
-            }
-        }
-        let is_deserted = machine.is_deserted(now);
-        let are_linked = voters.reachable * 2 > voters.all;
+        let leader = self.view.members.iter().find(|it| it.role == MemberRole::Leader);
+        let has_title = leader.is_some_and(|leader| leader.id == me);
+        let told = leader.and_then(|leader| machine.observations().voters.get(&SupervisorId::new(&leader.id)));
+        let told = told.filter(|told| now.since(told.at) < SILENT_AFTER);
+        let stragglers = told.map_or_else(|| machine.stragglers(), |told| &told.value.stragglers);
+        let linked = self.count(machine, now, stragglers);
+        let voters = Voters {
+            reachable: linked.reachable - self.stragglers.len(),
+            ..linked
+        };
         self.hindrance = match machine.hindrance(now) {
             Some(Hindrance::Uncommitted) => Some(Hindrance::Uncommitted),
             // Raft knows better who votes than the configuration does.
-            _ if machine.leads() => (machine.is_acknowledged(now) && !are_linked).then_some(Hindrance::Unlinked),
-            _ => self.hindrance_of_leader(machine, now),
+            _ if machine.is_acknowledged(now) => (linked.reachable * 2 <= linked.all).then_some(Hindrance::Unlinked),
+            _ => told.and_then(|told| told.value.hindrance),
         };
-        let voting = voters.reachable.saturating_sub(self.bad_disks.len());
-        let is_led = are_linked && self.leaderless < SILENT_AFTER && !is_deserted && self.hindrance.is_none();
-        self.view.quorum = is_led && voting * 2 > voters.all;
+        // Raft gives its title before a majority has stored an entry of the term, and keeps it until it hears of a higher one.
+        let is_unproven = has_title && !machine.leads();
+        let is_deserted = is_unproven || machine.quorum_silence(now).is_some_and(|it| it >= SILENT_AFTER);
+        let has_leader = self.leaderless < SILENT_AFTER && !is_deserted && self.hindrance.is_none();
+        let is_led = has_leader && voters.reachable * 2 > voters.all;
+        self.view.quorum = is_led && voters.reachable.saturating_sub(self.bad_disks.len()) * 2 > voters.all;
         self.only_disks = is_led && !self.view.quorum;
-        // Raft keeps its title until it hears of a higher term.
-        let deserted = self
-            .view
-            .members
-            .iter_mut()
-            .find(|it| it.id == me && it.role == MemberRole::Leader && is_deserted);
-        if let Some(me) = deserted {
-            me.role = MemberRole::Follower;
+        let own = self.view.members.iter_mut().find(|it| it.id == me);
+        if let Some(own) = own.filter(|_| has_title && is_deserted) {
+            own.role = MemberRole::Follower;
             self.view.leader = None;
         }
         (self, voters)
     }
 
-    /// What another supervisor that leads has said of itself lately.
-    fn hindrance_of_leader(&self, machine: &Machine, now: Moment) -> Option<Hindrance> {
-        let leader = self.view.members.iter().find(|it| it.role == MemberRole::Leader)?;
-        let heard = machine.observations().voters.get(&SupervisorId::new(&leader.id))?;
-        heard.value.hindrance.filter(|_| now.since(heard.at) < SILENT_AFTER)
+    /// Marks the members that are not there, notes disks and stragglers, and counts the voters that have a link.
+    fn count(&mut self, machine: &Machine, now: Moment, stragglers: &[SupervisorId]) -> Voters {
+        let mut linked = Voters { all: 0, reachable: 0 };
+        for member in &mut self.view.members {
+            let id = SupervisorId::new(&member.id);
+            let silence = if member.id == self.view.answered_by {
+                Some(Duration::ZERO)
+            } else {
+                machine.observations().voters.get(&id).map(|heard| now.since(heard.at))
+            };
+            member.silent_ms = silence.map(millis);
+            let there = silence.unwrap_or_else(|| machine.watches_for(now)) < SILENT_AFTER;
+            if matches!(member.role, MemberRole::Leader | MemberRole::Follower) {
+                linked.all += 1;
+                linked.reachable += usize::from(there);
+                let fault = machine.disk_fault(&id);
+                match fault.map(|fault| format!("the disk with the log of supervisor {id} {fault}")) {
+                    Some(fault) if there => self.bad_disks.push(fault),
+                    Some(fault) => self.last_disks.push(fault),
+                    None if there && stragglers.contains(&id) => {
+                        self.stragglers.push(member.id.clone());
+                        member.role = MemberRole::Unreachable;
+                    }
+                    None => {}
+                }
+            }
+            if !there && member.role != MemberRole::Absent {
+                member.role = MemberRole::Unreachable;
+            }
+        }
+        linked
     }
 
     /// What people are shown: who is there, and the plan without what this supervisor cannot know.
@@ -194,39 +208,48 @@ impl Group {
                 "no majority of the supervisors is sure to write its next log entry (a full disk may take a few more): {}{away}",
                 self.bad_disks.join(", ")
             )
-        } else if let Some(hindrance) = self.hindrance {
-            hindered(hindrance, &missing)
-        } else if missing.is_empty() {
-            "the supervisors have no leader whom a majority acknowledges; see their logs, and the network between them"
-                .to_owned()
-        } else {
-            let rest = if missing.len() * 2 > self.view.members.len() {
-                format!(" (if only {} is cut off, they go on without it)", self.view.answered_by)
-            } else {
-                " (a supervisor with an emptied disk has no vote until a majority has let it in)".to_owned()
-            };
+        } else if self.view.members.iter().all(|it| it.role == MemberRole::Absent) {
             format!(
-                "no majority of the supervisors is there, missing: {}{first}; see that they run and do not hang, or mend the network{rest}",
-                missing.join(", ")
+                "supervisor {} is no member of a group yet: it waits for a leader to let it in, or for the others to found a new one",
+                self.view.answered_by
+            )
+        } else if self.hindrance == Some(Hindrance::Uncommitted) {
+            format!(
+                "the leader's heartbeats are answered, but its last log entry has not been committed for seconds; {RAFT_PORT}"
+            )
+        } else if self.hindrance == Some(Hindrance::Unlinked) {
+            // A follower does not know which links the leader lacks.
+            let leads = self.view.leader.as_ref() == Some(&self.view.answered_by);
+            format!(
+                "the leader has its majority, but no link from {}: nobody confirms the loss of a machine, and a server that crashes is \
+                 replaced only if the leader hears the agents; see that they run, and mend the network to the leader's link port",
+                if leads {
+                    missing.join(", ")
+                } else {
+                    "the other supervisors".to_owned()
+                }
+            )
+        } else if missing.is_empty() {
+            format!("the supervisors have no leader whom a majority acknowledges; {RAFT_PORT}")
+        } else {
+            format!(
+                "no majority of the supervisors is there, missing: {}{first}; see that they run and do not hang, or mend the network{}",
+                missing.join(", "),
+                self.besides(missing.len())
             )
         })
     }
-}
 
-fn hindered(hindrance: Hindrance, missing: &[&str]) -> String {
-    match hindrance {
-        Hindrance::Uncommitted => "the leader's heartbeats are answered, but its last log entry has not been committed for seconds; see \
-                                   the supervisors' disks, and whether large packets pass between their Raft ports (MTU)"
-            .to_owned(),
-        Hindrance::Unlinked => format!(
-            "the leader has its majority, but no link from {}: nobody confirms the loss of a machine, though a server that crashes is \
-             still replaced; mend the network to the leader's link port",
-            if missing.is_empty() {
-                "the other supervisors".to_owned()
-            } else {
-                missing.join(", ")
-            }
-        ),
+    /// What else to know while so many supervisors are missing.
+    fn besides(&self, missing: usize) -> String {
+        if !self.stragglers.is_empty() {
+            let stragglers = self.stragglers.join(", ");
+            format!(". The leader's log does not reach {stragglers}, though it is heard: {RAFT_PORT}")
+        } else if missing * 2 > self.view.members.len() {
+            format!(" (if only {} is cut off, they go on without it)", self.view.answered_by)
+        } else {
+            format!(". The rest cannot keep a leader: {RAFT_PORT}")
+        }
     }
 }
 

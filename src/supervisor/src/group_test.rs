@@ -42,6 +42,7 @@ fn hears_of_disk(machine: &mut Machine, now: Moment, voter: &str, disk: Option<D
         routers: None,
         disk_hangs: false,
         hindrance: None,
+        stragglers: Vec::new(),
         outdated: None,
         understands: 0,
         declares: None,
@@ -77,6 +78,7 @@ fn group(leaderless: Duration) -> Group {
         bad_disks: Vec::new(),
         last_disks: Vec::new(),
         only_disks: false,
+        stragglers: Vec::new(),
         hindrance: None,
         is_behind: false,
     }
@@ -133,7 +135,9 @@ fn a_leader_without_links_says_that_and_not_that_its_majority_is_gone() {
     let (mut machine, now) = (machine(), START.after(SILENT_AFTER));
     machine.handle(now, Event::Leadership { leading: true, term: 1 });
     machine.handle(now, Event::QuorumAcked { age: Duration::ZERO });
-    let why = |now| group(Duration::ZERO).seen_by(&machine, now).0.powerless().unwrap();
+    let mut group = group(Duration::ZERO);
+    group.view.leader = Some("s1".to_owned());
+    let why = |now| group.clone().seen_by(&machine, now).0.powerless().unwrap();
     assert!(why(now).contains("no link from s2, s3"), "{}", why(now));
     assert!(why(now.after(SILENT_AFTER)).starts_with("no majority"));
 }
@@ -149,19 +153,17 @@ fn a_majority_without_a_leader_decides_nothing_either() {
     assert_eq!(seen.powerless(), None, "an election takes a moment");
 }
 
-/// A starved group elected leaders that nobody ever acknowledged, and each of them named a successor.
+/// A starved group elected leaders that never got an entry through, and each of them named a successor.
 #[test]
-fn leaders_that_are_never_acknowledged_make_no_quorum() {
+fn the_title_of_leader_makes_no_quorum_before_it_is_proven() {
     let mut machine = machine();
-    let mut has_quorum = |term: u64| {
-        let now = START.after(Duration::from_secs(term));
-        machine.handle(now, Event::Leadership { leading: false, term });
-        machine.handle(now, Event::Leadership { leading: true, term });
-        hears(&mut machine, now, "s2");
-        group(Duration::ZERO).seen_by(&machine, now).0.view.quorum
-    };
-    assert!(has_quorum(1), "the first answer takes a moment");
-    assert!(!has_quorum(3));
+    hears(&mut machine, START, "s2");
+    let mut elected = group(Duration::ZERO);
+    elected.view.members[0].role = MemberRole::Leader;
+    elected.view.members[1].role = MemberRole::Follower;
+    assert!(!elected.clone().seen_by(&machine, START).0.view.quorum);
+    machine.handle(START, Event::Leadership { leading: true, term: 1 });
+    assert!(elected.seen_by(&machine, START).0.view.quorum);
 }
 
 /// Small packets passed and large ones did not: the forecast named a successor, and nothing named the cause.

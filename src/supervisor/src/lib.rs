@@ -26,6 +26,7 @@ mod pods;
 mod redis;
 mod run;
 mod seaweedfs;
+mod stragglers;
 
 pub use config::Config;
 pub use error::Error;

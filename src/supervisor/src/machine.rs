@@ -90,8 +90,6 @@ pub struct Machine {
     leading: Option<u64>,
     /// When a quorum last acknowledged this leader, at the latest.
     quorum: Option<Moment>,
-    /// Since when it has won elections without being acknowledged. Outlasts the term: a starved group elects again and again.
-    unacknowledged: Option<Moment>,
     /// Leases granted under a longer term than the present one have ended by then.
     longer_leases_until: Moment,
     plan: Option<Arc<Plan>>,
@@ -113,6 +111,7 @@ pub struct Machine {
     disk: Option<DiskSpace>,
     disk_hangs: bool,
     outdated: Option<String>,
+    stragglers: Vec<SupervisorId>,
     understood: Understood,
 }
 
@@ -132,7 +131,6 @@ impl Machine {
             wall: (now, UnixMillis(0)),
             leading: None,
             quorum: None,
-            unacknowledged: None,
             longer_leases_until: Moment::ZERO,
             plan: None,
             shown: None,
@@ -149,6 +147,7 @@ impl Machine {
             disk: None,
             disk_hangs: false,
             outdated: None,
+            stragglers: Vec::new(),
             understood: Understood::default(),
         }
     }
@@ -170,6 +169,7 @@ impl Machine {
             Event::Disk(space) => (self.disk, self.disk_hangs) = (Some(space), false),
             Event::DiskHangs => self.disk_hangs = true,
             Event::Outdated(why) => self.outdated = why,
+            Event::Stragglers(voters) => self.stragglers = voters,
             Event::ProposalDone { key, outcome } => self.proposal_done(now, &key, outcome, &mut effects),
             Event::Request(asked) => self.request(now, asked, &mut effects),
             Event::Tick { unix } => self.tick(now, unix, &mut effects),

@@ -184,7 +184,7 @@ pub(crate) fn observe(machine: &mut Machine, group: Group, now: Moment) {
     let is_blind = plan.blocked.as_ref().is_some_and(|blocked| blocked.unknown);
     let if_known = |set| unless(is_blind, flag(set));
     of_cluster("quorate_writable", cluster).set(if_known(is_writable(machine, &plan)));
-    nodes(machine, &plan, group.is_behind);
+    nodes(machine, &plan, group.is_behind, now);
     #[expect(clippy::cast_precision_loss, reason = "epochs stay far below 2^52")]
     of_cluster("quorate_epoch", cluster).set(state.epoch.0 as f64);
     for (phase, name) in [
@@ -204,7 +204,8 @@ pub(crate) fn observe(machine: &mut Machine, group: Group, now: Moment) {
     of_cluster("quorate_paused", cluster).set(flag(state.paused.is_some()));
     of_cluster("quorate_writes_blocked", cluster).set(if_known(plan.blocked.is_some()));
     let has_successor = group.view.quorum && plan.forecast.successor.is_some();
-    of_cluster("quorate_successor", cluster).set(unless(group.is_behind, flag(has_successor)));
+    let is_cut = plan.nodes.keys().any(|node| machine.is_cut_from(node, now));
+    of_cluster("quorate_successor", cluster).set(unless(group.is_behind || is_cut, flag(has_successor)));
     routers(machine, now);
     of_cluster("quorate_ack_set", cluster).set(unless(group.is_behind, count(state.ack_set.len())));
     of_cluster("quorate_held_back", cluster).set(count(machine.plan().map_or(0, |plan| plan.held_back.len())));
@@ -246,14 +247,15 @@ fn routers(machine: &Machine, now: Moment) {
 }
 
 /// What is known of each node. What is not known lately is not a number, rather than what it was.
-fn nodes(machine: &Machine, plan: &Plan, is_behind: bool) {
+fn nodes(machine: &Machine, plan: &Plan, is_behind: bool, now: Moment) {
     let cluster = machine.settings().spec.name.as_str();
     let primary = machine.state().primary.as_ref();
     let replicas = plan.nodes.keys().filter(|node| Some(*node) != primary);
     of_cluster("quorate_replicas", cluster).set(unless(is_behind, count(replicas.count())));
     for (node, verdict) in &plan.nodes {
         let healthy = verdict.state == NodeState::Healthy;
-        of_node("quorate_node_healthy", cluster, node).set(unless(is_behind, flag(healthy)));
+        let is_unknown = is_behind || machine.is_cut_from(node, now);
+        of_node("quorate_node_healthy", cluster, node).set(unless(is_unknown, flag(healthy)));
         let age = verdict.age.map_or(f64::NAN, |age| age.as_secs_f64());
         of_node("quorate_node_answer_age_seconds", cluster, node).set(age);
         #[expect(clippy::cast_precision_loss, reason = "a lag of years needs no milliseconds")]

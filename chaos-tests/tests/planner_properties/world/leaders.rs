@@ -134,6 +134,7 @@ impl World {
                 routers: None,
                 disk_hangs: false,
                 hindrance: None,
+                stragglers: Vec::new(),
                 outdated: None,
                 understands: 0,
                 declares: None,

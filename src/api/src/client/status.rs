@@ -43,7 +43,7 @@ impl Client {
             // Perhaps only this one is cut off, and the others have a leader.
             let asked: Vec<_> = self.bases.iter().map(|base| self.second_opinion(base)).collect();
             let others = join_all(asked).await.into_iter().flatten();
-            let rank = |view: &StatusView| (decides(view), knowledge(view));
+            let rank = |view: &StatusView| (decides(view), knowledge(view), view.from_leader);
             return Ok(others.fold(
                 first,
                 |best, other| if rank(&other) > rank(&best) { other } else { best },

@@ -51,7 +51,7 @@ pub enum MemberRole {
     Learner,
     /// Configured, but not a member (yet).
     Absent,
-    /// A member that was not heard of for two seconds by who answers.
+    /// A member that was not heard of for two seconds by who answers, or that the leader's log has not reached for three.
     Unreachable,
 }
 

@@ -25,7 +25,7 @@ fn print(console: Console, view: &ExplainView) {
     let may = if view.may_act {
         "the leader may act"
     } else {
-        "nothing can be done: no quorum of supervisors has acknowledged a leader lately"
+        "nothing can be done: no quorum of supervisors has acknowledged a leader, or its last log entry, lately"
     };
     console.line(format_args!("epoch {}; {may}", view.epoch));
     for violation in &view.violations {

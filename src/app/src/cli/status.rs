@@ -176,11 +176,7 @@ fn print_troubles(console: Console, troubles: &[TroubleView], repairs: &[RepairV
     }
 }
 
-fn print_cluster(console: Console, cluster: &ClusterStatus) {
-    // What cannot be done comes first; everything below looks as usual while writes go on.
-    if !cluster.quorum {
-        print_alarms(console, cluster);
-    }
+fn print_headline(console: Console, cluster: &ClusterStatus) {
     // How long nothing has been written stands among the remarks; the epoch may have been open for days.
     let since = if matches!(cluster.phase, PhaseView::Blocked | PhaseView::Unknown) {
         String::new()
@@ -199,6 +195,14 @@ fn print_cluster(console: Console, cluster: &ClusterStatus) {
         phase(cluster.phase),
         cluster.primary.as_deref().unwrap_or("none"),
     ));
+}
+
+fn print_cluster(console: Console, cluster: &ClusterStatus) {
+    // What cannot be done comes first; everything below looks as usual while writes go on.
+    if !cluster.quorum {
+        print_alarms(console, cluster);
+    }
+    print_headline(console, cluster);
     let nodes = cluster
         .nodes
         .iter()

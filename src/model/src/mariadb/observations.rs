@@ -66,6 +66,9 @@ pub struct VoterView {
     /// What keeps it from failing over, although it leads and a majority acknowledges that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hindrance: Option<Hindrance>,
+    /// If it leads: the voters that its log has not reached for seconds.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stragglers: Vec<SupervisorId>,
 }
 
 /// Why a leader with a majority cannot fail over. Its followers cannot see that for themselves.

@@ -318,6 +318,7 @@ impl Scene {
                 routers: None,
                 disk_hangs: false,
                 hindrance: None,
+                stragglers: Vec::new(),
                 outdated: None,
                 understands: 0,
                 declares: None,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_api::clock::Clock;
-use quorate_model::{ClusterId, Reply, SupervisorId, Tier};
+use quorate_model::{ClusterId, Hindrance, Reply, SupervisorId, Tier};
 use quorate_raft::{Leadership, Node, Role};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
@@ -11,7 +11,7 @@ use tracing::{info, warn};
 
 use super::{Core, Input};
 use crate::error::Error;
-use crate::machine::{Event, ProposalOutcome};
+use crate::machine::{Event, Machine, ProposalOutcome};
 
 /// Pause before leadership is proven again.
 const PROOF_PAUSE: Duration = Duration::from_millis(20);
@@ -73,9 +73,13 @@ impl Core {
         }
     }
 
-    /// Hands the leadership to a supervisor that hears more agents, or as many and more routers. Each handover is to a better place, so they come to an end.
+    /// Hands the leadership to a supervisor that hears more agents, or as many and more routers. Each such handover is to a better
+    /// place, so they come to an end. A leader that hears nobody passes it on blindly, until it reaches one that does.
     pub(super) fn yield_if_cut_off(&mut self) {
-        let Some((id, name)) = self.term.and_then(|_| self.better_placed()) else {
+        let Some((id, name)) = self
+            .term
+            .and_then(|_| self.better_placed().or_else(|| self.next_if_deaf()))
+        else {
             self.outheard = 0;
             return;
         };
@@ -83,7 +87,7 @@ impl Core {
         if self.outheard.is_multiple_of(OUTHEARD_CHECKS) {
             warn!(
                 to = name,
-                "handing over the leadership: that supervisor hears agents or routers that this one does not"
+                "handing over the leadership: this supervisor misses agents or routers that another one may hear"
             );
             let node = self.node.clone();
             self.tasks.spawn(async move {
@@ -118,6 +122,34 @@ impl Core {
             .max()
             .filter(|(there, ..)| *there > (here, false))
             .map(|(_, id, name)| (id, name))
+    }
+
+    /// The next voter in turn, if only Raft reaches this leader. The others' views come over links too, so none can be compared.
+    fn next_if_deaf(&mut self) -> Option<(u64, String)> {
+        let now = Clock.now();
+        let is_deaf = |it: &Machine| it.agents_heard(now) == 0 && it.hindrance(now) == Some(Hindrance::Unlinked);
+        if !self.lanes.machines().all(|machine| is_deaf(machine)) {
+            return None;
+        }
+        let me = self.lanes.machines().next()?.settings().me.clone();
+        let voters = self.node.members().into_iter().filter(|(_, _, votes)| *votes);
+        let mut voters: Vec<(u64, String)> = voters.map(|(id, member, _)| (id, member.name)).collect();
+        let own = voters.iter().position(|(_, name)| name == me.as_str())?;
+        voters.rotate_left(own);
+        // One that does not take over is passed by the next time.
+        let attempts = usize::try_from(self.outheard / OUTHEARD_CHECKS).ok()?;
+        let next = attempts.checked_rem(voters.len() - 1)?;
+        voters.into_iter().nth(1 + next)
+    }
+
+    /// Tells the machines which voters the log does not reach.
+    pub(super) fn find_stragglers(&mut self) {
+        let late = self.node.metrics().map(|raft| self.stragglers.check(&raft));
+        let late = late.unwrap_or_default();
+        let members = self.node.members().into_iter();
+        let voters = members.filter(|(id, _, votes)| *votes && late.contains(id));
+        let names = voters.map(|(_, member, _)| SupervisorId::new(member.name));
+        self.feed_all(&Event::Stragglers(names.collect()));
     }
 
     fn is_only_voter(&self) -> bool {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_model::{
     AgentReport, Command, DiskSpace, LeaseGrant, NodeId, OperationId, Order, Reply, RouteTable, RouterId, RouterReport,
-    State, UnixMillis, VoterView,
+    State, SupervisorId, UnixMillis, VoterView,
 };
 use quorate_planner::Violation;
 
@@ -60,6 +60,8 @@ pub enum Event {
     DiskHangs,
     /// Where this supervisor stopped to understand the log: its build is older than its peers'.
     Outdated(Option<String>),
+    /// The voters that the log of this supervisor does not reach; none unless Raft has it lead.
+    Stragglers(Vec<SupervisorId>),
     /// A proposal ended.
     ProposalDone {
         /// The command's key.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::{Hindrance, Moment};
+use quorate_model::{Hindrance, Moment, SupervisorId};
 
 use super::Machine;
 use crate::group::SILENT_AFTER;
@@ -17,10 +17,9 @@ impl Machine {
             .is_some_and(|silence| silence < SILENT_AFTER / 2)
     }
 
-    /// Whether it has Raft's title, and no majority has answered for seconds.
-    pub(crate) fn is_deserted(&self, now: Moment) -> bool {
-        let since = self.leading.and(self.quorum.or(self.unacknowledged));
-        since.is_some_and(|since| now.since(since) >= SILENT_AFTER)
+    /// The voters that this supervisor's log does not reach, while Raft has it lead.
+    pub(crate) fn stragglers(&self) -> &[SupervisorId] {
+        &self.stragglers
     }
 
     /// What keeps this supervisor from failing over, although it is acknowledged as the leader.

@@ -18,7 +18,6 @@ impl Machine {
         }
         self.leading = term;
         self.quorum = None;
-        self.unacknowledged = self.unacknowledged.or(term.and(Some(now)));
         self.plan = None;
         if !std::mem::take(&mut self.violations).is_empty() {
             effects.push(Effect::Alarm(Vec::new()));
@@ -58,7 +57,6 @@ impl Machine {
         let age = u64::try_from(age.as_micros()).unwrap_or(u64::MAX);
         let at = Moment::from_micros(now.as_micros().saturating_sub(age));
         self.quorum = self.quorum.max(Some(at));
-        self.unacknowledged = None;
         if !could && self.may_act(now) {
             self.decide(now, effects);
         }

@@ -220,6 +220,7 @@ impl Machine {
             understands: FORMAT,
             declares: self.settings.declares.clone(),
             hindrance: self.hindrance(now),
+            stragglers: self.stragglers.clone(),
         }));
     }
 

@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_model::{Moment, NodeId, Progress, RouterReport, SupervisorId};
+use quorate_model::{Moment, NodeId, Progress, RouterReport, Seen, SupervisorId, VoterView};
 
 use super::Machine;
 use crate::group::SILENT_AFTER;
@@ -105,6 +105,16 @@ impl Machine {
             .iter()
             .filter(|(_, node, silence)| *silence > CUT_AFTER && is_heard(*node) && !is_new(*node));
         cut.map(|(voter, node, _)| (*voter, *node)).collect()
+    }
+
+    /// Whether this supervisor does not lead, and misses an agent that another one hears: its judgement of that node counts for nothing.
+    pub(crate) fn is_cut_from(&self, node: &NodeId, now: Moment) -> bool {
+        let is_recent = |silence: Duration| silence < HEARD_WITHIN;
+        let hears = |view: &Seen<VoterView>| {
+            let silence = view.value.silence.get(node);
+            silence.is_some_and(|silence| is_recent(silence.saturating_add(now.since(view.at))))
+        };
+        !self.leads() && !self.seen.silence(node, now).is_some_and(is_recent) && self.seen.voters.values().any(hears)
     }
 
     /// How many of this cluster's agents are heard here.

@@ -7,7 +7,7 @@ use quorate_api::rest::{
     RouteView, ViolationView,
 };
 use quorate_model::{
-    Change, Endpoint, EpochRecord, Forecast, HeldBack, JournalEntry, Moment, Plan, RouteTable, State, Task,
+    Change, Endpoint, EpochRecord, Forecast, HeldBack, Hindrance, JournalEntry, Moment, Plan, RouteTable, State, Task,
 };
 
 use crate::group::Group;
@@ -101,7 +101,7 @@ pub(super) fn explain(machine: &mut Machine, now: Moment, group: Group) -> Expla
         redis: Vec::new(),
         seaweedfs: Vec::new(),
         epoch: machine.state().epoch.0,
-        may_act: machine.may_act(now),
+        may_act: machine.may_act(now) && group.hindrance != Some(Hindrance::Uncommitted),
         changes: plan.changes.iter().map(change).collect(),
         orders: plan
             .orders

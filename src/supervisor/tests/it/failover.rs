@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use quorate_api::rest::{
-    NodeRoleView, NodeStateView, PauseRequest, PhaseView, ReasonRequest, StatusView, SwitchoverRequest,
+    MemberRole, NodeRoleView, NodeStateView, PauseRequest, PhaseView, ReasonRequest, StatusView, SwitchoverRequest,
 };
 use quorate_api::tls::Role;
 use quorate_model::{Progress, RouteTable};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::TaskTracker;
 
-use crate::group::Group;
+use crate::group::{Group, PATIENCE};
 use crate::played::{Agents, route};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -200,6 +200,57 @@ async fn a_leader_that_hears_no_agent_gives_way() {
     group.stop().await;
 }
 
+/// Raft reached it and nothing else did, so it could not learn that another one hears the agents. A crashed primary stayed down.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_no_link_reaches_gives_way() {
+    let mut group = Group::new(3);
+    let links: Vec<String> = group.links();
+    let listen_at = |group: &mut Group, id: &str, host: u8| {
+        let config = group.configs.get_mut(id).unwrap();
+        config.listen.link.set_ip([127, 0, 0, host].into());
+    };
+    for id in ["s1", "s2", "s3"] {
+        listen_at(&mut group, id, 2);
+    }
+    group.start();
+    let client = group.client("viewer");
+    let leader = timeout(PATIENCE, async {
+        loop {
+            match client.raft().await.ok().and_then(|raft| raft.leader) {
+                Some(leader) => break leader,
+                None => sleep(Duration::from_millis(50)).await,
+            }
+        }
+    });
+    let follower = if leader.await.unwrap() == "s1" { "s2" } else { "s1" };
+    group.stop_one(follower).await;
+    listen_at(&mut group, follower, 1);
+    group.start_one(follower);
+    let _agents = Agents::linked_to(&group, &links);
+    assert_eq!(group.until_open(1).await.answered_by, follower);
+    group.stop().await;
+}
+
+/// It was shown as a follower, and the doctor found nothing. With the next supervisor the quorum was gone.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_supervisor_that_only_its_links_reach_is_no_follower() {
+    let mut group = Group::new(3);
+    group.start();
+    let _agents = Agents::start(&group);
+    let role = |status: &StatusView| status.clusters[0].supervisors[0].role;
+    let votes = |status: &StatusView| matches!(role(status), MemberRole::Follower | MemberRole::Leader);
+    group.until_open(1).await;
+    group.until("s1 votes", votes).await;
+    group.stop_one("s1").await;
+    let config = group.configs.get_mut("s1").unwrap();
+    config.listen.raft.set_ip([127, 0, 0, 2].into());
+    group.start_one("s1");
+    let is_heard = |status: &StatusView| status.clusters[0].supervisors[0].silent_ms.is_some_and(|ms| ms < 1000);
+    let is_unreachable = |status: &StatusView| role(status) == MemberRole::Unreachable && is_heard(status);
+    group.until("s1 is heard, and no follower", is_unreachable).await;
+    group.stop().await;
+}
+
 /// Its old view was the answer to every verb but `status`: a switchover that had worked ended with "there is no epoch".
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_supervisor_that_is_cut_off_does_not_answer_for_the_others() {
@@ -212,7 +263,7 @@ async fn a_supervisor_that_is_cut_off_does_not_answer_for_the_others() {
             && cluster
                 .supervisors
                 .iter()
-                .filter(|it| it.role == quorate_api::rest::MemberRole::Follower)
+                .filter(|it| it.role == MemberRole::Follower)
                 .count()
                 == 2
     });

@@ -230,3 +230,17 @@ fn the_routers_of_a_supervisor_that_is_gone_do_not_count() {
     rig.wait(Duration::from_secs(2));
     assert!(rig.machine.compare_routers(&s2, rig.now).is_eq());
 }
+
+/// Its metrics called every node unhealthy, while the leader heard them all.
+#[test]
+fn a_follower_knows_that_only_it_misses_an_agent() {
+    let mut rig = Rig::following();
+    let is_cut = |rig: &Rig| rig.machine.is_cut_from(&"m1".into(), rig.now);
+    rig.run(Duration::from_secs(3), &["m2", "m3"]);
+    rig.view("s2", Duration::from_secs(3));
+    assert!(!is_cut(&rig), "nobody hears it");
+    rig.view("s2", Duration::ZERO);
+    assert!(is_cut(&rig));
+    rig.run(Duration::from_millis(200), &["m1", "m2", "m3"]);
+    assert!(!is_cut(&rig));
+}

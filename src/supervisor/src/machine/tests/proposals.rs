@@ -40,6 +40,7 @@ fn a_declaration_counts_once_most_supervisors_have_it() {
             routers: None,
             disk_hangs: false,
             hindrance: None,
+            stragglers: Vec::new(),
             outdated: None,
             understands: 0,
             declares: Some(others.to_owned()),

@@ -198,6 +198,7 @@ impl Rig {
             routers: None,
             disk_hangs: false,
             hindrance: None,
+            stragglers: Vec::new(),
             outdated: None,
             understands: 0,
             declares: None,

@@ -29,6 +29,7 @@ fn what_is_new_is_written_once_all_have_understood_it_for_a_while() {
                     routers: None,
                     disk_hangs: false,
                     hindrance: None,
+                    stragglers: Vec::new(),
                     outdated: None,
                     understands,
                     declares: None,

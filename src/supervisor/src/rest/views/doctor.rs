@@ -194,7 +194,7 @@ fn of_supervisors(machine: &Machine, group: &Group) -> Vec<FindingView> {
             } else {
                 "failover: nobody takes over if the primary's machine is lost now"
             },
-            "get a majority of the supervisors running and connected, with working disks, before any maintenance on a database node",
+            "mend what the problem names before any maintenance on a database node",
         )
     });
     let filling = machine.disks().filter(|(_, disk)| disk.is_filling()).map(|(id, disk)| {

@@ -9,6 +9,8 @@ use quorate_api::rest::{
 use quorate_model::{Epoch, GtidSet, HISTORY_DOMAIN};
 
 use super::found;
+use crate::group::{RAFT_PORT, SILENT_AFTER};
+use crate::rest::views::millis;
 use crate::rest::views::status::{ROUTER_SILENT_AFTER_MS, stale, unconfirmed};
 
 /// About the cluster as a whole; its nodes have findings of their own.
@@ -33,7 +35,9 @@ pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
         held_back,
     } = status;
     let missing = supervisors.iter().filter_map(|it| of_supervisor(it, *quorum));
-    let mut findings: Vec<FindingView> = missing.collect();
+    // One that is no member yet does not know who is.
+    let knows_members = supervisors.iter().any(|it| it.role != MemberRole::Absent);
+    let mut findings: Vec<FindingView> = missing.filter(|_| knows_members).collect();
     findings.extend(paused.as_ref().map(of_pause));
     if matches!(phase, PhaseView::Forming | PhaseView::Revoking | PhaseView::Elected) {
         findings.push(found(
@@ -205,7 +209,10 @@ fn of_supervisor(supervisor: &SupervisorStatus, quorum: bool) -> Option<FindingV
         term: _,
         api: _,
     } = supervisor;
+    let is_heard = silent_ms.is_some_and(|ms| ms < millis(SILENT_AFTER));
+    let straggles = *role == MemberRole::Unreachable && is_heard;
     let what = match (role, silent_ms) {
+        _ if straggles => format!("supervisor {id} is heard, but the leader's log does not reach it"),
         (MemberRole::Unreachable, Some(ms)) => format!("supervisor {id} was not heard of for {} s", ms / 1000),
         (MemberRole::Unreachable, None) => format!("supervisor {id} was never heard of"),
         (MemberRole::Absent, _) => format!("supervisor {id} is configured, and no member of the group"),
@@ -221,7 +228,11 @@ fn of_supervisor(supervisor: &SupervisorStatus, quorum: bool) -> Option<FindingV
         } else {
             "failover: there is no quorum without it, as seen from here"
         },
-        "start it, or mend its network, and see its log; with a lost disk see docs/runbooks/lost-supervisor-disk.md",
+        if straggles {
+            RAFT_PORT
+        } else {
+            "start it, or mend its network, and see its log; with a lost disk see docs/runbooks/lost-supervisor-disk.md"
+        },
     ))
 }
 

@@ -1,0 +1,63 @@
+//! Voters that the leader's log does not reach. Their links may work all the same: Raft has a port of its own.
+
+use std::collections::VecDeque;
+
+use quorate_raft::{NodeMetrics, RaftId};
+
+/// Checks, a second apart, that a voter has to answer and to store an entry.
+const PATIENCE_CHECKS: usize = 3;
+const PATIENCE_MS: u64 = 3_000;
+
+/// Compares what each voter holds with what the leader held some seconds ago. For people; nothing is decided by it.
+#[derive(Debug, Default)]
+pub(crate) struct Stragglers {
+    /// The end of the leader's log at the last checks, oldest first.
+    log_ends: VecDeque<Option<u64>>,
+    term: u64,
+}
+
+impl Stragglers {
+    /// The other members that are behind or do not answer; none unless this node has led for some checks. Call it once a second.
+    pub(crate) fn check(&mut self, raft: &NodeMetrics) -> Vec<RaftId> {
+        if raft.leader != Some(raft.id) || raft.term != self.term {
+            self.term = raft.term;
+            self.log_ends.clear();
+        }
+        self.log_ends.push_back(raft.last_log);
+        if self.log_ends.len() <= PATIENCE_CHECKS {
+            return Vec::new();
+        }
+        let due = self.log_ends.pop_front().flatten();
+        let answers = |id| raft.answered_ms.get(id).is_some_and(|ms| *ms < PATIENCE_MS);
+        let others = raft.matched.iter().filter(|(id, _)| **id != raft.id);
+        let late = others.filter(|(id, matched)| **matched < due || !answers(id));
+        late.map(|(id, _)| *id).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Heartbeats passed and entries did not, and the supervisor was shown as sound.
+    #[test]
+    fn a_voter_straggles_once_it_lacks_an_entry_for_seconds() {
+        let mut stragglers = Stragglers::default();
+        let mut check = |last_log: u64, third: u64| {
+            stragglers.check(&NodeMetrics {
+                id: 1,
+                leader: Some(1),
+                last_log: Some(last_log),
+                // The second is always one entry behind.
+                matched: [(1, Some(last_log)), (2, Some(last_log - 1)), (3, Some(third))].into(),
+                answered_ms: [(2, 10), (3, 10)].into(),
+                ..NodeMetrics::default()
+            })
+        };
+        for last_log in 10..14 {
+            assert!(check(last_log, 10).is_empty());
+        }
+        assert_eq!(check(14, 10), [3]);
+        assert!(check(15, 15).is_empty());
+    }
+}
