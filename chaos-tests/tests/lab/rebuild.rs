@@ -527,6 +527,34 @@ async fn a_primary_that_is_all_that_is_left_comes_back_with_everything() {
     survives(&alone, workload, &after).await;
 }
 
+/// The commits that waited were cut off at its start, and then asked for: nobody led until its agent was restarted.
+///
+/// Scenario: One replica is away and the other loses its disk, so that the ack set is empty. Then the primary's server is killed, and the first comes back.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_primary_that_crashes_with_an_empty_ack_set_leads_again() {
+    let alone = Alone::up(&["--restart-delay", "2s"]);
+    let lab = &alone.lab;
+    SetWorkload::prepare(&alone.options()).await.unwrap();
+    let before = lab.wait_healthy(RECOVERY).unwrap();
+    let [away, wiped] = &before.ack_set[..] else {
+        panic!("{before:?}")
+    };
+    let workload = SetWorkload::start(&alone.options(), WRITERS, 1);
+    nemesis::freeze(lab, away).unwrap();
+    let only = |status: &ClusterStatus| status.ack_set == [wiped.clone()];
+    lab.wait("one to acknowledge", RECOVERY, only).unwrap();
+    workload.wait_for(100, RECOVERY).await.unwrap();
+    lose_the_disk(&alone, wiped);
+    let anew = |_: &ClusterStatus| lab.must(&["events"]).unwrap().matches("has data directory").count() >= 4;
+    lab.wait("the new directory", RECOVERY, anew).unwrap();
+    nemesis::kill_server(lab, before.primary.as_ref().unwrap()).unwrap();
+    // What waits in its sockets goes with it.
+    nemesis::kill_agent(lab, away).unwrap();
+    let both = |status: &ClusterStatus| status.epoch > before.epoch && status.is_whole() && status.ack_set.len() == 2;
+    let after = lab.wait("both in the ack set", 2 * RECOVERY, both).unwrap();
+    survives(&alone, workload, &after).await;
+}
+
 /// There was no way out but a new cluster.
 ///
 /// Scenario: The machines of the primary and of a replica are lost at once and for good: an operator gives them up, and the last one leads.

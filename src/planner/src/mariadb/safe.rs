@@ -5,7 +5,7 @@
 //! - *revoked*: every member of the ack set has promised the new epoch, receives nothing any more, and vouches. Whatever was
 //!   acknowledged was received by one of them before it was cut, so it is at or before one of their positions.
 //! - *dead*: the old primary's agent has promised the new epoch and read the end of the dead server's binlog.
-//!   With an empty ack set its recovered server will do, since a machine that lost its power has no such reading.
+//!   With an empty ack set its recovered server will do as well: recovery truncates nothing that was acknowledged.
 //! - *frozen*: the old primary has promised the new epoch and stands still at a position (switchover).
 //! - *given up*: an operator gave up the nodes that are missing, and everybody else says what it has ([`super::loss`]).
 //! - *pristine*: nobody has ever written (first primary).
@@ -92,18 +92,22 @@ fn dead(view: &View<'_>, grounds: &mut Grounds) {
     // this is not used: a member may have received more, and clients may have read that.
     let is_alone = view.state.ack_set.is_empty() && revoked(report, view.epoch());
     let recovered = facts(report).filter(|_| is_alone).map(|facts| &facts.received);
-    match report.final_binlog.as_ref().or(recovered) {
-        Some(end) if harmless && end.covers(&view.state.required) => grounds.holding.push(Ground {
-            kind: Kind::Dead,
-            floors: vec![(old.clone(), end.clone())],
-            evidence: vec![Evidence::new(
-                old,
-                format!("promised epoch {}, server dead, its binlog ends at {end}", view.epoch()),
-            )],
-        }),
-        _ => grounds
-            .missing
-            .push(format!("or proof of the end of the binlog of {old}, the old primary")),
+    // Both count. Commits that waited for an acknowledgement are in the dead binlog and are truncated at the start: then perhaps nobody
+    // reaches the first end, ever.
+    let ends = report.final_binlog.iter().chain(recovered);
+    let ends = ends.filter(|end| harmless && end.covers(&view.state.required));
+    let before = grounds.holding.len();
+    grounds.holding.extend(ends.map(|end| Ground {
+        kind: Kind::Dead,
+        floors: vec![(old.clone(), end.clone())],
+        evidence: vec![Evidence::new(
+            old,
+            format!("promised epoch {}, server dead, its binlog ends at {end}", view.epoch()),
+        )],
+    }));
+    if grounds.holding.len() == before {
+        let missing = format!("or proof of the end of the binlog of {old}, the old primary");
+        grounds.missing.push(missing);
     }
 }
 
@@ -190,10 +194,12 @@ pub(crate) fn safe<'a>(view: &View<'a>, node: &NodeId, ground: &Ground) -> Resul
         return Err(format!("{node} can never apply what it has received: {error}"));
     }
     if ground.kind != Kind::GivenUp && !facts.received.covers(&view.state.required) {
-        return Err(format!(
-            "{node} has {}, less than the agreed {}",
-            facts.received, view.state.required
-        ));
+        let agreed = &view.state.required;
+        return Err(if facts.received.is_empty() {
+            format!("{node} is empty")
+        } else {
+            format!("{node} has {}, less than the agreed {agreed}", facts.received)
+        });
     }
     if ground.kind == Kind::Pristine && !report.pristine {
         return Err(format!("{node} has been written to"));

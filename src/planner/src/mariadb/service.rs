@@ -9,7 +9,7 @@ use super::reach::{cut, is_beyond_all_routers, unreached_since};
 use super::stream::{cannot_attach, receives, streams};
 use super::verdict::{asleep, stopped, verdict};
 use super::view::{View, facts, ms};
-use super::way_out::{companion, keeps_its_directory, make_room, pass_over, way_out};
+use super::way_out::{another_server, companion, keeps_its_directory, make_room, pass_over, way_out};
 
 /// A change of primary that takes longer is called blocked.
 const CHANGING_MAX: Duration = Duration::from_secs(5);
@@ -94,7 +94,8 @@ fn unacknowledged(view: &View<'_>) -> Option<String> {
         None => format!("mend what keeps {node} from replicating, or "),
     });
     Some(format!(
-        "{leader} has everything and could lead: {room}{mend}get the server of another node running and reachable{}{}{}",
+        "{leader} has everything and could lead: {room}{mend}{}{}{}{}",
+        another_server(view),
         or_kill(view),
         or_cancel(view),
         alone(view, lasts, leader, first)

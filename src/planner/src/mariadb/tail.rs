@@ -71,8 +71,8 @@ fn is_shared(view: &View<'_>, node: &NodeId, end: &GtidSet) -> bool {
         })
 }
 
-/// Whether members of the ack set have lost their data directories and nobody else is missing. Then this binlog is the only place that has the end
-/// of it, and nobody can lead without that. One that is only silent may come back and lead, and this server would have diverged.
+/// Whether the ack set is empty, or members of it have lost their data directories and nobody else is missing. Then this binlog is the only place
+/// that has the end of it, and nobody can lead without that. One that is only silent may come back and lead, and this server would have diverged.
 fn is_last_resort(view: &View<'_>) -> bool {
     let is_lost = |member: &NodeId| {
         let is_gone = |report: &AgentReport| matches!(&report.server, ServerState::Down { exit: Some(exit) } if exit.contains(DATA_GONE));
@@ -86,7 +86,8 @@ fn is_last_resort(view: &View<'_>) -> bool {
         .keys()
         .filter(|member| member_position(view, member).is_err())
         .peekable();
-    view.state.phase == Phase::Revoking && missing.peek().is_some() && missing.all(is_lost)
+    let are_lost = missing.peek().is_some() && missing.all(is_lost);
+    view.state.phase == Phase::Revoking && (are_lost || view.state.ack_set.is_empty())
 }
 
 /// The last that anybody received of the term that ended with the server's death, or what it held when that began. Only what every member of

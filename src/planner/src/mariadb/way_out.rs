@@ -53,12 +53,19 @@ pub(crate) fn companion(view: &View<'_>) -> Option<String> {
     let answers = |node: &NodeId| view.fresh(node).and_then(facts).is_some() && view.hangs(node).is_none();
     let is_there = |node: &&NodeId| is_known(node) && (answers(node) || view.bad_disk(node).is_some());
     let is_alone = view.spec.nodes.keys().filter(is_there).count() < 2 && !view.degrades();
-    let mut nodes = view.spec.nodes.keys();
-    let empty = nodes.find(|node| view.fresh(node).is_some() && !is_known(node));
-    let but = empty.map_or_else(String::new, |node| {
-        format!(" ({node} will not do: its data directory is new)")
-    });
-    is_alone.then(|| format!("get the server of another node running and reachable{but}"))
+    is_alone.then(|| another_server(view))
+}
+
+/// Asks for a second node, and names those that run and will not do.
+pub(crate) fn another_server(view: &View<'_>) -> String {
+    let is_new = |node: &&NodeId| view.fresh(node).is_some_and(|report| !view.known_directory(report));
+    let new: Vec<&NodeId> = view.spec.nodes.keys().filter(is_new).collect();
+    let but = match new.as_slice() {
+        [] => String::new(),
+        [node] => format!(" ({node} will not do: its data directory is new)"),
+        _ => format!(" ({} will not do: their data directories are new)", names(&new)),
+    };
+    format!("get the server of another node running and reachable{but}")
 }
 
 /// A node whose disk takes no writes, if the members of the ack set would have no other one to acknowledge theirs.

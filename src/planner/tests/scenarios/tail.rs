@@ -131,3 +131,21 @@ fn a_replica_that_died_is_told_nothing() {
     let plan = scene.plan();
     assert_eq!(plan.orders.get(&node("m2")).unwrap().kept, None);
 }
+
+/// Its agent got no answer, and cut the commits off that waited. Then the end before the cut was asked for, and nobody could lead any more.
+#[test]
+fn with_an_empty_ack_set_it_keeps_everything_and_leads_also_if_that_was_cut() {
+    let mut scene = killed_at("0-1-102");
+    scene.state.ack_set.clear();
+    for name in ["m2", "m3"] {
+        scene.hear(revoked(name, 2, "0-1-99"));
+    }
+    assert_eq!(kept(&scene), Some(set("0-1-102")));
+
+    let mut recovered = revoked("m1", 2, "0-1-100");
+    recovered.final_binlog = Some(set("0-1-102"));
+    scene.hear(recovered);
+    assert_eq!(scene.plan().elects(), Some(&node("m1")));
+    scene.hear(revoked("m2", 2, "0-1-102"));
+    assert_eq!(scene.plan().elects(), Some(&node("m2")), "readers may have seen that");
+}

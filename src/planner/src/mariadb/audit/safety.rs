@@ -134,9 +134,9 @@ fn old_primary_dead(case: &Case<'_>, own: &AgentReport, facts: &ServerFacts) -> 
     let recovered = running(old).filter(|_| case.state.ack_set.is_empty());
     let whole = old
         .final_binlog
-        .as_ref()
-        .or_else(|| recovered.map(|theirs| &theirs.received))
-        .is_some_and(|end| facts.received.covers(end) && end.covers(&case.state.required));
+        .iter()
+        .chain(recovered.map(|theirs| &theirs.received))
+        .any(|end| facts.received.covers(end) && end.covers(&case.state.required));
     gone && same && whole && is_revoked(case, own)
 }
 
