@@ -192,6 +192,8 @@ async fn init_connect_and_a_delay_of_the_replicas_hold_up_no_failover() {
         .await
         .unwrap();
     insert(&mut client).await;
+    // Replicas that had stood for two seconds counted as busy, and nobody was elected until the delay was over.
+    alone.lab.must_say(&["doctor"], "MASTER_DELAY", RECOVERY).unwrap();
     let lost = before.primary.clone().unwrap();
     alone.lab.must(&["lab", "freeze", &lost]).unwrap();
     let other = |status: &ClusterStatus| status.phase == "open" && status.epoch > before.epoch;

@@ -33,6 +33,8 @@ pub struct Finding {
 impl Finding {
     /// A replica's applier waits for a lock of a local session.
     pub const APPLIER_LOCKED: &str = "applier.locked";
+    /// A replica's applier waits for somebody's `MASTER_DELAY`.
+    pub const APPLIER_DELAYED: &str = "applier.delayed";
     /// A primary was left to wake up by itself after a full disk.
     pub const COMMITS_ASLEEP: &str = "commits.asleep";
     /// A lock holds up every commit of a primary.

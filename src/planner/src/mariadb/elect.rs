@@ -9,7 +9,7 @@ use quorate_model::{AgentReport, Cause, Change, Evidence, GtidSet, Incarnation, 
 use super::draft::Draft;
 use super::ground::{Ground, Kind};
 use super::reach::{failed_elections, missed_by, unreachable};
-use super::readiness::{is_sound, obstacle, readiness};
+use super::readiness::{is_delayed, is_sound, obstacle, readiness};
 use super::returned::only;
 use super::safe::{grounds, safe};
 use super::versions::{older, series};
@@ -126,7 +126,7 @@ fn wanted(view: &View<'_>, node: &NodeId) -> bool {
 /// may come back with everything, and no epoch is spent on one that would stand in its way.
 fn all_busy(view: &View<'_>, candidates: &[Candidate<'_>], draft: &mut Draft) -> bool {
     let best = candidates.first();
-    if best.is_none_or(|best| readiness(view, best.node, best.facts).is_electable()) {
+    if best.is_none_or(|best| readiness(view, best.node, best.facts).is_electable() || is_delayed(view, best.node)) {
         return false;
     }
     let waiting = candidates

@@ -117,6 +117,12 @@ pub(crate) fn lock<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a Finding> {
     view.fresh(node)?.finding(Finding::APPLIER_LOCKED)
 }
 
+/// Whether `MASTER_DELAY` holds up the applier of `node`. Waiting does not help against that: its agent lifts it once the node is elected.
+pub(crate) fn is_delayed(view: &View<'_>, node: &NodeId) -> bool {
+    let report = view.fresh(node);
+    report.is_some_and(|report| report.finding(Finding::APPLIER_DELAYED).is_some())
+}
+
 /// What `node` waits for before it could open; none if that is soon.
 pub(crate) fn obstacle(view: &View<'_>, node: &NodeId, facts: &ServerFacts) -> Option<String> {
     match readiness(view, node, facts) {
@@ -124,6 +130,9 @@ pub(crate) fn obstacle(view: &View<'_>, node: &NodeId, facts: &ServerFacts) -> O
         Readiness::Applying(needs) => {
             let outlook = match lock(view, node) {
                 Some(lock) => format!("; {}; a failover ends that within seconds", lock.problem),
+                None if is_delayed(view, node) => {
+                    "; MASTER_DELAY holds them back, and a failover lifts that".to_owned()
+                }
                 None => format!(", busy for {}: count on as long again", ms(needs)),
             };
             let missing = facts.applied.missing(&facts.received);

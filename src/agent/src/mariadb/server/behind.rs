@@ -116,7 +116,7 @@ fn finding(work: &Work) -> Finding {
             ),
         ),
         Some(Obstacle::Delay) => (
-            "applier.delayed",
+            Finding::APPLIER_DELAYED,
             format!("somebody set MASTER_DELAY: its applier waits with everything, since {since}"),
             "restart its agent: it then applies what it has at once, and without a delay from there on".to_owned(),
         ),
