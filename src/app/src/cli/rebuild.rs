@@ -139,7 +139,8 @@ fn would(plan: &RebuildPlan, was_unprotected: bool) -> String {
             ""
         };
         return format!(
-            "would give up {node}: {from}, or a node that has as much, leads as soon as every other node is there or given up too. {missing}{unprotected}"
+            "would give up {node}: {from}, or a node that has as much, leads as soon as every other node is there or given up too. {missing}{unprotected}. \
+             Until {node} is rebuilt, the primary confirms writes alone if it has no replica, as with `--unprotected`"
         );
     }
     let much = match (plan.bytes, plan.copying_ms) {
@@ -291,6 +292,6 @@ mod tests {
             said.contains("not known how much") && said.contains("on that one only"),
             "{said}"
         );
-        assert!(would(&plan, false).ends_with("its last ones may be"));
+        assert!(would(&plan, false).contains("its last ones may be. Until"));
     }
 }
