@@ -216,8 +216,8 @@ impl Core {
         self.feed_all(&Event::Tick { unix: Clock.unix() });
         if self.ticks.is_multiple_of(OBSERVE_TICKS) {
             self.yield_if_cut_off();
-            self.find_stragglers();
             let group = Group::read(&self.me, &self.peers, &self.node);
+            self.tell_standing(&group);
             for machine in self.lanes.machines() {
                 metric::observe(machine, group.clone(), Clock.now());
             }

@@ -15,8 +15,8 @@ use crate::machine::Machine;
 pub(crate) const SILENT_AFTER: Duration = Duration::from_secs(2);
 
 /// What to look at if Raft does not work between supervisors that run.
-pub(crate) const RAFT_PORT: &str = "check the supervisors' logs and disks (one that was emptied has no vote until a majority lets it in), \
-                                    and that packets of full size pass between their Raft ports (MTU)";
+pub(crate) const RAFT_PORT: &str =
+    "check the supervisors' logs and disks, and that packets of full size pass between their Raft ports (MTU)";
 
 /// What Raft says of the group at one moment, and what was heard of its members.
 #[derive(Debug, Clone)]
@@ -33,8 +33,12 @@ pub(crate) struct Group {
     pub(crate) only_disks: bool,
     /// Voters that have a link, and that the leader's log does not reach.
     stragglers: Vec<String>,
+    /// Voters by name that have a link, and say themselves that they have no vote.
+    voteless: Vec<String>,
     /// There is a leader with a majority in Raft, and this keeps it from failing over.
     pub(crate) hindrance: Option<Hindrance>,
+    /// Another supervisor that has a quorum, while this one has none.
+    pub(crate) witness: Option<SupervisorId>,
     /// The agents prove that this supervisor's log lacks decisions. Known after [`Group::look`].
     pub(crate) is_behind: bool,
 }
@@ -85,8 +89,10 @@ impl Group {
             bad_disks: Vec::new(),
             last_disks: Vec::new(),
             only_disks: false,
+            voteless: Vec::new(),
             stragglers: Vec::new(),
             hindrance: None,
+            witness: None,
             is_behind: false,
         }
     }
@@ -101,7 +107,7 @@ impl Group {
         let stragglers = told.map_or_else(|| machine.stragglers(), |told| &told.value.stragglers);
         let linked = self.count(machine, now, stragglers);
         let voters = Voters {
-            reachable: linked.reachable - self.stragglers.len(),
+            reachable: linked.reachable - self.stragglers.len() - self.voteless.len(),
             ..linked
         };
         self.hindrance = match machine.hindrance(now) {
@@ -117,6 +123,10 @@ impl Group {
         let is_led = has_leader && voters.reachable * 2 > voters.all;
         self.view.quorum = is_led && voters.reachable.saturating_sub(self.bad_disks.len()) * 2 > voters.all;
         self.only_disks = is_led && !self.view.quorum;
+        let mut others = machine.observations().voters.iter();
+        let witness = others.find(|(_, told)| told.value.has_quorum && now.since(told.at) < SILENT_AFTER / 2);
+        let is_apart = !has_title && !self.has_majority();
+        self.witness = witness.filter(|_| is_apart).map(|(id, _)| id.clone());
         let own = self.view.members.iter_mut().find(|it| it.id == me);
         if let Some(own) = own.filter(|_| has_title && is_deserted) {
             own.role = MemberRole::Follower;
@@ -130,10 +140,11 @@ impl Group {
         let mut linked = Voters { all: 0, reachable: 0 };
         for member in &mut self.view.members {
             let id = SupervisorId::new(&member.id);
+            let told = machine.observations().voters.get(&id);
             let silence = if member.id == self.view.answered_by {
                 Some(Duration::ZERO)
             } else {
-                machine.observations().voters.get(&id).map(|heard| now.since(heard.at))
+                told.map(|told| now.since(told.at))
             };
             member.silent_ms = silence.map(millis);
             let there = silence.unwrap_or_else(|| machine.watches_for(now)) < SILENT_AFTER;
@@ -144,6 +155,13 @@ impl Group {
                 match fault.map(|fault| format!("the disk with the log of supervisor {id} {fault}")) {
                     Some(fault) if there => self.bad_disks.push(fault),
                     Some(fault) => self.last_disks.push(fault),
+                    None if there
+                        && member.role == MemberRole::Follower
+                        && told.is_some_and(|it| it.value.lacks_vote) =>
+                    {
+                        self.voteless.push(member.id.clone());
+                        member.role = MemberRole::Learner;
+                    }
                     None if there && stragglers.contains(&id) => {
                         self.stragglers.push(member.id.clone());
                         member.role = MemberRole::Unreachable;
@@ -178,6 +196,11 @@ impl Group {
         (group, voters, qualified.map_or(plan, Arc::new))
     }
 
+    /// Whether there are signs that the others decide without this supervisor.
+    pub(crate) const fn is_left_out(&self) -> bool {
+        self.is_behind || self.witness.is_some()
+    }
+
     /// Whether a majority follows a leader, whatever else may stand in the way of a failover.
     pub(crate) const fn has_majority(&self) -> bool {
         self.view.quorum || self.only_disks || self.hindrance.is_some()
@@ -198,7 +221,12 @@ impl Group {
         } else {
             format!("; as last reported {}: see to that first", self.last_disks.join(", "))
         };
-        Some(if !self.bad_disks.is_empty() {
+        Some(if let Some(witness) = &self.witness {
+            format!(
+                "supervisor {} is not in touch with a leader, but {witness} is: the others go on without it. Ask them (`--api`), and {RAFT_PORT}",
+                self.view.answered_by
+            )
+        } else if !self.bad_disks.is_empty() {
             let away = if missing.is_empty() {
                 String::new()
             } else {
@@ -228,6 +256,16 @@ impl Group {
                 } else {
                     "the other supervisors".to_owned()
                 }
+            )
+        } else if !self.voteless.is_empty() {
+            let away = if missing.is_empty() {
+                "; if most logs are lost for good, see docs/runbooks/two-of-three-supervisors-lost.md".to_owned()
+            } else {
+                format!("; bring back {}{first}", missing.join(", "))
+            };
+            format!(
+                "no majority of the supervisors has a vote: {} started without a log, and only a majority can let it in{away}",
+                self.voteless.join(", ")
             )
         } else if missing.is_empty() {
             format!("the supervisors have no leader whom a majority acknowledges; {RAFT_PORT}")

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use quorate_model::{ClusterSpec, DiskSpace, Policy, UnixMillis, VoterView};
 
 use super::*;
-use crate::machine::{Effect, Event, Settings};
+use crate::machine::{Effect, Event, Settings, Standing};
 
 const START: Moment = Moment::from_micros(1_000_000_000);
 
@@ -42,6 +42,8 @@ fn hears_of_disk(machine: &mut Machine, now: Moment, voter: &str, disk: Option<D
         routers: None,
         disk_hangs: false,
         hindrance: None,
+        has_quorum: false,
+        lacks_vote: false,
         stragglers: Vec::new(),
         outdated: None,
         understands: 0,
@@ -78,8 +80,10 @@ fn group(leaderless: Duration) -> Group {
         bad_disks: Vec::new(),
         last_disks: Vec::new(),
         only_disks: false,
+        voteless: Vec::new(),
         stragglers: Vec::new(),
         hindrance: None,
+        witness: None,
         is_behind: false,
     }
 }
@@ -176,15 +180,10 @@ fn a_leader_that_commits_nothing_says_so_and_its_followers_too() {
         hears(&mut leader, now, "s2");
         // It proposes the declaration at once.
         leader.handle(now, Event::QuorumAcked { age: Duration::ZERO });
-        let effects = leader.handle(now, Event::Tick { unix: UnixMillis(0) });
-        let told = effects.into_iter().find_map(|effect| match effect {
-            Effect::View(view) => Some(view),
-            _ => None,
-        });
         let mut follower = machine();
         let view = VoterView {
             voter: "s2".into(),
-            ..told.unwrap()
+            ..told(&mut leader, now)
         };
         follower.handle(now, Event::VoterView(view));
         [&leader, &follower].map(|machine| group(Duration::ZERO).seen_by(machine, now).0.powerless())
@@ -193,4 +192,53 @@ fn a_leader_that_commits_nothing_says_so_and_its_followers_too() {
     for why in after(4) {
         assert!(why.unwrap().contains("has not been committed"));
     }
+}
+
+/// Cut from the leader only, it said that no failover is possible, while the other two carried one out.
+#[test]
+fn a_supervisor_without_a_leader_believes_one_that_has_a_quorum() {
+    let (mut other, mut apart) = (machine(), machine());
+    let standing = Standing {
+        has_quorum: true,
+        has_vote: true,
+        stragglers: Vec::new(),
+    };
+    other.handle(START, Event::Standing(standing));
+    let view = VoterView {
+        voter: "s3".into(),
+        ..told(&mut other, START)
+    };
+    apart.handle(START, Event::VoterView(view));
+    let why = |now| group(SILENT_AFTER).seen_by(&apart, now).0.powerless().unwrap();
+    assert!(why(START).contains("but s3 is"), "{}", why(START));
+    assert!(why(START.after(SILENT_AFTER)).starts_with("no majority"));
+}
+
+/// What a supervisor tells the others at a tick.
+fn told(machine: &mut Machine, now: Moment) -> VoterView {
+    let effects = machine.handle(now, Event::Tick { unix: UnixMillis(0) });
+    let view = effects.into_iter().find_map(|effect| match effect {
+        Effect::View(view) => Some(view),
+        _ => None,
+    });
+    view.unwrap()
+}
+
+/// It was a `follower` as soon as it ran. Who went by that and emptied the next disk lost the group.
+#[test]
+fn a_supervisor_that_started_without_its_log_is_a_learner() {
+    let (mut wiped, mut survivor) = (machine(), machine());
+    let now = START.after(SILENT_AFTER);
+    let view = VoterView {
+        voter: "s3".into(),
+        ..told(&mut wiped, now)
+    };
+    survivor.handle(now, Event::VoterView(view));
+    let (seen, voters) = group(Duration::ZERO).seen_by(&survivor, now);
+    assert_eq!((seen.view.members[2].role, voters.reachable), (MemberRole::Learner, 1));
+    let why = seen.powerless().unwrap();
+    assert!(
+        why.contains("s3 started without a log") && why.contains("bring back s2"),
+        "{why}"
+    );
 }

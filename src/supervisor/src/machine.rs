@@ -39,7 +39,7 @@ use quorate_model::{
 };
 use quorate_planner::Violation;
 
-pub use event::{Effect, Event, ProposalOutcome};
+pub use event::{Effect, Event, ProposalOutcome, Standing};
 pub use request::{Asked, Denied, Done, RebuildPreview, Request, RequestId, SwitchoverPreview};
 
 use orders::Sent;
@@ -111,7 +111,7 @@ pub struct Machine {
     disk: Option<DiskSpace>,
     disk_hangs: bool,
     outdated: Option<String>,
-    stragglers: Vec<SupervisorId>,
+    standing: Standing,
     understood: Understood,
 }
 
@@ -147,7 +147,7 @@ impl Machine {
             disk: None,
             disk_hangs: false,
             outdated: None,
-            stragglers: Vec::new(),
+            standing: Standing::default(),
             understood: Understood::default(),
         }
     }
@@ -169,7 +169,7 @@ impl Machine {
             Event::Disk(space) => (self.disk, self.disk_hangs) = (Some(space), false),
             Event::DiskHangs => self.disk_hangs = true,
             Event::Outdated(why) => self.outdated = why,
-            Event::Stragglers(voters) => self.stragglers = voters,
+            Event::Standing(standing) => self.standing = standing,
             Event::ProposalDone { key, outcome } => self.proposal_done(now, &key, outcome, &mut effects),
             Event::Request(asked) => self.request(now, asked, &mut effects),
             Event::Tick { unix } => self.tick(now, unix, &mut effects),

@@ -184,7 +184,7 @@ pub(crate) fn observe(machine: &mut Machine, group: Group, now: Moment) {
     let is_blind = plan.blocked.as_ref().is_some_and(|blocked| blocked.unknown);
     let if_known = |set| unless(is_blind, flag(set));
     of_cluster("quorate_writable", cluster).set(if_known(is_writable(machine, &plan)));
-    nodes(machine, &plan, group.is_behind, now);
+    nodes(machine, &plan, &group, now);
     #[expect(clippy::cast_precision_loss, reason = "epochs stay far below 2^52")]
     of_cluster("quorate_epoch", cluster).set(state.epoch.0 as f64);
     for (phase, name) in [
@@ -205,7 +205,8 @@ pub(crate) fn observe(machine: &mut Machine, group: Group, now: Moment) {
     of_cluster("quorate_writes_blocked", cluster).set(if_known(plan.blocked.is_some()));
     let has_successor = group.view.quorum && plan.forecast.successor.is_some();
     let is_cut = plan.nodes.keys().any(|node| machine.is_cut_from(node, now));
-    of_cluster("quorate_successor", cluster).set(unless(group.is_behind || is_cut, flag(has_successor)));
+    let is_apart = group.is_left_out() || is_cut || (is_blind && !group.has_majority());
+    of_cluster("quorate_successor", cluster).set(unless(is_apart, flag(has_successor)));
     routers(machine, now);
     of_cluster("quorate_ack_set", cluster).set(unless(group.is_behind, count(state.ack_set.len())));
     of_cluster("quorate_held_back", cluster).set(count(machine.plan().map_or(0, |plan| plan.held_back.len())));
@@ -247,14 +248,15 @@ fn routers(machine: &Machine, now: Moment) {
 }
 
 /// What is known of each node. What is not known lately is not a number, rather than what it was.
-fn nodes(machine: &Machine, plan: &Plan, is_behind: bool, now: Moment) {
+fn nodes(machine: &Machine, plan: &Plan, group: &Group, now: Moment) {
     let cluster = machine.settings().spec.name.as_str();
     let primary = machine.state().primary.as_ref();
     let replicas = plan.nodes.keys().filter(|node| Some(*node) != primary);
-    of_cluster("quorate_replicas", cluster).set(unless(is_behind, count(replicas.count())));
+    of_cluster("quorate_replicas", cluster).set(unless(group.is_behind, count(replicas.count())));
     for (node, verdict) in &plan.nodes {
         let healthy = verdict.state == NodeState::Healthy;
-        let is_unknown = is_behind || machine.is_cut_from(node, now);
+        let is_unheard = matches!(verdict.state, NodeState::Silent | NodeState::Unknown);
+        let is_unknown = group.is_behind || machine.is_cut_from(node, now) || (is_unheard && !group.has_majority());
         of_node("quorate_node_healthy", cluster, node).set(unless(is_unknown, flag(healthy)));
         let age = verdict.age.map_or(f64::NAN, |age| age.as_secs_f64());
         of_node("quorate_node_answer_age_seconds", cluster, node).set(age);

@@ -134,6 +134,8 @@ impl World {
                 routers: None,
                 disk_hangs: false,
                 hindrance: None,
+                has_quorum: false,
+                lacks_vote: false,
                 stragglers: Vec::new(),
                 outdated: None,
                 understands: 0,

@@ -232,8 +232,8 @@ pub struct RouterStatus {
 pub struct ForecastView {
     /// Who would take over; none means nobody.
     pub successor: Option<String>,
-    /// No successor is named only because the supervisors' disks may not take the entries of a failover, or because the log of the
-    /// supervisor that answers is behind.
+    /// No successor is named only because the supervisors' disks may not take the entries of a failover, or because the others
+    /// decide without the supervisor that answers.
     #[serde(default)]
     pub uncertain: bool,
     /// Transactions that it would have to apply first.

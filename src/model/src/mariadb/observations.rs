@@ -69,6 +69,12 @@ pub struct VoterView {
     /// If it leads: the voters that its log has not reached for seconds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stragglers: Vec<SupervisorId>,
+    /// It is in touch with a leader that can fail over.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_quorum: bool,
+    /// It is no voter, whatever the membership says of its name: its disk was emptied, or it has only just started.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_vote: bool,
 }
 
 /// Why a leader with a majority cannot fail over. Its followers cannot see that for themselves.

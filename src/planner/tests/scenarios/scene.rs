@@ -318,6 +318,8 @@ impl Scene {
                 routers: None,
                 disk_hangs: false,
                 hindrance: None,
+                has_quorum: false,
+                lacks_vote: false,
                 stragglers: Vec::new(),
                 outdated: None,
                 understands: 0,

@@ -11,7 +11,8 @@ use tracing::{info, warn};
 
 use super::{Core, Input};
 use crate::error::Error;
-use crate::machine::{Event, Machine, ProposalOutcome};
+use crate::group::Group;
+use crate::machine::{Event, Machine, ProposalOutcome, Standing};
 
 /// Pause before leadership is proven again.
 const PROOF_PAUSE: Duration = Duration::from_millis(20);
@@ -142,14 +143,21 @@ impl Core {
         voters.into_iter().nth(1 + next)
     }
 
-    /// Tells the machines which voters the log does not reach.
-    pub(super) fn find_stragglers(&mut self) {
+    /// Tells the machines whether there is a quorum, and which voters the log does not reach.
+    pub(super) fn tell_standing(&mut self, group: &Group) {
         let late = self.node.metrics().map(|raft| self.stragglers.check(&raft));
         let late = late.unwrap_or_default();
         let members = self.node.members().into_iter();
         let voters = members.filter(|(id, _, votes)| *votes && late.contains(id));
         let names = voters.map(|(_, member, _)| SupervisorId::new(member.name));
-        self.feed_all(&Event::Stragglers(names.collect()));
+        let is_led = |machine: &Machine| group.clone().seen_by(machine, Clock.now()).0.view.quorum;
+        let has_quorum = self.lanes.machines().all(|machine| is_led(machine));
+        let role = self.node.leadership().borrow().role;
+        self.feed_all(&Event::Standing(Standing {
+            has_quorum,
+            has_vote: matches!(role, Role::Leader | Role::Follower | Role::Candidate),
+            stragglers: names.collect(),
+        }));
     }
 
     fn is_only_voter(&self) -> bool {

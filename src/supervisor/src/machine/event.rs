@@ -60,8 +60,8 @@ pub enum Event {
     DiskHangs,
     /// Where this supervisor stopped to understand the log: its build is older than its peers'.
     Outdated(Option<String>),
-    /// The voters that the log of this supervisor does not reach; none unless Raft has it lead.
-    Stragglers(Vec<SupervisorId>),
+    /// How this supervisor stands in its group, to be told to the others.
+    Standing(Standing),
     /// A proposal ended.
     ProposalDone {
         /// The command's key.
@@ -121,4 +121,15 @@ pub enum Effect {
     },
     /// The audit stopped a plan: a defect of this program. Sent when the findings change.
     Alarm(Vec<Violation>),
+}
+
+/// What only Raft knows of a supervisor's place in its group. For people; nothing is decided by it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Standing {
+    /// It is in touch with a leader that can fail over.
+    pub has_quorum: bool,
+    /// Its own log has it as a voter.
+    pub has_vote: bool,
+    /// The voters that its log does not reach; none unless Raft has it lead.
+    pub stragglers: Vec<SupervisorId>,
 }

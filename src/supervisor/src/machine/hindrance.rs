@@ -19,7 +19,7 @@ impl Machine {
 
     /// The voters that this supervisor's log does not reach, while Raft has it lead.
     pub(crate) fn stragglers(&self) -> &[SupervisorId] {
-        &self.stragglers
+        &self.standing.stragglers
     }
 
     /// What keeps this supervisor from failing over, although it is acknowledged as the leader.

@@ -220,7 +220,9 @@ impl Machine {
             understands: FORMAT,
             declares: self.settings.declares.clone(),
             hindrance: self.hindrance(now),
-            stragglers: self.stragglers.clone(),
+            stragglers: self.standing.stragglers.clone(),
+            has_quorum: self.standing.has_quorum,
+            lacks_vote: !self.standing.has_vote,
         }));
     }
 

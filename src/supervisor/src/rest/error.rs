@@ -35,7 +35,7 @@ impl ApiError {
         let Some((name, api)) = leader else {
             return Self::new(
                 ErrorCode::NoQuorum,
-                "no supervisor leads at the moment",
+                "this supervisor knows of no leader at the moment",
                 "try again; if it lasts, see that a majority of the supervisors runs",
             );
         };

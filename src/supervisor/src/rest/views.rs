@@ -209,9 +209,9 @@ fn held_back(held: &HeldBack, now: Moment, group: &Group) -> HeldBackView {
 /// The planner's forecast, unless nobody could carry it out.
 fn forecast(forecast: &Forecast, group: &Group) -> ForecastView {
     let silence_threshold_ms = forecast.silence_threshold.map(millis);
-    if group.is_behind {
+    if group.is_left_out() {
         return ForecastView {
-            note: format!("that is not known here: {}", forecast.note),
+            note: "that is not known here; ask another supervisor".to_owned(),
             uncertain: true,
             ..ForecastView::default()
         };

@@ -128,7 +128,10 @@ impl Group {
             while let Err(error) = quorate_supervisor::run(config.clone(), stop.clone()).await {
                 eprintln!("supervisor {id} ended: {}", chain(&error));
                 // No process ends at a restart here, so the last run's log may be open for a moment longer.
-                if stop.is_cancelled() || !chain(&error).contains("already open") {
+                let is_held = ["already open", "another process uses"]
+                    .iter()
+                    .any(|text| chain(&error).contains(text));
+                if stop.is_cancelled() || !is_held {
                     break;
                 }
                 sleep(Duration::from_millis(100)).await;

@@ -40,6 +40,8 @@ fn a_declaration_counts_once_most_supervisors_have_it() {
             routers: None,
             disk_hangs: false,
             hindrance: None,
+            has_quorum: false,
+            lacks_vote: false,
             stragglers: Vec::new(),
             outdated: None,
             understands: 0,

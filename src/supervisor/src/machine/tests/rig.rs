@@ -198,6 +198,8 @@ impl Rig {
             routers: None,
             disk_hangs: false,
             hindrance: None,
+            has_quorum: false,
+            lacks_vote: false,
             stragglers: Vec::new(),
             outdated: None,
             understands: 0,

@@ -29,6 +29,8 @@ fn what_is_new_is_written_once_all_have_understood_it_for_a_while() {
                     routers: None,
                     disk_hangs: false,
                     hindrance: None,
+                    has_quorum: false,
+                    lacks_vote: false,
                     stragglers: Vec::new(),
                     outdated: None,
                     understands,

@@ -189,7 +189,7 @@ fn of_supervisors(machine: &Machine, group: &Group) -> Vec<FindingView> {
             "supervisors.no_quorum",
             SeverityView::Critical,
             why,
-            if group.is_behind {
+            if group.is_left_out() {
                 "failover, unless the other supervisors go on without this one"
             } else {
                 "failover: nobody takes over if the primary's machine is lost now"

@@ -248,7 +248,7 @@ pub(super) fn unconfirmed(router: &RouterStatus, epoch: u64) -> Option<String> {
 
 /// What to do while writes are blocked. The planner's advice counts on a quorum.
 pub(super) fn remedy(blocked: &Blocked, group: &Group) -> Option<String> {
-    if group.has_majority() || group.is_behind {
+    if group.has_majority() || group.is_left_out() {
         return blocked.remedy.clone();
     }
     let first = "first bring a majority of the supervisors back: without it no agent that was restarted is let in, and no rebuild begins";
@@ -280,6 +280,9 @@ pub(super) fn twice(peer: &str) -> String {
 fn service(blocked: Option<&Blocked>, group: &Group, state: &State) -> impl Iterator<Item = String> {
     let paused = state.paused.is_some();
     let powerless = group.powerless().map(|why| {
+        if group.witness.is_some() {
+            return why;
+        }
         // A change of primary is called blocked only after some seconds.
         let meanwhile = if blocked.is_none() && state.phase == Phase::Open {
             "; writes go on meanwhile"

@@ -36,7 +36,7 @@ pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
     } = status;
     let missing = supervisors.iter().filter_map(|it| of_supervisor(it, *quorum));
     // One that is no member yet does not know who is.
-    let knows_members = supervisors.iter().any(|it| it.role != MemberRole::Absent);
+    let knows_members = *quorum || supervisors.iter().any(|it| it.role != MemberRole::Absent);
     let mut findings: Vec<FindingView> = missing.filter(|_| knows_members).collect();
     findings.extend(paused.as_ref().map(of_pause));
     if matches!(phase, PhaseView::Forming | PhaseView::Revoking | PhaseView::Elected) {
