@@ -1,4 +1,4 @@
-//! Whether a leader's title is worth anything. For people; nothing is decided by it.
+//! Whether a leader can fail over. It is shown to people, and a leader without links gives way by it.
 
 use std::time::Duration;
 
