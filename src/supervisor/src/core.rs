@@ -217,6 +217,9 @@ impl Core {
         if self.ticks.is_multiple_of(OBSERVE_TICKS) {
             self.yield_if_cut_off();
             let group = Group::read(&self.me, &self.peers, &self.node);
+            if let Some(raft) = self.node.metrics() {
+                self.stragglers.note(&raft);
+            }
             self.tell_standing(&group);
             for machine in self.lanes.machines() {
                 metric::observe(machine, group.clone(), Clock.now());

@@ -148,7 +148,7 @@ impl Group {
             };
             member.silent_ms = silence.map(millis);
             let there = silence.unwrap_or_else(|| machine.watches_for(now)) < SILENT_AFTER;
-            if matches!(member.role, MemberRole::Leader | MemberRole::Follower) {
+            if member.role.votes() {
                 linked.all += 1;
                 linked.reachable += usize::from(there);
                 let fault = machine.disk_fault(&id);

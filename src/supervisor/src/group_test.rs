@@ -203,10 +203,9 @@ fn a_supervisor_without_a_leader_believes_one_that_has_a_quorum() {
         has_vote: true,
         stragglers: Vec::new(),
     };
-    other.handle(START, Event::Standing(standing));
     let view = VoterView {
         voter: "s3".into(),
-        ..told(&mut other, START)
+        ..view_among(other.handle(START, Event::Standing(standing)))
     };
     apart.handle(START, Event::VoterView(view));
     let why = |now| group(SILENT_AFTER).seen_by(&apart, now).0.powerless().unwrap();
@@ -216,7 +215,10 @@ fn a_supervisor_without_a_leader_believes_one_that_has_a_quorum() {
 
 /// What a supervisor tells the others at a tick.
 fn told(machine: &mut Machine, now: Moment) -> VoterView {
-    let effects = machine.handle(now, Event::Tick { unix: UnixMillis(0) });
+    view_among(machine.handle(now, Event::Tick { unix: UnixMillis(0) }))
+}
+
+fn view_among(effects: Vec<Effect>) -> VoterView {
     let view = effects.into_iter().find_map(|effect| match effect {
         Effect::View(view) => Some(view),
         _ => None,
@@ -241,4 +243,17 @@ fn a_supervisor_that_started_without_its_log_is_a_learner() {
         why.contains("s3 started without a log") && why.contains("bring back s2"),
         "{why}"
     );
+}
+
+/// For a second after each start a voter was shown as a learner.
+#[test]
+fn a_vote_is_told_at_once_and_only_once() {
+    let mut started = machine();
+    assert!(told(&mut started, START).lacks_vote);
+    let votes = Event::Standing(Standing {
+        has_vote: true,
+        ..Standing::default()
+    });
+    assert!(!view_among(started.handle(START, votes.clone())).lacks_vote);
+    assert!(started.handle(START, votes).is_empty());
 }

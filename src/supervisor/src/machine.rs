@@ -169,7 +169,7 @@ impl Machine {
             Event::Disk(space) => (self.disk, self.disk_hangs) = (Some(space), false),
             Event::DiskHangs => self.disk_hangs = true,
             Event::Outdated(why) => self.outdated = why,
-            Event::Standing(standing) => self.standing = standing,
+            Event::Standing(standing) => self.stand(now, standing, &mut effects),
             Event::ProposalDone { key, outcome } => self.proposal_done(now, &key, outcome, &mut effects),
             Event::Request(asked) => self.request(now, asked, &mut effects),
             Event::Tick { unix } => self.tick(now, unix, &mut effects),

@@ -17,17 +17,28 @@ pub(crate) struct Stragglers {
 }
 
 impl Stragglers {
-    /// The other members that are behind or do not answer; none unless this node has led for some checks. Call it once a second.
-    pub(crate) fn check(&mut self, raft: &NodeMetrics) -> Vec<RaftId> {
-        if raft.leader != Some(raft.id) || raft.term != self.term {
+    /// Notes where the log ends. Call it once a second.
+    pub(crate) fn note(&mut self, raft: &NodeMetrics) {
+        if !self.still_leads(raft) {
             self.term = raft.term;
             self.log_ends.clear();
         }
+        if self.log_ends.len() > PATIENCE_CHECKS {
+            self.log_ends.pop_front();
+        }
         self.log_ends.push_back(raft.last_log);
-        if self.log_ends.len() <= PATIENCE_CHECKS {
+    }
+
+    fn still_leads(&self, raft: &NodeMetrics) -> bool {
+        raft.leader == Some(raft.id) && raft.term == self.term
+    }
+
+    /// The other members that are behind or do not answer; none unless this node has led for some checks.
+    pub(crate) fn of(&self, raft: &NodeMetrics) -> Vec<RaftId> {
+        if !self.still_leads(raft) || self.log_ends.len() <= PATIENCE_CHECKS {
             return Vec::new();
         }
-        let due = self.log_ends.pop_front().flatten();
+        let due = self.log_ends.front().copied().flatten();
         let answers = |id| raft.answered_ms.get(id).is_some_and(|ms| *ms < PATIENCE_MS);
         let others = raft.matched.iter().filter(|(id, _)| **id != raft.id);
         let late = others.filter(|(id, matched)| **matched < due || !answers(id));
@@ -44,7 +55,7 @@ mod tests {
     fn a_voter_straggles_once_it_lacks_an_entry_for_seconds() {
         let mut stragglers = Stragglers::default();
         let mut check = |last_log: u64, third: u64| {
-            stragglers.check(&NodeMetrics {
+            let raft = NodeMetrics {
                 id: 1,
                 leader: Some(1),
                 last_log: Some(last_log),
@@ -52,7 +63,9 @@ mod tests {
                 matched: [(1, Some(last_log)), (2, Some(last_log - 1)), (3, Some(third))].into(),
                 answered_ms: [(2, 10), (3, 10)].into(),
                 ..NodeMetrics::default()
-            })
+            };
+            stragglers.note(&raft);
+            stragglers.of(&raft)
         };
         for last_log in 10..14 {
             assert!(check(last_log, 10).is_empty());

@@ -55,5 +55,13 @@ pub enum MemberRole {
     Unreachable,
 }
 
+impl MemberRole {
+    /// Whether it counts for a majority now.
+    #[must_use]
+    pub const fn votes(self) -> bool {
+        matches!(self, Self::Leader | Self::Follower)
+    }
+}
+
 /// Header of every answer of a supervisor that is not in touch with a majority: another one may know more.
 pub const LEADERLESS: &str = "quorate-leaderless";

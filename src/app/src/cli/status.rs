@@ -59,7 +59,7 @@ fn health(view: &StatusView) -> Exit {
             && cluster
                 .supervisors
                 .iter()
-                .all(|it| matches!(it.role, MemberRole::Leader | MemberRole::Follower))
+                .all(|it| it.role.votes())
     };
     if view.clusters.iter().any(|cluster| !cluster.quorum) {
         Exit::NoQuorum

@@ -38,6 +38,7 @@ impl Core {
                 });
             }
         }
+        self.tell_standing(&Group::read(&self.me, &self.peers, &self.node));
         Ok(())
     }
 
@@ -145,7 +146,7 @@ impl Core {
 
     /// Tells the machines whether there is a quorum, and which voters the log does not reach.
     pub(super) fn tell_standing(&mut self, group: &Group) {
-        let late = self.node.metrics().map(|raft| self.stragglers.check(&raft));
+        let late = self.node.metrics().map(|raft| self.stragglers.of(&raft));
         let late = late.unwrap_or_default();
         let members = self.node.members().into_iter();
         let voters = members.filter(|(id, _, votes)| *votes && late.contains(id));

@@ -9,7 +9,7 @@ use quorate_model::{
     RouterReport, Seen, ServerState, State, VoterView,
 };
 
-use super::{Effect, Machine};
+use super::{Effect, Machine, Standing};
 
 /// How often the other voters are told what is seen here: a little less than two ticks, lest a late tick cost a third one.
 const VIEW_EVERY: Duration = Duration::from_millis(90);
@@ -170,6 +170,14 @@ impl Machine {
             .is_none_or(|(at, was_calm)| now.since(at) >= every(was_calm))
         {
             self.forget_routers(now);
+            self.view(now, effects);
+        }
+    }
+
+    /// A change is told at once: the others show this supervisor by its last view.
+    pub(super) fn stand(&mut self, now: Moment, standing: Standing, effects: &mut Vec<Effect>) {
+        if self.standing != standing {
+            self.standing = standing;
             self.view(now, effects);
         }
     }

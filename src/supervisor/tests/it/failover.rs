@@ -238,7 +238,7 @@ async fn a_supervisor_that_only_its_links_reach_is_no_follower() {
     group.start();
     let _agents = Agents::start(&group);
     let role = |status: &StatusView| status.clusters[0].supervisors[0].role;
-    let votes = |status: &StatusView| matches!(role(status), MemberRole::Follower | MemberRole::Leader);
+    let votes = |status: &StatusView| role(status).votes();
     group.until_open(1).await;
     group.until("s1 votes", votes).await;
     group.stop_one("s1").await;
