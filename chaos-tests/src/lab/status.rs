@@ -98,6 +98,13 @@ impl ClusterStatus {
             && self.ack_set.len().saturating_add(1) == self.nodes.len()
     }
 
+    /// The supervisors that vote and do not lead.
+    #[must_use]
+    pub fn followers(&self) -> Vec<&str> {
+        let followers = self.supervisors.iter().filter(|it| it.role == "follower");
+        followers.map(|it| it.id.as_str()).collect()
+    }
+
     /// The leading supervisor, if one is known.
     #[must_use]
     pub fn leader(&self) -> Option<&str> {

@@ -42,15 +42,10 @@ async fn write(alone: &Alone, sql: &str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_voter_that_was_restarted_helps_to_replace_a_frozen_primary() {
     let alone = Alone::up(&["--restart-delay", "2s"]);
-    let before = alone.lab.status().unwrap();
+    let led = |status: &ClusterStatus| status.leader().is_some() && status.followers().len() == 2;
+    let before = alone.lab.wait("a leader and two followers", RECOVERY, led).unwrap();
     let old = before.primary.clone().unwrap();
-    let followers: Vec<&str> = before
-        .supervisors
-        .iter()
-        .filter(|supervisor| supervisor.role == "follower")
-        .map(|supervisor| supervisor.id.as_str())
-        .collect();
-    let [restarted, beside] = followers[..] else {
+    let [restarted, beside] = before.followers()[..] else {
         panic!("{before:?}")
     };
     nemesis::kill_supervisor(&alone.lab, restarted).unwrap();

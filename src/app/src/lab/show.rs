@@ -84,6 +84,9 @@ pub(crate) async fn waiting(inventory: &Inventory) -> Option<String> {
     if let Some(held) = cluster.held_back.first() {
         return Some(format!("{}: waiting for {}", held.what, held.waiting_for));
     }
+    if let Some(late) = cluster.supervisors.iter().find(|it| !it.role.votes()) {
+        return Some(format!("waiting for supervisor {} to join", late.id));
+    }
     Some(match (cluster.phase, &cluster.primary) {
         (PhaseView::Open, Some(primary)) => {
             format!("{primary} is primary of epoch {}; opening the router", cluster.epoch)

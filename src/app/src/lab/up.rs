@@ -148,7 +148,7 @@ async fn open(dir: &LabDir, runner: &mut Child, limit: Duration, progress: &mut 
         }
         if let Some(inventory) = Inventory::load(dir)? {
             progress.stage(stage(&inventory).await);
-            if database::are_writable(&inventory, LOOK_MAX).await? {
+            if database::are_writable(&inventory, LOOK_MAX).await? && all_vote(&inventory).await {
                 if !inventory.redis.is_empty() {
                     progress.stage("forming the Redis Cluster");
                     form::form(dir, &inventory).await?;
@@ -162,13 +162,24 @@ async fn open(dir: &LabDir, runner: &mut Child, limit: Duration, progress: &mut 
         tokio::time::sleep(LOOK_EVERY).await;
     }
     Err(Problem::new(
-        format!("the tier did not open for writes within {} s", limit.as_secs()),
+        format!(
+            "the tier did not open for writes, with all its supervisors, within {} s",
+            limit.as_secs()
+        ),
         format!(
             "the last lines of the logs are above; the whole logs are in {}; a slow machine may need --timeout",
             dir.path().join("log").display()
         ),
     )
     .into())
+}
+
+/// Two supervisors open the tier. Until the third has joined, the loss of one of them ends the quorum.
+async fn all_vote(inventory: &Inventory) -> bool {
+    show::status(inventory).await.is_ok_and(|view| {
+        let mut supervisors = view.clusters.iter().flat_map(|cluster| &cluster.supervisors);
+        supervisors.all(|supervisor| supervisor.role.votes())
+    })
 }
 
 async fn stage(inventory: &Inventory) -> String {
