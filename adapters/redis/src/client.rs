@@ -1,16 +1,20 @@
 //! Connections to single nodes.
 
 use std::collections::BTreeMap;
+use std::future::pending;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use std::{fmt, io};
 
+use futures_util::FutureExt as _;
+use futures_util::future::select_all;
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, RedisConnectionInfo, RedisResult};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::error::Elapsed;
 use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::Tls;
@@ -37,6 +41,13 @@ impl fmt::Debug for Account {
     }
 }
 
+/// A connection that tells of its end without being asked.
+#[derive(Debug)]
+pub(crate) struct Watched {
+    pub(crate) connection: MultiplexedConnection,
+    closed: CancellationToken,
+}
+
 /// Talks to the nodes of a cluster, to each on its own.
 #[derive(Debug, Clone, Default)]
 pub struct Client {
@@ -45,7 +56,7 @@ pub struct Client {
     /// Carry what goes over encrypted connections; each ends with its connection.
     drivers: TaskTracker,
     /// Connections of the last looks, by address; none unless it is [persistent](Self::persistent).
-    kept: Option<Arc<Mutex<BTreeMap<String, MultiplexedConnection>>>>,
+    kept: Option<Arc<Mutex<BTreeMap<String, Watched>>>>,
 }
 
 impl Client {
@@ -73,8 +84,23 @@ impl Client {
         }
     }
 
-    pub(crate) fn kept(&self) -> Option<MutexGuard<'_, BTreeMap<String, MultiplexedConnection>>> {
+    pub(crate) fn kept(&self) -> Option<MutexGuard<'_, BTreeMap<String, Watched>>> {
         Some(self.kept.as_ref()?.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Returns when a server closes a connection that was kept from a look, as a killed one does at once. Each is told only once.
+    pub async fn connection_closed(&self) {
+        let ends: Vec<_> = self.kept().map_or_else(Vec::new, |kept| {
+            let ends = kept.values().map(|it| it.closed.clone().cancelled_owned());
+            ends.map(Box::pin).collect()
+        });
+        if ends.is_empty() {
+            return pending().await;
+        }
+        select_all(ends).await;
+        if let Some(mut kept) = self.kept() {
+            kept.retain(|_, it| !it.closed.is_cancelled());
+        }
     }
 
     /// A bare connection.
@@ -87,16 +113,12 @@ impl Client {
     }
 
     pub(crate) async fn open(&self, address: &str, answer_max: Duration) -> RedisResult<MultiplexedConnection> {
-        self.open_on(self.dial(address).await?, address, answer_max).await
+        let opened = self.open_on(self.dial(address).await?, address, answer_max).await?;
+        Ok(opened.connection)
     }
 
     /// Encrypts a bare connection, if that is wanted, and logs in.
-    pub(crate) async fn open_on(
-        &self,
-        stream: TcpStream,
-        address: &str,
-        answer_max: Duration,
-    ) -> RedisResult<MultiplexedConnection> {
+    pub(crate) async fn open_on(&self, stream: TcpStream, address: &str, answer_max: Duration) -> RedisResult<Watched> {
         match &self.tls {
             None => self.log_in(stream, answer_max).await,
             Some(tls) => {
@@ -109,7 +131,7 @@ impl Client {
     }
 
     /// The library's own limits begin after the login: a frozen server would never answer that.
-    async fn log_in<S>(&self, stream: S, answer_max: Duration) -> RedisResult<MultiplexedConnection>
+    async fn log_in<S>(&self, stream: S, answer_max: Duration) -> RedisResult<Watched>
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
@@ -117,8 +139,10 @@ impl Client {
         let login = self.login();
         let opened = MultiplexedConnection::new_with_config(&login, stream, config);
         let (connection, driver) = timeout(answer_max, opened).await.map_err(late)??;
-        self.drivers.spawn(driver);
-        Ok(connection)
+        let closed = CancellationToken::new();
+        let tell = closed.clone();
+        self.drivers.spawn(driver.map(move |()| tell.cancel()));
+        Ok(Watched { connection, closed })
     }
 
     fn login(&self) -> RedisConnectionInfo {

@@ -12,7 +12,7 @@ use redis::{RedisError, RedisResult, cmd};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::client::{ANSWER_MAX, CONNECT_MAX};
+use crate::client::{ANSWER_MAX, CONNECT_MAX, Watched};
 use crate::line::{filled, movers};
 use crate::parse::Info;
 use crate::{Answers, Client, witnesses};
@@ -115,17 +115,13 @@ impl Client {
         }
     }
 
-    async fn ask(
-        &self,
-        mut connection: MultiplexedConnection,
-        address: &str,
-        witnesses: &[View],
-    ) -> RedisResult<Sight> {
-        let id = NodeId::new(ask(&mut connection, "CLUSTER", &["MYID"]).await?);
-        let cluster = ask(&mut connection, "CLUSTER", &["INFO"]).await?;
-        let info = ask(&mut connection, "INFO", &INFO).await?;
-        let keys = cmd("DBSIZE").query_async(&mut connection).await?;
-        let (seconds, micros): (u64, u64) = cmd("TIME").query_async(&mut connection).await?;
+    async fn ask(&self, mut watched: Watched, address: &str, witnesses: &[View]) -> RedisResult<Sight> {
+        let connection = &mut watched.connection;
+        let id = NodeId::new(ask(connection, "CLUSTER", &["MYID"]).await?);
+        let cluster = ask(connection, "CLUSTER", &["INFO"]).await?;
+        let info = ask(connection, "INFO", &INFO).await?;
+        let keys = cmd("DBSIZE").query_async(connection).await?;
+        let (seconds, micros): (u64, u64) = cmd("TIME").query_async(connection).await?;
         let answers = Answers {
             id,
             cluster,
@@ -135,7 +131,7 @@ impl Client {
         };
         let mut view = match answers.brief(witnesses, address) {
             Some(view) => view,
-            None => match answers.whole(&ask(&mut connection, "CLUSTER", &["NODES"]).await?, address) {
+            None => match answers.whole(&ask(connection, "CLUSTER", &["NODES"]).await?, address) {
                 Ok(view) => view,
                 Err(error) => return Ok(Sight::Denies { why: error.to_string() }),
             },
@@ -143,14 +139,14 @@ impl Client {
         let open = view
             .own()
             .is_some_and(|own| !own.migrating.is_empty() || !own.importing.is_empty());
-        view.moving = open && !movers(&mut connection).await?.is_empty();
-        view.users = users(&mut connection).await?;
+        view.moving = open && !movers(connection).await?.is_empty();
+        view.users = users(connection).await?;
         let assigned = Info::of(&answers.cluster).number("cluster_slots_assigned");
         if keys > 0 && !view.brief && assigned != Some(SLOTS.into()) {
-            view.orphans = orphans(&mut connection, &view.nodes).await?;
+            view.orphans = orphans(connection, &view.nodes).await?;
         }
         if let Some(mut kept) = self.kept() {
-            kept.insert(address.to_owned(), connection);
+            kept.insert(address.to_owned(), watched);
         }
         Ok(Sight::Answers(Box::new(view)))
     }

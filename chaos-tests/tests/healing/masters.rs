@@ -161,3 +161,22 @@ fn a_large_cluster_is_sampled_and_mended() -> Result<()> {
     ensure!(steps.len() == 1, "{steps:#?}");
     Ok(())
 }
+
+/// Scenario: A Redis server without a parent is killed between two looks. The supervisors' connection tells of it at once, and only once.
+#[test]
+fn s01_a_killed_server_is_noticed_without_a_look() -> Result<()> {
+    let mut cluster = up(&Layout::of(6))?;
+    tokio::runtime::Runtime::new()?.block_on(async {
+        let client = quorate_redis::Client::default().persistent();
+        let is_told = async |ms| {
+            let within = Duration::from_millis(ms);
+            tokio::time::timeout(within, client.connection_closed()).await.is_ok()
+        };
+        client.look_at(&cluster.servers[0].address()).await;
+        ensure!(!is_told(100).await);
+        cluster.servers[0].kill()?;
+        ensure!(is_told(90_000).await);
+        ensure!(!is_told(100).await);
+        Ok(())
+    })
+}

@@ -32,7 +32,7 @@ use crate::metric;
 const LOOK_EVERY: Duration = Duration::from_millis(300);
 /// The same while there is something to mend.
 const LOOK_EVERY_MENDING: Duration = Duration::from_millis(160);
-/// Least time between two looks, when others have news.
+/// Least time between two looks, when others have news or a server has closed its connection.
 const LOOK_PAUSE: Duration = Duration::from_millis(20);
 /// Connections are made anew so often, which shows whether nodes still let anybody in.
 const LOG_IN_EVERY: Duration = Duration::from_secs(3);
@@ -129,6 +129,7 @@ impl Watcher {
             };
             tokio::select! {
                 () = sleep(pause) => {}
+                () = client.connection_closed() => sleep(LOOK_PAUSE).await,
                 () = self.board.news(), if is_waiting => sleep(LOOK_PAUSE).await,
             }
         }
