@@ -1,5 +1,5 @@
-//! Keys that were on their way when their sender died. Its replica has them and so has the receiver, whose copy would be served after a
-//! deletion.
+//! Keys that were on their way when their sender or their receiver died. Both shards have them, and the receiver's copy would be served
+//! after a deletion.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,27 +20,45 @@ const SLOTS_MAX: usize = 4;
 const PATIENCE_MAX: Duration = Duration::from_millis(500);
 
 impl Client {
-    /// The commands with which `replica`, once it leads, sends again what both it and the receivers of its `open` slots have.
+    /// The senders of the `arriving` slots send again what `receiver`, which has just taken over, has too.
+    pub(crate) async fn resend_to(
+        &self,
+        receiver: &NodeId,
+        arriving: &BTreeMap<u16, NodeId>,
+        sights: &Sights,
+    ) -> Result<(), StepError> {
+        for from in arriving.values().collect::<BTreeSet<_>>() {
+            let slots = arriving.iter().filter(|(_, other)| *other == from);
+            let open = slots.map(|(slot, _)| (*slot, receiver.clone())).collect();
+            let mut sender = self.line(from, sights, ANSWER_MAX).await?;
+            for resend in self.resends(&mut sender, &open, sights).await? {
+                sender.tell(&resend, "MIGRATE").await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The commands with which `sender`, once it leads, sends again what both it and the receivers of its `open` slots have.
     ///
     /// They move keys and delete none, so they do no harm however late they come.
     pub(crate) async fn resends(
         &self,
-        replica: &mut Line,
+        sender: &mut Line,
         open: &BTreeMap<u16, NodeId>,
         sights: &Sights,
     ) -> Result<Vec<Cmd>, StepError> {
         let mut commands = Vec::new();
         for to in open.values().collect::<BTreeSet<_>>() {
             let slots = open.iter().filter_map(|(slot, other)| (other == to).then_some(*slot));
-            let left: Vec<u16> = replica.filled(&slots.collect::<Vec<_>>()).await?.iter().collect();
+            let left: Vec<u16> = sender.filled(&slots.collect::<Vec<_>>()).await?.iter().collect();
             let mut receiver = self.line(to, sights, ANSWER_MAX).await?;
             for slot in receiver.filled(&left).await?.iter().take(SLOTS_MAX) {
                 let arrived: BTreeSet<Vec<u8>> = receiver.keys(slot, LISTED_MAX).await?.into_iter().collect();
-                let mut both = replica.keys(slot, LISTED_MAX).await?;
+                let mut both = sender.keys(slot, LISTED_MAX).await?;
                 both.retain(|key| arrived.contains(key));
                 both.truncate(UNCOPIED_MAX);
                 if !both.is_empty() {
-                    let patience = replica.patience().await.min(PATIENCE_MAX);
+                    let patience = sender.patience().await.min(PATIENCE_MAX);
                     commands.push(self.migrate(receiver.address(), (0, &both), Winner::Sender, patience));
                 }
             }

@@ -45,6 +45,7 @@ impl Client {
         for resend in resends.unwrap_or_default() {
             let _ = replica.tell(&resend, "MIGRATE").await;
         }
+        let _ = self.resend_to(node, &inheritance.arriving, sights).await;
         // A Valkey's replicas know of moves. The takeover stands whatever becomes of this; Redis does the same at its next start.
         if !planned.valkey {
             let _ = replica.mark_orphans(&inheritance.slots).await;

@@ -161,6 +161,37 @@ fn s20_the_receiver_of_a_half_moved_slot_dies() -> Result<()> {
     })
 }
 
+/// Scenario: The same while a key is on its way, so that both shards have it. After the takeover only one has it, before the move goes on.
+#[test]
+fn s20_a_key_that_was_on_its_way_to_a_dead_receiver_is_at_one_master() -> Result<()> {
+    let (mut cluster, _) = half_moved()?;
+    (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
+    let (key, to) = (format!("{TAG}many999"), &cluster.servers[1]);
+    cluster.servers[0].ask(&format!("MIGRATE {} {} {key} 0 30000 COPY", to.host, to.port))?;
+    Cluster::replicated(to)?;
+    cluster.servers[0].ask(&format!("SET {key} newer"))?;
+    cluster.servers[1].kill()?;
+    let (sender, successor) = (&cluster.servers[0], &cluster.servers[4]);
+    until("the stream's end", || {
+        Ok(successor.info("master_link_status")? == "down")
+    })?;
+    let step = Step::TakeOver {
+        node: NodeId::new(&successor.id),
+        from: NodeId::new(&cluster.servers[1].id),
+    };
+    tokio::runtime::Runtime::new()?.block_on(async {
+        let client = Client::default();
+        client.carry_out(&step, &client.look(&[sender.address()]).await).await
+    })?;
+    ensure!(Cluster::asking(successor, &format!("GET {key}"))? == "newer");
+    ensure!(
+        sender
+            .ask(&format!("GET {key}"))
+            .is_err_and(|error| format!("{error:#}").contains("ASK"))
+    );
+    Ok(())
+}
+
 /// Scenario: The same, but somebody else promotes the replica. The keys that had left are found, and are with the others again.
 #[test]
 fn s20_keys_are_found_at_a_successor_that_knows_of_no_move() -> Result<()> {
