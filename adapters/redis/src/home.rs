@@ -8,7 +8,7 @@ use std::{fs, io};
 
 use quorate_model::redis::{NodeId, NodeLine, Nodes};
 
-use crate::parse::{following, stored};
+use crate::parse::{following, readdressed, stored};
 
 pub use log::LogEnd;
 
@@ -155,6 +155,15 @@ impl Home {
             return Ok(());
         };
         self.replace(&self.state, &text)
+    }
+
+    /// Lets it start with the addresses and bus ports that these nodes have now.
+    ///
+    /// # Errors
+    /// The file cannot be read or replaced.
+    pub fn readdress(&self, moved: &[&NodeLine]) -> io::Result<()> {
+        let text = fs::read_to_string(self.dir.join(&self.state))?;
+        self.replace(&self.state, &readdressed(&text, moved, self.encrypted))
     }
 
     /// Replaces a file whole, or not at all.

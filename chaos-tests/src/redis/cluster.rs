@@ -85,6 +85,9 @@ impl Cluster {
             .iter()
             .map(|server| format!("{}:{}", server.host, server.next_port));
         let nodes: Vec<String> = servers.iter().map(Server::address).chain(later).collect();
+        for server in &mut servers {
+            server.nodes.clone_from(&nodes);
+        }
         let control = Control::start(binary, folder.path(), &nodes, layout.policy)?;
         let cluster = Self {
             servers,
@@ -168,9 +171,17 @@ impl Cluster {
     /// # Errors
     /// If one does not start.
     pub fn move_all(&mut self) -> Result<()> {
-        self.servers.iter_mut().try_for_each(Server::kill)?;
-        self.servers.iter_mut().try_for_each(Server::change_port)?;
+        self.lose_addresses()?;
         self.servers.iter_mut().try_for_each(Server::start)
+    }
+
+    /// Kills all servers. Each has other ports at its next start.
+    ///
+    /// # Errors
+    /// If no port is free.
+    pub fn lose_addresses(&mut self) -> Result<()> {
+        self.servers.iter_mut().try_for_each(Server::kill)?;
+        self.servers.iter_mut().try_for_each(Server::change_port)
     }
 
     /// Drops all bus packets between one server and some others.

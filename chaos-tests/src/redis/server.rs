@@ -28,6 +28,8 @@ pub struct Server {
     pub folder: PathBuf,
     /// Words before its command line at the next start, such as those of `unshare`.
     pub wrapper: Vec<PathBuf>,
+    /// Where its parent looks for the others.
+    pub(super) nodes: Vec<String>,
     node_timeout_ms: u32,
     /// The program that is its parent, if it has one.
     parent: Option<PathBuf>,
@@ -48,6 +50,7 @@ impl Server {
             host,
             folder,
             wrapper: Vec::new(),
+            nodes: Vec::new(),
             node_timeout_ms,
             parent: parent.map(Path::to_owned),
             process: None,
@@ -103,8 +106,13 @@ impl Server {
         let file = self.folder.join("redis.conf");
         fs::write(&file, settings)?;
         let parent = self.parent.iter().flat_map(|program| {
-            let words = ["redis", "serve", "--fence-writes", "--"].map(PathBuf::from);
-            [program.clone()].into_iter().chain(words)
+            let words = ["redis", "serve", "--fence-writes"].map(PathBuf::from);
+            let nodes = self.nodes.iter().map(|node| format!("--nodes={node}").into());
+            [program.clone()]
+                .into_iter()
+                .chain(words)
+                .chain(nodes)
+                .chain(["--".into()])
         });
         let command = self
             .wrapper

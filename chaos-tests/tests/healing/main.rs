@@ -5,6 +5,7 @@
 //!   candidates  which replica may take over
 //!   policies    store and cache, where data is lost
 //!   starts      a master comes back with less than it had
+//!   addresses   servers start under their parents, and all others are elsewhere
 //!   members     addresses, forgotten nodes, placement
 //!   slots       slots that are half moved, or claimed twice
 //!   moves       slots move while their receiver has troubles
@@ -13,6 +14,7 @@
 //! Unless a test says otherwise, servers have no parent and Redis's own timeout is longer than any wait: only supervisors can mend. Nothing here
 //! asserts a time.
 
+mod addresses;
 mod candidates;
 mod fencing;
 mod masters;
@@ -37,6 +39,13 @@ const WATCHED: Duration = Duration::from_secs(3);
 
 fn up(layout: &Layout) -> Result<Cluster> {
     Cluster::up(&binary()?, layout)
+}
+
+fn with_parents() -> Result<Cluster> {
+    up(&Layout {
+        parents: true,
+        ..Layout::of(6)
+    })
 }
 
 fn promoted(server: &Server) -> Result<()> {

@@ -80,6 +80,25 @@ fn s07_a_cache_gives_a_lost_shard_to_its_neighbour() -> Result<()> {
     Ok(())
 }
 
+/// Its parent found nobody at the old addresses, and the server deleted its keys when it met the others.
+///
+/// Scenario: The same, and all others have new addresses when the lost master returns. Its keys are put aside all the same.
+#[test]
+fn s07_keys_are_put_aside_although_all_others_have_moved() -> Result<()> {
+    let mut cluster = lose_shard("cache")?;
+    until("the neighbour with all of the slots", || {
+        Ok(cluster.servers[1].ask("CLUSTER NODES")?.contains(" 0-10921\n"))
+    })?;
+    let (left, all) = cluster.kept()?;
+    cluster.lose_addresses()?;
+    for nth in [1, 2, 4, 5, 0] {
+        cluster.servers[nth].start()?;
+    }
+    let kept = quarantined(&cluster.servers[0])?.matches("kept").count();
+    ensure!(left < all && kept == all - left, "{kept} keys are put aside");
+    Ok(())
+}
+
 /// The replica of server 0 lacks a thousand keys and some seconds when that dies.
 fn lose_stale_shard(layout: &Layout) -> Result<(Cluster, String)> {
     let mut cluster = up(layout)?;

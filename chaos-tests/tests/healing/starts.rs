@@ -8,16 +8,9 @@ use quorate_chaos::redis::{Cluster, Layout, Server};
 use quorate_chaos::wait::until;
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::{up, write_many};
+use crate::{up, with_parents, write_many};
 
 const LOG: &str = "appendonlydir/appendonly.aof.1.incr.aof";
-
-fn with_parents() -> Result<Cluster> {
-    up(&Layout {
-        parents: true,
-        ..Layout::of(6)
-    })
-}
 
 /// Master and replica lose their power together, and `damage` befalls the master's folder. It must wait, and say `why`.
 fn waits_for_its_replica(damage: fn(&Path) -> Result<()>, why: &str) -> Result<()> {

@@ -7,6 +7,7 @@
 //! Nothing is concluded from one node's view, and nothing is done by whoever sees less than half of the nodes: then it is the
 //! one that is cut off. Steps of one examination are safe together; after them look again, since one repair shows the next.
 
+mod addresses;
 mod agreement;
 mod candidate;
 mod creation;
@@ -30,6 +31,7 @@ mod replicas;
 mod trouble;
 mod users;
 
+pub use addresses::relocated;
 pub use agreement::{agree, due, due_at};
 pub use creation::create;
 pub use disks::{has_room, is_nearly_full};

@@ -8,4 +8,4 @@ mod nodes;
 
 pub(crate) use commands::commands;
 pub(crate) use info::{BARRED, Info, disk_fails, followers, has_timely_replica, refuses_writes, replication};
-pub(crate) use nodes::{following, nodes, stored};
+pub(crate) use nodes::{following, nodes, readdressed, stored};

@@ -66,6 +66,38 @@ pub(crate) fn following(text: &str, leader: &NodeId) -> Option<String> {
     found.then(|| changed.join("\n") + "\n")
 }
 
+/// A server's file in which the nodes of `moved` have their new addresses and bus ports. `encrypted` is as for [`stored`].
+pub(crate) fn readdressed(text: &str, moved: &[&NodeLine], encrypted: bool) -> String {
+    let rewritten = |line: &str| {
+        let [id, at, flags, rest] = line.splitn(4, ' ').collect::<Vec<_>>()[..] else {
+            return None;
+        };
+        let node = moved.iter().find(|node| node.id.as_str() == id)?;
+        let flags: Vec<&str> = flags.split(',').filter(|flag| *flag != "noaddr").collect();
+        Some(format!(
+            "{id} {} {} {rest}",
+            new_place(at, node, encrypted)?,
+            flags.join(",")
+        ))
+    };
+    let lines = text
+        .lines()
+        .map(|line| rewritten(line).unwrap_or_else(|| line.to_owned()));
+    lines.map(|line| line + "\n").collect()
+}
+
+/// `word` changed so that [`place`] reads where `node` is.
+fn new_place(word: &str, node: &NodeLine, encrypted: bool) -> Option<String> {
+    let (host, mut port) = node.address.as_ref()?.rsplit_once(':')?;
+    let mut parts: Vec<String> = word.split(',').map(str::to_owned).collect();
+    if let Some(further) = parts.iter_mut().find(|part| encrypted && part.starts_with("tls-port=")) {
+        *further = format!("tls-port={port}");
+        port = word.split_once('@')?.0.rsplit_once(':')?.1;
+    }
+    *parts.first_mut()? = format!("{host}:{port}@{}", node.bus_port);
+    Some(parts.join(","))
+}
+
 /// Of each line, before the slots.
 const LINE_WORDS: usize = 8;
 
@@ -217,6 +249,32 @@ de359e676396c2393968d77a658d10ea0aa20240 127.0.0.1:27002@37002,db2.example,shard
         };
         assert_eq!(address(true).as_deref(), Some("10.0.0.1:6380"));
         assert_eq!(address(false), None);
+    }
+
+    #[test]
+    fn a_new_address_changes_nothing_else() {
+        let moved = line("bb 10.0.0.9:7001@17001 master - 0 1 2 connected", false).unwrap();
+        let file = |bb: &str| {
+            format!(
+                "aa 10.0.0.1:7000@17000 myself,slave bb 0 1 3 connected\nbb {bb} - 0 1 2 connected 0-99\nvars currentEpoch 3 lastVoteEpoch 0\n"
+            )
+        };
+        for (before, encrypted, after) in [
+            ("10.0.0.2:7000@17000,db2 master", true, "10.0.0.9:7001@17001,db2 master"),
+            (":0@0 master,noaddr", false, "10.0.0.9:7001@17001 master"),
+            (
+                "::1:7000@17000,,tls-port=0 master",
+                false,
+                "10.0.0.9:7001@17001,,tls-port=0 master",
+            ),
+            (
+                "::1:0@17000,,tls-port=7000,shard-id=1 master",
+                true,
+                "10.0.0.9:0@17001,,tls-port=7001,shard-id=1 master",
+            ),
+        ] {
+            assert_eq!(readdressed(&file(before), &[&moved], encrypted), file(after));
+        }
     }
 
     #[test]

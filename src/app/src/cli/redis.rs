@@ -1,5 +1,6 @@
 //! `redis`: a Redis Cluster or Valkey, examined through all its nodes and mended.
 
+mod addresses;
 mod damage;
 mod disk;
 mod fence;

@@ -116,6 +116,11 @@ fn pod(answers: &Answers, redis: &Redis) -> Value {
         "redis".to_owned(),
         "serve".to_owned(),
         "--fence-writes".to_owned(),
+        // The Service's name, not the pods': further servers then restart nobody.
+        format!(
+            "--nodes={PEERS}.{}.svc.{}:{PORT}",
+            answers.namespace, answers.cluster_domain
+        ),
     ];
     command.extend(certificates("$(POD_NAME)"));
     let name = Role::Redis.dns_suffix();

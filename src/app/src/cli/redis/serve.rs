@@ -20,7 +20,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{sleep, timeout};
 
 use super::newcomer::{self, LOOK_EVERY, SAY_EVERY};
-use super::{Login, damage, disk, fence};
+use super::{Login, addresses, damage, disk, fence};
 use crate::cli::child::{self, Stillness, ended, start};
 use crate::output::{Console, Exit};
 
@@ -50,6 +50,9 @@ pub(super) struct ServeOptions {
     /// Set `min-replicas-to-write` to 1 while it has a replica, so that it takes no writes once that one has replaced it
     #[arg(long)]
     fence_writes: bool,
+    /// Where to look for the other servers if their addresses have changed, as in containers; a name may have several addresses
+    #[arg(long, value_delimiter = ',', value_name = "HOST:PORT", value_parser = addresses::host_and_port)]
+    nodes: Vec<String>,
     /// The server's own command line, for example `redis-server /etc/redis/redis.conf`
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<String>,
@@ -80,9 +83,9 @@ pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Re
     let client = options.login.client()?;
     let home = Home::of(&options.command);
     if !options.start_empty {
-        let is_ahead = prepare(console, &client, &home).await?;
+        let is_ahead = prepare(console, &client, &home, &options.nodes).await?;
         tokio::select! {
-            () = wait(console, &client, &home, is_ahead) => {}
+            () = wait(console, &client, &home, &options.nodes, is_ahead) => {}
             () = told() => return Ok(Exit::Ok),
         }
     }
@@ -138,8 +141,9 @@ pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Re
 }
 
 /// Sees to the files. Says whether the server has more than its replicas had when it ended.
-async fn prepare(console: Console, client: &Client, home: &Home) -> anyhow::Result<bool> {
+async fn prepare(console: Console, client: &Client, home: &Home, names: &[String]) -> anyhow::Result<bool> {
     damage::restore_state(console, home);
+    addresses::refresh(console, client, home, names).await;
     let was_ahead = home.take_ahead() && home.has_data();
     damage::quarantine_unique_data(console, client, home, was_ahead).await?;
     Ok(was_ahead && has_all_data(home))
@@ -150,8 +154,10 @@ fn has_all_data(home: &Home) -> bool {
 }
 
 /// Waits until the start does no harm.
-async fn wait(console: Console, client: &Client, home: &Home, is_ahead: bool) {
-    let Some((own, others)) = home.cluster() else { return };
+async fn wait(console: Console, client: &Client, home: &Home, names: &[String], is_ahead: bool) {
+    let Some((own, mut others)) = home.cluster() else {
+        return;
+    };
     if !matches!(own.role, Role::Master) || own.slots.is_empty() {
         return;
     }
@@ -202,6 +208,10 @@ async fn wait(console: Console, client: &Client, home: &Home, is_ahead: bool) {
             said = Some((now, why));
         }
         sleep(LOOK_EVERY).await;
+        addresses::refresh(console, client, home, names).await;
+        if let Some((_, present)) = home.cluster() {
+            others = present;
+        }
     }
 }
 

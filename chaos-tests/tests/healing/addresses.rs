@@ -1,0 +1,43 @@
+//! Servers start under their parents, and all others have new addresses: Kubernetes after a power cut.
+
+use std::fs;
+
+use anyhow::Result;
+use quorate_chaos::redis::Server;
+use quorate_chaos::wait::until;
+use rustix::process::Signal;
+
+use crate::{promoted, with_parents};
+
+/// Scenario: All six Redis servers come back on other ports while no supervisor runs. Their parents rewrite `nodes.conf`.
+#[test]
+fn s14_servers_find_each_other_without_supervisors() -> Result<()> {
+    let mut cluster = with_parents()?;
+    (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
+    cluster.move_all()?;
+    cluster.heals()
+}
+
+/// It waited for ever for its replica, at the old address.
+///
+/// Scenario: A replaced Redis master comes back without its data, before all others, which have new addresses. It follows its successor.
+#[test]
+fn s14_a_master_that_waits_finds_its_successor_at_a_new_address() -> Result<()> {
+    let mut cluster = with_parents()?;
+    cluster.servers[0].kill()?;
+    promoted(&cluster.servers[3])?;
+    cluster.heals()?;
+    until("the successor's log", || {
+        Ok(cluster.servers[3].info("aof_rewrite_in_progress")? == "0")
+    })?;
+    cluster.lose_addresses()?;
+    let folder = cluster.servers[0].folder.clone();
+    fs::remove_dir_all(folder.join("appendonlydir"))?;
+    cluster.servers[0].launch()?;
+    until("a closed gate", || {
+        Ok(fs::read_to_string(folder.with_extension("log"))?.contains(" waits: "))
+    })?;
+    cluster.servers[1..].iter_mut().try_for_each(Server::start)?;
+    until("a replica", || cluster.servers[0].follows(&cluster.servers[3]))?;
+    cluster.heals()
+}

@@ -1,0 +1,64 @@
+//! Before a start, `redis serve` writes the other servers' present addresses into `nodes.conf`.
+//!
+//! All that guards a start asks the nodes of that file. With old addresses it would find nobody.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use futures_util::{StreamExt as _, stream};
+use quorate_model::redis::Sights;
+use quorate_planner::redis::relocated;
+use quorate_redis::{Client, Home};
+use tokio::net::lookup_host;
+use tokio::time::timeout;
+
+use crate::output::Console;
+
+/// A name server that is down delays a start by so much.
+const LOOKUP_MAX: Duration = Duration::from_secs(1);
+/// Addresses that are asked together.
+const AT_ONCE: usize = 64;
+
+/// Checks a value of `--nodes`.
+pub(super) fn host_and_port(text: &str) -> Result<String, &'static str> {
+    match text.rsplit_once(':') {
+        Some((host, port)) if !host.is_empty() && port.parse::<u16>().is_ok() => Ok(text.to_owned()),
+        _ => Err("expected HOST:PORT, for example redis-nodes:6379"),
+    }
+}
+
+/// Looks for the nodes of the file behind `names`, and notes those that have moved there.
+pub(super) async fn refresh(console: Console, client: &Client, home: &Home, names: &[String]) {
+    let mut addresses = resolve(names).await;
+    let Some(known) = home.nodes().filter(|_| !addresses.is_empty()) else {
+        return;
+    };
+    addresses.extend(known.values().filter_map(|line| line.address.clone()));
+    let looks = stream::iter(addresses).map(async |address| {
+        let sight = client.look_at(&address).await;
+        (address, sight)
+    });
+    let sights: Sights = looks.buffer_unordered(AT_ONCE).collect().await;
+    let moved = relocated(&known, &sights);
+    if moved.is_empty() {
+        return;
+    }
+    if let Err(error) = home.readdress(&moved) {
+        return console.remark(format_args!("new addresses cannot be written to `nodes.conf`: {error}"));
+    }
+    for node in moved {
+        let address = node.address.as_deref().unwrap_or_default();
+        console.remark(format_args!(
+            "`nodes.conf` has the new address of {}: {address}",
+            node.id
+        ));
+    }
+}
+
+/// All addresses of these names, as Redis writes them. The name of a pod that does not run has none.
+async fn resolve(names: &[String]) -> BTreeSet<String> {
+    let found = join_all(names.iter().map(|name| timeout(LOOKUP_MAX, lookup_host(name)))).await;
+    let found = found.into_iter().filter_map(|found| found.ok()?.ok()).flatten();
+    found.map(|it| format!("{}:{}", it.ip(), it.port())).collect()
+}
