@@ -28,6 +28,6 @@ pub use client::{Account, Client};
 pub use error::{AskError, ParseError, StepError, TlsError};
 pub use home::{Home, LogEnd};
 pub use mover::Mover;
-pub use peer::{About, Peer, Protection};
+pub use peer::{About, Acknowledgements, Peer, Protection};
 pub use probe::Parent;
 pub use tls::Tls;

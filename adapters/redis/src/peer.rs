@@ -7,7 +7,7 @@ use redis::aio::MultiplexedConnection;
 use redis::{Value, cmd};
 
 use crate::client::ANSWER_MAX;
-use crate::parse::{Info, commands, followers, has_timely_replica, nodes, replication};
+use crate::parse::{Info, acknowledged, commands, followers, has_timely_replica, nodes, replication};
 use crate::{AskError, Client};
 
 /// The name of the connection that a server's parent holds.
@@ -67,7 +67,7 @@ impl Peer {
     /// # Errors
     /// If it does not answer.
     pub async fn followers(&mut self) -> Result<Vec<String>, AskError> {
-        let answer: String = cmd("INFO").arg("replication").query_async(&mut self.connection).await?;
+        let answer = self.info("replication").await?;
         Ok(followers(&Info::of(&answer)))
     }
 
@@ -76,8 +76,24 @@ impl Peer {
     /// # Errors
     /// If it does not answer.
     pub async fn replication(&mut self) -> Result<Replication, AskError> {
-        let answer: String = cmd("INFO").arg("replication").query_async(&mut self.connection).await?;
+        let answer = self.info("replication").await?;
         Ok(replication(&Info::of(&answer)))
+    }
+
+    /// How far it has written, and how far its replicas have acknowledged that. None if it is no master.
+    ///
+    /// # Errors
+    /// If it does not answer.
+    pub async fn acknowledgements(&mut self) -> Result<Option<Acknowledgements>, AskError> {
+        let answer = self.info("replication").await?;
+        let info = Info::of(&answer);
+        let written = info
+            .number("master_repl_offset")
+            .filter(|_| info.text("role") == Some("master"));
+        Ok(written.map(|written| Acknowledgements {
+            written,
+            replicas: acknowledged(&info),
+        }))
     }
 
     /// Names this connection as that of the server's parent, by which supervisors know that it has one.
@@ -107,7 +123,7 @@ impl Peer {
     /// # Errors
     /// If it does not answer.
     pub async fn protection(&mut self) -> Result<Protection, AskError> {
-        let answer: String = cmd("INFO").arg("replication").query_async(&mut self.connection).await?;
+        let answer = self.info("replication").await?;
         let info = Info::of(&answer);
         Ok(Protection {
             is_master: info.text("role") == Some("master"),
@@ -121,7 +137,7 @@ impl Peer {
     /// # Errors
     /// If it does not answer.
     pub async fn is_log_off(&mut self) -> Result<bool, AskError> {
-        let answer: String = cmd("INFO").arg("persistence").query_async(&mut self.connection).await?;
+        let answer = self.info("persistence").await?;
         let info = Info::of(&answer);
         Ok(info.number("aof_enabled") == Some(0) && info.number("loading") == Some(0))
     }
@@ -131,7 +147,7 @@ impl Peer {
     /// # Errors
     /// If it does not answer.
     pub async fn is_rewriting_log(&mut self) -> Result<bool, AskError> {
-        let answer: String = cmd("INFO").arg("persistence").query_async(&mut self.connection).await?;
+        let answer = self.info("persistence").await?;
         let info = Info::of(&answer);
         let fields = ["aof_rewrite_in_progress", "aof_rewrite_scheduled"];
         Ok(fields.into_iter().any(|field| info.number(field) == Some(1)))
@@ -195,7 +211,7 @@ impl Peer {
     /// # Errors
     /// If it does not answer.
     pub async fn about(&mut self) -> Result<About, AskError> {
-        let answer: String = cmd("INFO").arg("server").query_async(&mut self.connection).await?;
+        let answer = self.info("server").await?;
         let info = Info::of(&answer);
         let text = |name: &str| info.text(name).unwrap_or_default().to_owned();
         Ok(About {
@@ -203,6 +219,19 @@ impl Peer {
             version: text("redis_version"),
         })
     }
+
+    async fn info(&mut self, section: &str) -> Result<String, AskError> {
+        Ok(cmd("INFO").arg(section).query_async(&mut self.connection).await?)
+    }
+}
+
+/// Offsets in a master's replication stream, in bytes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Acknowledgements {
+    /// The master's own.
+    pub written: u64,
+    /// What each replica that is online has acknowledged.
+    pub replicas: Vec<u64>,
 }
 
 /// What a node says of its process.

@@ -10,12 +10,14 @@
 //!   slots       slots that are half moved, or claimed twice
 //!   moves       slots move while their receiver has troubles
 //!   fencing     masters that must take no writes, and those that take none
+//!   clients     what the router confirms meanwhile, and in which order
 //! ```
 //! Unless a test says otherwise, servers have no parent and Redis's own timeout is longer than any wait: only supervisors can mend. Nothing here
 //! asserts a time.
 
 mod addresses;
 mod candidates;
+mod clients;
 mod fencing;
 mod masters;
 mod members;

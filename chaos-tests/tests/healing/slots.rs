@@ -31,7 +31,11 @@ fn fix(cluster: &Cluster) -> Result<()> {
 
 /// Half of a thousand keys have left server 0 for server 1, and whoever moved them is gone.
 fn half_moved() -> Result<(Cluster, String)> {
-    let cluster = up(&Layout::of(6))?;
+    half_moved_in(&Layout::of(6))
+}
+
+pub(crate) fn half_moved_in(layout: &Layout) -> Result<(Cluster, String)> {
+    let cluster = up(layout)?;
     let count = write_many(&cluster)?;
     let (from, to) = (&cluster.servers[0], &cluster.servers[1]);
     set_slot(to, "IMPORTING", from)?;

@@ -76,6 +76,12 @@ pub(crate) fn has_timely_replica(info: &Info<'_>) -> bool {
     info.number("min_slaves_good_slaves") != Some(0) && replicas(info).any(is_timely)
 }
 
+/// The offset that each online replica of a master has acknowledged.
+pub(crate) fn acknowledged(info: &Info<'_>) -> Vec<u64> {
+    let online = replicas(info).filter(|line| field(line, "state") == Some("online"));
+    online.filter_map(|line| field(line, "offset")?.parse().ok()).collect()
+}
+
 fn replicas<'a>(info: &Info<'a>) -> impl Iterator<Item = &'a str> {
     let count = info.number("connected_slaves").unwrap_or(0);
     (0..count).map_while(|nth| info.text(&format!("slave{nth}")))

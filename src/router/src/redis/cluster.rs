@@ -4,7 +4,7 @@
 //! may wait for it: a reply that comes late is passed on only if a look that began after it names the same master.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption, Guard};
@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::access::Access;
 use super::commands::Commands;
-use super::map::{Map, Said};
+use super::map::{Map, Node, Said};
 use super::metrics::RedisMetrics;
 use crate::config::Live;
 
@@ -48,6 +48,8 @@ pub(crate) struct Cluster {
     done: watch::Sender<u64>,
     /// How its nodes are spoken to.
     access: ArcSwap<Access>,
+    /// Connections with the router's own login for questions beside the looks, by address.
+    peers: Mutex<BTreeMap<String, Peer>>,
     /// The router's settings as they are now.
     pub(crate) config: Live,
     metrics: Arc<RedisMetrics>,
@@ -58,6 +60,7 @@ impl Cluster {
         Arc::new(Self {
             config,
             access: ArcSwap::from_pointee(access),
+            peers: Mutex::default(),
             map: ArcSwap::default(),
             commands: ArcSwapOption::empty(),
             learnt: ArcSwapOption::empty(),
@@ -75,12 +78,49 @@ impl Cluster {
     /// Replaces them for new connections.
     pub(crate) fn set_access(&self, access: Access) {
         self.access.store(Arc::new(access));
+        self.peers().clear();
         self.hint();
     }
 
     /// For the next connection to a node.
     pub(crate) fn tls(&self) -> Option<Tls> {
         self.access.load().tls.clone()
+    }
+
+    /// Asks a node with the router's own login, over a connection that is kept until it fails.
+    pub(crate) async fn ask<T, F>(&self, address: &str, question: impl Fn(Peer) -> F) -> Result<T, AskError>
+    where
+        F: Future<Output = Result<T, AskError>>,
+    {
+        let kept = self.peers().get(address).cloned();
+        if let Some(peer) = kept
+            && let Ok(answer) = question(peer).await
+        {
+            return Ok(answer);
+        }
+        let map = Arc::clone(&self.map());
+        self.peers()
+            .retain(|kept, _| kept != address && map.everybody().any(|node| node.address == *kept));
+        let peer = Box::pin(self.access().client.peer(address)).await?;
+        self.peers().insert(address.to_owned(), peer.clone());
+        question(peer).await
+    }
+
+    fn peers(&self) -> MutexGuard<'_, BTreeMap<String, Peer>> {
+        self.peers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether a node that had no slots may be sent keys of its first ones. A master that was replaced has none either, but says of itself
+    /// that it has, or that it is a replica.
+    pub(crate) async fn may_import(&self, node: &Node) -> bool {
+        let said = self
+            .ask(&node.address, |mut peer| async move { peer.nodes().await })
+            .await;
+        self.look_again().await;
+        let own = said.ok().and_then(|nodes| nodes.into_values().find(|line| line.myself));
+        own.is_some_and(|own| {
+            own.master().is_none() && (own.slots.is_empty() || self.map().masters().iter().any(|it| it.id == own.id))
+        })
     }
 
     /// Who owns what.

@@ -5,6 +5,8 @@
     reason = "a ticket is handed back; a box would cost an allocation"
 )]
 
+mod judge;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
@@ -18,22 +20,20 @@ use tokio_util::task::TaskTracker;
 
 use super::absent::Absent;
 use super::cluster::Cluster;
-use super::dial::{Login, Lost};
-use super::line::{Lane, Line};
-use super::map::Node;
+use super::dial::Login;
+use super::line::{Lane, Line, Role};
+use super::map::{Map, Node};
 use super::metrics::RedisMetrics;
 use super::miss::Miss;
 use super::replicas::Replicas;
 use super::replies::{Replies, Reply};
 use super::scripts::Scripts;
-use super::ticket::{Again, Cause, Place, Recipient, Ticket};
+use super::ticket::{Cause, Place, Recipient, Ticket};
 
 /// Between attempts for those who wait.
 const RETRY: Duration = Duration::from_millis(10);
 /// How long a master that took no connection is not chosen where another one will do.
 const AVOIDED: Duration = Duration::from_secs(2);
-/// For the next master, once one was lost.
-const LOST_MAX: Duration = Duration::from_secs(3);
 /// Requests of one hub that may wait for a master.
 const PARKED_MAX: usize = 65_536;
 
@@ -98,53 +98,49 @@ impl Hub {
         hub
     }
 
-    /// Sends a request to whoever can answer it, or lets it wait for one.
-    pub(crate) fn send(self: &Arc<Self>, ticket: Ticket) {
-        if let Err(ticket) = self.try_send(ticket) {
+    /// Sends a request to whoever can answer it by `map`, or lets it wait for one. Requests for one slot keep their order if they go by one map.
+    pub(crate) fn send(self: &Arc<Self>, map: &Map, ticket: Ticket) {
+        if let Err(ticket) = self.try_send(map, ticket) {
             self.park(ticket);
         }
     }
 
-    fn try_send(self: &Arc<Self>, ticket: Ticket) -> Result<(), Ticket> {
-        let replica = match ticket.place {
-            Place::Near(slot) => self.replica(slot),
-            _ => None,
-        };
-        let reads = replica.is_some();
-        let Some(node) = replica.or_else(|| self.node(&ticket.place)) else {
+    fn try_send(self: &Arc<Self>, map: &Map, ticket: Ticket) -> Result<(), Ticket> {
+        if let Place::Near(slot) = ticket.place
+            && let Some(replica) = self.replica(map, slot)
+        {
+            return self.line(&replica, Role::Replica, ticket.large).send(ticket);
+        }
+        let Some(node) = self.node_by(map, &ticket.place) else {
             return Err(ticket);
         };
         // A replica that is told something, for example. Whoever leads must go on doing so.
-        let leads = !reads && (!matches!(ticket.place, Place::Node(_)) || self.cluster.map().has_master(&node));
-        let lane = Lane {
-            large: ticket.large,
-            leads,
-            reads,
-        };
-        self.line(&node, lane).send(ticket)
+        let leads = !matches!(ticket.place, Place::Node(_)) || map.has_master(node);
+        let role = if leads { Role::Master } else { Role::Any };
+        self.line(node, role, ticket.large).send(ticket)
     }
 
     /// Who can answer now.
     pub(crate) fn node(&self, place: &Place) -> Option<Arc<Node>> {
-        let map = self.cluster.map();
+        self.node_by(&self.cluster.map(), place).cloned()
+    }
+
+    fn node_by<'a>(&self, map: &'a Map, place: &'a Place) -> Option<&'a Arc<Node>> {
         match place {
-            Place::Slot(slot) | Place::Near(slot) => map.owner(*slot).cloned(),
+            Place::Slot(slot) | Place::Near(slot) => map.owner(*slot),
             Place::Anybody(nth) => {
                 let masters = map.masters();
                 let (before, from) = masters.split_at(nth % masters.len().max(1));
                 let all = || from.iter().chain(before);
-                all()
-                    .find(|node| !self.is_silent(node))
-                    .or_else(|| all().next())
-                    .cloned()
+                all().find(|node| !self.is_silent(node)).or_else(|| all().next())
             }
-            Place::Node(node) => Some(node.clone()),
+            Place::Node(node) => Some(node),
         }
     }
 
     /// Who may read for the owner of a slot.
-    fn replica(&self, slot: u16) -> Option<Arc<Node>> {
-        let replica = self.replicas.of(self.cluster.map().owner(slot)?)?;
+    fn replica(&self, map: &Map, slot: u16) -> Option<Arc<Node>> {
+        let replica = self.replicas.of(map.owner(slot)?)?;
         (!self.is_silent(&replica)).then_some(replica)
     }
 
@@ -198,7 +194,8 @@ impl Hub {
         own.map(|line| at(line)).max().unwrap_or_default()
     }
 
-    fn line(self: &Arc<Self>, node: &Arc<Node>, lane: Lane) -> Arc<Line> {
+    fn line(self: &Arc<Self>, node: &Arc<Node>, role: Role, large: bool) -> Arc<Line> {
+        let lane = Lane { large, role };
         let mut lines = locked(&self.lines);
         let found = lines
             .iter()
@@ -216,121 +213,6 @@ impl Hub {
     /// A line is closed.
     pub(crate) fn forget(&self, line: &Arc<Line>) {
         locked(&self.lines).retain(|other| !Arc::ptr_eq(other, line));
-    }
-
-    /// A reply is there. Passes it on, or sends the request elsewhere if that is what it says. Of a master that was replaced meanwhile
-    /// only what it did *not* do is believed.
-    pub(crate) fn judge(self: &Arc<Self>, mut ticket: Ticket, reply: Reply<'_>, by: &Arc<Node>, replaced: bool) {
-        if reply.bytes().first() != Some(&b'-') {
-            if replaced {
-                return self.lost(ticket, true, &Lost::Replaced);
-            }
-            self.note_writer(&ticket, by);
-            return ticket.answer(reply);
-        }
-        let line = reply.bytes().get(1..).unwrap_or_default();
-        let mut words = line.split(u8::is_ascii_whitespace);
-        match words.next().unwrap_or_default() {
-            // The address is never followed: the next look says who owns the slot.
-            b"MOVED" | b"READONLY" => {
-                self.metrics.redirected.increment(1);
-                let is_lost = words.nth(1).is_some_and(|address| address.ends_with(b":0"));
-                self.park_for(ticket, if is_lost { Cause::AddressLost } else { Cause::NoMaster });
-            }
-            // A transaction cannot follow its keys one by one: it waits until the slot has moved.
-            b"ASK" if ticket.before > 0 => self.park(ticket),
-            b"ASK" => {
-                self.metrics.redirected.increment(1);
-                let address = words.nth(1).and_then(|word| std::str::from_utf8(word).ok());
-                self.ask(ticket, address.unwrap_or_default());
-            }
-            b"CLUSTERDOWN" | b"TRYAGAIN" | b"LOADING" | b"MASTERDOWN" => self.park(ticket),
-            // A store's writes wait in `refused.rs`.
-            b"NOREPLICAS" if ticket.miss.is_some() => self.park(ticket),
-            b"NOSCRIPT" => match self.scripts.whole(&ticket.request) {
-                Some(request) => {
-                    ticket.request = request;
-                    self.send(ticket);
-                }
-                None => ticket.answer(reply),
-            },
-            _ => {
-                // A script may have written before it failed.
-                self.note_writer(&ticket, by);
-                ticket.answer(reply);
-            }
-        }
-    }
-
-    /// Remembers for `WAIT` who has carried out a write, with the claim that it has now.
-    fn note_writer(&self, ticket: &Ticket, by: &Arc<Node>) {
-        if !ticket.writes() {
-            return;
-        }
-        let map = self.cluster.map();
-        let owner = match ticket.place {
-            Place::Slot(slot) => map.owner(slot).filter(|owner| owner.id == by.id),
-            _ => None,
-        };
-        if let Some(replies) = ticket.to.replies() {
-            replies.wrote(owner.unwrap_or(by));
-        }
-    }
-
-    /// The slot is moving, and the key is there already.
-    fn ask(self: &Arc<Self>, ticket: Ticket, address: &str) {
-        let known = self
-            .cluster
-            .map()
-            .everybody()
-            .find(|node| node.address == address)
-            .cloned();
-        let node = known.or_else(|| {
-            // Somebody new, or an address that nobody knows yet.
-            let (host, port) = address.rsplit_once(':')?;
-            let known = !host.is_empty() && port.parse::<u16>().is_ok_and(|port| port > 0);
-            known.then(|| {
-                Arc::new(Node {
-                    id: NodeId::new(""),
-                    address: address.to_owned(),
-                    epoch: 0,
-                    run: String::new(),
-                })
-            })
-        });
-        let sent = match node {
-            Some(node) => {
-                // It may own nothing yet.
-                let lane = Lane {
-                    large: ticket.large,
-                    leads: false,
-                    reads: false,
-                };
-                self.line(&node, lane).send_asking(ticket)
-            }
-            None => Err(ticket),
-        };
-        if let Err(ticket) = sent {
-            self.park(ticket);
-        }
-    }
-
-    /// A request was not answered, and its connection is gone. If it had reached the server, nobody knows whether it was carried out.
-    pub(crate) fn lost(self: &Arc<Self>, mut ticket: Ticket, sent: bool, why: &Lost) {
-        if let Lost::Refused(said) = why {
-            return ticket.refuse(said);
-        }
-        if matches!(why, Lost::Silent) && ticket.again != Again::Never {
-            return ticket.refuse(&format!("CLUSTERDOWN {why}; `quorate status` says more"));
-        }
-        if sent && ticket.again == Again::Never {
-            self.metrics.uncertain.increment(1);
-            return ticket.refuse(&format!(
-                "UNCERTAIN {why} before it answered; the command may or may not have been carried out"
-            ));
-        }
-        ticket.renew(self.clock.now().after(LOST_MAX));
-        self.park(ticket);
     }
 
     fn park(&self, ticket: Ticket) {
@@ -364,17 +246,18 @@ impl Hub {
     fn try_again(self: &Arc<Self>) -> bool {
         let now = self.clock.now();
         let all = std::mem::take(&mut *locked(&self.parked));
+        let map = self.cluster.map();
         for ticket in all {
             // A master that lacks a replica is asked once more: its own reply is passed on.
             if now >= ticket.until && ticket.cause != Cause::NoReplica {
                 ticket.expire();
             } else if let (Place::Node(node), Recipient::Scan { shard, .. }) = (&ticket.place, &ticket.to)
-                && !self.cluster.map().has_process(node)
+                && !map.has_process(node)
             {
                 let restart = shard.restart();
                 ticket.answer(Reply::Small(&restart));
             } else {
-                self.send(ticket);
+                self.send(&map, ticket);
             }
         }
         !locked(&self.parked).is_empty()

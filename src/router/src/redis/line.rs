@@ -51,10 +51,20 @@ static ASKING: Bytes = Bytes::from_static(b"*1\r\n$6\r\nASKING\r\n");
 pub(crate) struct Lane {
     /// Large values, which small ones do not wait for.
     pub(crate) large: bool,
-    /// Its node must own slots, or nothing that it says counts.
-    pub(crate) leads: bool,
-    /// Its node is a replica that answers reads.
-    pub(crate) reads: bool,
+    pub(crate) role: Role,
+}
+
+/// What a node must be for its replies to count.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Role {
+    /// An owner of slots.
+    Master,
+    /// A new master that is getting its first slots.
+    Importer,
+    /// A replica that answers reads.
+    Replica,
+    /// Whatever it is: it is only told something.
+    Any,
 }
 
 /// The side of those who ask.
@@ -169,7 +179,7 @@ impl Line {
                 (why, None)
             }
         };
-        if self.lane.reads {
+        if self.lane.role == Role::Replica {
             hub.replicas.avoid(&self.node);
         }
         let waiting = {
@@ -194,9 +204,13 @@ impl Line {
     }
 
     async fn open(&self, hub: &Hub) -> Result<Alone, Lost> {
-        let patience = if self.lane.reads { REPLICA_SILENCE } else { SILENCE_MAX };
+        let patience = if self.lane.role == Role::Replica {
+            REPLICA_SILENCE
+        } else {
+            SILENCE_MAX
+        };
         let mut alone = Alone::open(hub.cluster.tls().as_ref(), &self.node, &hub.login, patience).await?;
-        if self.lane.reads {
+        if self.lane.role == Role::Replica {
             let allowed = timeout(patience, alone.ask(&READONLY)).await;
             allowed.unwrap_or(Err(Lost::Silent))?;
         }
@@ -211,6 +225,11 @@ impl Line {
         loop {
             match pause {
                 Pause::Ended(why) => return why,
+                Pause::Doubt if self.lane.role == Role::Importer => {
+                    if !hub.cluster.may_import(&self.node).await {
+                        return Lost::Replaced;
+                    }
+                }
                 Pause::Doubt => hub.cluster.look_again().await,
             }
             pause = loop {
@@ -282,7 +301,7 @@ impl Line {
 
     /// Passes on all replies that are there.
     fn deliver(&self, carrier: &mut Carrier, hub: &Arc<Hub>) -> Result<(), Lost> {
-        if self.lane.leads {
+        if self.lane.role == Role::Master {
             carrier.look_at_map(&self.node, &hub.cluster.map(), hub.clock.now());
         }
         loop {
@@ -336,7 +355,7 @@ impl Line {
     /// Looks after silence. Says why the line ends, if it does.
     fn beat(&self, carrier: &mut Carrier, hub: &Arc<Hub>) -> Option<Lost> {
         let now = hub.clock.now();
-        if self.lane.leads {
+        if self.lane.role == Role::Master {
             carrier.look_at_map(&self.node, &hub.cluster.map(), hub.clock.now());
         }
         if let Some(since) = carrier.replaced
@@ -364,7 +383,7 @@ impl Line {
             let _ = self.send(ping);
         } else if let Some(since) = carrier.silent {
             self.silent.store(now.since(since) > DOUBTED, Ordering::Relaxed);
-            if self.lane.reads && now.since(since) > REPLICA_SILENCE {
+            if self.lane.role == Role::Replica && now.since(since) > REPLICA_SILENCE {
                 return Some(Lost::Gone("the replica says nothing".to_owned()));
             }
             if now.since(since) > SILENCE_MAX {

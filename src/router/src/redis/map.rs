@@ -59,7 +59,9 @@ impl Map {
     /// Whether a node has been a master ever since, without a break.
     pub(crate) fn still_leads(&self, node: &Node) -> bool {
         let mut masters = self.masters.iter();
-        masters.any(|master| master.id == node.id && master.epoch == node.epoch)
+        // A restart keeps the epoch, and may have cost the last writes.
+        let is_restarted = |master: &Node| master.run != node.run && !master.run.is_empty() && !node.run.is_empty();
+        masters.any(|master| master.id == node.id && master.epoch == node.epoch && !is_restarted(master))
     }
 
     /// Whether a node is one of these, in the same process.
@@ -294,6 +296,13 @@ mod tests {
 
     fn of(lines: &[NodeLine]) -> BTreeMap<NodeId, NodeLine> {
         lines.iter().map(|line| (line.id.clone(), line.clone())).collect()
+    }
+
+    #[test]
+    fn a_restart_is_a_break_in_the_lead() {
+        let (before, after) = (example(&["one", "two"]), example(&["one", "again"]));
+        let leads = |nth: usize| after.still_leads(&before.masters()[nth]);
+        assert!(leads(0) && !leads(1));
     }
 
     #[test]

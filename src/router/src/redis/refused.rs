@@ -1,7 +1,8 @@
-//! Writes that a master refused with `NOREPLICAS`. They were not executed, so they wait and are sent again.
+//! Requests that a node refused (`MOVED`, `TRYAGAIN`, `NOREPLICAS`, …). They were not executed, so they wait and are sent again.
 //!
-//! A master that refuses writes still answers reads, and may accept the very next write. So a client's order is not kept by itself, as it
-//! is when a whole slot has moved. Refused writes stay here until the master has answered everything that their client had sent:
+//! They stay here until the node has answered everything that their client had sent. One that went again sooner would come behind later ones.
+//!
+//! A master that says `NOREPLICAS` still answers reads, and may accept the very next write:
 //!
 //! | behind a refused write | what happens |
 //! |---|---|
@@ -21,12 +22,12 @@ use super::replies::Reply;
 use super::ticket::{Again, Cause, Ticket};
 use super::wire::frame::{is_elsewhere, lacks_replicas};
 
-/// Refused writes of one connection and the requests behind them, with their replies, by client.
+/// Refused requests of one connection and the requests behind them, with their replies, by client.
 #[derive(Debug, Default)]
 pub(super) struct Refused(BTreeMap<usize, Vec<(Ticket, Bytes)>>);
 
 impl Refused {
-    /// As [`Hub::judge`], unless the request is a refused write or comes behind one.
+    /// As [`Hub::judge`], unless the request was refused or comes behind one that was.
     pub(super) fn judge(
         &mut self,
         hub: &Arc<Hub>,
@@ -36,7 +37,8 @@ impl Refused {
         replaced: bool,
     ) {
         let refused = lacks_replicas(reply.bytes());
-        if !refused && self.0.is_empty() {
+        let is_turned_away = ticket.is_turned_away(reply.bytes());
+        if !refused && !is_turned_away && self.0.is_empty() {
             return hub.judge(ticket, reply, by, replaced);
         }
         // A cache does not wait.
@@ -46,15 +48,20 @@ impl Refused {
         let waits = if refused {
             hub.clock.now() < ticket.until && hub.scripts.had_no_effect(&ticket.request, reply.bytes())
         } else {
-            self.0.contains_key(&client) && (ticket.again == Again::Harmless || is_elsewhere(reply.bytes()))
+            let mut earlier = self.0.get(&client).into_iter().flatten();
+            let had_no_effect = ticket.again == Again::Harmless || is_elsewhere(reply.bytes());
+            is_turned_away
+                || (had_no_effect && earlier.any(|(it, said)| lacks_replicas(said) || it.slot() == ticket.slot()))
         };
         if waits {
             ticket.hold();
             self.0.entry(client).or_default().push((ticket, reply.keep()));
             return;
         }
-        if ticket.writes() {
-            for (earlier, reply) in self.0.remove(&client).unwrap_or_default() {
+        if let Some(earlier) = self.0.get_mut(&client).filter(|_| ticket.writes())
+            && any_lacks_replicas(earlier)
+        {
+            for (earlier, reply) in earlier.extract_if(.., |(_, said)| !is_elsewhere(said)) {
                 hub.judge(earlier, Reply::Large(reply), by, replaced);
             }
         }
@@ -71,11 +78,20 @@ impl Refused {
             .filter_map(|(_, asked)| client(&asked.ticket))
             .collect();
         for (_, requests) in self.0.extract_if(.., |client, _| !busy.contains(client)) {
-            for (ticket, _) in requests {
-                hub.park_for(ticket, Cause::NoReplica);
+            let lacks_replicas = any_lacks_replicas(&requests);
+            for (ticket, reply) in requests {
+                if lacks_replicas {
+                    hub.park_for(ticket, Cause::NoReplica);
+                } else {
+                    hub.retry(ticket, &reply);
+                }
             }
         }
     }
+}
+
+fn any_lacks_replicas(requests: &[(Ticket, Bytes)]) -> bool {
+    requests.iter().any(|(_, reply)| lacks_replicas(reply))
 }
 
 /// Tells clients apart for as long as the request exists.

@@ -123,6 +123,27 @@ impl Ticket {
         matches!((&self.place, self.again), (Place::Slot(_), Again::Same | Again::Never))
     }
 
+    /// The slot of its keys.
+    pub(crate) const fn slot(&self) -> Option<u16> {
+        match self.place {
+            Place::Slot(slot) | Place::Near(slot) => Some(slot),
+            Place::Anybody(_) | Place::Node(_) => None,
+        }
+    }
+
+    /// Whether a reply says that it was not carried out, and has to wait for another node or another time.
+    pub(crate) fn is_turned_away(&self, reply: &[u8]) -> bool {
+        let code = reply
+            .strip_prefix(b"-")
+            .and_then(|line| line.split(u8::is_ascii_whitespace).next());
+        match code {
+            Some(b"MOVED" | b"READONLY" | b"CLUSTERDOWN" | b"TRYAGAIN" | b"LOADING" | b"MASTERDOWN") => true,
+            // A transaction cannot follow its keys one by one: it waits until the slot has moved.
+            Some(b"ASK") => self.before > 0,
+            _ => false,
+        }
+    }
+
     /// The answer is there.
     pub(crate) fn answer(mut self, reply: Reply<'_>) {
         self.release();

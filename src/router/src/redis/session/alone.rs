@@ -11,9 +11,8 @@ use super::{Manner, Session};
 use crate::redis::blocking::Timeout;
 use crate::redis::dial::{Alone, Lost, SILENCE_MAX};
 use crate::redis::map::Node;
-use crate::redis::replies::Vouched;
 use crate::redis::ticket::Place;
-use crate::redis::wire::compose::{command, error, integer_reply};
+use crate::redis::wire::compose::{command, error};
 use crate::redis::wire::frame::{integer, is_elsewhere, lacks_replicas};
 use crate::redis::wire::request::Request;
 use crate::redis::wire::slot;
@@ -62,10 +61,7 @@ impl Session {
         loop {
             let reply = timeout(CHECK, &mut asking).await;
             // A look that begins after the reply: it may have slept.
-            self.hub.cluster.look_again().await;
-            if !self.hub.cluster.map().has_master(&node) {
-                return Err(Lost::Replaced);
-            }
+            self.confirm(&node).await?;
             match reply {
                 Ok(reply) => return reply,
                 Err(_) if self.hub.clock.now() >= until => return Err(Lost::Silent),
@@ -74,8 +70,29 @@ impl Session {
         }
     }
 
-    async fn ask_node(&self, node: &Arc<Node>, request: &[u8]) -> Result<(Alone, Bytes), Lost> {
-        let mut alone = Alone::open(self.hub.cluster.tls().as_ref(), node, &self.hub.login, SILENCE_MAX).await?;
+    /// A master may sleep through the login too, and then answer the request at once.
+    async fn open_master(&self, node: &Arc<Node>) -> Result<Alone, Lost> {
+        let began = self.hub.clock.now();
+        let alone = Alone::open(self.hub.cluster.tls().as_ref(), node, &self.hub.login, SILENCE_MAX).await?;
+        if self.hub.clock.now().since(began) > TRUSTED {
+            self.confirm(node).await?;
+        }
+        Ok(alone)
+    }
+
+    /// Whether a look that begins now still names this master.
+    async fn confirm(&self, node: &Node) -> Result<(), Lost> {
+        self.hub.cluster.look_again().await;
+        self.hub
+            .cluster
+            .map()
+            .has_master(node)
+            .then_some(())
+            .ok_or(Lost::Replaced)
+    }
+
+    pub(super) async fn ask_node(&self, node: &Arc<Node>, request: &[u8]) -> Result<(Alone, Bytes), Lost> {
+        let mut alone = self.open_master(node).await?;
         let reply = self.ask_master(&mut alone, request, SILENCE_MAX).await?;
         Ok((alone, reply))
     }
@@ -92,8 +109,7 @@ impl Session {
                 let Some(node) = node.clone() else {
                     return Err(Lost::Replaced);
                 };
-                let mut alone =
-                    Alone::open(self.hub.cluster.tls().as_ref(), &node, &self.hub.login, SILENCE_MAX).await?;
+                let mut alone = self.open_master(&node).await?;
                 self.ask_master(&mut alone, &bytes, Duration::MAX).await
             };
             let reply = tokio::select! {
@@ -136,7 +152,7 @@ impl Session {
     }
 
     /// Returns when the client has left. What it may have sent meanwhile stays where it is.
-    async fn gone(&self) {
+    pub(super) async fn gone(&self) {
         // At once where it has sent nothing more: what it waits for must not be taken out for nobody.
         while matches!(self.stream.tcp().peek(&mut [0]).await, Ok(1..)) {
             sleep(RETRY).await;
@@ -163,67 +179,4 @@ impl Session {
         known.command(request).keys_of(request, &mut keys);
         request.get(*keys.first()?)
     }
-
-    /// `WAIT`: each master that has carried out writes of this client is asked, and the fewest replicas count. For one that does not lead any more
-    /// nobody can vouch: its successor may not have had the last of them.
-    pub(super) async fn wait_for_replicas(&mut self, request: &Request) -> Bytes {
-        // Who wants none is told nothing by that.
-        let wanted = request
-            .get(1)
-            .and_then(|word| std::str::from_utf8(word).ok()?.parse::<i64>().ok())
-            .map(|wanted| wanted.max(1));
-        let mut fewest = None;
-        for (node, vouched) in self.replies.writers() {
-            let reply = match vouched {
-                Vouched::Never => Err(Lost::Replaced),
-                Vouched::Open | Vouched::Yes => self.vouched(&node, request).await,
-            };
-            let leads =
-                self.hub.cluster.map().still_leads(&node) && !reply.as_ref().is_ok_and(|reply| is_demoted(reply));
-            let replicas = match reply {
-                _ if !leads && vouched == Vouched::Yes => continue,
-                Ok(reply) if leads => match integer(&reply) {
-                    Some(replicas) => replicas,
-                    None => return reply,
-                },
-                Ok(_) | Err(_) => 0,
-            };
-            if !leads {
-                self.replies.vouch(&node, Vouched::Never);
-            } else if wanted.is_some_and(|wanted| replicas >= wanted) {
-                self.replies.vouch(&node, Vouched::Yes);
-            }
-            fewest = Some(fewest.map_or(replicas, |before: i64| before.min(replicas)));
-        }
-        if let Some(fewest) = fewest {
-            return integer_reply(fewest);
-        }
-        // Nothing was written, or all of it is where it shall be.
-        match self.ask_alone(&self.anybody(), &command(&[b"PING"])).await {
-            Ok((mut alone, _)) => {
-                let reply = self.ask_master(&mut alone, &request.bytes, Duration::MAX).await;
-                reply
-                    .ok()
-                    .filter(|reply| !is_demoted(reply))
-                    .unwrap_or_else(|| integer_reply(0))
-            }
-            Err(said) => said,
-        }
-    }
-
-    /// What a master says to `WAIT`. After a first command on a new connection it counts everything that it has done so far, so nothing of this
-    /// client is missing.
-    async fn vouched(&self, node: &Arc<Node>, request: &Request) -> Result<Bytes, Lost> {
-        if !self.hub.cluster.map().still_leads(node) {
-            return Err(Lost::Replaced);
-        }
-        let mut alone = Alone::open(self.hub.cluster.tls().as_ref(), node, &self.hub.login, SILENCE_MAX).await?;
-        self.ask_master(&mut alone, &command(&[b"PING"]), SILENCE_MAX).await?;
-        self.ask_master(&mut alone, &request.bytes, Duration::MAX).await
-    }
-}
-
-/// Whether a reply to `WAIT` says that the master has become a replica. The map learns that a moment later.
-fn is_demoted(reply: &[u8]) -> bool {
-    reply.starts_with(b"-UNBLOCKED") || reply.starts_with(b"-ERR WAIT cannot be used with replica")
 }

@@ -43,7 +43,10 @@ impl Session {
             Some(Special::Script) => self.ask_busy(&request).await,
             Some(Special::Watch) => self.watch(&request).await,
             Some(Special::Exec) => self.exec_watched().await,
-            Some(Special::Wait) => self.wait_for_replicas(&request).await,
+            Some(Special::Wait) => tokio::select! {
+                reply = Box::pin(self.wait_for_replicas(&request)) => reply,
+                () = self.gone() => return Err(()),
+            },
             Some(Special::Subscribe | Special::Unsubscribe) => {
                 self.subscribe(&request).await;
                 return Ok(());

@@ -17,6 +17,7 @@ mod patience;
 mod route;
 mod subscribe;
 mod transaction;
+mod wait;
 
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -31,7 +32,9 @@ use tokio_util::sync::CancellationToken;
 use super::dial::Login;
 use super::hub::Hub;
 use super::hubs::Hubs;
+use super::map::Map;
 use super::replies::{Replies, Standing};
+use super::ticket::Ticket;
 use super::wire::compose::{Protocol, error};
 use super::wire::outgoing::Outgoing;
 use super::wire::request::{Reader, Request};
@@ -66,6 +69,8 @@ pub(crate) struct Session {
     name: Bytes,
     /// A request that waits until all earlier ones are answered.
     next: Option<Request>,
+    /// The map by which its unanswered requests were sent. By a newer one, later requests would overtake them.
+    map: Option<Arc<Map>>,
     /// Its requests go over the lines for large values.
     large: bool,
     /// Replicas may answer its reads.
@@ -108,6 +113,7 @@ impl Session {
             id,
             name: Bytes::new(),
             next: None,
+            map: None,
             large: false,
             near: false,
             keys: Vec::new(),
@@ -219,6 +225,12 @@ impl Session {
     fn ask(&mut self, standing: Standing) -> Result<Option<Asked>, super::wire::Malformed> {
         let now = self.hub.clock.now();
         let (mut idle, mut done) = (standing.idle, None);
+        // An idle client keeps no old map alive.
+        self.map.take_if(|_| idle);
+        let is_outdated = self
+            .map
+            .as_ref()
+            .is_some_and(|map| !Arc::ptr_eq(map, &self.hub.cluster.map()));
         for _ in 0..standing.room {
             let request = match self.next.take() {
                 Some(request) => request,
@@ -231,7 +243,7 @@ impl Session {
                 },
             };
             let large = standing.large || super::replies::is_large(request.bytes.len());
-            if large != self.large {
+            if large != self.large || is_outdated {
                 // Two lines do not keep one order.
                 if !idle {
                     self.next = Some(request);
@@ -256,6 +268,11 @@ impl Session {
             }
         }
         Ok(done)
+    }
+
+    fn send(&mut self, ticket: Ticket) {
+        let map = self.map.get_or_insert_with(|| Arc::clone(&self.hub.cluster.map()));
+        self.hub.send(map, ticket);
     }
 
     /// How long a request may wait.

@@ -133,15 +133,12 @@ impl Session {
             number,
         };
         let mut ticket = self.ticket(request.bytes.clone(), way, now, to);
-        let slot = match way.place {
-            Place::Slot(slot) | Place::Near(slot) => Some(slot),
-            Place::Anybody(_) | Place::Node(_) => None,
-        };
+        let slot = ticket.slot();
         if self.patience.is_some() && slot.is_some_and(|slot| self.hub.is_absent(slot, now)) {
             return self.hub.have_nothing(&self.replies, number, Miss::of(request));
         }
         ticket.miss = self.expect(number, request, slot, now);
-        self.hub.send(ticket);
+        self.send(ticket);
     }
 
     /// In a cache: notes until when an answer is worth something, and says what is answered else.
@@ -193,7 +190,7 @@ impl Session {
             };
             let mut ticket = self.ticket(command(words), &way, now, to);
             ticket.miss = miss.map(|_| Miss::of(&Request::of(words)));
-            self.hub.send(ticket);
+            self.send(ticket);
         }
     }
 
@@ -217,7 +214,7 @@ impl Session {
         for (place, to) in parts.chain(replicas) {
             let mut ticket = self.ticket(request.bytes.clone(), &Way::new(place, again), now, to);
             ticket.miss = miss;
-            self.hub.send(ticket);
+            self.send(ticket);
         }
     }
 
@@ -244,7 +241,7 @@ impl Session {
         let way = Way::new(Place::Node(master), Again::Harmless);
         let mut ticket = self.ticket(command(&words), &way, now, to);
         ticket.miss = miss;
-        self.hub.send(ticket);
+        self.send(ticket);
     }
 
     /// Some key of some master that has one.
@@ -258,7 +255,7 @@ impl Session {
     }
 
     /// What is stored in a cache ends by itself, if it is to.
-    fn limit(&self, rules: &Command, request: &Request, slot: u16, keys: &[usize], now: Moment) {
+    fn limit(&mut self, rules: &Command, request: &Request, slot: u16, keys: &[usize], now: Moment) {
         let Manner::Cache { keep: Some(keep), .. } = self.manner else {
             return;
         };
@@ -271,7 +268,7 @@ impl Session {
             let expire = command(&[b"EXPIRE", key, seconds.as_bytes(), b"NX"]);
             let mut ticket = self.ticket(expire, &way, now, Recipient::Nobody);
             ticket.miss = Some(Miss::Zero);
-            self.hub.send(ticket);
+            self.send(ticket);
         }
     }
 

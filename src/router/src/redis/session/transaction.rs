@@ -162,7 +162,7 @@ impl Session {
         let before = queue.commands + 1;
         let mut ticket = Ticket::new(whole(&queue.bytes), place, again, self.until(now), to);
         (ticket.before, ticket.large) = (before, self.large);
-        self.hub.send(ticket);
+        self.send(ticket);
     }
 
     /// `WATCH`: the server is to remember these keys.

@@ -51,7 +51,7 @@ fn typed_line(bytes: &[u8], at: usize) -> Result<Option<(&[u8], usize)>, Malform
 }
 
 /// A number as RESP writes lengths. Servers refuse leading zeros.
-fn number(text: &[u8]) -> Option<i64> {
+pub(crate) fn number(text: &[u8]) -> Option<i64> {
     let (negative, digits) = match text.split_first()? {
         (b'-', digits) => (true, digits),
         _ => (false, text),

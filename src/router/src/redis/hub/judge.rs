@@ -1,0 +1,129 @@
+//! What becomes of a request when its reply is there, or its connection is gone.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_model::redis::NodeId;
+
+use super::Hub;
+use crate::redis::dial::Lost;
+use crate::redis::line::Role;
+use crate::redis::map::Node;
+use crate::redis::replies::Reply;
+use crate::redis::ticket::{Again, Cause, Place, Ticket};
+
+/// For the next master, once one was lost.
+const LOST_MAX: Duration = Duration::from_secs(3);
+
+impl Hub {
+    /// A reply is there. Passes it on, or sends the request elsewhere if that is what it says. Of a master that was replaced meanwhile
+    /// only what it did *not* do is believed.
+    pub(crate) fn judge(self: &Arc<Self>, mut ticket: Ticket, reply: Reply<'_>, by: &Arc<Node>, replaced: bool) {
+        if reply.bytes().first() != Some(&b'-') {
+            if replaced {
+                return self.lost(ticket, true, &Lost::Replaced);
+            }
+            self.note_writer(&ticket, by);
+            return ticket.answer(reply);
+        }
+        let line = reply.bytes().get(1..).unwrap_or_default();
+        let mut words = line.split(u8::is_ascii_whitespace);
+        match words.next().unwrap_or_default() {
+            _ if ticket.is_turned_away(reply.bytes()) => self.retry(ticket, reply.bytes()),
+            b"ASK" => {
+                self.metrics.redirected.increment(1);
+                let address = words.nth(1).and_then(|word| std::str::from_utf8(word).ok());
+                self.ask(ticket, address.unwrap_or_default());
+            }
+            // A store's writes wait in `refused.rs`.
+            b"NOREPLICAS" if ticket.miss.is_some() => self.park(ticket),
+            b"NOSCRIPT" => match self.scripts.whole(&ticket.request) {
+                Some(request) => {
+                    ticket.request = request;
+                    self.send(&self.cluster.map(), ticket);
+                }
+                None => ticket.answer(reply),
+            },
+            _ => {
+                // A script may have written before it failed.
+                self.note_writer(&ticket, by);
+                ticket.answer(reply);
+            }
+        }
+    }
+
+    /// Drops a reply and sends its request again later. The address of a `MOVED` is never followed: the next look says who owns the slot.
+    pub(crate) fn retry(&self, ticket: Ticket, reply: &[u8]) {
+        let is_redirected = reply.starts_with(b"-MOVED ") || reply.starts_with(b"-READONLY ");
+        self.metrics.redirected.increment(is_redirected.into());
+        let is_lost = is_redirected && reply.trim_ascii_end().ends_with(b":0");
+        self.park_for(ticket, if is_lost { Cause::AddressLost } else { Cause::NoMaster });
+    }
+
+    /// Remembers for `WAIT` who has carried out a write, with the claim that it has now.
+    fn note_writer(&self, ticket: &Ticket, by: &Arc<Node>) {
+        if !ticket.writes() {
+            return;
+        }
+        let map = self.cluster.map();
+        let owner = match ticket.place {
+            Place::Slot(slot) => map.owner(slot).filter(|owner| owner.id == by.id),
+            _ => None,
+        };
+        if let Some(replies) = ticket.to.replies() {
+            replies.wrote(owner.unwrap_or(by));
+        }
+    }
+
+    /// The slot is moving, and the key is there already.
+    fn ask(self: &Arc<Self>, ticket: Ticket, address: &str) {
+        let known = self
+            .cluster
+            .map()
+            .everybody()
+            .find(|node| node.address == address)
+            .cloned();
+        let node = known.or_else(|| {
+            // Somebody new, or an address that nobody knows yet.
+            let (host, port) = address.rsplit_once(':')?;
+            let known = !host.is_empty() && port.parse::<u16>().is_ok_and(|port| port > 0);
+            known.then(|| {
+                Arc::new(Node {
+                    id: NodeId::new(""),
+                    address: address.to_owned(),
+                    epoch: 0,
+                    run: String::new(),
+                })
+            })
+        });
+        let sent = match node {
+            Some(node) => {
+                let leads = self.cluster.map().has_master(&node);
+                let role = if leads { Role::Master } else { Role::Importer };
+                self.line(&node, role, ticket.large).send_asking(ticket)
+            }
+            None => Err(ticket),
+        };
+        if let Err(ticket) = sent {
+            self.park(ticket);
+        }
+    }
+
+    /// A request was not answered, and its connection is gone. If it had reached the server, nobody knows whether it was carried out.
+    pub(crate) fn lost(self: &Arc<Self>, mut ticket: Ticket, sent: bool, why: &Lost) {
+        if let Lost::Refused(said) = why {
+            return ticket.refuse(said);
+        }
+        if matches!(why, Lost::Silent) && ticket.again != Again::Never {
+            return ticket.refuse(&format!("CLUSTERDOWN {why}; `quorate status` says more"));
+        }
+        if sent && ticket.again == Again::Never {
+            self.metrics.uncertain.increment(1);
+            return ticket.refuse(&format!(
+                "UNCERTAIN {why} before it answered; the command may or may not have been carried out"
+            ));
+        }
+        ticket.renew(self.clock.now().after(LOST_MAX));
+        self.park(ticket);
+    }
+}
