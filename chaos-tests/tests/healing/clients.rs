@@ -5,11 +5,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use anyhow::{Result, ensure};
 use quorate_chaos::redis::{Cluster, Layout};
 use quorate_chaos::standalone::Connection;
-use quorate_chaos::wait::until;
+use quorate_chaos::wait::{stays, until};
 use rustix::process::Signal;
 
 use crate::slots::half_moved_in;
-use crate::{SLOT, TAG, up};
+use crate::{SLOT, TAG, WATCHED, break_replication, up};
 
 /// Requests that a pipelining client has under way.
 const WINDOW: u32 = 200;
@@ -129,5 +129,137 @@ fn s57_a_replaced_receiver_confirms_no_write() -> Result<()> {
         cluster.ask("SET {c} 1")?;
         Ok(cluster.servers[4].ask("EXISTS {c}")? == "1")
     })?;
-    Connection::open(&cluster.control.router)?.must_fail(&format!("SET {moved} after"), "CLUSTERDOWN")
+    // Redis goes on naming the former receiver, and the write fails. A Valkey names the successor.
+    let is_confirmed = cluster.ask(&format!("SET {moved} after")).is_ok();
+    let is_stored = Cluster::asking(&cluster.servers[4], &format!("GET {moved}")).is_ok_and(|value| value == "after");
+    ensure!(
+        is_confirmed == is_stored,
+        "confirmed: {is_confirmed}, stored: {is_stored}"
+    );
+    Ok(())
+}
+
+/// Repeated, the first found its list empty and the second its own value: both said that nothing had been done.
+///
+/// Scenario: A Redis master dies with a transaction that reads and deletes, and a compare-and-set. Neither is sent again.
+#[test]
+fn s56_what_would_answer_differently_is_not_repeated() -> Result<()> {
+    let cluster = up(&Layout::of(6))?;
+    let mut client = Connection::open(&cluster.control.router)?;
+    client.must("SET {b} 5", "OK")?;
+    cluster.servers[0].ask("CLIENT PAUSE 600000 WRITE")?;
+    client.send(&[
+        "MULTI",
+        "LRANGE {b}jobs 0 -1",
+        "DEL {b}jobs",
+        "EXEC",
+        "SET {b} 6 IFEQ 5",
+        "SET {b} 7 EX 100",
+    ])?;
+    until("requests at the master", || {
+        Ok(cluster.servers[0].ask("CLIENT LIST")?.contains(" multi=1 "))
+    })?;
+    cluster.servers[0].signal(Signal::KILL)?;
+    for expected in ["OK", "QUEUED", "QUEUED", "-UNCERTAIN", "-UNCERTAIN", "OK"] {
+        let reply = client.reply()?;
+        ensure!(reply.starts_with(expected), "{reply}, not {expected}");
+    }
+    Ok(())
+}
+
+/// Scenario: A client waits for new entries of a stream, and the first one is added as its Redis master is replaced. The client gets it.
+#[test]
+fn s52_a_reader_of_a_stream_misses_nothing_at_the_next_master() -> Result<()> {
+    let cluster = up(&Layout::of(6))?;
+    let mut client = Connection::open(&cluster.control.router)?;
+    client.must("XADD {b}log 1-1 is old", "1-1")?;
+    client.must("WAIT 1 0", "1")?;
+    client.send(&["XREAD BLOCK 0 STREAMS {b}none {b}log $ $"])?;
+    until("a reader", || {
+        Ok(cluster.servers[0].ask("CLIENT LIST")?.contains(" cmd=xread "))
+    })?;
+    cluster.servers[0].signal(Signal::STOP)?;
+    let mut successor = Connection::open(&cluster.servers[3].address())?;
+    successor.send(&["CLUSTER FAILOVER TAKEOVER", "XADD {b}log 2-1 is new"])?;
+    ensure!([successor.reply()?, successor.reply()?] == ["OK", "2-1"]);
+    ensure!(client.reply()? == "{b}log 2-1 is new");
+    Ok(())
+}
+
+/// It waited for the frozen one for half a minute, and got an error.
+///
+/// Scenario: A client with a password first needs a Redis master that is frozen. It is served by the successor.
+#[test]
+fn s57_a_login_does_not_wait_for_a_replaced_master() -> Result<()> {
+    let cluster = up(&Layout::of(6))?;
+    for server in &cluster.servers {
+        server.ask("ACL SETUSER shop on >secret ~* +@all")?;
+    }
+    let mut client = Connection::open(&cluster.control.router)?;
+    client.must("AUTH shop secret", "OK")?;
+    cluster.servers[0].signal(Signal::STOP)?;
+    // The first reply shows that the router has taken both.
+    client.send(&["PING", &format!("SET {TAG} written")])?;
+    ensure!(client.reply()? == "PONG");
+    cluster.servers[3].ask("CLUSTER FAILOVER TAKEOVER")?;
+    let reply = client.reply()?;
+    ensure!(reply == "OK", "{reply}");
+    Ok(())
+}
+
+/// A look that only the old master answered counted as its confirmation.
+///
+/// Scenario: A replaced Redis master wakes up while all other nodes stand still. What it confirms is held back, and written at its successor.
+#[test]
+fn s57_a_master_is_not_believed_on_its_own_word() -> Result<()> {
+    let cluster = up(&Layout {
+        relays: true,
+        ..Layout::of(6)
+    })?;
+    (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
+    let (old, others) = (&cluster.servers[0], &cluster.servers[1..]);
+    let mut client = Connection::open(&cluster.control.router)?;
+    client.must(&format!("SET {TAG} before"), "OK")?;
+    cluster.cut(old, others);
+    // The successor stands still as it takes over, so the router cannot have heard of that.
+    let mut successor = Connection::open(&cluster.servers[3].address())?;
+    successor.must("PING", "PONG")?;
+    break_replication(&cluster.servers[3])?;
+    others.iter().try_for_each(|server| server.signal(Signal::STOP))?;
+    successor.send(&["CLUSTER FAILOVER TAKEOVER"])?;
+    old.ask("CLIENT PAUSE 2000 WRITE")?;
+    client.send(&[&format!("SET {TAG} after")])?;
+    until("the old master's write", || {
+        Ok(old.ask(&format!("GET {TAG}"))? == "after")
+    })?;
+    stays("a master", WATCHED, || old.leads())?;
+    cluster.servers[3].signal(Signal::CONT)?;
+    ensure!(client.reply()? == "OK");
+    ensure!(
+        cluster.servers[3].ask(&format!("GET {TAG}"))? == "after",
+        "a confirmed write is lost"
+    );
+    Ok(())
+}
+
+/// Scenario: A Redis slot stays half moved. A transaction follows its key; one with keys at both masters is not carried out, and is told why.
+#[test]
+fn s49_a_transaction_follows_its_key() -> Result<()> {
+    let (cluster, _) = half_moved_in(&Layout::of(6))?;
+    (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
+    let mut client = Connection::open(&cluster.control.router)?;
+    let mut count = |one: &str, other: &str| {
+        client.must("MULTI", "OK")?;
+        client.must(&format!("INCR {TAG}{one}"), "QUEUED")?;
+        client.must(&format!("INCR {TAG}{other}"), "QUEUED")?;
+        client.ask("EXEC")
+    };
+    let refusal = count("many0", "many999")?;
+    ensure!(refusal.contains("half moved"), "{refusal}");
+    ensure!(count("new", "new")? == "1 2");
+    ensure!(count("many0", "many1")? == "2 2" && count("many998", "many999")? == "2 2");
+    client.must_fail(&format!("WATCH {TAG}new"), "CLUSTERDOWN")?;
+    client.must("MULTI", "OK")?;
+    client.must(&format!("INCR {TAG}new"), "QUEUED")?;
+    client.must("EXEC", "nil")
 }

@@ -10,6 +10,8 @@ use crate::world::World;
 pub(crate) const CASES: &[Case] = &[
     ("s46_users_are_limited_to_their_prefixes", prefixes),
     ("s63_a_user_is_changed_and_deleted", changed),
+    ("s63_a_new_password_holds_for_new_clients", password_set),
+    ("s50_odd_transactions_and_scripts_get_true_errors", true_errors),
 ];
 
 /// Enough for every master to have some.
@@ -148,4 +150,52 @@ fn changed(_: &World) -> Result<()> {
         })?;
     }
     blue.must(&format!("EXISTS {}", keys("blue")), &KEYS.to_string())
+}
+
+/// They used the shared connections from before, for as long as these were busy.
+///
+/// Scenario: A Redis Cluster gets a password while clients use the router. No new client gets in without it.
+fn password_set(_: &World) -> Result<()> {
+    let (masters, router) = tenants()?;
+    // Some for each thread of the router.
+    let clients = || (0..KEYS).map(|_| router.open()).collect::<Result<Vec<_>>>();
+    let mut before = clients()?;
+    before
+        .iter_mut()
+        .try_for_each(|client| client.must("GET red:0", "red"))?;
+    (0..3).try_for_each(|nth| masters.open(nth)?.must("CONFIG SET requirepass new", "OK"))?;
+    for mut client in clients()? {
+        client.must_fail("GET red:0", "NOAUTH")?;
+        client.must("AUTH new", "OK")?;
+        client.must("GET red:0", "red")?;
+    }
+    Ok(())
+}
+
+/// Scenario: A transaction selects another database, its user may not run `MULTI`, a script's error looks like a redirection: nothing runs twice or unannounced.
+fn true_errors(_: &World) -> Result<()> {
+    let (_masters, router) = tenants()?;
+    let mut admin = router.open()?;
+    admin.must("MULTI", "OK")?;
+    admin.must_fail("SELECT 1", "ERR")?;
+    admin.must_fail("EXEC", "EXECABORT")?;
+    for code in [
+        "MOVED",
+        "ASK",
+        "TRYAGAIN",
+        "CLUSTERDOWN",
+        "LOADING",
+        "MASTERDOWN",
+        "READONLY",
+    ] {
+        let script = r"redis.call('incr',KEYS[1]);return(redis.error_reply(KEYS[1]..'\032mine'))";
+        admin.must(&format!("EVAL {script} 1 {code}"), &format!("-{code} mine"))?;
+        admin.must(&format!("GET {code}"), "1")?;
+    }
+    admin.must("ACL SETUSER red -@transaction", "OK")?;
+    let mut red = log_in(&router.store, "red")?;
+    red.must("MULTI", "OK")?;
+    red.must("INCR red:count", "QUEUED")?;
+    red.must_fail("EXEC", "UNCERTAIN")?;
+    red.must("GET red:count", "1")
 }

@@ -1,11 +1,11 @@
-//! The time-out of a command that waits for other clients. It runs on while the command follows its key to another master.
+//! What a command that waits for other clients takes along to another master: the rest of its time-out, and its place in a stream.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 
 use super::commands::lowered;
-use super::wire::compose::command;
+use super::wire::frame::{elements_of, text};
 use super::wire::request::Request;
 
 /// The shortest time-out that is sent. Zero means for ever, and Redis 7.0 rounds down.
@@ -43,11 +43,26 @@ impl Timeout {
         } else {
             format!("{:.3}", left.as_secs_f64())
         };
-        let words = request.from(0).enumerate();
-        let words: Vec<&[u8]> = words
-            .map(|(at, word)| if at == self.at { left.as_bytes() } else { word })
-            .collect();
-        command(&words)
+        request.with(self.at, left.as_bytes()).bytes
+    }
+}
+
+/// Of each stream that an `XREAD` reads from its end (`$`): where its key stands, and where its id.
+pub(crate) fn open_ends(request: &Request) -> Vec<(usize, usize)> {
+    let streams = (1..request.len()).find(|at| request.says(*at, "streams"));
+    let Some(first) = streams.filter(|_| request.says(0, "xread")).map(|at| at + 1) else {
+        return Vec::new();
+    };
+    let count = (request.len() - first) / 2;
+    let places = (first..first + count).map(|key| (key, key + count));
+    places.filter(|(_, id)| request.says(*id, "$")).collect()
+}
+
+/// The id in a reply to `XREVRANGE … COUNT 1`; none if that is an error.
+pub(crate) fn last_id(reply: &[u8]) -> Option<&[u8]> {
+    match elements_of(reply)?.first() {
+        Some(entry) => text(elements_of(entry)?.first()?),
+        None => Some(b"0-0"),
     }
 }
 

@@ -4,6 +4,7 @@
 //! may wait for it: a reply that comes late is passed on only if a look that began after it names the same master.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::access::Access;
 use super::commands::Commands;
+use super::dial::{Lost, SILENCE_MAX};
 use super::map::{Map, Node, Said};
 use super::metrics::RedisMetrics;
 use crate::config::Live;
@@ -24,6 +26,8 @@ use crate::config::Live;
 const CALM: Duration = Duration::from_secs(1);
 /// Between looks when somebody waits.
 const PAUSE: Duration = Duration::from_millis(3);
+/// Between looks while a master does not answer a login.
+const WAITING: Duration = Duration::from_millis(100);
 /// Nodes asked at each look. Every node knows every other one.
 const ASKED: usize = 7;
 /// For all answers.
@@ -46,6 +50,8 @@ pub(crate) struct Cluster {
     /// Looks are numbered: the last one that somebody wants, and the last one that is done.
     wanted: watch::Sender<u64>,
     done: watch::Sender<u64>,
+    /// The last look that did not rest on one node's word alone while others were silent.
+    witnessed: AtomicU64,
     /// How its nodes are spoken to.
     access: ArcSwap<Access>,
     /// Connections with the router's own login for questions beside the looks, by address.
@@ -66,6 +72,7 @@ impl Cluster {
             learnt: ArcSwapOption::empty(),
             wanted: watch::Sender::new(1),
             done: watch::Sender::new(0),
+            witnessed: AtomicU64::new(0),
             metrics,
         })
     }
@@ -153,6 +160,28 @@ impl Cluster {
         let mut done = self.done.subscribe();
         let _ = timeout(WAIT_MAX, done.wait_for(|done| *done >= number)).await;
     }
+
+    /// As [`Self::look_again`], until more than one node has answered. A replaced master that wakes up still names itself.
+    pub(crate) async fn second_opinion(&self) -> Result<(), Lost> {
+        let before = *self.wanted.borrow();
+        let witnessed = async {
+            while self.witnessed.load(Ordering::Acquire) <= before {
+                self.look_again().await;
+            }
+        };
+        timeout(SILENCE_MAX, witnessed).await.map_err(|_| Lost::Silent)
+    }
+
+    /// Returns once a master that keeps its caller waiting is none any more.
+    pub(crate) async fn until_replaced(&self, node: &Node) {
+        loop {
+            sleep(WAITING).await;
+            self.look_again().await;
+            if !self.map().has_master(node) {
+                return;
+            }
+        }
+    }
 }
 
 /// Asks the nodes.
@@ -199,7 +228,9 @@ impl Watcher {
         let looking = async {
             loop {
                 let number = *wanted.borrow_and_update();
-                self.look().await;
+                if self.look().await {
+                    self.cluster.witnessed.store(number, Ordering::Release);
+                }
                 self.cluster.done.send_replace(number);
                 sleep(PAUSE).await;
                 let _ = timeout(CALM, wanted.changed()).await;
@@ -208,7 +239,8 @@ impl Watcher {
         stop.run_until_cancelled(looking).await;
     }
 
-    async fn look(&mut self) {
+    /// Says whether two nodes have answered, or no second one is to be expected.
+    async fn look(&mut self) -> bool {
         self.round += 1;
         // One at a time: a look over new connections only would be late.
         let access = self.cluster.access();
@@ -228,12 +260,16 @@ impl Watcher {
                 });
             }
         }
-        let said = self.answers(asked).await;
+        let (said, is_complete) = self.answers(asked).await;
+        // Of a master and one replica, the master must be able to go on alone.
+        let is_pair = self.cluster.map().everybody().count() <= 2;
+        let processes: BTreeSet<&str> = said.iter().map(|said| said.run.as_str()).collect();
+        let is_witnessed = processes.len() > 1 || is_complete || is_pair;
         if said.is_empty() {
             if !std::mem::replace(&mut self.silent, true) {
                 tracing::warn!("no node of the Redis Cluster answers");
             }
-            return;
+            return is_witnessed;
         }
         self.silent = false;
         let before = self.cluster.map();
@@ -248,6 +284,7 @@ impl Watcher {
             self.cluster.map.store(Arc::new(map));
         }
         self.cluster.commands.store(self.cluster.learnt.load_full());
+        is_witnessed
     }
 
     /// Masters first; of many each time others. While none of them answers, all of `redis.nodes` are asked too.
@@ -270,7 +307,8 @@ impl Watcher {
         found
     }
 
-    async fn answers(&mut self, asked: usize) -> Vec<Said> {
+    /// What nodes say in time, and whether all others have refused.
+    async fn answers(&mut self, asked: usize) -> (Vec<Said>, bool) {
         let mut said = Vec::new();
         let mut answered = 0;
         // At first there are no connections, and nobody can be served before.
@@ -298,7 +336,7 @@ impl Watcher {
                 until = until.min(Instant::now() + REST_MAX);
             }
         }
-        said
+        (said, answered == asked)
     }
 }
 

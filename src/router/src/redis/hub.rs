@@ -210,6 +210,11 @@ impl Hub {
         line
     }
 
+    /// A further client uses this hub without a login. It must not inherit the rights that the lines had when they were opened.
+    pub(super) fn admit_anonymous(&self) {
+        locked(&self.lines).iter().for_each(|line| line.reset());
+    }
+
     /// A line is closed.
     pub(crate) fn forget(&self, line: &Arc<Line>) {
         locked(&self.lines).retain(|other| !Arc::ptr_eq(other, line));

@@ -44,6 +44,7 @@ const IDLE_MAX: Duration = Duration::from_secs(30);
 
 static PING: Bytes = Bytes::from_static(b"*1\r\n$4\r\nPING\r\n");
 static READONLY: Bytes = Bytes::from_static(b"*1\r\n$8\r\nREADONLY\r\n");
+static RESET: Bytes = Bytes::from_static(b"*1\r\n$5\r\nRESET\r\n");
 static ASKING: Bytes = Bytes::from_static(b"*1\r\n$6\r\nASKING\r\n");
 
 /// What a connection is for.
@@ -86,6 +87,8 @@ struct Flow {
     tickets: VecDeque<Asked>,
     waker: Option<Waker>,
     open: bool,
+    /// The next request comes after a `RESET`.
+    resets: bool,
 }
 
 /// Why the carrying pauses.
@@ -105,6 +108,7 @@ impl Line {
                 tickets: VecDeque::new(),
                 waker: None,
                 open: true,
+                resets: false,
             }),
             moved: AtomicU64::new(0),
             heard: AtomicU64::new(0),
@@ -122,20 +126,30 @@ impl Line {
         self.push(ticket, Some(&ASKING))
     }
 
-    fn push(&self, mut ticket: Ticket, first: Option<&[u8]>) -> Result<(), Ticket> {
+    /// From the next request on it has the rights of a new connection. A server lets those that it has go on after `requirepass` is set.
+    pub(crate) fn reset(&self) {
+        self.lock().resets = true;
+    }
+
+    fn push(&self, mut ticket: Ticket, first: Option<&Bytes>) -> Result<(), Ticket> {
         let mut flow = self.lock();
         if !flow.open {
             return Err(ticket);
         }
-        if let Some(first) = first {
-            flow.out.copy(first);
+        let reset = std::mem::take(&mut flow.resets).then_some(&RESET);
+        let readonly = (reset.is_some() && self.lane.role == Role::Replica).then_some(&READONLY);
+        let (mut bytes, mut before) = (ticket.request.len(), ticket.before);
+        for command in [reset, readonly, first].into_iter().flatten() {
+            flow.out.copy(command);
+            bytes += command.len();
+            before += 1;
         }
         flow.out.push(ticket.request.clone());
         // Whatever its client asks next comes behind it from here on.
         ticket.release();
         flow.tickets.push_back(Asked {
-            bytes: first.map_or(0, <[u8]>::len) + ticket.request.len(),
-            before: ticket.before + u32::from(first.is_some()),
+            bytes,
+            before,
             trouble: None,
             ticket,
         });
@@ -164,7 +178,11 @@ impl Line {
 
     /// Carries until the connection ends, and sees to those who were not answered.
     pub(crate) async fn run(self: Arc<Self>, hub: Arc<Hub>) {
-        let (why, carrier) = match self.open(&hub).await {
+        let opened = tokio::select! {
+            opened = self.open(&hub) => opened,
+            () = hub.cluster.until_replaced(&self.node), if self.lane.role == Role::Master => Err(Lost::Replaced),
+        };
+        let (why, carrier) = match opened {
             Ok(alone) => {
                 let mut carrier = Carrier::new(alone, hub.clock.now());
                 let stop = hub.stop.clone();
@@ -230,7 +248,11 @@ impl Line {
                         return Lost::Replaced;
                     }
                 }
-                Pause::Doubt => hub.cluster.look_again().await,
+                Pause::Doubt => {
+                    if let Err(why) = hub.cluster.second_opinion().await {
+                        return why;
+                    }
+                }
             }
             pause = loop {
                 let paused = tokio::select! {
@@ -277,6 +299,8 @@ impl Line {
                 && now.since(since) > DOUBTED
             {
                 carrier.doubted = true;
+                // Whatever it refuses now has not waited for another master yet.
+                carrier.asked.iter_mut().for_each(|(_, asked)| asked.ticket.renew(now));
                 return Poll::Ready(Pause::Doubt);
             }
             if let Err(why) = self.deliver(carrier, hub) {
@@ -324,7 +348,9 @@ impl Line {
             if asked.before > 0 {
                 asked.before -= 1;
                 let reply = carrier.alone.input.get(..length).unwrap_or_default();
-                if is_error(reply) && asked.trouble.is_none() {
+                // If a user may not run `ASKING`, its request is redirected, and waits until the slot has moved.
+                let is_clients = asked.before < asked.ticket.before;
+                if is_clients && is_error(reply) && asked.trouble.is_none() {
                     asked.trouble = Some(Bytes::copy_from_slice(reply));
                 }
                 carrier.alone.input.advance(length);

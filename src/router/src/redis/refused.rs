@@ -20,7 +20,7 @@ use super::hub::Hub;
 use super::map::Node;
 use super::replies::Reply;
 use super::ticket::{Again, Cause, Ticket};
-use super::wire::frame::{is_elsewhere, lacks_replicas};
+use super::wire::frame::lacks_replicas;
 
 /// Refused requests of one connection and the requests behind them, with their replies, by client.
 #[derive(Debug, Default)]
@@ -49,7 +49,7 @@ impl Refused {
             hub.clock.now() < ticket.until && hub.scripts.had_no_effect(&ticket.request, reply.bytes())
         } else {
             let mut earlier = self.0.get(&client).into_iter().flatten();
-            let had_no_effect = ticket.again == Again::Harmless || is_elsewhere(reply.bytes());
+            let had_no_effect = ticket.again == Again::Harmless || ticket.is_redirected(reply.bytes());
             is_turned_away
                 || (had_no_effect && earlier.any(|(it, said)| lacks_replicas(said) || it.slot() == ticket.slot()))
         };
@@ -58,10 +58,13 @@ impl Refused {
             self.0.entry(client).or_default().push((ticket, reply.keep()));
             return;
         }
-        if let Some(earlier) = self.0.get_mut(&client).filter(|_| ticket.writes())
-            && any_lacks_replicas(earlier)
-        {
-            for (earlier, reply) in earlier.extract_if(.., |(_, said)| !is_elsewhere(said)) {
+        if let Some(earlier) = self.0.get_mut(&client).filter(|_| ticket.writes()) {
+            // Sent again, these would come after this write.
+            let of_any_slot = any_lacks_replicas(earlier);
+            let passed = earlier.extract_if(.., |(it, said)| {
+                !it.is_redirected(said) && (of_any_slot || it.slot() == ticket.slot())
+            });
+            for (earlier, reply) in passed {
                 hub.judge(earlier, Reply::Large(reply), by, replaced);
             }
         }

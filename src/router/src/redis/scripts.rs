@@ -91,6 +91,27 @@ impl Scripts {
     }
 }
 
+/// Whether an error that has the code of a redirection is a script's own. The script has run then, and must not run again.
+pub(crate) fn is_own_error(request: &Bytes, reply: &[u8]) -> bool {
+    /// Parts of what servers say with these codes.
+    const SERVERS: [&str; 7] = [
+        "during rehashing of slot",
+        "The cluster is down",
+        "Hash slot not served",
+        "is loading the dataset",
+        "serve-stale-data",
+        "against a read only replica",
+        "on readonly replica",
+    ];
+    let text = String::from_utf8_lossy(reply);
+    let is_servers = match text.split(' ').collect::<Vec<_>>()[..] {
+        ["-MOVED" | "-ASK", slot, address] => slot.parse::<u16>().is_ok() && address.contains(':'),
+        _ => SERVERS.iter().any(|part| text.contains(part)),
+    };
+    let calls = ["eval", "evalsha", "fcall", "eval_ro", "evalsha_ro", "fcall_ro"];
+    !is_servers && Request::read(request).is_some_and(|request| calls.iter().any(|name| request.says(0, name)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

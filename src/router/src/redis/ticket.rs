@@ -1,6 +1,7 @@
 //! A request on its way to a server, and who is told the answer.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_model::Moment;
@@ -10,10 +11,14 @@ use super::map::Node;
 use super::miss::Miss;
 use super::replies::{Replies, Reply};
 use super::scan;
+use super::scripts::is_own_error;
 use super::wire::compose::error;
+use super::wire::frame::is_elsewhere;
 
 /// Masters that one request may outlive.
 const RENEWALS: u8 = 3;
+/// For the next master, once one was lost.
+const LOST_MAX: Duration = Duration::from_secs(3);
 
 /// A request on its way.
 #[derive(Debug)]
@@ -47,6 +52,8 @@ pub(crate) enum Cause {
     NoReplica,
     /// It was redirected to a node whose address the cluster has lost.
     AddressLost,
+    /// Its slot is moving, and not all of its keys are at one master.
+    HalfMoved,
 }
 
 /// Who can answer a request.
@@ -131,17 +138,14 @@ impl Ticket {
         }
     }
 
-    /// Whether a reply says that it was not carried out, and has to wait for another node or another time.
+    /// Whether a reply says that it was not carried out, and that another node or another time would be right.
+    pub(crate) fn is_redirected(&self, reply: &[u8]) -> bool {
+        is_elsewhere(reply) && !is_own_error(&self.request, reply)
+    }
+
+    /// The same, and it has to wait for that. Only `ASK` is followed at once.
     pub(crate) fn is_turned_away(&self, reply: &[u8]) -> bool {
-        let code = reply
-            .strip_prefix(b"-")
-            .and_then(|line| line.split(u8::is_ascii_whitespace).next());
-        match code {
-            Some(b"MOVED" | b"READONLY" | b"CLUSTERDOWN" | b"TRYAGAIN" | b"LOADING" | b"MASTERDOWN") => true,
-            // A transaction cannot follow its keys one by one: it waits until the slot has moved.
-            Some(b"ASK") => self.before > 0,
-            _ => false,
-        }
+        self.is_redirected(reply) && !reply.starts_with(b"-ASK")
     }
 
     /// The answer is there.
@@ -170,6 +174,9 @@ impl Ticket {
             (Place::Slot(slot), Cause::AddressLost) => {
                 format!("slot {slot} is redirected to a node without an address (noaddr)")
             }
+            (Place::Slot(slot), Cause::HalfMoved) => {
+                format!("slot {slot} is half moved, and no master has all these keys")
+            }
             (Place::Slot(slot) | Place::Near(slot), _) => format!("no master serves slot {slot}"),
             (Place::Anybody(_) | Place::Node(_), _) => "no master answers".to_owned(),
         };
@@ -177,9 +184,9 @@ impl Ticket {
     }
 
     /// The master that it was sent to is lost: it may wait for the next one as long as for the first.
-    pub(crate) fn renew(&mut self, until: Moment) {
+    pub(crate) fn renew(&mut self, now: Moment) {
         if let Some(left) = self.renewals.checked_sub(1) {
-            (self.renewals, self.until) = (left, self.until.max(until));
+            (self.renewals, self.until) = (left, self.until.max(now.after(LOST_MAX)));
         }
     }
 

@@ -1,7 +1,6 @@
 //! What becomes of a request when its reply is there, or its connection is gone.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use quorate_model::redis::NodeId;
 
@@ -11,9 +10,6 @@ use crate::redis::line::Role;
 use crate::redis::map::Node;
 use crate::redis::replies::Reply;
 use crate::redis::ticket::{Again, Cause, Place, Ticket};
-
-/// For the next master, once one was lost.
-const LOST_MAX: Duration = Duration::from_secs(3);
 
 impl Hub {
     /// A reply is there. Passes it on, or sends the request elsewhere if that is what it says. Of a master that was replaced meanwhile
@@ -30,7 +26,7 @@ impl Hub {
         let mut words = line.split(u8::is_ascii_whitespace);
         match words.next().unwrap_or_default() {
             _ if ticket.is_turned_away(reply.bytes()) => self.retry(ticket, reply.bytes()),
-            b"ASK" => {
+            b"ASK" if ticket.is_redirected(reply.bytes()) => {
                 self.metrics.redirected.increment(1);
                 let address = words.nth(1).and_then(|word| std::str::from_utf8(word).ok());
                 self.ask(ticket, address.unwrap_or_default());
@@ -44,6 +40,13 @@ impl Hub {
                 }
                 None => ticket.answer(reply),
             },
+            _ if replaced => self.lost(ticket, true, &Lost::Replaced),
+            b"NOPERM" if ticket.before > 0 && words.any(|word| word == b"'multi'") => {
+                self.note_writer(&ticket, by);
+                ticket.refuse(
+                    "UNCERTAIN this user may not run MULTI, so the commands ran one by one; allow it +@transaction",
+                );
+            }
             _ => {
                 // A script may have written before it failed.
                 self.note_writer(&ticket, by);
@@ -56,8 +59,14 @@ impl Hub {
     pub(crate) fn retry(&self, ticket: Ticket, reply: &[u8]) {
         let is_redirected = reply.starts_with(b"-MOVED ") || reply.starts_with(b"-READONLY ");
         self.metrics.redirected.increment(is_redirected.into());
-        let is_lost = is_redirected && reply.trim_ascii_end().ends_with(b":0");
-        self.park_for(ticket, if is_lost { Cause::AddressLost } else { Cause::NoMaster });
+        let cause = if is_redirected && reply.trim_ascii_end().ends_with(b":0") {
+            Cause::AddressLost
+        } else if reply.starts_with(b"-TRYAGAIN ") {
+            Cause::HalfMoved
+        } else {
+            Cause::NoMaster
+        };
+        self.park_for(ticket, cause);
     }
 
     /// Remembers for `WAIT` who has carried out a write, with the claim that it has now.
@@ -123,7 +132,7 @@ impl Hub {
                 "UNCERTAIN {why} before it answered; the command may or may not have been carried out"
             ));
         }
-        ticket.renew(self.clock.now().after(LOST_MAX));
+        ticket.renew(self.clock.now());
         self.park(ticket);
     }
 }

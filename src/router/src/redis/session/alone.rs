@@ -8,7 +8,7 @@ use tokio::io::Interest;
 use tokio::time::{sleep, timeout};
 
 use super::{Manner, Session};
-use crate::redis::blocking::Timeout;
+use crate::redis::blocking::{Timeout, last_id, open_ends};
 use crate::redis::dial::{Alone, Lost, SILENCE_MAX};
 use crate::redis::map::Node;
 use crate::redis::ticket::Place;
@@ -35,13 +35,16 @@ impl Session {
             if let Some(node) = self.hub.node(place) {
                 match self.ask_node(&node, request).await {
                     Ok((alone, reply)) if !is_elsewhere(&reply) => return Ok((alone, reply)),
+                    Ok((_, reply)) if reply.starts_with(b"-ASK ") || reply.starts_with(b"-TRYAGAIN ") => {
+                        said = Some("this slot is half moved".to_owned());
+                    }
                     Ok(_) => {}
                     Err(Lost::Refused(text)) => return Err(error(&text)),
-                    Err(why) => said = Some(why),
+                    Err(why) => said = Some(why.to_string()),
                 }
             }
             if self.hub.clock.now() >= until {
-                let why = said.map_or_else(|| "no master serves this".to_owned(), |why| why.to_string());
+                let why = said.as_deref().unwrap_or("no master serves this");
                 return Err(error(&format!("CLUSTERDOWN {why}; `quorate status` says more")));
             }
             self.hub.cluster.look_again().await;
@@ -73,7 +76,11 @@ impl Session {
     /// A master may sleep through the login too, and then answer the request at once.
     async fn open_master(&self, node: &Arc<Node>) -> Result<Alone, Lost> {
         let began = self.hub.clock.now();
-        let alone = Alone::open(self.hub.cluster.tls().as_ref(), node, &self.hub.login, SILENCE_MAX).await?;
+        let tls = self.hub.cluster.tls();
+        let alone = tokio::select! {
+            opened = Alone::open(tls.as_ref(), node, &self.hub.login, SILENCE_MAX) => opened?,
+            () = self.hub.cluster.until_replaced(node) => return Err(Lost::Replaced),
+        };
         if self.hub.clock.now().since(began) > TRUSTED {
             self.confirm(node).await?;
         }
@@ -82,7 +89,7 @@ impl Session {
 
     /// Whether a look that begins now still names this master.
     async fn confirm(&self, node: &Node) -> Result<(), Lost> {
-        self.hub.cluster.look_again().await;
+        self.hub.cluster.second_opinion().await?;
         self.hub
             .cluster
             .map()
@@ -102,7 +109,7 @@ impl Session {
         let slot = self.first_key(request).map(slot);
         let place = slot.map_or_else(|| self.anybody(), Place::Slot);
         let (began, limit) = (self.hub.clock.now(), Timeout::of(request));
-        let (mut bytes, mut refused_until) = (request.bytes.clone(), None);
+        let (mut pinned, mut waited, mut refused_until) = (request.clone(), None, None);
         loop {
             let node = self.hub.node(&place);
             let waiting = async {
@@ -110,6 +117,9 @@ impl Session {
                     return Err(Lost::Replaced);
                 };
                 let mut alone = self.open_master(&node).await?;
+                self.pin_stream_ends(&mut alone, &mut pinned).await?;
+                let rest = limit.zip(waited).map(|(limit, waited)| limit.rest(&pinned, waited));
+                let bytes = rest.unwrap_or_else(|| pinned.bytes.clone());
                 self.ask_master(&mut alone, &bytes, Duration::MAX).await
             };
             let reply = tokio::select! {
@@ -146,9 +156,21 @@ impl Session {
                         "CLUSTERDOWN no master serves this key; `quorate status` says more",
                     ));
                 }
-                bytes = limit.rest(request, now.since(began));
+                waited = Some(now.since(began));
             }
         }
+    }
+
+    /// Replaces each `$` of an `XREAD` by the id that it means now. At the next master it would skip what was added in between.
+    async fn pin_stream_ends(&self, alone: &mut Alone, request: &mut Request) -> Result<(), Lost> {
+        for (key, id) in open_ends(request) {
+            let key = request.get(key).unwrap_or_default();
+            let last = command(&[b"XREVRANGE", key, b"+", b"-", b"COUNT", b"1"]);
+            if let Some(last) = last_id(&self.ask_master(alone, &last, SILENCE_MAX).await?) {
+                *request = request.with(id, last);
+            }
+        }
+        Ok(())
     }
 
     /// Returns when the client has left. What it may have sent meanwhile stays where it is.

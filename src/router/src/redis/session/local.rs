@@ -9,6 +9,8 @@ use crate::redis::commands::{Known, Special, lowered};
 use crate::redis::wire::compose::{OK, Protocol, error, integer, integer_reply, list, map, nil, value, value_reply};
 use crate::redis::wire::request::Request;
 
+pub(super) const ONE_DATABASE: &str = "ERR DB index is out of range: a cluster has 0 only";
+
 impl Session {
     /// Commands that the router must understand.
     pub(super) fn special(
@@ -29,7 +31,7 @@ impl Session {
             Special::Echo if request.len() == 2 => value_reply(request.get(1).unwrap_or_default()),
             Special::Echo | Special::Select if request.len() != 2 => wrong_number(&request),
             Special::Select if request.says(1, "0") => OK,
-            Special::Echo | Special::Select => error("ERR DB index is out of range: a cluster has 0 only"),
+            Special::Echo | Special::Select => error(ONE_DATABASE),
             Special::Quit => {
                 self.ending = true;
                 OK

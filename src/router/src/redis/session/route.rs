@@ -294,6 +294,12 @@ fn may_block(request: &Request) -> bool {
         || request.from(1).any(|word| word.eq_ignore_ascii_case(b"block"))
 }
 
+/// Only known ones: newer servers add conditions, such as `IFEQ`.
+fn is_plain_set_option(word: &[u8]) -> bool {
+    let mut known = ["EX", "PX", "EXAT", "PXAT", "KEEPTTL", "XX"].iter();
+    word.iter().all(u8::is_ascii_digit) || known.any(|option| word.eq_ignore_ascii_case(option.as_bytes()))
+}
+
 /// Whether a command does the same once more.
 pub(super) fn repeatable(command: &Command, request: &Request) -> Again {
     if command.reads {
@@ -301,9 +307,7 @@ pub(super) fn repeatable(command: &Command, request: &Request) -> Again {
     }
     let same = lowered(request.name(), |name| {
         Some(match name {
-            b"set" => !request
-                .from(3)
-                .any(|word| word.eq_ignore_ascii_case(b"NX") || word.eq_ignore_ascii_case(b"GET")),
+            b"set" => request.from(3).all(is_plain_set_option),
             b"zadd" => !request.from(2).any(|word| word.eq_ignore_ascii_case(b"INCR")),
             b"setex" | b"psetex" | b"mset" | b"hset" | b"hmset" | b"hdel" | b"del" | b"unlink" | b"sadd" | b"srem"
             | b"zrem" | b"expire" | b"pexpire" | b"expireat" | b"pexpireat" | b"persist" | b"pfadd" | b"setbit"

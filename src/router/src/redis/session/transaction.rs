@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use super::Session;
 use super::alone::RETRY;
-use super::local::{is_for_all, wrong_number};
+use super::local::{ONE_DATABASE, is_for_all, wrong_number};
 use super::route::repeatable;
 use crate::redis::commands::{Known, Special};
 use crate::redis::dial::{Alone, Lost, SILENCE_MAX};
@@ -45,6 +45,8 @@ struct Queue {
     spoilt: bool,
     /// All of them may be repeated.
     harmless: bool,
+    /// One of them reads. Repeated, it would see what the later ones wrote.
+    reads: bool,
 }
 
 #[derive(Debug)]
@@ -52,6 +54,16 @@ enum Watching {
     On(Box<Alone>),
     /// Its connection is gone, and with it what the server knew.
     Lost,
+}
+
+impl Queue {
+    const fn note(&mut self, again: Again) {
+        match again {
+            Again::Harmless => self.reads = true,
+            Again::Same => self.harmless &= !self.reads,
+            Again::Never => self.harmless = false,
+        }
+    }
 }
 
 impl Transaction {
@@ -105,7 +117,7 @@ impl Session {
         }
         queue.bytes.extend_from_slice(&request.bytes);
         queue.commands += 1;
-        queue.harmless &= repeatable(known.command(request), request) != Again::Never;
+        queue.note(repeatable(known.command(request), request));
         self.replies.say(QUEUED.clone());
     }
 
@@ -113,6 +125,10 @@ impl Session {
         let command = known.command(request);
         if !command.takes(request.len()) {
             return Some(wrong_number(request));
+        }
+        // A Valkey may have further databases, and the connection is shared.
+        if known.special == Some(Special::Select) && !request.says(1, "0") {
+            return Some(error(ONE_DATABASE));
         }
         let possible = matches!(
             known.special,
@@ -201,7 +217,11 @@ impl Session {
                 }
                 reply
             }
-            Err(said) => said,
+            Err(said) => {
+                // A transaction that is pipelined behind it must not run unguarded.
+                (self.transaction.watching, self.transaction.slot) = (Some(Watching::Lost), None);
+                said
+            }
         }
     }
 

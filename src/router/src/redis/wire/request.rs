@@ -51,6 +51,16 @@ impl Request {
             .is_some_and(|found| found.eq_ignore_ascii_case(word.as_bytes()))
     }
 
+    /// The same with one word replaced.
+    pub(crate) fn with(&self, at: usize, word: &[u8]) -> Self {
+        let words = self.from(0).enumerate();
+        Self::of(
+            &words
+                .map(|(nth, own)| if nth == at { word } else { own })
+                .collect::<Vec<_>>(),
+        )
+    }
+
     /// From words.
     pub(crate) fn of(words: &[&[u8]]) -> Self {
         Self::read(&command(words)).unwrap_or_default()
