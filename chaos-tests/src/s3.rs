@@ -66,6 +66,28 @@ impl Client {
         bail!("PUT {key}: {status} {}", answer.text().await?)
     }
 
+    /// A copy within the bucket, to be sent.
+    pub fn copy(&self, from: &str, to: &str) -> RequestBuilder {
+        let (name, source) = ("x-amz-copy-source", format!("{}/{from}", self.bucket.name()));
+        let mut action = self.bucket.put_object(self.key(), to);
+        action.headers_mut().insert(name, source.clone());
+        self.http.put(action.sign(SIGNED_FOR)).header(name, source)
+    }
+
+    /// Deletes one version of an object for good.
+    ///
+    /// # Errors
+    /// No answer, or not the right one.
+    pub async fn delete_version(&self, key: &str, id: &str) -> Result<()> {
+        let url = self.signed(
+            rusty_s3::Method::Delete,
+            self.bucket.object_url(key)?,
+            ("versionId", id),
+        )?;
+        self.http.delete(url).send().await?.error_for_status()?;
+        Ok(())
+    }
+
     /// Asks for an object, whatever the answer.
     ///
     /// # Errors

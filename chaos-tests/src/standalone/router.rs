@@ -1,4 +1,4 @@
-//! A router for Redis whose supervisors are not there.
+//! A router for Redis or S3 whose supervisors are not there.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, Result};
 use quorate_api::pki::Authority;
 use quorate_api::tls::Role;
-use quorate_router::{Config, RedisSide};
+use quorate_router::{Config, RedisSide, S3Side};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 use tempfile::TempDir;
@@ -36,6 +36,34 @@ impl Router {
     /// # Errors
     /// If it does not start.
     pub fn start(binary: &Path, nodes: &[String], adjust: impl FnOnce(&mut RedisSide)) -> Result<Self> {
+        let mut router = Self::launch(binary, |config, [store, cache]| {
+            let side = serde_json::from_value(json!({"nodes": nodes, "listen": store, "cache": cache}))?;
+            adjust(config.redis.insert(side));
+            Ok(())
+        })?;
+        let serves = until("the router", || {
+            router.keys_at_start = router.open()?.ask("DBSIZE")?.parse()?;
+            Ok(true)
+        });
+        serves.with_context(|| router.log().unwrap_or_default())?;
+        Ok(router)
+    }
+
+    /// The same in front of S3 `gateways`, at the address `store`. Returns when it listens.
+    ///
+    /// # Errors
+    /// If it does not start.
+    pub fn start_s3(binary: &Path, gateways: Vec<String>, adjust: impl FnOnce(&mut S3Side)) -> Result<Self> {
+        let router = Self::launch(binary, |config, [store, _]| {
+            adjust(config.s3.insert(S3Side::usual(gateways, store.parse()?)));
+            Ok(())
+        })?;
+        until("the router", || router.open().map(|_| true)).with_context(|| router.log().unwrap_or_default())?;
+        Ok(router)
+    }
+
+    /// `configure` gets the addresses `store` and `cache`.
+    fn launch(binary: &Path, configure: impl FnOnce(&mut Config, [&str; 2]) -> Result<()>) -> Result<Self> {
         let folder = tempfile::Builder::new().prefix("quorate-router-").tempdir()?;
         let authority = Authority::create(&folder.path().join("pki"), "test")?.naming("test");
         let address = || anyhow::Ok(format!("127.0.0.1:{}", free_port()?));
@@ -48,9 +76,8 @@ impl Router {
             "tls": authority.issue(Role::Router, "r1", &[])?,
             "state_file": folder.path().join("routes.json"),
             "limits": {"max_connections": 16_384},
-            "redis": {"nodes": nodes, "listen": store, "cache": cache},
         }))?;
-        adjust(config.redis.as_mut().context("no `redis`")?);
+        configure(&mut config, [&store, &cache])?;
         let file = folder.path().join("router.yaml");
         fs::write(&file, serde_json::to_vec(&config)?)?;
         let log = File::create(folder.path().join("log"))?;
@@ -58,7 +85,7 @@ impl Router {
         command.args(["--pdeathsig", "KILL"]).arg(binary);
         command.args(["route", "--config"]).arg(file);
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
-        let mut router = Self {
+        Ok(Self {
             keys_at_start: 0,
             store,
             cache,
@@ -66,13 +93,7 @@ impl Router {
             config,
             running: Running(command.spawn()?),
             folder,
-        };
-        let serves = until("the router", || {
-            router.keys_at_start = router.open()?.ask("DBSIZE")?.parse()?;
-            Ok(true)
-        });
-        serves.with_context(|| router.log().unwrap_or_default())?;
-        Ok(router)
+        })
     }
 
     /// A client of the store listener.
@@ -114,7 +135,7 @@ impl Router {
         Ok(fs::read_to_string(self.file("log"))?)
     }
 
-    /// The value of the metric `quorate_router_redis_{name}`.
+    /// The value of the metric `quorate_router_{name}`.
     ///
     /// # Errors
     /// If there is no such metric.
@@ -124,7 +145,7 @@ impl Router {
         stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n")?;
         let mut page = String::new();
         stream.read_to_string(&mut page)?;
-        let name = format!("quorate_router_redis_{name} ");
+        let name = format!("quorate_router_{name} ");
         let value = page.lines().find_map(|line| line.strip_prefix(&name));
         Ok(value.with_context(|| format!("no metric {name}"))?.parse()?)
     }

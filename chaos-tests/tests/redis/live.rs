@@ -79,7 +79,7 @@ fn slots(_: &World) -> Result<()> {
         }
         Ok(())
     })?;
-    ensure!(router.metric("waited_total")? == 0, "a request has waited");
+    ensure!(router.metric("redis_waited_total")? == 0, "a request has waited");
     ensure!(
         nodes[0].clients(|_| true)?.is_superset(&shared),
         "a connection was closed"

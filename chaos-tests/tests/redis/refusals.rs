@@ -91,13 +91,13 @@ fn give_up(_: &World) -> Result<()> {
     let (mut store, mut cache) = (router.open()?, Connection::open(&router.cache)?);
     store.must("SET a 1", "OK")?;
     masters.open(0)?.must(REFUSE, "OK")?;
-    let waited = router.metric("waited_total")?;
+    let waited = router.metric("redis_waited_total")?;
     cache.must("HMSET tensor field value", "OK")?;
     cache.must("HGETALL tensor", "")?;
     cache.must_fail("INCR a", "CLUSTERDOWN")?;
     cache.must_fail("BLPOP queue 0", "CLUSTERDOWN")?;
-    ensure!(router.metric("waited_total")? == waited, "the cache has waited");
-    ensure!(router.metric("missed_total")? == 2);
+    ensure!(router.metric("redis_waited_total")? == waited, "the cache has waited");
+    ensure!(router.metric("redis_missed_total")? == 2);
 
     store.send(&["SET a 2", "GET a"])?;
     let replies = [store.reply()?, store.reply()?];

@@ -21,11 +21,11 @@ pub(crate) const CASES: &[Case] = &[
     ("a_version_that_is_completed_twice_keeps_its_data", versioned),
 ];
 
-/// The second answer was 200, and the object's data was deleted.
+/// The second answer was 200, and the object's data was deleted. The name has a backslash, which filers know as a slash.
 ///
 /// Scenario: A gateway has made an object of its parts and has not learned of it; the request is repeated: the object stays whole.
 fn completed_twice(world: &World) -> Result<()> {
-    let upload = Unfinished::make(world, "plain", "twice/object")?;
+    let upload = Unfinished::make(world, "plain", r"twice\object")?;
     world.run(upload.client.end_parts(upload.key, &upload.id, &upload.tags))?;
     upload.stays_whole(world, "/buckets/plain/twice/object")
 }

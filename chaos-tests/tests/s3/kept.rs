@@ -1,12 +1,18 @@
 //! A bucket of which the router keeps copies.
 
+use std::time::Duration;
+
 use anyhow::{Result, ensure};
+use quorate_router::S3Cache;
 use reqwest::{Method, StatusCode};
 
 use crate::Case;
-use crate::world::{World, hang, until};
+use crate::world::{VERSIONED, World, hang, until};
 
-pub(crate) const CASES: &[Case] = &[("s39_models_are_read_while_the_store_is_away", away)];
+pub(crate) const CASES: &[Case] = &[
+    ("s39_models_are_read_while_the_store_is_away", away),
+    ("the_cache_follows_changes_made_elsewhere", changed_elsewhere),
+];
 
 /// Scenario: The whole SeaweedFS is away, and a model server looks for its models.
 fn away(world: &World) -> Result<()> {
@@ -44,6 +50,45 @@ fn away(world: &World) -> Result<()> {
         })
         .await?;
         ensure!(client.get("m/config").await? == b"new", "a copy outlived a write");
+        Ok(())
+    })
+}
+
+/// Scenario: A model is rolled back past the router, another one appears, and the cache's files are deleted. The router answers what is true.
+fn changed_elsewhere(world: &World) -> Result<()> {
+    /// An object is sent from the cache only if it was older than ten seconds when it was read.
+    const SETTLED: Duration = Duration::from_secs(12);
+    let (dir, other) = (tempfile::tempdir()?, world.through_router(VERSIONED)?);
+    let (router, client) = world.own_router(VERSIONED, |side| {
+        side.cache = Some(S3Cache {
+            buckets: vec![VERSIONED.to_owned()],
+            dir: dir.path().to_owned(),
+            size_mb: 8,
+        });
+    })?;
+    world.run(async {
+        other.put("model", b"good".to_vec()).await?;
+        let bad = other
+            .upload("model", b"bad".to_vec())
+            .send()
+            .await?
+            .error_for_status()?;
+        tokio::time::sleep(SETTLED).await;
+        ensure!(client.get("model").await? == b"bad" && client.get("model").await? == b"bad");
+        ensure!(router.metric("s3_cached_total")? > 0, "nothing came from the cache");
+        other
+            .delete_version("model", bad.headers()["x-amz-version-id"].to_str()?)
+            .await?;
+        ensure!(client.get("model").await? == b"good", "a deleted version is served");
+        std::fs::read_dir(dir.path())?.try_for_each(|file| std::fs::remove_file(file?.path()))?;
+        ensure!(client.get("model").await? == b"good");
+
+        ensure!(client.ask(Method::HEAD, "added").await?.status() == StatusCode::NOT_FOUND);
+        other.put("added", b"new".to_vec()).await?;
+        client.get("added").await?;
+        client.ask(Method::HEAD, "added/").await?;
+        let _hanging = hang(&world.servers()?.gateways);
+        ensure!(client.ask(Method::HEAD, "added").await?.status() == StatusCode::OK);
         Ok(())
     })
 }

@@ -5,6 +5,7 @@
 //!   libraries  client libraries of four languages
 //!   during     an upload in parts, a load of a model and a change of policy meet a loss
 //!   failover   writers and readers while servers are killed and frozen: nothing confirmed is lost, nothing fails
+//!   slow       uploads and copies that take long, or are overtaken
 //!   absence    nothing is called missing that only cannot be looked up
 //!   strangers  with mutual TLS the HTTP ports neither tell nor delete anything
 //!   kept       a bucket that can be read while the store is away
@@ -22,6 +23,7 @@ mod libraries;
 mod load;
 mod masters;
 mod requests;
+mod slow;
 mod strangers;
 mod world;
 
@@ -42,6 +44,7 @@ fn main() -> ExitCode {
         libraries::CASES,
         kept::CASES,
         completion::CASES,
+        slow::CASES,
         during::CASES,
         failover::CASES,
         absence::CASES,

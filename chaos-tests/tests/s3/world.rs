@@ -6,6 +6,8 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use quorate_chaos::lab::{Lab, Seaweedfs, Server, binary};
 use quorate_chaos::s3::Client;
+use quorate_chaos::standalone::Router;
+use quorate_router::S3Side;
 use rustix::process::{Pid, Signal, kill_process};
 use rusty_s3::Credentials;
 use tokio::runtime::Runtime;
@@ -96,6 +98,20 @@ impl World {
     pub(crate) fn through_router(&self, bucket: &str) -> Result<Client> {
         let address = self.lab.info()?.routers[0].s3.clone().context("no S3 in the lab")?;
         Client::new(&address, bucket, self.credentials()?)
+    }
+
+    /// A further router with other settings, and a client of it that has been answered.
+    pub(crate) fn own_router(&self, bucket: &str, adjust: impl FnOnce(&mut S3Side)) -> Result<(Router, Client)> {
+        let gateways = self.servers()?.gateways.into_iter().map(|it| it.address);
+        let router = Router::start_s3(&binary()?, gateways.collect(), adjust)?;
+        let client = Client::new(&router.store, bucket, self.credentials()?)?;
+        // It learns the gateways' versions and clocks from their answers.
+        for _ in 0..10 {
+            self.run(until("an answer", async || {
+                Ok(client.head_bucket().await?.is_success())
+            }))?;
+        }
+        Ok((router, client))
     }
 
     /// Addresses of a gateway and of the router.

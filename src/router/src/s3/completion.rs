@@ -31,10 +31,10 @@ impl Completion {
         let ends = matches!(ask.head.method, Method::POST | Method::DELETE);
         let query = ask.head.uri.query().filter(|_| ends)?;
         let id = query.split('&').find_map(|pair| pair.strip_prefix("uploadId="))?;
-        let (bucket, key) = ask.names();
+        let (bucket, _) = ask.names();
         Some(Self {
             bucket: format!("/buckets/{bucket}"),
-            object: format!("/buckets/{bucket}/{key}"),
+            object: ask.filer_path(),
             id: id.to_owned(),
         })
     }

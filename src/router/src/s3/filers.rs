@@ -111,8 +111,7 @@ impl Filers {
 
     /// By the first filer that tells.
     async fn versions(&self, ask: &Ask) -> Versions {
-        let (bucket, key) = ask.names();
-        let folder = format!("/buckets/{bucket}/{key}.versions");
+        let folder = format!("{}.versions", ask.filer_path());
         let mut looks = FuturesUnordered::new();
         for filer in &self.all {
             looks.push(timeout(VERSIONS_MAX, versions_at(filer, &folder)));

@@ -193,7 +193,15 @@ impl Gateways {
             let times = asked.iter().filter(|other| Arc::ptr_eq(other, gateway)).count();
             let doubted = gateway.trust(writes).doubted.load(Ordering::Relaxed) > now;
             let is_avoided = avoided.is_some_and(|other| Arc::ptr_eq(other, gateway));
-            (times, doubted, is_avoided, gateway.under_way.load(Ordering::Relaxed))
+            // Nothing tells whether it would keep to an upload's condition.
+            let is_unknown = writes && gateway.known().is_none();
+            (
+                is_unknown,
+                times,
+                doubted,
+                is_avoided,
+                gateway.under_way.load(Ordering::Relaxed),
+            )
         })
     }
 
@@ -204,19 +212,18 @@ impl Gateways {
 
     /// Whether reading failed at all of them, a moment ago.
     pub(super) fn fail_to_read(&self) -> bool {
-        let now = Clock.now().as_micros();
-        let fails = |gateway: &Arc<Gateway>| gateway.reads.doubted.load(Ordering::Relaxed) > now;
-        self.all.iter().all(fails)
+        self.all.iter().all(|gateway| gateway.fails_to_read())
     }
 
     pub(super) const fn count(&self) -> usize {
         self.all.len()
     }
 
-    /// Their clocks, if all are known and all keep to a condition: then a write can be made to fail when it comes too late.
+    /// Their clocks, if all keep to a condition: then a write can be made to fail when it comes too late. One that has never answered gets
+    /// no writes, and does not count.
     pub(super) fn clocks(&self) -> Option<Offset> {
-        let known = self.all.iter().map(|gateway| gateway.known());
-        let offsets = known.map(|known| known.filter(|known| known.conditions_hold).map(|known| known.offset));
+        let known = self.all.iter().filter_map(|gateway| gateway.known());
+        let offsets = known.map(|known| known.conditions_hold.then_some(known.offset));
         let together = offsets.reduce(|one, other| Some(one?.or(other?))).flatten();
         together.filter(|offset| offset.spread() <= SPREAD_MAX)
     }
@@ -251,6 +258,16 @@ impl Gateway {
     pub(super) fn doubt(&self, writes: bool) {
         let max = if writes { WRITE_DOUBT_MAX } else { READ_DOUBT_MAX };
         self.trust(writes).fail(max);
+    }
+
+    /// Whether a read or a look has failed there, a moment ago.
+    fn fails_to_read(&self) -> bool {
+        self.reads.doubted.load(Ordering::Relaxed) > Clock.now().as_micros()
+    }
+
+    /// Whether it answers a look now.
+    pub(super) async fn is_alive(&self) -> bool {
+        matches!(timeout(LOOK_MAX, look(&self.connections, LOOK_PATH)).await, Ok(Ok(_)))
     }
 
     fn known(&self) -> Option<Known> {

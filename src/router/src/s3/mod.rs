@@ -36,7 +36,6 @@ use std::time::Duration;
 
 use http::header::{CONTENT_TYPE, RETRY_AFTER};
 use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode};
-use http_body_util::BodyExt as _;
 use hyper::body::{Body as _, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -57,7 +56,7 @@ use gateways::Gateways;
 use metrics::S3Metrics;
 use payload::{Payload, empty, full};
 use race::{End, Race};
-use reading::{Reading, passed_on};
+use reading::{Reading, once, passed_on};
 use request::{Ask, Kind};
 use upload::{Spool, Upload};
 
@@ -101,6 +100,7 @@ impl S3 {
             spool: Arc::new(Spool {
                 dir: side.spool_dir.clone().unwrap_or_else(env::temp_dir),
                 max: side.spool_max(),
+                wait: side.wait(),
                 used: AtomicU64::new(0),
                 files: AtomicU64::new(0),
                 tasks: tasks.clone(),
@@ -169,16 +169,18 @@ impl S3 {
         }
         let upload = match ask.kind {
             Kind::Read | Kind::HeadBucket => None,
-            Kind::Put | Kind::Part | Kind::Change => match Upload::receive(body, ask.length(), &self.spool).await {
-                Ok(upload) => Some(upload),
-                Err(_) => {
-                    return error(
-                        StatusCode::BAD_REQUEST,
-                        "IncompleteBody",
-                        "the request's body broke off",
-                    );
+            Kind::Put | Kind::Copy | Kind::Part | Kind::Change => {
+                match Upload::receive(body, ask.length(), &self.spool).await {
+                    Ok(upload) => Some(upload),
+                    Err(_) => {
+                        return error(
+                            StatusCode::BAD_REQUEST,
+                            "IncompleteBody",
+                            "the request's body broke off",
+                        );
+                    }
                 }
-            },
+            }
         };
         let ended = self.race(&ask, upload.as_ref(), &[], self.wait).run_confirming().await;
         if let End::Answer(answer) = &ended {
@@ -236,7 +238,7 @@ impl S3 {
 
     /// Reads from a bucket that is kept here as well.
     async fn answer_kept(self: &Arc<Self>, cache: &Arc<Cache>, key: String, ask: &Arc<Ask>) -> Response<Payload> {
-        let (writes, copy) = (cache.writes(), cache.find(ask, &key));
+        let (writes, mut copy) = (cache.writes(), cache.find(ask, &key));
         let from_copy = |copy: &cache::Copy| {
             self.metrics.cached.increment(1);
             cache.answer(copy, ask).ok()
@@ -248,12 +250,23 @@ impl S3 {
             Some(_) => KEPT_WAIT,
             None => self.wait,
         };
-        let answer = match self.race(ask, None, &condition, wait).run_confirming().await {
-            End::Answer(answer) if answer.status() != StatusCode::NOT_MODIFIED => answer,
-            End::Answer(answer) => match copy.as_ref().and_then(from_copy) {
-                Some(answer) => return answer,
-                None => answer,
-            },
+        let mut ended = self.race(ask, None, &condition, wait).run_confirming().await;
+        if let End::Answer(answer) = &ended
+            && answer.status() == StatusCode::NOT_MODIFIED
+        {
+            // When the newest version is deleted, an older one takes its place: that is not modified either.
+            if let Some(answer) = copy
+                .take()
+                .filter(|copy| copy.is(answer.headers()))
+                .as_ref()
+                .and_then(from_copy)
+            {
+                return answer;
+            }
+            ended = Box::pin(self.race(ask, None, &[], self.wait).run_confirming()).await;
+        }
+        let answer = match ended {
+            End::Answer(answer) => answer,
             End::Nobody(last) => {
                 self.gateways.doubt_reads();
                 return copy
@@ -280,7 +293,7 @@ impl S3 {
         match last {
             Some(answer) => {
                 let (head, body) = passed_on(answer);
-                Response::from_parts(head, body.boxed_unsync())
+                Response::from_parts(head, once(body, None, self.wait))
             }
             None => self.unavailable(ask),
         }

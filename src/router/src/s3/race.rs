@@ -53,6 +53,8 @@ const ALONE_MAX: u32 = 4;
 const REJECTED_MAX: u32 = 2;
 /// An object that others change all the time: after so many tries the upload goes without its condition.
 const CHANGED_MAX: u32 = 3;
+/// For a copy within the store. The largest, of 5 GiB, takes so long at 6 MiB a second.
+const COPY_MAX: Duration = Duration::from_mins(15);
 
 /// How it ended.
 #[derive(Debug)]
@@ -126,18 +128,12 @@ impl Race<'_> {
         let mut repeatable = true;
         let mut running = FuturesUnordered::new();
         running.extend(self.attempt(&mut past));
-        let mut over = std::pin::pin!(async {
-            if let Some(upload) = self.upload {
-                upload.again().await;
-            }
-            sleep(self.wait).await;
-        });
+        let mut over = std::pin::pin!(self.time_limit());
         loop {
             let pause = self.pause(&past, running.len()).filter(|_| repeatable);
             tokio::select! {
                 Some(attempt) = running.next() => {
-                    let (end, at_once) = self.judge(attempt, &mut past);
-                    if let Some(end) = end {
+                    if let Some(end) = self.judge(attempt, &mut past) {
                         self.outlast(&past).await;
                         return end;
                     }
@@ -150,9 +146,6 @@ impl Race<'_> {
                         return End::Nobody(past.last);
                     }
                     Box::pin(self.review_condition(&mut past)).await;
-                    if at_once {
-                        running.extend(self.attempt(&mut past));
-                    }
                 }
                 again = self.again(pause) => {
                     repeatable = again;
@@ -162,6 +155,10 @@ impl Race<'_> {
                     }
                 }
                 () = &mut over => {
+                    if !running.is_empty() && Box::pin(self.is_copying(&past)).await {
+                        over.set(self.time_limit());
+                        continue;
+                    }
                     self.outlast(&past).await;
                     return End::Nobody(past.last);
                 }
@@ -169,6 +166,21 @@ impl Race<'_> {
             if running.is_empty() && !repeatable {
                 return past.last.map_or(End::NotAgain, |last| End::Nobody(Some(last)));
             }
+        }
+    }
+
+    async fn time_limit(&self) {
+        if let Some(upload) = self.upload {
+            upload.again().await;
+        }
+        sleep(self.wait).await;
+    }
+
+    /// Whether the attempt under way is a copy at a gateway that lives: that says nothing until all is copied.
+    async fn is_copying(&self, past: &Past<'_>) -> bool {
+        match past.asked.last() {
+            Some(gateway) if self.ask.copies() && Clock.now().since(past.begun) < COPY_MAX => gateway.is_alive().await,
+            _ => false,
         }
     }
 
@@ -188,7 +200,7 @@ impl Race<'_> {
             Kind::Part => Some(self.silence(WRITE_SILENCE)),
             // Only if the one that is left behind cannot do harm.
             Kind::Put => past.open.all_have_conditions().then(|| self.silence(WRITE_SILENCE)),
-            Kind::Change => None,
+            Kind::Copy | Kind::Change => None,
         }
     }
 
@@ -269,7 +281,7 @@ impl Race<'_> {
 
     /// The second since which the object must not have changed.
     fn condition(&self, past: &Past<'_>) -> Option<u64> {
-        if self.ask.kind != Kind::Put || self.ask.has_condition() || past.changed >= CHANGED_MAX {
+        if !self.ask.overwrites() || self.ask.has_condition() || past.changed >= CHANGED_MAX {
             return None;
         }
         let clocks = self.gateways.clocks()?;
@@ -285,8 +297,8 @@ impl Race<'_> {
         headers.extend(self.further.iter().cloned());
     }
 
-    /// Whether an attempt ends the race, and if not, whether the next one follows at once.
-    fn judge(&self, attempt: Attempt, past: &mut Past<'_>) -> (Option<End>, bool) {
+    /// How an attempt ends the race, if it does.
+    fn judge(&self, attempt: Attempt, past: &mut Past<'_>) -> Option<End> {
         let mut answer = match attempt.result {
             Ok(answer) => answer,
             Err(failure) => {
@@ -297,7 +309,7 @@ impl Race<'_> {
                     Failure::NoAnswer(_) => past.unclear = true,
                 }
                 past.failures += 1;
-                return (None, false);
+                return None;
             }
         };
         let condition = past.open.end(attempt.nth);
@@ -306,10 +318,10 @@ impl Race<'_> {
             if condition {
                 // Somebody else has changed the object while the upload was under way: it comes after that.
                 past.changed += 1;
-                return (None, true);
+                return None;
             }
             if past.unclear && self.ask.has_condition() && self.upload.is_some() {
-                return (Some(End::Unknown), false);
+                return Some(End::Unknown);
             }
         }
         // A gateway without a filer says so of every bucket.
@@ -327,7 +339,7 @@ impl Race<'_> {
             {
                 answer.extensions_mut().insert(gateway.clone());
             }
-            return (Some(End::Answer(answer)), false);
+            return Some(End::Answer(answer));
         }
         past.failures += 1;
         past.last = Some(answer);
@@ -338,9 +350,9 @@ impl Race<'_> {
             Some(_) | None => {}
         }
         if past.alone >= ALONE_MAX {
-            return (Some(End::Nobody(past.last.take())), false);
+            return Some(End::Nobody(past.last.take()));
         }
-        (None, false)
+        None
     }
 
     /// Whether requests like this one have succeeded since then. Without a master, uploads fail and all else goes on.
@@ -361,7 +373,7 @@ impl Race<'_> {
     /// Waits until no other upload of the same object can undo this one: it has ended, or would fail.
     async fn give_way(&self) {
         let path = self.ask.head.uri.path();
-        while self.ask.kind == Kind::Put
+        while self.ask.overwrites()
             && let (Some(late), Some(clocks)) = (self.gateways.late.of(path), self.gateways.clocks())
         {
             let wait = clocks.until_after(late, Clock.unix());

@@ -53,10 +53,7 @@ impl Reading {
         keeping: Option<Keeping>,
     ) -> Payload {
         let Some((first, last, etag)) = extent(headers, status).filter(|_| ask.head.method == Method::GET) else {
-            return match keeping {
-                Some(keeping) => kept(body, keeping),
-                None => body.boxed_unsync(),
-            };
+            return once(body, keeping, s3.wait);
         };
         let reading = Self {
             s3: s3.clone(),
@@ -154,13 +151,18 @@ impl Reading {
     }
 }
 
-/// Any other body, which is kept as it goes by.
-fn kept(body: Answered, keeping: Keeping) -> Payload {
+/// Any other body. It cannot be read on, and breaks off after a silence of `wait`.
+pub(super) fn once(body: Answered, keeping: Option<Keeping>, wait: Duration) -> Payload {
+    if body.is_end_stream() {
+        return body.boxed_unsync();
+    }
     let left = body.size_hint().exact();
     let frames = stream::unfold(
-        (body, Some(keeping), left),
-        async |(mut body, mut keeping, mut left)| {
-            let frame = body.frame().await;
+        (body, keeping, left),
+        move |(mut body, mut keeping, mut left)| async move {
+            let frame = timeout(wait, body.frame())
+                .await
+                .unwrap_or_else(|late| Some(Err(late.into())));
             if let Some(Ok(frame)) = &frame
                 && let (Some(piece), Some(keeping)) = (frame.data_ref(), &mut keeping)
             {

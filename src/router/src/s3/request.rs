@@ -6,9 +6,12 @@ use http::header::{
 };
 use http::request::Parts;
 use http::{HeaderMap, Method, Request, Version};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::payload::Payload;
 
+/// What is escaped in a path.
+const IN_PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/');
 const COPY_SOURCE: &str = "x-amz-copy-source";
 /// Belong to one connection, not to the request.
 const OF_CONNECTION: [HeaderName; 5] = [CONNECTION, TE, TRANSFER_ENCODING, UPGRADE, EXPECT];
@@ -26,6 +29,8 @@ pub(super) enum Kind {
     HeadBucket,
     /// A whole object.
     Put,
+    /// A whole object that the store copies from another one.
+    Copy,
     /// A part of an upload in several parts.
     Part,
     /// Whatever else changes something; it does the same when it is carried out twice, but see [`super::completion`].
@@ -48,6 +53,22 @@ impl Ask {
     /// Names of the bucket and the object, as they stand in the path; the latter may be empty.
     pub(super) fn names(&self) -> (&str, &str) {
         names(self.head.uri.path())
+    }
+
+    /// The path of its object at a filer, encoded for a request.
+    pub(super) fn filer_path(&self) -> String {
+        let (bucket, key) = self.names();
+        format!("/buckets/{bucket}/{}", utf8_percent_encode(&stored_name(key), IN_PATH))
+    }
+
+    /// Whether it replaces a whole object.
+    pub(super) const fn overwrites(&self) -> bool {
+        matches!(self.kind, Kind::Put | Kind::Copy)
+    }
+
+    /// Whether the store copies an object or a part for it, which takes the longer the larger that is.
+    pub(super) fn copies(&self) -> bool {
+        self.head.headers.contains_key(COPY_SOURCE)
     }
 
     /// Whether it is about names and settings only: filers answer it without any volume server.
@@ -121,6 +142,20 @@ fn names(path: &str) -> (&str, &str) {
     path.split_once('/').unwrap_or((path, ""))
 }
 
+/// The one name that SeaweedFS makes of all that mean the same object. `name` is part of a request's path.
+pub(super) fn stored_name(name: &str) -> String {
+    let plain = percent_encoding::percent_decode_str(name).decode_utf8_lossy();
+    let mut parts = Vec::new();
+    for part in plain.split(['/', '\\']) {
+        match part {
+            "" | "." => {}
+            ".." => drop(parts.pop()),
+            part => parts.push(part),
+        }
+    }
+    parts.join("/")
+}
+
 /// The names in a query.
 fn parameters(query: Option<&str>) -> impl Iterator<Item = &str> {
     query
@@ -134,7 +169,11 @@ fn kind(head: &Parts) -> Kind {
     match head.method {
         Method::HEAD if !bucket.is_empty() && key.is_empty() => Kind::HeadBucket,
         Method::GET | Method::HEAD | Method::OPTIONS => Kind::Read,
-        Method::PUT if !key.is_empty() && !head.headers.contains_key(COPY_SOURCE) => put(head.uri.query()),
+        Method::PUT if !key.is_empty() => match (put(head.uri.query()), head.headers.contains_key(COPY_SOURCE)) {
+            (kind, false) => kind,
+            (Kind::Put, true) => Kind::Copy,
+            (_, true) => Kind::Change,
+        },
         _ => Kind::Change,
     }
 }
@@ -201,6 +240,14 @@ mod tests {
             ("GET", "/b/k?versionId=1", false),
         ] {
             assert_eq!(ask(method, path).is_lossy_list(), expected, "{path}");
+        }
+    }
+
+    /// A write under one of them left the copy of the other.
+    #[test]
+    fn all_spellings_of_a_name_mean_one_object() {
+        for name in ["a/~b", "a//~b", "/a/%7Eb", "a%5C~b", "a/c/.././~b"] {
+            assert_eq!(stored_name(name), "a/~b", "{name}");
         }
     }
 

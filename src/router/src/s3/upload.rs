@@ -36,6 +36,8 @@ pub(super) struct Spool {
     pub(super) dir: PathBuf,
     /// In bytes, all together.
     pub(super) max: u64,
+    /// How long a gateway may take nothing of a body that is not kept.
+    pub(super) wait: Duration,
     pub(super) used: AtomicU64,
     pub(super) files: AtomicU64,
     pub(super) tasks: TaskTracker,
@@ -104,6 +106,7 @@ impl Upload {
             live: Some(to_gateway),
             file: file.clone(),
             tell,
+            wait: spool.wait,
         };
         spool
             .tasks
@@ -217,6 +220,7 @@ struct Pump {
     live: Option<mpsc::Sender<Option<Bytes>>>,
     file: Option<Arc<Spooled>>,
     tell: watch::Sender<Receiving>,
+    wait: Duration,
 }
 
 impl Pump {
@@ -253,16 +257,11 @@ impl Pump {
         self.tell.send_replace(Receiving::Whole { again: kept && written });
     }
 
-    /// To the gateway. One that takes nothing is given up if the body can be sent to another.
+    /// To the gateway. One that takes nothing is given up, and sooner if the body can be sent to another.
     async fn pass(&mut self, piece: Option<Bytes>, again: bool) {
         let Some(live) = &self.live else { return };
-        let sending = live.send(piece);
-        let taken = if again {
-            matches!(timeout(STALL_MAX, sending).await, Ok(Ok(())))
-        } else {
-            sending.await.is_ok()
-        };
-        if !taken {
+        let patience = if again { STALL_MAX } else { self.wait };
+        if !matches!(timeout(patience, live.send(piece)).await, Ok(Ok(()))) {
             self.live = None;
         }
     }

@@ -48,6 +48,14 @@ impl Index {
         Some(record)
     }
 
+    /// Removes the answer to `HEAD` that a newer one to `GET` contradicts. `HEAD` is answered from that one then.
+    pub(super) fn remove_contradicted(&mut self, newer: &Record) -> Option<Arc<Record>> {
+        let key = format!("HEAD {}", newer.key.strip_prefix("GET ")?);
+        let (_, older) = self.records.get(&key)?;
+        let agrees = (older.status(), older.etag()) == (newer.status(), newer.etag());
+        if agrees { None } else { self.remove(&key) }
+    }
+
     /// Keys of all answers for which `goes` holds.
     pub(super) fn keys(&self, goes: impl Fn(&str) -> bool) -> Vec<String> {
         self.records.keys().filter(|key| goes(key)).cloned().collect()

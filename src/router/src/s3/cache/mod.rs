@@ -16,15 +16,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use http::header::{CONTENT_LENGTH, CONTENT_RANGE, IF_MODIFIED_SINCE, RANGE};
+use http::header::{CONTENT_LENGTH, CONTENT_RANGE, ETAG, IF_MODIFIED_SINCE, RANGE};
 use http::response::Parts;
-use http::{HeaderName, HeaderValue, Method, Response, StatusCode};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_util::task::TaskTracker;
 
 use super::payload::{Payload, empty, of_file};
-use super::request::{Ask, Kind};
+use super::request::{Ask, Kind, stored_name};
 use crate::config::S3Cache;
 use index::Index;
 use record::Record;
@@ -52,6 +52,8 @@ pub(crate) struct Cache {
 #[derive(Debug, Clone)]
 pub(super) struct Copy {
     record: Arc<Record>,
+    /// Opened with the record: by the time it is read, its name may be a newer body's.
+    body: Arc<File>,
 }
 
 /// A copy that is being made.
@@ -102,7 +104,7 @@ impl Cache {
         };
         for file in fs::read_dir(&settings.dir)?.flatten() {
             match cache.read(&file.path()) {
-                Some(record) => cache.add(record),
+                Some(record) => cache.add(&mut cache.index(), record),
                 // Left half done by an earlier run.
                 None if file.path().extension().is_some_and(|it| it == "new") => drop(fs::remove_file(file.path())),
                 None => {}
@@ -130,8 +132,8 @@ impl Cache {
         self.index.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn add(&self, record: Record) {
-        let gone = self.index().add(record, self.max);
+    fn add(&self, index: &mut Index, record: Record) {
+        let gone = index.add(record, self.max);
         gone.iter().for_each(|record| self.delete(record));
     }
 
@@ -155,7 +157,8 @@ impl Cache {
             Method::HEAD => index.find(&self::key(&Method::GET, ask)),
             _ => None,
         })?;
-        Some(Copy { record })
+        let body = Arc::new(File::open(self.file(&record.name(), "body")).ok()?);
+        Some(Copy { record, body })
     }
 
     /// To be asked before a request is sent whose answer may be kept.
@@ -205,15 +208,24 @@ impl Cache {
         Some(length)
     }
 
-    /// The body is there; with its head it can be found.
-    fn finish(&self, record: Record, body: &Draft) -> io::Result<()> {
+    /// The body is there; with its head it can be found, unless anything was written since `writes`.
+    fn finish(&self, record: Record, body: &Draft, writes: u64) -> io::Result<()> {
+        // Files and index change together.
+        let mut index = self.index();
+        if writes != self.writes() {
+            return Ok(());
+        }
+        index.remove(&record.key);
+        if let Some(outdated) = index.remove_contradicted(&record) {
+            self.delete(&outdated);
+        }
         let (name, head) = (record.name(), Draft(body.0.with_extension("json.new")));
         // Without a head nobody takes the body for another one's.
         let _it_may_be_new = fs::remove_file(self.file(&name, "json"));
         create(&head.0)?.write_all(&serde_json::to_vec(&record)?)?;
         fs::rename(&body.0, self.file(&name, "body"))?;
         fs::rename(&head.0, self.file(&name, "json"))?;
-        self.add(record);
+        self.add(&mut index, record);
         Ok(())
     }
 
@@ -258,13 +270,17 @@ impl Cache {
             headers.insert(CONTENT_RANGE, HeaderValue::from_str(&told).map_err(io::Error::other)?);
             headers.insert(CONTENT_LENGTH, HeaderValue::from(length));
         }
-        let file = File::open(self.file(&record.name(), "body"))?;
-        *answer.body_mut() = of_file(Arc::new(file), first, length, &self.tasks);
+        *answer.body_mut() = of_file(copy.body.clone(), first, length, &self.tasks);
         Ok(answer)
     }
 }
 
 impl Copy {
+    /// Whether an answer with these headers is about the same content.
+    pub(super) fn is(&self, headers: &HeaderMap) -> bool {
+        headers.get(ETAG).map(HeaderValue::as_bytes) == self.record.etag().map(str::as_bytes)
+    }
+
     /// With this the store sends an object only if it or its headers have changed.
     pub(super) fn condition(&self, ask: &Ask) -> Option<(HeaderName, HeaderValue)> {
         let whole = ask.head.method == Method::GET && !ask.head.headers.contains_key(RANGE);
@@ -282,11 +298,8 @@ impl Keeping {
     pub(super) async fn finish(self) {
         drop(self.pieces);
         let Ok(Some(length)) = self.written.await else { return };
-        if self.writes != self.cache.writes() {
-            return;
-        }
         if let Some(record) = Record::of(self.key, &self.head, length)
-            && let Err(error) = self.cache.finish(record, &self.draft)
+            && let Err(error) = self.cache.finish(record, &self.draft, self.writes)
         {
             self.cache.complain(&error);
         }
@@ -301,21 +314,12 @@ fn key(method: &Method, ask: &Ask) -> String {
         .filter(|pair| !pair.is_empty() && !pair.to_ascii_lowercase().starts_with("x-amz-"))
         .collect();
     query.sort_unstable();
-    format!("{method} {}?{}", uri.path().trim_end_matches('/'), query.join("&"))
-}
-
-/// The one name that SeaweedFS makes of all that mean the same object. `name` is part of a request's path.
-fn stored_name(name: &str) -> String {
-    let plain = percent_encoding::percent_decode_str(name).decode_utf8_lossy();
-    let mut parts = Vec::new();
-    for part in plain.split(['/', '\\']) {
-        match part {
-            "" | "." => {}
-            ".." => drop(parts.pop()),
-            part => parts.push(part),
-        }
-    }
-    parts.join("/")
+    // `b/` is the bucket `b`, but `b/k/` is a folder and not the object `k`.
+    let path = match ask.names() {
+        (_, "") => uri.path().trim_end_matches('/'),
+        _ => uri.path(),
+    };
+    format!("{method} {path}?{}", query.join("&"))
 }
 
 /// Whether a list of objects to delete has this one. The list is XML, the name is part of a path.
@@ -337,17 +341,4 @@ fn range(ask: &Ask, length: u64) -> Option<(u64, u64)> {
         _ => return None,
     };
     (from <= to).then_some((from, to))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// A write under one of them left the copy of the other.
-    #[test]
-    fn all_spellings_of_a_name_mean_one_object() {
-        for name in ["a/~b", "a//~b", "/a/%7Eb", "a%5C~b", "a/c/.././~b"] {
-            assert_eq!(stored_name(name), "a/~b", "{name}");
-        }
-    }
 }

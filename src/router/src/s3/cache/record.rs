@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use http::header::{DATE, LAST_MODIFIED};
+use http::header::{DATE, ETAG, LAST_MODIFIED};
 use http::response::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use serde::{Deserialize, Serialize};
@@ -47,6 +47,11 @@ impl Record {
             Some((name, HeaderValue::from_str(value).ok()?))
         });
         pairs.collect()
+    }
+
+    pub(super) fn etag(&self) -> Option<&str> {
+        let (_, value) = self.headers.iter().find(|(name, _)| name == ETAG.as_str())?;
+        Some(value)
     }
 
     /// When an object was changed last. Only if it was read long enough after that: a change in the same second would not show.

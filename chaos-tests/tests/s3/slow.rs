@@ -1,0 +1,111 @@
+//! Uploads and copies that take long, or are overtaken by a newer write.
+
+use std::io;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use futures_util::{StreamExt as _, stream};
+use quorate_chaos::s3::Client;
+use reqwest::{Body, Method, RequestBuilder};
+use tokio::time::{sleep, timeout};
+
+use crate::Case;
+use crate::world::{WAIT_MAX, World, hang, until};
+
+pub(crate) const CASES: &[Case] = &[
+    ("an_overtaken_upload_is_never_stored_in_part", overtaken),
+    ("a_copy_may_take_longer_than_other_requests", slow_copy),
+    ("an_upload_that_is_not_spooled_does_not_wait_for_ever", unspooled),
+    ("a_late_copy_fails", late_copy),
+    ("a_late_upload_fails_although_a_gateway_has_never_answered", late_upload),
+];
+
+const MIB: usize = 1 << 20;
+/// Conditions count in seconds: what is so far apart is in different ones.
+const LATER: Duration = Duration::from_secs(2);
+
+/// The router sent again what its spool held, and that was stored as the whole object.
+///
+/// Scenario: An upload of unknown length outgrows the router's spool, and somebody else writes the object meanwhile. No part of it is stored.
+fn overtaken(world: &World) -> Result<()> {
+    let (_router, client) = world.own_router("plain", |side| side.spool_mb = 1)?;
+    let other = world.direct()?;
+    let rest = stream::once(async move {
+        sleep(LATER).await;
+        other.put("overtaken", vec![2; 9]).await.map_err(io::Error::other)?;
+        io::Result::Ok(vec![1; MIB])
+    });
+    let body = Body::wrap_stream(stream::iter([Ok(vec![1; 2 * MIB])]).chain(rest));
+    world.run(async {
+        let status = client.upload("overtaken", Vec::new()).body(body).send().await?.status();
+        let stored = client.get("overtaken").await?.len();
+        let expected = if status.is_success() { 3 * MIB } else { 9 };
+        ensure!(stored == expected, "{status}, and the object has {stored} bytes");
+        Ok(())
+    })
+}
+
+/// Scenario: A copy within SeaweedFS takes longer than the router's `wait_ms`. It succeeds, as it does without a router.
+fn slow_copy(world: &World) -> Result<()> {
+    let (_router, client) = world.own_router("plain", |side| side.wait_ms = 500)?;
+    let plain = world.plain()?;
+    world.run(async {
+        plain.put("slow/from", vec![3; MIB]).await?;
+        let hanging = hang(&world.servers()?.filers);
+        let (copied, ()) = tokio::join!(client.copy("slow/from", "slow/to").send(), async {
+            sleep(LATER).await;
+            drop(hanging);
+        });
+        copied?.error_for_status()?;
+        ensure!(plain.get("slow/to").await? == vec![3; MIB]);
+        Ok(())
+    })
+}
+
+/// Scenario: All S3 gateways hang while an upload passes that is too large for the router's spool. It fails, and does not hang.
+fn unspooled(world: &World) -> Result<()> {
+    let (_router, client) = world.own_router("plain", |side| (side.spool_mb, side.wait_ms) = (1, 500))?;
+    let _hanging = hang(&world.servers()?.gateways);
+    world.run(async {
+        ensure!(
+            timeout(WAIT_MAX, client.put("unspooled", vec![4; 64 * MIB]))
+                .await?
+                .is_err()
+        );
+        Ok(())
+    })
+}
+
+/// The first gateway hangs with `request`, whose client gives up. The object gets newer content, and the gateway goes on.
+fn comes_late(world: &World, key: &str, request: impl FnOnce(&Client) -> RequestBuilder) -> Result<()> {
+    let (_router, client) = world.own_router("plain", |side| side.gateways[1] = "127.0.0.1:1".to_owned())?;
+    let other = world.at_gateways("plain")?.swap_remove(1);
+    world.run(async {
+        let hanging = hang(&world.servers()?.gateways[..1]);
+        ensure!(request(&client).timeout(LATER).send().await.is_err());
+        sleep(LATER).await;
+        other.put(key, b"newer".to_vec()).await?;
+        drop(hanging);
+        until("the gateway", async || {
+            Ok(client.ask(Method::HEAD, key).await?.status().is_success())
+        })
+        .await?;
+        // What was given up is carried out now, or never.
+        sleep(LATER).await;
+        ensure!(other.get(key).await? == b"newer", "the older write came last");
+        Ok(())
+    })
+}
+
+/// Scenario: A client gives up a copy at an S3 gateway that hangs, and writes something newer. That stays.
+fn late_copy(world: &World) -> Result<()> {
+    world.run(world.plain()?.put("late/from", vec![5; 9000]))?;
+    comes_late(world, "late/copy", |client| client.copy("late/from", "late/copy"))
+}
+
+/// Scenario: The same with an upload, through a router that was started while another gateway was down.
+fn late_upload(world: &World) -> Result<()> {
+    comes_late(world, "late/upload", |client| {
+        client.upload("late/upload", vec![6; 9000])
+    })
+}
