@@ -63,6 +63,7 @@ impl Server {
         let text = |path: &Path| path.display().to_string();
         // It looks for its settings where it starts.
         let mut command = vec!["env".to_owned(), "--chdir".to_owned(), text(&self.dir)];
+        command.extend(quorate_seaweedfs::ONE_MACHINE_ENV.map(|(name, value)| format!("{name}={value}")));
         command.extend(self.wrapper.iter().cloned());
         command.extend([text(&weed()?), "-logtostderr=true".to_owned()]);
         command.extend(self.arguments.iter().cloned());

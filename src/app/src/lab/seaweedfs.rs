@@ -12,7 +12,7 @@ use mysql_async::Conn;
 use mysql_async::prelude::Queryable as _;
 use quorate_api::pki::CA_CERT;
 use quorate_api::tls::Role;
-use quorate_seaweedfs::{security, store};
+use quorate_seaweedfs::{ONE_MACHINE_ENV, security, store};
 use quorate_supervisor::config::{SeaweedfsConfig, SeaweedfsTls};
 use serde_json::json;
 use tokio::net::TcpStream;
@@ -238,6 +238,7 @@ pub(super) fn command(dir: &LabDir, role: WeedRole, id: &str) -> anyhow::Result<
         .arg(format!("-port={}", own.port))
         .arg(format!("-port.grpc={}", own.grpc))
         .args(further)
+        .envs(ONE_MACHINE_ENV)
         .args((spec.seaweedfs_tls && role == WeedRole::Master).then_some("-disableHttp"))
         // It looks for its settings here.
         .current_dir(&data);
