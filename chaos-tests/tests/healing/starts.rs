@@ -178,3 +178,19 @@ fn s10_a_master_that_has_lost_its_name_gets_it_back() -> Result<()> {
     cluster.servers[3].start()?;
     cluster.heals()
 }
+
+/// The checker of Valkey 9 calls every log damaged. The parent put it aside, or advised to promote a replica.
+///
+/// Scenario: A Redis server cannot start because its port is taken. Its sound log is not called damaged.
+#[test]
+fn s40_a_sound_log_is_not_blamed_for_another_error() -> Result<()> {
+    let mut cluster = with_parents()?;
+    let server = &mut cluster.servers[3];
+    server.kill()?;
+    let _taken = std::net::TcpListener::bind(server.address())?;
+    server.launch()?;
+    let said = || fs::read_to_string(server.folder.with_extension("log"));
+    until("the parent's end", || Ok(said()?.contains("exit status: 1")))?;
+    ensure!(!said()?.contains("damaged"), "{}", said()?);
+    Ok(())
+}

@@ -45,6 +45,12 @@ impl Home {
         files.find(|path| path.extension().is_some_and(|it| it == "manifest"))
     }
 
+    /// The files that this list names.
+    #[must_use]
+    pub fn log_paths(&self) -> Vec<PathBuf> {
+        self.log_files().into_iter().map(|file| file.path).collect()
+    }
+
     /// Renames the append-only log's folder, and tells its new name.
     ///
     /// # Errors

@@ -1,7 +1,7 @@
 //! What `redis serve` does about files with which its server cannot start, or should not.
 
 use std::convert::Infallible;
-use std::process::Output;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -108,18 +108,16 @@ pub(super) async fn quarantine_log(console: Console, client: &Client, home: &Hom
     if !program.ends_with("redis-server") && !program.ends_with("valkey-server") {
         return;
     }
-    let mut checker = Command::new(program);
-    checker.arg0("redis-check-aof").arg(&manifest).kill_on_drop(true);
-    if !matches!(timeout(CHECK_MAX, checker.output()).await, Ok(Ok(said)) if finds_damage(&said)) {
+    let Some(damaged) = find_damage(home, program, manifest).await else {
         return;
-    }
+    };
     all.push(home.address.clone());
     if !is_expendable(&own, &client.look(&all).await) {
         return console.remark(format_args!(
             "the log is damaged, and no master is known to have its data. Start the shard's other nodes. If only a replica has \
              keys, let it lead: `redis-cli -h HOST -p PORT cluster failover takeover`. Only if nobody has any, copy the folder and run \
              `redis-check-aof --fix {}`, which drops everything after the damage",
-            manifest.display()
+            damaged.display()
         ));
     }
     match home.quarantine_log(Clock.unix()) {
@@ -131,11 +129,38 @@ pub(super) async fn quarantine_log(console: Console, client: &Client, home: &Hom
     }
 }
 
-/// A log that only ends too early is none: the server loads that by itself.
-fn finds_damage(checker: &Output) -> bool {
-    let said = String::from_utf8_lossy(&checker.stdout);
-    checker.status.code() == Some(1)
-        && !["Expected to read", "Reached EOF", "Cannot open"]
-            .iter()
-            .any(|it| said.contains(it))
+/// What to give `redis-check-aof --fix`, if the log is damaged.
+async fn find_damage(home: &Home, program: &str, manifest: PathBuf) -> Option<PathBuf> {
+    if !complaint(program, &manifest).await?.contains(".rdb format error") {
+        return Some(manifest);
+    }
+    // The checker of Valkey 9 takes its own snapshots for commands, and so calls every log damaged. File by file it is right.
+    for file in home.log_paths().into_iter().filter(|file| file.exists()) {
+        if complaint(program, &file).await.is_some() {
+            // Given a snapshot alone, `--fix` would empty it.
+            return Some(if is_snapshot(&file) { manifest } else { file });
+        }
+    }
+    None
+}
+
+fn is_snapshot(file: &Path) -> bool {
+    file.extension().is_some_and(|it| it == "rdb")
+}
+
+/// What the checker says of a file that is damaged. A log that only ends too early is not: the server loads that by itself.
+async fn complaint(program: &str, file: &Path) -> Option<String> {
+    let name = if is_snapshot(file) {
+        "redis-check-rdb"
+    } else {
+        "redis-check-aof"
+    };
+    let mut checker = Command::new(program);
+    checker.arg0(name).arg(file).kill_on_drop(true);
+    let ended = timeout(CHECK_MAX, checker.output()).await.ok()?.ok()?;
+    let said = String::from_utf8_lossy(&ended.stdout).into_owned();
+    let is_harmless = ["Expected to read", "Reached EOF", "Cannot open"]
+        .iter()
+        .any(|it| said.contains(it));
+    (ended.status.code() == Some(1) && !is_harmless).then_some(said)
 }
