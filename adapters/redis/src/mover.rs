@@ -123,6 +123,10 @@ impl Mover<'_> {
         for slot in slots {
             keys += self.keys(*slot, winner).await?;
         }
+        // While the slots are open, a replica that lacks their keys is not promoted.
+        if self.uncopied > 0 {
+            self.await_copy().await?;
+        }
         self.target.set_slots(slots, "NODE", self.to).await?;
         let rest = std::iter::once(&mut self.source).chain(&mut self.others);
         for told in join_all(rest.map(|line| line.set_slots(slots, "NODE", self.to))).await {

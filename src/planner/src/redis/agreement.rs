@@ -19,6 +19,8 @@ const MISPLACED: Duration = Duration::from_secs(5);
 const REPLACED: Duration = Duration::from_secs(5);
 /// The same while a master has no replica: nobody leaves it so on purpose.
 const ALONE: Duration = Duration::from_secs(60);
+/// Another tool rarely takes longer for one slot. Commands with several keys of it fail meanwhile.
+const HALF_MOVED: Duration = Duration::from_secs(30);
 /// Whatever harms no client is left to people for this long: it may be their work, half done.
 const UNFINISHED: Duration = Duration::from_secs(600);
 
@@ -56,6 +58,7 @@ fn patience(found: &Examination, trouble: &Trouble) -> Duration {
         "master.empty" if whole && alone => ALONE,
         "node.unknown" if whole => FORGOTTEN,
         "master.alone" | "replica.barred" => SPARE,
+        "slot.open" => HALF_MOVED,
         "shard.lost" => LOST,
         "shard.one_host" => MISPLACED,
         // Its master has no second copy until it is told the new address.

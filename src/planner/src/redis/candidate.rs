@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use quorate_model::redis::{NodeId, Sight, View};
 
+use super::migrations::bound_for;
 use super::picture::Picture;
 
 /// How long before its master's end a replica's stream may have broken. Others hear of each other only every few seconds.
@@ -113,6 +114,14 @@ fn objection(picture: &Picture<'_>, master: &NodeId, view: &View) -> Option<Stri
             0 => "does not know how much of its master's history it has".to_owned(),
             _ => lacks(behind, "it had fallen behind"),
         });
+    }
+    // Keys that a move has brought are gone at their sender, however old they are.
+    if let Some(bytes @ 1..) = replication.behind_bytes
+        && bound_for(picture, master).next().is_some()
+    {
+        return Some(format!(
+            "lacks {bytes} bytes, which may be old keys that were moving to its master"
+        ));
     }
     // An impostor at the master's address: it may have handed on its emptiness already.
     if replication.link_up {

@@ -186,6 +186,16 @@ pub fn vacate(sights: &Sights, node: &NodeId) -> Result<Vec<Shift>, String> {
 
 /// The moves, if everybody who gets something takes it and keeps it: a slot would be stuck half way at a full master.
 fn accepted(picture: &Picture<'_>, shifts: Vec<Shift>) -> Result<Vec<Shift>, String> {
+    if let Some(full) = picture
+        .views
+        .values()
+        .find(|view| view.disk_fails && !shifts.is_empty())
+    {
+        return Err(format!(
+            "{} cannot write to its disk, and would end when it cannot note a move in `nodes.conf`",
+            full.id
+        ));
+    }
     let refusal = shifts.iter().find_map(|shift| {
         let why = picture.views.get(&shift.to)?.refuses.as_deref();
         let why = why.map(|why| format!("refuses writes: {why}"));

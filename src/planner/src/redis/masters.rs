@@ -74,6 +74,9 @@ fn refusing(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
                      (`kill -CONT`) or reaches too few nodes"
                 .to_owned(),
         },
+        None if view.disk_fails => Repair::Person {
+            remedy: "make room on its disk, then BGREWRITEAOF there. Move no slots before that: it ends when it cannot write `nodes.conf`".to_owned(),
+        },
         None => Repair::Person {
             remedy: "give it more room (CONFIG SET maxmemory, or a disk), or move some of its slots to others with `quorate redis reshard`; \
                      end a pause with CLIENT UNPAUSE"

@@ -225,3 +225,15 @@ fn a_replica_is_on_another_machine_than_its_master() {
         assert_ne!(machine(of(node)), machine(of(master)), "{step}");
     }
 }
+
+/// That was the advice for a full disk, and it ended the shard's only server.
+#[test]
+fn no_slot_moves_while_a_disk_takes_no_writes() {
+    let mut scene = with_an_empty_master();
+    scene.view(1, |view| view.disk_fails = true);
+    assert!(
+        rebalance(&scene.sights, &BTreeMap::new())
+            .unwrap_err()
+            .contains("nodes.conf")
+    );
+}

@@ -330,7 +330,7 @@ fn due_after(scene: &Scene, millis: u64) -> Vec<String> {
 }
 
 #[test]
-fn an_outage_is_mended_at_the_second_look_and_unfinished_work_is_left_to_people() {
+fn an_outage_is_mended_at_the_second_look_and_a_half_moved_slot_after_half_a_minute() {
     let mut scene = Scene::whole();
     scene.dies(1);
     assert_eq!(due_after(&scene, 0), Vec::<String>::new());
@@ -342,8 +342,8 @@ fn an_outage_is_mended_at_the_second_look_and_unfinished_work_is_left_to_people(
         view.nodes.get_mut(&id(1)).unwrap().migrating.insert(5, id(2));
     });
     assert_eq!(codes(&scene), ["slot.open"]);
-    assert_eq!(due_after(&scene, 60_000), Vec::<String>::new());
-    assert_eq!(due_after(&scene, 600_000), ["slot.open"]);
+    assert_eq!(due_after(&scene, 29_000), Vec::<String>::new());
+    assert_eq!(due_after(&scene, 30_000), ["slot.open"]);
 }
 
 /// Whoever takes a node out resets it right after the others have forgotten it.

@@ -82,3 +82,22 @@ fn keys_that_their_owner_knows_nothing_of_go_back_at_once() {
     scene.view(2, |view| view.orphans = "7".parse().unwrap());
     assert_eq!(crate::due_after(&scene, 1000), ["slot.stranded"]);
 }
+
+/// A hundred keys that had had two copies for long were lost, while the dead master's disk had them.
+#[test]
+fn a_replica_that_lacks_moved_keys_does_not_take_over() {
+    let mut scene = Scene::whole();
+    scene.dies(2);
+    scene.view(5, |view| view.replication.behind_bytes = Some(10_000));
+    assert_eq!(codes(&scene)[0], "master.dead");
+    scene.view(1, |view| {
+        view.nodes.get_mut(&id(1)).unwrap().migrating.insert(7, id(2));
+    });
+    assert!(
+        codes(&scene).iter().any(|code| code == "shard.lost"),
+        "{:?}",
+        codes(&scene)
+    );
+    scene.view(5, |view| view.replication.behind_bytes = Some(0));
+    assert_eq!(codes(&scene)[0], "master.dead");
+}
