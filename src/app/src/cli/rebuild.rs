@@ -100,7 +100,14 @@ pub(super) async fn run(console: Console, global: &Global, options: RebuildOptio
     }
     let name = &options.node;
     match (&reply.rebuild, &node) {
-        (Some(plan), _) => console.line(would(plan, plan.lost.is_some() && was_unprotected(&client).await?)),
+        (Some(plan), _) => {
+            console.line(would(plan, plan.lost.is_some() && was_unprotected(&client).await?));
+            if options.unprotected && plan.lost.is_none() {
+                console.line(
+                    "until then the primary confirms writes alone if it has no replica: they have no second copy",
+                );
+            }
+        }
         (None, Some(node)) => console.line(format_args!("{name} is rebuilt and healthy at {}", node.gtid)),
         (None, None) if options.cancel => {
             console.line(format_args!(

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::{Forecast, NodeId, Phase, ServerFacts};
+use quorate_model::{Forecast, IoThread, NodeId, Phase, Progress, ServerFacts};
 
 use super::elect::rank;
 use super::ground::Ground;
@@ -17,7 +17,7 @@ const COMES_BACK_WITHIN: Duration = Duration::from_secs(10);
 
 /// Who would take over, or why nobody would. In a pause nobody does, whoever could.
 pub(crate) fn forecast(view: &View<'_>) -> Forecast {
-    let able = despite_cuts(view, able(view));
+    let able = despite_failures(view, despite_cuts(view, able(view)));
     let Some(pause) = &view.state.paused else {
         return able;
     };
@@ -33,6 +33,27 @@ pub(crate) fn forecast(view: &View<'_>) -> Forecast {
             pause.by, able.note
         ),
         ..able
+    }
+}
+
+/// While an elected node cannot open, one that has just failed in the same way would not open either.
+fn despite_failures(view: &View<'_>, able: Forecast) -> Forecast {
+    let elected = view
+        .state
+        .primary
+        .as_ref()
+        .filter(|_| view.state.phase == Phase::Elected);
+    let Some(Progress::Stuck { why, .. }) = elected.and_then(|node| Some(&view.fresh(node)?.progress)) else {
+        return able;
+    };
+    let has_failed = |node: &&NodeId| view.seen.failures.get(*node).is_some_and(|failure| failure.why == *why);
+    match able.successor.as_ref().filter(has_failed) {
+        Some(node) => Forecast {
+            note: format!("{node} has failed to open for the same reason: {why}"),
+            successor: None,
+            ..able
+        },
+        None => able,
     }
 }
 
@@ -87,7 +108,12 @@ pub(crate) fn able(view: &View<'_>) -> Forecast {
                 ));
             }
             if let Some(obstacle) = obstacle(view, node, facts) {
-                note.push_str(&format!(", but not soon: that waits for {obstacle}"));
+                note.push_str(&format!(", but not at once: that waits for {obstacle}"));
+            }
+            if let Some((witness, error)) = stopped_witness(view, node) {
+                note.push_str(&format!(
+                    ", but may not open until the old primary is back: only {witness} could acknowledge, and it has stopped receiving ({error})"
+                ));
             }
             if let Some(why) = unreachable(view, node) {
                 note.push_str(&format!(", but most routers cannot connect to it at {why}"));
@@ -111,6 +137,17 @@ pub(crate) fn able(view: &View<'_>) -> Forecast {
             silence_threshold,
         },
     }
+}
+
+/// A replica and its error, if all that could acknowledge for `successor` have stopped receiving. Its binlog may lack what they need too.
+fn stopped_witness<'a>(view: &View<'a>, successor: &NodeId) -> Option<(&'a NodeId, &'a str)> {
+    let others = view.others().filter(|other| *other != successor);
+    let witnesses = others.filter_map(|other| Some((other, there(view, other)?)));
+    let errors = witnesses.map(|(other, facts)| {
+        let error = facts.replication_error.as_deref()?;
+        (facts.io == IoThread::No).then_some((other, error))
+    });
+    errors.collect::<Option<Vec<_>>>()?.pop().filter(|_| !view.degrades())
 }
 
 /// Why no epoch after this one could get a primary, if so. A candidate that never opened is free to try again, or to

@@ -46,7 +46,7 @@ pub(crate) fn on_planned_stop(view: &View<'_>, draft: &mut Draft) {
                 evidence: vec![Evidence::new(primary, why)],
             });
         }
-        Err(refused) => draft.hold(what, refused.why, None),
+        Err(refused) => draft.hold(what, format!("this to be mended: {}", refused.why), None),
     }
 }
 
@@ -115,7 +115,7 @@ pub(crate) fn to_reachable(view: &View<'_>, draft: &mut Draft) {
     let what = format!("handover, since {why}");
     match precheck(view, None) {
         _ if view.state.paused.is_some() => draft.hold(what, "resume: the cluster is paused", None),
-        Err(refused) => draft.hold(what, refused.why, None),
+        Err(refused) => draft.hold(what, format!("this to be mended: {}", refused.why), None),
         Ok(target) if unreachable(view, target).is_some() => draft.hold(what, "a replica that the routers reach", None),
         Ok(_) if view.now < due => draft.hold(what, "certainty that it does not pass by itself", Some(due)),
         Ok(target) => {

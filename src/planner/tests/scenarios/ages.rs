@@ -113,6 +113,8 @@ fn a_replica_that_stopped_with_an_error_is_stuck_and_names_it() {
     scene.refresh();
     stop(&mut scene);
     assert_eq!(state(&scene, "m3"), (NodeState::Stuck, error.to_owned()));
+    let forecast = scene.plan().forecast;
+    assert!(forecast.note.contains("only m3 could acknowledge"), "{forecast:?}");
     scene.hear(following("m3", 1, "m1", "0-1-100"));
     assert_eq!(state(&scene, "m3").0, NodeState::Healthy);
 }

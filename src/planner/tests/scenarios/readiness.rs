@@ -169,7 +169,7 @@ fn the_forecast_says_beforehand_how_long_a_successor_would_need() {
     let forecast = scene.plan().forecast;
     assert_eq!(forecast.successor, Some(node("m2")));
     assert!(forecast.applying >= Duration::from_secs(40), "{forecast:?}");
-    assert!(forecast.note.contains("not soon"), "{forecast:?}");
+    assert!(forecast.note.contains("not at once"), "{forecast:?}");
     scene.facts("m3", |facts| facts.applied = set("0-1-100"));
     let forecast = scene.plan().forecast;
     assert_eq!(
@@ -215,6 +215,7 @@ fn a_step_that_fails_everywhere_for_one_reason_ends_the_epochs() {
     }
     assert_eq!(epochs, 2, "each of three nodes was tried once");
     assert!(scene.plan().waits_for("access denied"));
+    assert_eq!(scene.plan().forecast.successor, None);
 }
 
 #[test]

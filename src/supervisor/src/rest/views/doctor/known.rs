@@ -131,7 +131,7 @@ pub(super) fn of_node(node: &NodeStatus) -> Option<FindingView> {
         }
         NodeStateView::Stuck => (
             "stuck",
-            "see the server's log and its disk; `quorate explain` says whether it will be rebuilt",
+            "see the server's log and its disk; while a primary is open, `quorate explain` says whether it will be rebuilt",
         ),
         NodeStateView::Lagging => (
             "lagging",
