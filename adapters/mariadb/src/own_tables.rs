@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use crate::error::SqlError;
-use crate::session::{Deadline, Session};
+use crate::session::{Deadline, Session, cell};
 
 const OPERATION: &str = "make Quorate's own tables";
 const ER_BAD_DB: u16 = 1049;
@@ -31,6 +31,9 @@ const TABLES: [(&str, &str); 4] = [
     ),
 ];
 
+/// Stands before each write to them. A migration may have given every table a column without a default, these too.
+pub(crate) const LENIENTLY: &str = "SET STATEMENT sql_mode='' FOR";
+
 /// The statements that make what is missing.
 pub(crate) fn statements() -> impl Iterator<Item = String> {
     let schema = format!("CREATE DATABASE IF NOT EXISTS {SCHEMA} CHARACTER SET utf8mb4");
@@ -51,6 +54,34 @@ pub(crate) fn lack_files(datadir: &Path) -> bool {
     TABLES
         .iter()
         .any(|(name, _)| !folder.join(format!("{name}.frm")).exists())
+}
+
+/// Those that lack one of their columns, or have a trigger or a further constraint: writes to them may fail.
+pub(crate) async fn altered(session: &mut Session, deadline: Deadline) -> Result<Vec<String>, SqlError> {
+    let sql = format!(
+        "SET STATEMENT group_concat_max_len=65536 FOR SELECT TABLE_NAME, GROUP_CONCAT(COLUMN_NAME), @@datadir \
+         FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = '{SCHEMA}' GROUP BY 1"
+    );
+    let rows = session
+        .rows("check Quorate's own tables", &sql, deadline.left())
+        .await?;
+    let sql = format!(
+        "SELECT TABLE_NAME FROM information_schema.TABLE_CONSTRAINTS WHERE TABLE_SCHEMA = '{SCHEMA}' AND CONSTRAINT_TYPE <> 'PRIMARY KEY'"
+    );
+    let constraints = session
+        .rows("check Quorate's own tables", &sql, deadline.left())
+        .await?;
+    let constrained: Vec<String> = constraints.iter().filter_map(|row| cell(row, 0)).collect();
+    let altered = rows.iter().filter_map(|row| {
+        let (name, found, datadir): (String, String, String) = (cell(row, 0)?, cell(row, 1)?, cell(row, 2)?);
+        let (_, columns) = TABLES.iter().find(|(own, _)| *own == name)?;
+        let mut columns = columns.split(", ").filter_map(|column| column.split(' ').next());
+        let is_whole = columns.all(|column| found.split(',').any(|other| other == column));
+        // The server shows triggers only to who may make them.
+        let has_trigger = Path::new(&datadir).join(format!("{SCHEMA}/{name}.TRG")).exists();
+        (!is_whole || has_trigger || constrained.contains(&name)).then(|| format!("{SCHEMA}.{name}"))
+    });
+    Ok(altered.collect())
 }
 
 /// Makes them on a primary, for all nodes. The session logs what it writes from then on.

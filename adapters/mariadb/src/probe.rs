@@ -8,6 +8,7 @@ use tokio::time::timeout;
 
 use crate::connect::Connector;
 use crate::error::SqlError;
+use crate::own_tables::LENIENTLY;
 use crate::session::{Deadline, Pending, Session, cell};
 
 /// What a probe writes.
@@ -102,10 +103,10 @@ async fn write(connector: Connector, session: Option<Session>, target: Target, b
     };
     let sql = match target {
         Target::CommitPath { epoch } => {
-            format!("REPLACE INTO quorate.heartbeat (id, epoch, beat) VALUES (1, {epoch}, {beat})")
+            format!("{LENIENTLY} REPLACE INTO quorate.heartbeat (id, epoch, beat) VALUES (1, {epoch}, {beat})")
         }
         Target::Nudge { epoch, row } => {
-            format!("REPLACE INTO quorate.heartbeat (id, epoch, beat) VALUES ({row}, {epoch}, {beat})")
+            format!("{LENIENTLY} REPLACE INTO quorate.heartbeat (id, epoch, beat) VALUES ({row}, {epoch}, {beat})")
         }
     };
     session.execute("write a probe row", &sql, STATEMENT_MAX).await?;

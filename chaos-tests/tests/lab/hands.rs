@@ -294,3 +294,35 @@ async fn an_elected_primary_that_nobody_follows_opens_alone_once_an_operator_agr
     let said = go_on_alone(lab);
     assert!(said.contains("waiting for the epoch row"), "{said}");
 }
+
+/// All was said to be well, and then no primary could open.
+///
+/// Scenario: A migration alters Quorate's own tables. A further column harms no failover; the rest is reported, with advice that works.
+#[tokio::test]
+async fn own_tables_that_were_altered_are_written_or_reported() {
+    let alone = Alone::up(&[]);
+    let mut admin = alone.past_the_door(&alone.primary()).await;
+    for sql in [
+        "CREATE DATABASE IF NOT EXISTS app",
+        "ALTER TABLE quorate.epoch DROP node",
+        "ALTER TABLE quorate.probe ADD CHECK (id < 9)",
+        "CREATE TRIGGER quorate.audit BEFORE INSERT ON quorate.schedule FOR EACH ROW DO 1",
+    ] {
+        admin.query_drop(sql).await.unwrap();
+    }
+    let advice = "DROP TABLE quorate.epoch, quorate.probe, quorate.schedule";
+    alone.lab.must_say(&["doctor"], advice, RECOVERY).unwrap();
+    alone.lab.must_say(&["status"], "may not open", RECOVERY).unwrap();
+    admin.query_drop(advice).await.unwrap();
+    let migrated = async {
+        for table in ["epoch", "heartbeat", "schedule"] {
+            let add = format!("ALTER TABLE quorate.{table} ADD tenant INT NOT NULL");
+            while admin.query_drop(&add).await.is_err() {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        }
+    };
+    tokio::time::timeout(RECOVERY, migrated).await.unwrap();
+    must_fail_over(&alone).await;
+    alone.lab.wait_sound(RECOVERY).unwrap();
+}

@@ -8,7 +8,7 @@ use super::ActError;
 use super::arm::require_armed;
 use crate::error::SqlError;
 use crate::observe::observe;
-use crate::own_tables;
+use crate::own_tables::{self, LENIENTLY};
 use crate::session::{Deadline, Session, cell};
 use crate::sql::literal;
 
@@ -46,7 +46,7 @@ pub async fn write_epoch_row(session: &mut Session, row: &EpochRow, limit: Durat
         session.execute(OPERATION, &number, deadline.left()).await?;
     }
     let sql = format!(
-        "INSERT INTO quorate.epoch (epoch, operation, node, previous_gtid) VALUES ({}, {}, {}, {}) \
+        "{LENIENTLY} INSERT INTO quorate.epoch (epoch, operation, node, previous_gtid) VALUES ({}, {}, {}, {}) \
          ON DUPLICATE KEY UPDATE attempts = attempts + 1",
         row.epoch,
         literal(row.operation.as_str()),

@@ -25,11 +25,13 @@ pub(super) async fn check(session: &mut Session, role: Role, deadline: Deadline)
         .rows("look for prepared transactions", "XA RECOVER", deadline.left())
         .await?;
     let prepared: Vec<String> = rows.iter().filter_map(|row| cell(row, 3)).collect();
+    let altered = own_tables::altered(session, deadline).await?;
     Ok(init_connect
         .as_deref()
         .map(carried_out)
         .into_iter()
         .chain(held(&prepared))
+        .chain(unusable(&altered))
         .collect())
 }
 
@@ -42,6 +44,19 @@ fn carried_out(statement: &str) -> Finding {
             .to_owned(),
         remedy: "see that every account may carry it out, `quorate_router` included, or on the primary: SET GLOBAL init_connect=''".to_owned(),
     }
+}
+
+fn unusable(altered: &[String]) -> Option<Finding> {
+    let tables = altered.join(", ");
+    (!altered.is_empty()).then(|| Finding {
+        code: "table.own_altered".to_owned(),
+        severity: Severity::Critical,
+        problem: format!(
+            "the next failover may not open: {tables} has lost a column, or has a trigger or a constraint"
+        ),
+        lost_guarantee: "failover: a new primary opens only after it has written to Quorate's own tables".to_owned(),
+        remedy: format!("on the primary, before anything is restarted: DROP TABLE {tables}; the agent makes it anew"),
+    })
 }
 
 fn held(prepared: &[String]) -> Option<Finding> {

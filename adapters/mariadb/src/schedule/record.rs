@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{EventName, Schedule};
 use crate::error::SqlError;
+use crate::own_tables::LENIENTLY;
 use crate::session::{Deadline, Session, cell, column};
 use crate::sql::literal;
 
@@ -117,7 +118,7 @@ async fn write(session: &mut Session, record: &Record, deadline: Deadline) -> Re
         detail: error.to_string(),
     })?;
     let sql = format!(
-        "REPLACE INTO quorate.schedule (id, position, events) VALUES (1, {}, {})",
+        "{LENIENTLY} REPLACE INTO quorate.schedule (id, position, events) VALUES (1, {}, {})",
         literal(&record.position.to_string()),
         literal(&events)
     );
