@@ -326,3 +326,26 @@ async fn a_failover_with_another_password_of_the_replicas_ends_by_itself() {
     lab.wait("an open primary", RECOVERY, open_again(&before)).unwrap();
     write(&alone, "CREATE DATABASE IF NOT EXISTS app").await;
 }
+
+/// No client got in, and `doctor` said that every guarantee holds.
+///
+/// Scenario: The routers' account is locked, and a router is restarted. `status` and `doctor` tell of both until it is unlocked.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_router_that_cannot_log_in_is_reported() {
+    let alone = Alone::up(&[]);
+    let lab = &alone.lab;
+    let mut conn = alone.past_the_door(&alone.primary()).await;
+    conn.query_drop("ALTER USER quorate_router@localhost ACCOUNT LOCK")
+        .await
+        .unwrap();
+    lab.must_say(&["doctor"], "ACCOUNT UNLOCK", RECOVERY).unwrap();
+    lab.must(&["lab", "restart", "r1"]).unwrap();
+    lab.must_say(&["status"], "router r1 cannot check clients' logins", RECOVERY)
+        .unwrap();
+    lab.must_say(&["doctor"], "router.login", RECOVERY).unwrap();
+    conn.query_drop("ALTER USER quorate_router@localhost ACCOUNT UNLOCK")
+        .await
+        .unwrap();
+    lab.wait_sound(RECOVERY).unwrap();
+    write(&alone, "CREATE DATABASE IF NOT EXISTS app").await;
+}

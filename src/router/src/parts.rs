@@ -80,6 +80,7 @@ pub(crate) struct Parts {
     config: Live,
     /// Once clients log in here.
     accounts: OnceLock<Accounts>,
+    login_fault: watch::Sender<Option<String>>,
 }
 
 /// What the decisions begin with.
@@ -123,6 +124,7 @@ impl Parts {
             }),
             identity: tls.clone(),
             accounts: OnceLock::new(),
+            login_fault: watch::Sender::default(),
             tasks: TaskTracker::new(),
             outward: TaskTracker::new(),
             yielded: stop.child_token(),
@@ -159,6 +161,7 @@ impl Parts {
             reports,
             to_disk,
             disk_fault,
+            login_fault: self.login_fault.subscribe(),
         };
         if let Some(table) = start.on_disk {
             tracing::info!(epoch = %table.epoch, "following the table on disk until a supervisor sends a newer one");
@@ -360,7 +363,9 @@ impl Parts {
             stopped: &self.stopped,
         };
         let split = start(&config, service, files, &around);
-        self.accounts.get_or_init(|| split.front.accounts.clone());
+        let accounts = self.accounts.get_or_init(|| split.front.accounts.clone());
+        let reporting = accounts.clone().report_fault(self.login_fault.clone());
+        self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(reporting));
         Some(split)
     }
 

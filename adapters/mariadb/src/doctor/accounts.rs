@@ -107,14 +107,22 @@ fn judge_replication(found: Option<&Privileges>, known: &Account) -> Option<Find
 
 /// Connections that routers have go on; a router that starts, or connects anew, is refused.
 fn judge_login(found: &Privileges, known: &Account) -> Option<Finding> {
-    found.refuses(known).then(|| Finding {
+    let (what, change) = if found.account_locked {
+        ("is locked", "ACCOUNT UNLOCK")
+    } else if found.refuses(known) {
+        (
+            "has another password than the routers use",
+            "IDENTIFIED BY the password in the file `router`",
+        )
+    } else {
+        return None;
+    };
+    Some(Finding {
         code: "account.router_password".to_owned(),
         severity: Severity::Critical,
-        problem: format!("{ROUTER_USER}@localhost has another password than the routers use"),
+        problem: format!("{ROUTER_USER}@localhost {what}"),
         lost_guarantee: "availability: a router that starts or connects anew refuses its clients".to_owned(),
-        remedy: format!(
-            "on the primary, as `admin`: ALTER USER '{ROUTER_USER}'@'localhost' IDENTIFIED BY the password in the file `router`"
-        ),
+        remedy: format!("on the primary, as `admin`: ALTER USER '{ROUTER_USER}'@'localhost' {change}"),
     })
 }
 

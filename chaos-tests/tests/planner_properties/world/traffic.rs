@@ -202,6 +202,7 @@ impl World {
             held: 0,
             unreachable: [].into(),
             disk_fault: None,
+            login_fault: None,
         };
         let at = self.now;
         for leader in &mut self.leaders {

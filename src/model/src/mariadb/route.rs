@@ -67,6 +67,9 @@ pub struct RouterReport {
     /// Why it cannot write its state file, and so could not confirm the next epoch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_fault: Option<String>,
+    /// Why it has not been able to read the servers' accounts for seconds, until somebody acts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub login_fault: Option<String>,
 }
 
 impl RouterReport {

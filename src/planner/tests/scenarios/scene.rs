@@ -259,6 +259,7 @@ impl Scene {
                     held: 0,
                     unreachable: [].into(),
                     disk_fault: None,
+                    login_fault: None,
                 },
             },
         );

@@ -37,6 +37,8 @@ pub(crate) struct Driver {
     pub(crate) to_disk: watch::Sender<Option<RouteTable>>,
     /// From the disk.
     pub(crate) disk_fault: watch::Receiver<Option<String>>,
+    /// From the reader of the servers' accounts.
+    pub(crate) login_fault: watch::Receiver<Option<String>>,
 }
 
 /// What the driver listens to.
@@ -100,8 +102,11 @@ impl Driver {
                 }
                 Effect::Report(report) => {
                     self.metrics.confirmed.set(gauge_value(report.confirmed.0));
-                    let disk_fault = self.disk_fault.borrow().clone();
-                    self.reports.send_replace(Some(RouterReport { disk_fault, ..report }));
+                    self.reports.send_replace(Some(RouterReport {
+                        disk_fault: self.disk_fault.borrow().clone(),
+                        login_fault: self.login_fault.borrow().clone(),
+                        ..report
+                    }));
                 }
             }
         }

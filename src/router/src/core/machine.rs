@@ -187,6 +187,7 @@ impl Machine {
             // Filled in by the links and the driver: no decision here depends on them.
             unreachable: [].into(),
             disk_fault: None,
+            login_fault: None,
         };
         // Ten thousand that confirm within the same instant would keep the supervisor from sending the next table.
         let awaited = self.table.as_ref().is_none_or(|table| !table.nobody_waits);

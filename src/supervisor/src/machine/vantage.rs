@@ -54,6 +54,12 @@ impl Machine {
         Some(format!("{who} cannot write the state file: {why}"))
     }
 
+    /// Routers whose own login at the servers fails, in words.
+    pub(crate) fn router_logins(&self, now: Moment) -> Option<String> {
+        let (who, why) = self.routers_that_say(now, |report| report.login_fault.as_ref())?;
+        Some(format!("{who} cannot check clients' logins: {why}"))
+    }
+
     /// The routers whose present report has a complaint, in words, and the complaint of the first.
     fn routers_that_say<'a>(
         &'a self,

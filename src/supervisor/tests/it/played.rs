@@ -357,6 +357,7 @@ pub(crate) async fn route(
                 held: 0,
                 unreachable: [].into(),
                 disk_fault: None,
+                login_fault: None,
             };
             if send(&mut to, &ToSupervisor::Router(report)).await.is_err() {
                 return;

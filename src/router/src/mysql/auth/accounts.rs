@@ -7,30 +7,29 @@
 //! A login that fails against the snapshot waits for a fresh one, so a changed password is known at the very next login.
 //! Only the primary is asked, as only its word is final; a router that knows nothing yet takes a replica's.
 
+mod source;
+
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::chain;
 use quorate_api::login::Proof;
-use quorate_model::Endpoint;
 use thiserror::Error;
 use tokio::sync::{Notify, watch};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::account::Account;
-use super::agents::{Agents, AskError};
 use super::pattern::Origin;
-use super::rows::QueryError;
-use super::service::{Service, ServiceError, ServiceLogin};
 use super::withheld::{Verifier, Withheld};
-use crate::core::route::Access;
+use source::Failed;
+pub(crate) use source::Source;
 
 /// Least time between the beginnings of two reads: wrong passwords must not become queries at the servers.
 const READ_EVERY_MIN: Duration = Duration::from_millis(500);
-/// For one read, its login included.
-const READ_MAX: Duration = Duration::from_secs(5);
+/// A failure is reported to the supervisors after so long: a switchover may break one read.
+const REPORTED_AFTER: Duration = Duration::from_secs(2);
 
 /// The accounts, at one moment.
 #[derive(Debug)]
@@ -56,14 +55,6 @@ pub(crate) struct Accounts {
 pub(crate) struct Keeper {
     state: watch::Sender<State>,
     wanted: Arc<Notify>,
-}
-
-/// Where to read.
-pub(crate) struct Source {
-    pub(crate) agents: Agents,
-    pub(crate) account: ServiceLogin,
-    /// How often to read when nobody asks.
-    pub(crate) every: Duration,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -102,6 +93,16 @@ impl Accounts {
         let state = self.state.borrow();
         let failure = state.failure.as_ref().filter(|failure| failure.lasting)?;
         Some(Unread(failure.why.clone()))
+    }
+
+    /// Keeps [`Self::why_unread`] in `fault`, for the supervisors.
+    pub(crate) async fn report_fault(mut self, fault: watch::Sender<Option<String>>) {
+        while self.state.changed().await.is_ok() {
+            if self.why_unread().is_some() && fault.borrow().is_none() {
+                sleep(REPORTED_AFTER).await;
+            }
+            fault.send_replace(self.why_unread().map(|why| why.to_string()));
+        }
     }
 
     /// The latest snapshot; waits for the first.
@@ -257,146 +258,5 @@ impl Keeper {
                 self.state.send_modify(|state| state.failure = Some(failure));
             }
         }
-    }
-}
-
-/// A read that yielded nothing.
-struct Failed {
-    why: String,
-    lasting: bool,
-}
-
-impl From<ServiceError> for Failed {
-    fn from(error: ServiceError) -> Self {
-        let lasting = match &error {
-            ServiceError::Password { .. } | ServiceError::Unknown { .. } => true,
-            // The server may just have died: the next primary tells.
-            ServiceError::Query(error) => !matches!(error, QueryError::Packet(_)),
-            _ => false,
-        };
-        Self {
-            why: chain(&error),
-            lasting,
-        }
-    }
-}
-
-impl Source {
-    /// Keeps what the `last` snapshot has learned of passwords.
-    async fn list(
-        &self,
-        kept: &mut Kept,
-        door: &Endpoint,
-        access: Access,
-        last: Option<&Snapshot>,
-    ) -> Result<Snapshot, Failed> {
-        let begun = Instant::now();
-        let listed = match self.agents.list(door, kept.epoch, access).await {
-            Ok(listed) => listed,
-            Err(AskError::Outdated) => return Ok(with_hashes(&mut kept.service).await?),
-            Err(error) => {
-                let why = format!("{}: {}", door.node, chain(&error));
-                return Err(Failed { why, lasting: false });
-            }
-        };
-        let accounts = listed.iter().filter_map(|listed| {
-            let mut account = Account::parse(&listed.user, &listed.host, listed.privileges.as_bytes())?;
-            account.version = Some(listed.version);
-            Some(account)
-        });
-        let withheld = listed.iter().map(|listed| {
-            let name = (listed.user.clone(), listed.host.clone());
-            let known = last.and_then(|last| last.withheld.get(&name)).cloned();
-            (
-                name,
-                known.unwrap_or_else(|| Arc::new(Withheld::new(self.agents.clone()))),
-            )
-        });
-        Ok(Snapshot {
-            withheld: withheld.collect(),
-            ..Snapshot::new(kept.service.version().to_owned(), accounts, begun)
-        })
-    }
-
-    async fn read(&self, connection: &mut Option<Kept>, last: Option<&Snapshot>) -> Result<Snapshot, Failed> {
-        let route = self.agents.routes.borrow().clone();
-        let primary = route.writable().map(|endpoint| (endpoint, Access::Write));
-        let replicas = route.readable().iter().map(|endpoint| (endpoint, Access::Read));
-        let mut failed = Failed {
-            why: "no primary is open".to_owned(),
-            lasting: false,
-        };
-        for (endpoint, access) in primary.into_iter().chain(replicas.filter(|_| last.is_none())) {
-            let kept = connection
-                .take()
-                .filter(|kept| kept.epoch == route.epoch() && kept.node == endpoint.node && !kept.service.is_broken());
-            let kept = match kept {
-                Some(kept) => Ok(kept),
-                None => {
-                    let opened = Service::connect(
-                        &self.agents.visitor,
-                        endpoint,
-                        route.epoch(),
-                        access,
-                        &self.account,
-                        READ_MAX,
-                    );
-                    opened.await.map(|service| Kept {
-                        service,
-                        epoch: route.epoch(),
-                        node: endpoint.node.clone(),
-                    })
-                }
-            };
-            match kept {
-                Ok(mut kept) => match self.list(&mut kept, endpoint, access, last).await {
-                    Ok(snapshot) => {
-                        *connection = Some(kept);
-                        return Ok(snapshot);
-                    }
-                    Err(error) => failed = error,
-                },
-                Err(error) => failed = error.into(),
-            }
-        }
-        Err(failed)
-    }
-}
-
-/// A connection from the last read. Its greeting tells the server's version, and its login that the routers' account works.
-struct Kept {
-    service: Service,
-    epoch: quorate_model::Epoch,
-    node: quorate_model::NodeId,
-}
-
-/// From the server itself: under an agent of an older version the routers' account may read them.
-async fn with_hashes(service: &mut Service) -> Result<Snapshot, ServiceError> {
-    let begun = Instant::now();
-    let rows = service
-        .rows("SELECT User, Host, Priv FROM mysql.global_priv", READ_MAX)
-        .await?;
-    let accounts = rows.iter().filter_map(|row| {
-        let [Some(user), Some(host), Some(json)] = row.as_slice() else {
-            return None;
-        };
-        Account::parse(&String::from_utf8_lossy(user), &String::from_utf8_lossy(host), json)
-    });
-    Ok(Snapshot::new(service.version().to_owned(), accounts, begun))
-}
-
-#[cfg(test)]
-mod tests {
-    use std::io;
-
-    use super::*;
-    use crate::mysql::auth::packet::PacketError;
-
-    /// A login waits for the next primary then; it is not sent away.
-    #[test]
-    fn a_server_that_dies_while_it_is_asked_says_nothing_lasting() {
-        let broken = PacketError::Io(io::ErrorKind::UnexpectedEof.into());
-        assert!(!Failed::from(ServiceError::Query(broken.into())).lasting);
-        assert!(Failed::from(ServiceError::Query(QueryError::TooMuch)).lasting);
     }
 }

@@ -96,6 +96,11 @@ pub(crate) enum ServiceError {
 }
 
 impl ServiceError {
+    /// Whether the account is locked, blocked after wrong passwords, or has an expired one.
+    pub(crate) const fn is_barred(&self) -> bool {
+        matches!(self, Self::Login { source: LoginError::Refused(server), .. } if matches!(server.code, 4151 | 4150 | 1862))
+    }
+
     /// Whether the server did not answer. A refusal is an answer, unless its agent says just that.
     pub(crate) fn is_silence(&self) -> bool {
         match self {

@@ -173,6 +173,7 @@ fn the_silence_of_the_last_router_is_remembered() {
         held: 0,
         unreachable: [].into(),
         disk_fault: None,
+        login_fault: None,
     }));
     rig.wait(Duration::from_secs(600));
     rig.run(Duration::from_secs(1), &["m1", "m2", "m3"]);
@@ -196,6 +197,7 @@ fn the_door_of_a_silent_primary_counts_while_it_feeds_a_replica() {
             held: 0,
             unreachable: [("m1".into(), "timed out".to_owned())].into(),
             disk_fault: None,
+            login_fault: None,
         }));
         assert_eq!(rig.machine.unreachable_doors(rig.now).len(), told);
     }
@@ -213,6 +215,7 @@ fn routers_with_a_full_disk_are_named_for_as_long_as_they_say_so() {
             held: 0,
             unreachable: [].into(),
             disk_fault: fault.map(str::to_owned),
+            login_fault: None,
         }));
     }
     let said = rig.machine.router_disks(rig.now).unwrap();

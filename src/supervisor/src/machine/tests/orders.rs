@@ -194,6 +194,7 @@ fn routers_that_are_gone_are_forgotten() {
             held: 0,
             unreachable: [].into(),
             disk_fault: None,
+            login_fault: None,
         }));
     }
     assert_eq!(rig.machine.observations().routers.len(), 1000);

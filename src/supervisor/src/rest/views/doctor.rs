@@ -73,6 +73,15 @@ fn of_links(machine: &Machine, now: Moment) -> Vec<FindingView> {
             "see the routers' logs",
         )
     }));
+    findings.extend(machine.router_logins(now).map(|problem| {
+        found(
+            "router.login",
+            SeverityView::Critical,
+            problem,
+            "availability: it refuses every client whose password it does not know yet",
+            "if nothing is found of the routers' account at a node, put the right password into that router's `service.password_file`",
+        )
+    }));
     findings.extend(machine.router_disks(now).map(|problem| {
         found(
             "router.disk",

@@ -338,6 +338,7 @@ fn alarms(machine: &Machine, now: Moment, group: &Group) -> Vec<String> {
         .chain(refused.map(|found| found.problem))
         .chain(machine.unreachable_doors(now))
         .chain(machine.router_disks(now))
+        .chain(machine.router_logins(now))
         .chain(cuts(machine, now))
         .chain(alone)
         .chain(twice)
