@@ -30,13 +30,10 @@ pub async fn small(stage: &Stage, rounds: usize, say: impl Fn(&str)) -> Result<V
     let mut figures = Vec::new();
     for verb in ["PUT", "GET"] {
         let mut medians: BTreeMap<&str, Vec<f64>> = BTreeMap::new();
-        for round in 0..rounds {
-            for path in turned(stage, round) {
-                let median = median_us(path, verb)
-                    .await
-                    .with_context(|| format!("{verb} on path {}", path.name))?;
-                medians.entry(path.name).or_default().push(median);
-                say(&format!("  {verb} 4 KiB, {}: {median:.0} µs", path.name));
+        for _ in 0..rounds {
+            for (path, median) in medians_us(stage, verb).await? {
+                medians.entry(path).or_default().push(median);
+                say(&format!("  {verb} 4 KiB, {path}: {median:.0} µs"));
             }
         }
         let direct = medians.remove("direct").unwrap_or_default();
@@ -58,20 +55,26 @@ pub async fn small(stage: &Stage, rounds: usize, say: impl Fn(&str)) -> Result<V
     Ok(figures)
 }
 
-async fn median_us(path: &Path, verb: &str) -> Result<f64> {
-    let mut all = Vec::with_capacity(REQUESTS);
-    path.client.put("small", vec![1; SMALL]).await?;
-    for _ in 0..REQUESTS {
+/// The paths take turns request by request: from second to second the store varies by more than any proxy adds.
+async fn medians_us(stage: &Stage, verb: &str) -> Result<BTreeMap<&'static str, f64>> {
+    let mut all: BTreeMap<&str, Vec<f64>> = BTreeMap::new();
+    for path in (0..REQUESTS).flat_map(|nth| turned(stage, nth)) {
+        let (key, on) = (format!("small/{}", path.name), || {
+            format!("{verb} on path {}", path.name)
+        });
         let begun = Clock.now();
         if verb == "PUT" {
-            path.client.put("small", vec![1; SMALL]).await?;
+            path.client.put(&key, vec![1; SMALL]).await.with_context(on)?;
         } else {
-            ensure!(path.client.get("small").await?.len() == SMALL);
+            ensure!(path.client.get(&key).await.with_context(on)?.len() == SMALL);
         }
-        all.push(Clock.now().since(begun).as_secs_f64() * 1e6);
+        let us = Clock.now().since(begun).as_secs_f64() * 1e6;
+        all.entry(path.name).or_default().push(us);
     }
-    all.sort_by(f64::total_cmp);
-    all.get(REQUESTS / 2).copied().context("no requests")
+    let medians = all
+        .into_iter()
+        .map(|(path, mut us)| (path, *us.select_nth_unstable_by(REQUESTS / 2, f64::total_cmp).1));
+    Ok(medians.collect())
 }
 
 /// Large objects that are read one after the other: how much one core of the process in the middle carries.
