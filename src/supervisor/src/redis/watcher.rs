@@ -38,6 +38,8 @@ const LOOK_PAUSE: Duration = Duration::from_millis(20);
 const LOG_IN_EVERY: Duration = Duration::from_secs(3);
 /// After a repair that failed: nodes and logs are not to be flooded with the same again.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
+/// A failure after which nothing waits: no node was asked, and the next heartbeat may pass.
+const NO_QUORUM: &str = "no quorum has confirmed that this supervisor still leads";
 /// How often it is logged that there is no password.
 const TOLD_EVERY: Duration = Duration::from_secs(60);
 /// Steps of one opinion: it fits into a frame. What is left out is agreed on once the first ones are done.
@@ -212,7 +214,8 @@ impl Watcher {
             for trouble in lasting.iter().filter(|it| agree(it, &others, self.others_needed)) {
                 let repair = self.mend(client, trouble, sights).await;
                 // Only this repair waits: another master may die meanwhile.
-                let pause = repair.failed.as_ref().map_or(Duration::ZERO, |_| RETRY_AFTER);
+                let refused = repair.failed.as_ref().filter(|why| *why != NO_QUORUM);
+                let pause = refused.map_or(Duration::ZERO, |_| RETRY_AFTER);
                 memory.necessary.postpone(trouble.steps(), Clock.now().after(pause));
                 memory.history.push(repair);
             }
@@ -282,7 +285,7 @@ impl Watcher {
                 continue;
             }
             if self.node.read_index().await.is_err() {
-                repair.failed = Some("this supervisor leads no more".to_owned());
+                repair.failed = Some(NO_QUORUM.to_owned());
                 break;
             }
             match client.carry_out(step, sights).await {
