@@ -181,6 +181,12 @@ async fn init_connect_and_a_delay_of_the_replicas_hold_up_no_failover() {
         let mut door = alone.past_the_door(node).await;
         let init = "SET GLOBAL init_connect='INSERT INTO app.audit VALUES (CURRENT_USER())'";
         door.query_drop(init).await.unwrap();
+        if node == "m1" {
+            alone
+                .lab
+                .must_say(&["doctor"], "only once that node leads", RECOVERY)
+                .unwrap();
+        }
         if before.ack_set.iter().any(|member| member == node) {
             for sql in ["STOP SLAVE", "CHANGE MASTER TO MASTER_DELAY=3600", "START SLAVE"] {
                 door.query_drop(sql).await.unwrap();
@@ -312,7 +318,10 @@ async fn own_tables_that_were_altered_are_written_or_reported() {
     }
     let advice = "DROP TABLE quorate.epoch, quorate.probe, quorate.schedule";
     alone.lab.must_say(&["doctor"], advice, RECOVERY).unwrap();
-    alone.lab.must_say(&["status"], "may not open", RECOVERY).unwrap();
+    alone
+        .lab
+        .must_say(&["status"], "but the next failover may not open", RECOVERY)
+        .unwrap();
     admin.query_drop(advice).await.unwrap();
     let migrated = async {
         for table in ["epoch", "heartbeat", "schedule"] {

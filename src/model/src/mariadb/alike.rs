@@ -65,6 +65,11 @@ pub const ALIKE: &[Alike] = &[
         )
     },
     alike(
+        "init_connect",
+        Severity::Warning,
+        "availability: a statement that fails there ends every new connection, which shows only once that node leads",
+    ),
+    alike(
         "max_allowed_packet",
         Severity::Notice,
         "an invisible failover: long statements and rows that one primary takes are refused by the next",

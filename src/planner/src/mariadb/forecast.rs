@@ -36,25 +36,34 @@ pub(crate) fn forecast(view: &View<'_>) -> Forecast {
     }
 }
 
-/// While an elected node cannot open, one that has just failed in the same way would not open either.
+/// The best node is no successor if it could not open.
 fn despite_failures(view: &View<'_>, able: Forecast) -> Forecast {
-    let elected = view
-        .state
-        .primary
-        .as_ref()
-        .filter(|_| view.state.phase == Phase::Elected);
-    let Some(Progress::Stuck { why, .. }) = elected.and_then(|node| Some(&view.fresh(node)?.progress)) else {
-        return able;
-    };
-    let has_failed = |node: &&NodeId| view.seen.failures.get(*node).is_some_and(|failure| failure.why == *why);
-    match able.successor.as_ref().filter(has_failed) {
-        Some(node) => Forecast {
-            note: format!("{node} has failed to open for the same reason: {why}"),
+    let failure = |node| cannot_apply(view, node).or_else(|| has_failed_alike(view, node));
+    match able.successor.as_ref().and_then(failure) {
+        Some(note) => Forecast {
+            note,
             successor: None,
             ..able
         },
         None => able,
     }
+}
+
+fn cannot_apply(view: &View<'_>, node: &NodeId) -> Option<String> {
+    let facts = there(view, node).filter(|facts| matches!(readiness(view, node, facts), Readiness::Stopped))?;
+    Some(format!("the best node is {}", obstacle(view, node, facts)?))
+}
+
+/// While an elected node cannot open, one that has just failed in the same way would not open either.
+fn has_failed_alike(view: &View<'_>, node: &NodeId) -> Option<String> {
+    let elected = view
+        .state
+        .primary
+        .as_ref()
+        .filter(|_| view.state.phase == Phase::Elected)?;
+    let failure = view.seen.failures.get(node)?;
+    matches!(&view.fresh(elected)?.progress, Progress::Stuck { why, .. } if *why == failure.why)
+        .then(|| format!("{node} has failed to open for the same reason: {}", failure.why))
 }
 
 /// A successor that no other node can connect to, or be attached to, is elected all the same, and given up since nobody acknowledges.
@@ -114,6 +123,13 @@ pub(crate) fn able(view: &View<'_>) -> Forecast {
                 note.push_str(&format!(
                     ", but may not open until the old primary is back: only {witness} could acknowledge, and it has stopped receiving ({error})"
                 ));
+            }
+            let reports = view.state.primary.iter().filter_map(|primary| view.report(primary));
+            if let Some(found) = reports
+                .flat_map(|it| &it.findings)
+                .find(|it| it.code == "table.own_altered")
+            {
+                note.push_str(&format!(", but {}", found.problem));
             }
             if let Some(why) = unreachable(view, node) {
                 note.push_str(&format!(", but most routers cannot connect to it at {why}"));

@@ -210,7 +210,7 @@ pub(crate) fn pass_over(view: &View<'_>) -> Option<String> {
     let away = others.into_iter().find(|node| view.fresh(node).is_none())?;
     Some(format!(
         "start the machine or the agent of {away}. If it does not come back: {leader} has received everything, and stops at one transaction that it cannot \
-         apply. Let it pass over that one, on its machine as `admin`: `STOP SLAVE SQL_THREAD; SET GLOBAL sql_slave_skip_counter = 1; START SLAVE \
+         apply. Let it pass over that one, which is then lost although it was acknowledged; on its machine as `admin`: `STOP SLAVE SQL_THREAD; SET GLOBAL sql_slave_skip_counter = 1; START SLAVE \
          SQL_THREAD`; see docs/runbooks/blocked-failover.md"
     ))
 }

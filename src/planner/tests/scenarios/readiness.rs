@@ -297,3 +297,21 @@ fn a_server_that_cannot_start_on_its_full_disk_is_stuck() {
     let verdict = &scene.plan().nodes[&node("m3")];
     assert_eq!(verdict.state, NodeState::Stuck, "{}", verdict.note);
 }
+
+/// It was named as the successor, and as unable to become primary, in one status.
+#[test]
+fn the_forecast_names_nobody_whose_applier_cannot_go_on() {
+    let mut scene = Scene::open();
+    for name in ["m2", "m3"] {
+        scene.facts(name, |facts| {
+            facts.applied = set("0-1-99");
+            facts.applier = false;
+            facts.unappliable = Some("Can't find record in 't' (error 1032)".to_owned());
+        });
+    }
+    let forecast = scene.plan().forecast;
+    assert!(
+        forecast.successor.is_none() && forecast.note.contains("error 1032"),
+        "{forecast:?}"
+    );
+}

@@ -180,7 +180,7 @@ const fn lost_with(role: NodeRoleView, state: NodeStateView) -> &'static str {
             "availability: it cannot take over, and acknowledges no writes unless it is only cut off from the supervisors"
         }
         (_, NodeStateView::Joining) => "availability: it does not acknowledge writes yet",
-        _ => "availability: the node neither takes over nor acknowledges writes meanwhile",
+        _ => "availability: the node cannot be counted on to take over or to acknowledge writes",
     }
 }
 
