@@ -135,11 +135,7 @@ fn ghost(picture: &Picture<'_>, shards: &[Shard], are_all_there: bool, node: &No
         return None;
     }
     let is_ghost = is_ghost(picture, shards, node);
-    // Servers that were added are not always in `nodes`.
-    let is_missed = |shard: &Shard| {
-        shard.replicas.is_empty() && picture.most_say(node, |line| line.master() == Some(&shard.master))
-    };
-    if is_ghost || (are_all_there && !shards.iter().any(is_missed)) {
+    if are_all_there || is_ghost {
         let knowing = picture.others(node).map(|(on, _)| Step::Forget {
             on: on.clone(),
             node: node.clone(),
