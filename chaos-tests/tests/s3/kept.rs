@@ -79,7 +79,8 @@ fn changed_elsewhere(world: &World) -> Result<()> {
         other
             .delete_version("model", bad.headers()["x-amz-version-id"].to_str()?)
             .await?;
-        ensure!(client.get("model").await? == b"good", "a deleted version is served");
+        // While the store is slow the copy answers.
+        until("the older version", async || Ok(client.get("model").await? == b"good")).await?;
         std::fs::read_dir(dir.path())?.try_for_each(|file| std::fs::remove_file(file?.path()))?;
         ensure!(client.get("model").await? == b"good");
 

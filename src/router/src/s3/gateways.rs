@@ -25,8 +25,8 @@ const DOUBT: Duration = Duration::from_secs(1);
 const WRITE_DOUBT_MAX: Duration = Duration::from_secs(30);
 /// Reads are answered from copies meanwhile, if there are any: not for longer than necessary.
 const READ_DOUBT_MAX: Duration = Duration::from_secs(2);
-/// Answers that took longer do not tell a gateway's time well enough, in milliseconds.
-const PROMPT_MAX: u64 = 250;
+/// Answers that took longer do not tell a gateway's time well enough.
+const PROMPT_MAX: Duration = Duration::from_millis(250);
 /// Between looks at a gateway.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// For an answer to a look.
@@ -276,7 +276,9 @@ impl Gateway {
 
     fn learn(&self, headers: &HeaderMap, sent: UnixMillis) {
         let came = Clock.unix();
-        if came.0.saturating_sub(sent.0) <= PROMPT_MAX
+        // A rough time is better than none: without any it gets no writes.
+        let took_max = self.known().map_or(LOOK_MAX, |_| PROMPT_MAX);
+        if Duration::from_millis(came.0.saturating_sub(sent.0)) <= took_max
             && let Some(offset) = Offset::of(headers, sent, came)
         {
             let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
