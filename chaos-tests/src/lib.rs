@@ -34,6 +34,7 @@ mod process;
 pub mod redis;
 pub mod s3;
 pub mod seaweedfs;
+pub mod signals;
 pub mod sim;
 pub mod standalone;
 pub mod wait;

@@ -1,15 +1,16 @@
 //! What goes wrong: signals to real processes.
 
 use anyhow::{Context as _, Result};
-use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process, prlimit};
+use rustix::process::{Pid, Resource, Rlimit, Signal, prlimit};
 
 use crate::lab::Lab;
+use crate::signals::send_signal;
 
 fn signal(pid: Option<i32>, signal: Signal, whom: &str) -> Result<()> {
     let pid = pid
         .and_then(Pid::from_raw)
         .with_context(|| format!("{whom} is not running"))?;
-    kill_process(pid, signal).with_context(|| format!("signalling {whom}"))
+    send_signal(pid, signal).with_context(|| format!("signalling {whom}"))
 }
 
 /// SIGKILLs a node's `mariadbd`; its agent lives and sees it.

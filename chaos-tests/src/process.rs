@@ -8,7 +8,9 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use anyhow::{Context as _, Result};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal};
+
+use crate::signals::send_signal;
 
 /// Ports are taken from here up: the kernel gives none of them to outgoing connections.
 const PORTS_FROM: u32 = 10_000;
@@ -36,7 +38,7 @@ impl Process {
     }
 
     pub(crate) fn signal(&self, signal: Signal) -> Result<()> {
-        Ok(kill_process(Pid::from_child(&self.0), signal)?)
+        send_signal(Pid::from_child(&self.0), signal)
     }
 }
 

@@ -4,9 +4,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal};
 
 use crate::process::{Process, port};
+use crate::signals::send_signal;
 use crate::standalone::Connection;
 use crate::wait::until;
 
@@ -158,7 +159,7 @@ impl Server {
     /// # Errors
     /// If it does not run.
     pub fn signal(&self, signal: Signal) -> Result<()> {
-        Ok(kill_process(self.pid()?, signal)?)
+        send_signal(self.pid()?, signal)
     }
 
     /// Tells its parent to stop it, as systemd or Kubernetes do.
@@ -170,7 +171,7 @@ impl Server {
         let parent = status.lines().find_map(|line| line.strip_prefix("PPid:"));
         let parent = parent.and_then(|pid| Pid::from_raw(pid.trim().parse().ok()?));
         let parent = parent.filter(|_| self.parent.is_some());
-        Ok(kill_process(parent.context("the server has no parent")?, Signal::TERM)?)
+        send_signal(parent.context("the server has no parent")?, Signal::TERM)
     }
 
     /// See [`ask`].

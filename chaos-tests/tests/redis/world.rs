@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use quorate_chaos::lab::{Lab, Server, binary};
+use quorate_chaos::signals::send_signal;
 use redis::{Parser, Value};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal};
 
 /// Longest wait for an answer; far above what it takes, since machines are shared.
 pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(60);
@@ -78,7 +79,7 @@ impl Hanging {
     pub(crate) fn signal(&self, signal: Signal) {
         for pid in &self.0 {
             // It may have been killed meanwhile.
-            let _ = kill_process(*pid, signal);
+            let _ = send_signal(*pid, signal);
         }
     }
 }
@@ -260,7 +261,7 @@ impl World {
 
     pub(crate) fn signal(server: &Server, signal: Signal) -> Result<()> {
         let pid = server.pid.and_then(Pid::from_raw).context("it does not run")?;
-        Ok(kill_process(pid, signal)?)
+        send_signal(pid, signal)
     }
 
     /// What an operator's verb prints; it must succeed.

@@ -6,9 +6,10 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use quorate_chaos::lab::{Lab, Seaweedfs, Server, binary};
 use quorate_chaos::s3::Client;
+use quorate_chaos::signals::send_signal;
 use quorate_chaos::standalone::Router;
 use quorate_router::S3Side;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal};
 use rusty_s3::Credentials;
 use tokio::runtime::Runtime;
 use tokio::time::{sleep, timeout};
@@ -38,7 +39,7 @@ impl Drop for Hanging {
     fn drop(&mut self) {
         for pid in &self.0 {
             // It may have been killed meanwhile.
-            let _ = kill_process(*pid, Signal::CONT);
+            let _ = send_signal(*pid, Signal::CONT);
         }
     }
 }
@@ -189,7 +190,7 @@ impl World {
 /// Stops a server's parent until the result is dropped: what dies then is not started again.
 pub(crate) fn hang_parent(server: &Server) -> Result<Hanging> {
     let parent = server.agent_pid.and_then(Pid::from_raw).context("it has no parent")?;
-    kill_process(parent, Signal::STOP)?;
+    send_signal(parent, Signal::STOP)?;
     Ok(Hanging(vec![parent]))
 }
 
@@ -215,7 +216,7 @@ pub(crate) async fn until(what: &str, mut is_so: impl AsyncFnMut() -> Result<boo
 
 pub(crate) fn signal(server: &Server, signal: Signal) -> Result<()> {
     let pid = server.pid.and_then(Pid::from_raw).context("it does not run")?;
-    Ok(kill_process(pid, signal)?)
+    send_signal(pid, signal)
 }
 
 /// Stops servers with their parents, as machines that hang, until the result is dropped.
@@ -224,7 +225,7 @@ pub(crate) fn hang(servers: &[Server]) -> Hanging {
     let servers = servers.iter().filter_map(|server| server.pid);
     let hanging: Vec<Pid> = parents.chain(servers).filter_map(Pid::from_raw).collect();
     for pid in &hanging {
-        let _ = kill_process(*pid, Signal::STOP);
+        let _ = send_signal(*pid, Signal::STOP);
     }
     Hanging(hanging)
 }

@@ -3,9 +3,10 @@
 use std::process::Stdio;
 
 use anyhow::Context as _;
+use quorate_chaos::signals::send_signal;
 use quorate_model::seaweedfs::Step;
 use quorate_seaweedfs::Error;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal};
 
 use super::*;
 
@@ -223,7 +224,7 @@ fn s20_a_repair_that_has_lost_its_lock_stops() -> Result<()> {
     let paused = until("the first object", || {
         Ok(store.has(volume, &[10], &[c])? || store.has(volume, &[20], &[b])?)
     })
-    .and_then(|()| Ok(kill_process(pid, Signal::STOP)?))
+    .and_then(|()| send_signal(pid, Signal::STOP))
     .and_then(|()| {
         until("the lock", || {
             Ok(taken.insert(store.run(client.lock("somebody"))).is_ok())
@@ -232,7 +233,7 @@ fn s20_a_repair_that_has_lost_its_lock_stops() -> Result<()> {
     if paused.is_err() {
         repair.kill()?;
     }
-    kill_process(pid, Signal::CONT)?;
+    send_signal(pid, Signal::CONT)?;
     let said = String::from_utf8(repair.wait_with_output()?.stderr)?;
     paused?;
     ensure!(

@@ -7,7 +7,7 @@ use std::time::Duration;
 use mysql_async::prelude::Queryable as _;
 use quorate_agent::Config;
 use quorate_model::{AgentReport, Epoch, GtidSet, Task};
-use rustix::process::Signal;
+use rustix::process::{Pid, Signal, WaitOptions, waitpid};
 use tokio_util::task::TaskTracker;
 
 use crate::support::{Cluster, kill, timed};
@@ -65,6 +65,15 @@ impl Process {
         signal_to(self.pid(), signal);
     }
 
+    /// Returns when all its threads stand still. They go on working until the one that got the signal has its turn.
+    fn freeze(&self) {
+        self.signal(Signal::STOP);
+        let (_, status) = waitpid(Some(Pid::from_child(&self.0)), WaitOptions::UNTRACED)
+            .unwrap()
+            .unwrap();
+        assert!(status.stopped());
+    }
+
     /// Seconds of processor time used so far.
     fn cpu(&self) -> f64 {
         let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.pid())).unwrap();
@@ -74,7 +83,7 @@ impl Process {
 }
 
 fn signal_to(pid: i32, signal: Signal) {
-    rustix::process::kill_process(rustix::process::Pid::from_raw(pid).unwrap(), signal).unwrap();
+    rustix::process::kill_process(Pid::from_raw(pid).unwrap(), signal).unwrap();
 }
 
 fn alive(pid: i32) -> bool {
@@ -151,7 +160,7 @@ async fn an_agent_that_was_frozen_past_its_lease_serves_nobody_from_the_past() {
     let mut late = port.app().await.unwrap();
     reader.query_drop("SELECT 1").await.unwrap();
 
-    agent.signal(Signal::STOP);
+    agent.freeze();
     cluster.supervisor.no_lease();
     // Sent into a door that is frozen.
     let read = TaskTracker::new().spawn(async move { reader.query_drop("SELECT 1").await });

@@ -71,7 +71,7 @@ pub(crate) async fn play(console: Console, dir: &LabDir, deed: Deed, id: &str) -
             vec![runner::ask(dir, &request).await?]
         }
         Deed::Kill(_) => send(dir, deed, id, Signal::KILL).await?,
-        Deed::Freeze => send(dir, deed, id, Signal::STOP).await?,
+        Deed::Freeze => frozen(send(dir, deed, id, Signal::STOP).await?).await,
         Deed::Thaw => send(dir, deed, id, Signal::CONT).await?,
     };
     if console.json {
@@ -81,6 +81,20 @@ pub(crate) async fn play(console: Console, dir: &LabDir, deed: Deed, id: &str) -
         console.line(format_args!("{deed} {id} (pid {})", list.join(", ")));
     }
     Ok(Exit::Ok)
+}
+
+/// Waits until they stand still. A process serves on until the thread that got the signal has its turn.
+async fn frozen(pids: Vec<u32>) -> Vec<u32> {
+    for _ in 0..LOOKS {
+        if pids
+            .iter()
+            .all(|pid| process::is_stopped(*pid) || !process::is_alive(*pid))
+        {
+            break;
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+    pids
 }
 
 /// The processes concerned, in the order in which they are signalled.
