@@ -1,6 +1,6 @@
 //! Connections to single nodes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -21,6 +21,8 @@ use crate::Tls;
 
 /// For a connection, and for the login on it.
 pub(crate) const CONNECT_MAX: Duration = Duration::from_millis(500);
+/// For a connection to an address that had none for the last look. A lost machine must not slow down every look.
+const RECONNECT_MAX: Duration = Duration::from_millis(100);
 /// For an answer. A living server that is busy says so after half a second at the latest, if it is set up so.
 pub(crate) const ANSWER_MAX: Duration = Duration::from_millis(600);
 
@@ -57,6 +59,8 @@ pub struct Client {
     drivers: TaskTracker,
     /// Connections of the last looks, by address; none unless it is [persistent](Self::persistent).
     kept: Option<Arc<Mutex<BTreeMap<String, Watched>>>>,
+    /// Addresses at which the last look of a persistent client timed out.
+    unreachable: Arc<Mutex<BTreeSet<String>>>,
 }
 
 impl Client {
@@ -101,6 +105,25 @@ impl Client {
         if let Some(mut kept) = self.kept() {
             kept.retain(|_, it| !it.closed.is_cancelled());
         }
+    }
+
+    /// A bare connection for a look.
+    pub(crate) async fn dial_for_look(&self, address: &str) -> io::Result<TcpStream> {
+        let unreachable = || self.unreachable.lock().unwrap_or_else(PoisonError::into_inner);
+        let limit = if unreachable().remove(address) {
+            RECONNECT_MAX
+        } else {
+            CONNECT_MAX
+        };
+        let dialled = timeout(limit, self.dial(address)).await.map_err(late).flatten();
+        if self.kept.is_some()
+            && dialled
+                .as_ref()
+                .is_err_and(|error| error.kind() == io::ErrorKind::TimedOut)
+        {
+            unreachable().insert(address.to_owned());
+        }
+        dialled
     }
 
     /// A bare connection.

@@ -12,7 +12,7 @@ use redis::{RedisError, RedisResult, cmd};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::client::{ANSWER_MAX, CONNECT_MAX, Watched};
+use crate::client::{ANSWER_MAX, Watched};
 use crate::line::{filled, movers};
 use crate::parse::Info;
 use crate::{Answers, Client, witnesses};
@@ -93,13 +93,13 @@ impl Client {
         {
             return sight;
         }
-        let stream = match self.dial(address).await {
+        let stream = match self.dial_for_look(address).await {
             Ok(stream) => stream,
             Err(error) => {
                 return match error.kind() {
                     ErrorKind::ConnectionRefused | ErrorKind::ConnectionReset => Sight::Refuses,
                     ErrorKind::TimedOut => Sight::Unreachable {
-                        why: format!("no connection within {CONNECT_MAX:?}"),
+                        why: "the attempt to connect timed out".to_owned(),
                     },
                     _ => Sight::Unreachable { why: error.to_string() },
                 };

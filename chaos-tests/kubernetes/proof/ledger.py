@@ -110,12 +110,12 @@ def agrees_with_status():
 
 @contextmanager
 def watched(hit=(), may_fail=()):
-    """Accounts for what happens inside. `hit`: machines that are taken away, with the routers of the Services and Redis's replicas on them."""
+    """Accounts for what happens inside. `hit`: machines that are taken away, with the routers of the Services on them."""
     begun = time.time()
     yield
     quorate.healthy()
     flowing()
-    account(begun, [it for it in NODES if it not in hit], [*may_fail, *(["service", "redis"] if hit else [])])
+    account(begun, [it for it in NODES if it not in hit], [*may_fail, *(["service"] if hit else [])])
     until("rows are written where `status` says", agrees_with_status, 30)
 
 

@@ -53,6 +53,10 @@ class Service(Mariadb):
         return found
 
 
+class Unreplicated(Exception):
+    """`WAIT` says that no replica has a write. That is no error, and no acknowledgement."""
+
+
 class Redis:
     pause = 0.1
 
@@ -63,7 +67,7 @@ class Redis:
     def write(self, key):
         self.redis.set(key, key)
         if self.redis.wait(1, 500) < 1:
-            raise TimeoutError("no replica has it")
+            raise Unreplicated
 
     def read(self, key):
         return self.redis.get(key)
@@ -95,6 +99,9 @@ def keep(engine):
                 client.write(entry["key"])
                 entry["acknowledged"] = True
                 entry["read"] = client.read(entry["key"])
+            except Unreplicated:
+                # On this connection every further `WAIT` would cover that write too.
+                client = None
             except Exception as error:
                 client, entry["error"] = None, repr(error)
             print(json.dumps(entry | {"ended": time.time()}), file=ledger)

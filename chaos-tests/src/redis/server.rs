@@ -1,7 +1,9 @@
 //! One Redis server.
 
 use std::fs;
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use rustix::process::{Pid, Signal};
@@ -10,6 +12,11 @@ use crate::process::{Process, port};
 use crate::signals::send_signal;
 use crate::standalone::Connection;
 use crate::wait::until;
+
+/// The default of `tcp-backlog`.
+const BACKLOG: u32 = 511;
+/// On loopback a SYN is answered within the call, or was dropped.
+const SYN_MAX: Duration = Duration::from_millis(20);
 
 /// A server with its folder, running or not.
 #[derive(Debug)]
@@ -131,9 +138,7 @@ impl Server {
     /// If it stays.
     pub fn kill(&mut self) -> Result<()> {
         (self.process, self.pid) = (None, None);
-        until("a server's end", || {
-            Ok(std::net::TcpStream::connect(self.address()).is_err())
-        })
+        until("a server's end", || Ok(TcpStream::connect(self.address()).is_err()))
     }
 
     /// Gives a server that does not run other ports. A second call brings the first client port back.
@@ -167,11 +172,29 @@ impl Server {
     /// # Errors
     /// If it does not run.
     pub fn terminate(&self) -> Result<()> {
+        send_signal(self.parent_pid()?, Signal::TERM)
+    }
+
+    /// Makes it look like a machine without power: it and its parent say nothing, and new connections get no answer.
+    ///
+    /// # Errors
+    /// If it does not run under a parent.
+    pub fn cut_power(&self) -> Result<()> {
+        send_signal(self.parent_pid()?, Signal::STOP)?;
+        self.signal(Signal::STOP)?;
+        // The kernel drops each SYN once the queue of connections is full. That needs no privilege.
+        let address = self.address().parse()?;
+        let is_full = (0..=2 * BACKLOG).any(|_| TcpStream::connect_timeout(&address, SYN_MAX).is_err());
+        ensure!(is_full, "{address} still takes connections");
+        Ok(())
+    }
+
+    fn parent_pid(&self) -> Result<Pid> {
         let status = fs::read_to_string(format!("/proc/{}/status", self.pid()?.as_raw_nonzero()))?;
         let parent = status.lines().find_map(|line| line.strip_prefix("PPid:"));
         let parent = parent.and_then(|pid| Pid::from_raw(pid.trim().parse().ok()?));
         let parent = parent.filter(|_| self.parent.is_some());
-        send_signal(parent.context("the server has no parent")?, Signal::TERM)
+        parent.context("the server has no parent")
     }
 
     /// See [`ask`].

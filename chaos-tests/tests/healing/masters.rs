@@ -180,3 +180,19 @@ fn s01_a_killed_server_is_noticed_without_a_look() -> Result<()> {
         Ok(())
     })
 }
+
+/// Scenario: A machine with a Redis master and another shard's replica says nothing any more. A writer sees no error, and both shards go on.
+#[test]
+fn a_lost_machine_fails_no_write() -> Result<()> {
+    let mut cluster = crate::with_parents()?;
+    let writer = Writer::start(&cluster.control.router)?;
+    let lost = [0, 5];
+    lost.iter().try_for_each(|nth| cluster.servers[*nth].cut_power())?;
+    promoted(&cluster.servers[3])?;
+    let written = writer.finish()?;
+    println!("{written:?}");
+    // Redis confirms a write just before it sends it to the replica.
+    ensure!(written.lost <= 1, "{written:?}");
+    lost.iter().try_for_each(|nth| cluster.servers[*nth].kill())?;
+    cluster.heals()
+}

@@ -28,6 +28,7 @@ mod ownership;
 mod picture;
 mod placement;
 mod replicas;
+mod stalls;
 mod trouble;
 mod users;
 
@@ -44,3 +45,4 @@ pub use joining::{dismiss, emptied, follow, invite, outsider, replaced_by};
 pub use layout::{Wanted, find, rebalance, reshard, resume, vacate};
 pub use map::is_still_there;
 pub use offsets::{Gap, Offsets};
+pub use stalls::Stalls;

@@ -128,7 +128,7 @@ fn line(text: &str, encrypted: bool) -> Option<NodeLine> {
     let flags: Vec<&str> = words.next()?.split(',').collect();
     let has = |flag: &str| flags.contains(&flag);
     let master = words.next()?;
-    let _pinged = words.next()?;
+    let pinged_unix_ms = words.next()?.parse().ok()?;
     let heard_unix_ms = words.next()?.parse().ok()?;
     let config_epoch = words.next()?.parse().ok()?;
     let connected = match words.next()? {
@@ -156,6 +156,7 @@ fn line(text: &str, encrypted: bool) -> Option<NodeLine> {
         },
         handshake: has("handshake"),
         heard_unix_ms,
+        pinged_unix_ms,
         config_epoch,
         connected,
         slots: SlotSet::default(),

@@ -86,6 +86,7 @@ mod tests {
             role: Role::Master,
             failing: Failing::No,
             handshake: false,
+            pinged_unix_ms: 0,
             heard_unix_ms: 0,
             config_epoch: *config_epoch,
             connected: true,

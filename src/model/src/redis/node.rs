@@ -81,6 +81,9 @@ pub struct NodeLine {
     pub handshake: bool,
     /// When it last answered the speaker, in milliseconds since 1970 on the speaker's clock; 0 for the speaker itself.
     pub heard_unix_ms: u64,
+    /// When the speaker sent it a ping that is still unanswered, on the same clock; 0 if there is none.
+    #[serde(default)]
+    pub pinged_unix_ms: u64,
     /// The epoch of its claim on its slots: the higher one wins.
     pub config_epoch: u64,
     /// Whether the speaker has a connection to it.

@@ -7,6 +7,8 @@ use quorate_model::redis::{Failing, NodeId, NodeLine, Role, SLOTS, Shard, Sight,
 
 /// Of a machine that lost its power the others' connections still stand. After so long without a word it is taken for gone.
 const UNHEARD_MIN_MS: u64 = 3000;
+/// The same once a ping to it is unanswered: then the silence is not for want of a question.
+const UNANSWERED_MIN_MS: u64 = 1000;
 
 /// What all views say together.
 #[derive(Debug)]
@@ -149,6 +151,7 @@ impl<'a> Picture<'a> {
             Some(Sight::Unreachable { .. }) => {
                 self.most_say(node, |line| !line.connected || line.failing != Failing::No)
                     || self.is_unheard(node, UNHEARD_MIN_MS)
+                    || (self.is_unheard(node, UNANSWERED_MIN_MS) && self.owes_pong(node))
             }
         }
     }
@@ -160,6 +163,14 @@ impl<'a> Picture<'a> {
             Some(now.saturating_sub(line.heard_unix_ms))
         });
         ages.min().is_some_and(|age| age > ms)
+    }
+
+    fn owes_pong(&self, node: &NodeId) -> bool {
+        let mut pings = self.others(node).filter(|(_, line)| line.pinged_unix_ms > 0);
+        pings.any(|(speaker, line)| {
+            let now = self.views.get(speaker).map_or(0, |view| view.at_unix_ms);
+            now.saturating_sub(line.pinged_unix_ms) > UNANSWERED_MIN_MS
+        })
     }
 
     /// Masters with slots, as most say, and who follows them by their own word.

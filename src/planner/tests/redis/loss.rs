@@ -171,3 +171,25 @@ fn a_former_replica_that_leads_another_shard_does_not_make_the_present_one_forei
     scene.view(4, |view| view.replication.behind_ms = Some(0));
     assert!(takes_over(&scene));
 }
+
+#[test]
+fn an_unanswered_ping_shortens_the_wait_for_a_lost_machine_only() {
+    let gone = Sight::Unreachable {
+        why: "no route".to_owned(),
+    };
+    for (sight, heard_ms_ago, pinged_ms_ago, expected) in [
+        (&gone, 1500, Some(1100), "master.dead"),
+        (&gone, 1500, Some(900), "master.quiet"),
+        (&gone, 1500, None, "master.quiet"),
+        (&gone, 500, Some(1100), "master.quiet"),
+        (&Sight::Silent, 1500, Some(1100), "master.quiet"),
+    ] {
+        let mut scene = Scene::whole();
+        scene.sights.insert(address(1), sight.clone());
+        scene.others_say(1, |line| line.heard_unix_ms -= heard_ms_ago - 500);
+        scene.view(2, |view| {
+            view.nodes.get_mut(&id(1)).unwrap().pinged_unix_ms = pinged_ms_ago.map_or(0, |ms| view.at_unix_ms - ms);
+        });
+        assert_eq!(codes(&scene), [expected], "{sight}, {heard_ms_ago}, {pinged_ms_ago:?}");
+    }
+}

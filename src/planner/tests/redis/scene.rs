@@ -35,6 +35,7 @@ fn line(nth: usize, myself: bool) -> NodeLine {
         },
         failing: Failing::No,
         handshake: false,
+        pinged_unix_ms: 0,
         heard_unix_ms: if myself { 0 } else { NOW_MS - 500 },
         config_epoch: u64::try_from((nth - 1) % 3 + 1).unwrap(),
         connected: true,

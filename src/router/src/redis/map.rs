@@ -274,6 +274,7 @@ mod tests {
             role: Role::Master,
             failing: Failing::No,
             handshake: false,
+            pinged_unix_ms: 0,
             heard_unix_ms: 0,
             config_epoch: epoch,
             connected: true,

@@ -12,7 +12,7 @@ use quorate_model::redis::{
     Due, Examination, Incident, Map, MapUpdate, NodeId, Opinion, Sight, Sights, Step, Trouble, View,
 };
 use quorate_model::{ClusterId, Moment, SupervisorId};
-use quorate_planner::redis::{Offsets, agree, due, examine_declared, is_still_there};
+use quorate_planner::redis::{Offsets, Stalls, agree, due, examine_declared, is_still_there};
 use quorate_raft::{Node, Role};
 use quorate_redis::{Account, Client, Tls};
 use tokio::sync::watch;
@@ -71,6 +71,7 @@ struct Memory {
     necessary: Due,
     history: History,
     offsets: Offsets,
+    stalls: Stalls,
 }
 
 impl Watcher {
@@ -139,6 +140,7 @@ impl Watcher {
 
     fn examine(&self, sights: &mut Sights, memory: &mut Memory) -> Examination {
         let now = Clock.now();
+        memory.stalls.correct(sights, now);
         memory.offsets.compare(sights, now);
         let found = examine_declared(sights, self.config.nodes.len(), self.config.policy.into());
         memory.necessary.note(&found, now);

@@ -57,6 +57,7 @@ impl Cluster {
                     Failing::Agreed
                 },
                 handshake: false,
+                pinged_unix_ms: 0,
                 heard_unix_ms: if myself { 0 } else { known.heard_ms },
                 config_epoch: if myself { server.epoch } else { known.epoch },
                 connected: myself || self.servers[id].life != Life::Down,
@@ -80,7 +81,6 @@ impl Cluster {
                 source: follows,
                 link_up: server.link_up,
                 down_ms: server.link_broke_ms.map(|broke| self.now_ms - broke),
-                syncing: false,
                 offset: server.offset,
                 history: server.history.to_string(),
                 ..Replication::default()

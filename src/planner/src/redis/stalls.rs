@@ -1,0 +1,50 @@
+//! Tells a server that stalls from a machine that is gone.
+//!
+//! The kernel takes connections for a busy server until their queue is full. From then on it drops them, as if the machine had no power.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quorate_model::Moment;
+use quorate_model::redis::{Sight, Sights};
+
+/// For so long after its kernel has answered, a machine counts as running.
+const RUNNING_FOR: Duration = Duration::from_secs(3);
+
+/// When each server last took a connection without answering on it, by address.
+#[derive(Debug, Clone, Default)]
+pub struct Stalls(BTreeMap<String, Moment>);
+
+impl Stalls {
+    /// Calls a server silent, and not unreachable, if it was silent a moment ago.
+    pub fn correct(&mut self, sights: &mut Sights, now: Moment) {
+        self.0.retain(|_, at| now.since(*at) < RUNNING_FOR);
+        for (address, sight) in sights {
+            match sight {
+                Sight::Silent => drop(self.0.insert(address.clone(), now)),
+                Sight::Unreachable { .. } if self.0.contains_key(address) => *sight = Sight::Silent,
+                _ => drop(self.0.remove(address)),
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_queue_of_connections_is_no_lost_machine_at_first() {
+        let (mut stalls, gone) = (Stalls::default(), Sight::Unreachable { why: String::new() });
+        for (second, seen, expected) in [
+            (0, &gone, &gone),
+            (1, &Sight::Silent, &Sight::Silent),
+            (3, &gone, &Sight::Silent),
+            (4, &gone, &gone),
+        ] {
+            let mut sights = Sights::from([("a:1".to_owned(), seen.clone())]);
+            stalls.correct(&mut sights, Moment::from_micros(second * 1_000_000));
+            assert_eq!(&sights["a:1"], expected, "after {second} s");
+        }
+    }
+}
