@@ -123,7 +123,7 @@ fn takeovers_from(status: &RedisStatus, master: &str) -> usize {
 }
 
 /// Scenario: All supervisors are restarted. They still tell of a Redis takeover before that and of one meanwhile, and find the cluster
-/// although no configured address leads to it.
+/// although no configured address leads to it. So does a router that is started then.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_map_of_a_redis_cluster_outlasts_all_supervisors() {
     let alone = Alone::up(&["--redis", "6", "--restart-delay", "never"]);
@@ -151,4 +151,19 @@ async fn the_map_of_a_redis_cluster_outlasts_all_supervisors() {
     });
     let told = [&first, &second].map(|master| takeovers_from(&after, master));
     assert_eq!(told, [1, 1], "{after:#?}");
+
+    let (info, path) = (alone.lab.info().unwrap(), alone.lab.dir().join("conf/r1.yaml"));
+    alone.lab.must(&["lab", "kill", "r1"]).unwrap();
+    let conf = std::fs::read_to_string(&path).unwrap();
+    let astray = info
+        .redis
+        .iter()
+        .fold(conf, |conf, server| conf.replace(&server.address, "127.0.0.1:1"));
+    std::fs::write(&path, astray).unwrap();
+    alone.lab.must(&["lab", "restart", "r1"]).unwrap();
+    let router = info.routers[0].redis.as_ref().unwrap();
+    until("a router that finds the cluster", || {
+        Ok(quorate_chaos::redis::ask(router, "DBSIZE")? == KEYS.to_string())
+    })
+    .unwrap();
 }

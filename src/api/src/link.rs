@@ -117,6 +117,8 @@ pub enum FromSupervisor {
     Certificate(String),
     /// To an agent: `host:port` of every node's door, so that it can tell which of them it cannot reach.
     Doors(BTreeMap<NodeId, String>),
+    /// To a router: the committed maps of the Redis Clusters.
+    Redis(redis::PublishedMaps),
 }
 
 /// Why a door refuses with [`RefusalCode::Busy`] while its server is stuck. Routers take it for silence; older ones would not understand a

@@ -20,7 +20,7 @@ pub use command::{Asks, Begin, Command, Find, Joins, KeySpec, Words};
 pub use examination::{Examination, Shard};
 pub use inheritance::{Inheritance, Nodes, inherit};
 pub use key::key_slot;
-pub use map::{Incident, Incidents, Map, MapUpdate, Member, Members, masters};
+pub use map::{Incident, Incidents, Map, MapUpdate, Member, Members, Published, PublishedMaps, masters};
 pub use node::{Failing, NodeId, NodeLine, Role};
 pub use opinion::{Due, Opinion};
 pub use policy::Policy;

@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use arc_swap::ArcSwap;
 use quorate_api::clock::Clock;
 use quorate_api::tls::Tls;
+use quorate_model::redis::PublishedMaps;
 use quorate_model::{Epoch, RouteTable};
 use rand::Rng as _;
 use tokio::net::TcpListener;
@@ -67,6 +68,7 @@ pub(crate) struct Parts {
     left: OnceLock<watch::Receiver<Epoch>>,
     /// To the driver.
     tables: mpsc::Sender<RouteTable>,
+    redis_maps: watch::Sender<PublishedMaps>,
     /// Clients: they should end from `stopping` on, and there are none at all from `stopped` on.
     clients: TaskTracker,
     stopping: CancellationToken,
@@ -133,6 +135,7 @@ impl Parts {
             behind: TaskTracker::new(),
             left: OnceLock::new(),
             tables,
+            redis_maps: watch::Sender::default(),
             clients: TaskTracker::new(),
             stopping,
             stopped: CancellationToken::new(),
@@ -189,6 +192,7 @@ impl Parts {
         let links = Links {
             config: self.config.clone(),
             tables: self.tables.clone(),
+            redis_maps: self.redis_maps.clone(),
             reports: latest_report,
             dials: self.visitor.dials.clone(),
             metrics: self.metrics.clone(),

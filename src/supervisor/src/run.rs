@@ -16,6 +16,7 @@ use quorate_api::files::raise_file_limit;
 use quorate_api::tls::{Role, Tls, keep_fresh};
 use quorate_kubernetes::Kubernetes;
 use quorate_model::ClusterSpec;
+use quorate_model::redis::PublishedMaps;
 use quorate_raft::Node;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::{mpsc, watch};
@@ -68,11 +69,11 @@ pub async fn run(config: Config, shutdown: CancellationToken) -> Result<(), Erro
         rules: rules(&config, &lanes),
         core: core.clone(),
         routes: Fanout::new(tasks.clone()),
+        redis: watch_redis(&config, raft.node(), lanes.redis(), &tasks, &stop),
         ids: AtomicU64::new(0),
     };
     listen(links, gate, &tasks, stop.clone()).map_err(Error::Thread)?;
     dial_peers((&config, &tls), &told, &lanes, &tasks, &stop);
-    watch_redis(&config, raft.node(), lanes.redis(), &tasks, &stop);
     keep_seaweedfs(&config, raft.node(), lanes.seaweedfs(), &tasks, &stop);
     tasks.spawn(keep_fresh(tls.clone(), stop.clone()));
     let node = raft.node().clone();
@@ -109,7 +110,14 @@ pub async fn run(config: Config, shutdown: CancellationToken) -> Result<(), Erro
     ended
 }
 
-fn watch_redis(config: &Config, node: &Node, board: &Arc<redis::Board>, tasks: &TaskTracker, stop: &CancellationToken) {
+fn watch_redis(
+    config: &Config,
+    node: &Node,
+    board: &Arc<redis::Board>,
+    tasks: &TaskTracker,
+    stop: &CancellationToken,
+) -> watch::Receiver<PublishedMaps> {
+    let (published, maps) = watch::channel(PublishedMaps::new());
     for (name, cluster) in &config.redis {
         let watcher = Watcher {
             name: name.clone(),
@@ -118,9 +126,11 @@ fn watch_redis(config: &Config, node: &Node, board: &Arc<redis::Board>, tasks: &
             others_needed: config.others_needed(),
             node: node.clone(),
             board: board.clone(),
+            published: published.clone(),
         };
         tasks.spawn(watcher.run(stop.clone()));
     }
+    maps
 }
 
 fn keep_seaweedfs(

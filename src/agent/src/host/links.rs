@@ -114,7 +114,7 @@ impl Link {
                         self.peers.doors.send_replace(doors);
                         continue;
                     }
-                    FromSupervisor::Routes(_) => continue,
+                    FromSupervisor::Routes(_) | FromSupervisor::Redis(_) => continue,
                 };
                 if events.send(event).await.is_err() {
                     return Ok(Talk::Over);

@@ -187,6 +187,7 @@ impl<'a> Configs<'a> {
     fn redis_side(&self, id: &str, [store, cache]: &[String; 2]) -> anyhow::Result<quorate_router::RedisSide> {
         let nodes = self.spec.redis_ports().iter().map(RedisPorts::address).collect();
         Ok(quorate_router::RedisSide {
+            cluster: Some(redis::NAME.to_owned()),
             cache: Some(cache.parse()?),
             tls: self.spec.redis_tls.then(|| redis::tls(self.dir, id)),
             ..quorate_router::RedisSide::usual(nodes, store.parse()?)

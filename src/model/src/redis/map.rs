@@ -11,6 +11,8 @@ use crate::{Refusal, UnixMillis};
 
 /// Incidents that are kept.
 const INCIDENTS_MAX: usize = 50;
+/// Addresses that routers are told. One node that answers names all others.
+const PUBLISHED_MAX: usize = 32;
 
 /// What the supervisors have committed about one Redis Cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,6 +26,18 @@ pub struct Map {
     /// Repairs and takeovers.
     pub incidents: Incidents,
 }
+
+/// What routers are told of a [`Map`]: that it has changed, and where to look. Who owns a slot they ask the nodes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Published {
+    /// The [`Map::generation`].
+    pub generation: u64,
+    /// Up to 32 nodes, by `host:port`.
+    pub nodes: BTreeMap<String, NodeId>,
+}
+
+/// That of each Redis Cluster, by its name in the supervisors' configuration.
+pub type PublishedMaps = BTreeMap<String, Published>;
 
 /// The nodes of a cluster.
 pub type Members = BTreeMap<NodeId, Member>;
@@ -71,6 +85,19 @@ pub struct Incident {
 pub struct Incidents(VecDeque<Incident>);
 
 impl Map {
+    /// What routers are told of it.
+    #[must_use]
+    pub fn published(&self) -> Published {
+        let placed = self
+            .members
+            .iter()
+            .filter_map(|(id, member)| Some((member.address.clone()?, id.clone())));
+        Published {
+            generation: self.generation,
+            nodes: placed.take(PUBLISHED_MAX).collect(),
+        }
+    }
+
     /// The update that makes this map have these members and incidents; none if it has them. Without `members` those stay.
     #[must_use]
     pub fn update(&self, members: Option<Members>, incidents: Vec<Incident>) -> Option<MapUpdate> {

@@ -14,6 +14,9 @@ use serde::{Deserialize, Serialize};
 pub struct RedisSide {
     /// `host:port` of some nodes; one that answers is enough, it knows the others.
     pub nodes: Vec<String>,
+    /// The cluster's name in the supervisors' configuration. With it the router finds the cluster even if all of `nodes` were replaced.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<String>,
     /// For data that counts: while a master is replaced, commands wait for the next one.
     #[serde(default = "usual_listen")]
     pub listen: SocketAddr,
@@ -59,6 +62,7 @@ impl RedisSide {
     pub const fn usual(nodes: Vec<String>, listen: SocketAddr) -> Self {
         Self {
             nodes,
+            cluster: None,
             listen,
             cache: None,
             user: None,

@@ -13,6 +13,7 @@ use quorate_api::clock::Clock;
 use quorate_api::dials::Dials;
 use quorate_api::link::{self, FromSupervisor, Hello, LinkError, PROTOCOL, Peer, ToSupervisor, Welcome};
 use quorate_api::tls::{Role, Tls, TlsError, server_name};
+use quorate_model::redis::PublishedMaps;
 use quorate_model::{ClusterId, RouteTable, RouterId, RouterReport, SupervisorId};
 use thiserror::Error;
 use tokio::io::{ReadHalf, WriteHalf};
@@ -41,6 +42,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 pub(crate) struct Links {
     pub(crate) config: Live,
     pub(crate) tables: mpsc::Sender<RouteTable>,
+    pub(crate) redis_maps: watch::Sender<PublishedMaps>,
     pub(crate) reports: watch::Receiver<Option<RouterReport>>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) dials: Arc<Dials>,
@@ -54,6 +56,7 @@ struct Link {
     hello: Hello,
     tls: TlsConnector,
     tables: mpsc::Sender<RouteTable>,
+    redis_maps: watch::Sender<PublishedMaps>,
     reports: watch::Receiver<Option<RouterReport>>,
     metrics: Arc<Metrics>,
     dials: Arc<Dials>,
@@ -130,6 +133,7 @@ impl Links {
             hello: hello(&config.cluster, &config.router),
             tls: self.identity.link_client().into(),
             tables: self.tables.clone(),
+            redis_maps: self.redis_maps.clone(),
             reports: self.reports.clone(),
             metrics: self.metrics.clone(),
             dials: self.dials.clone(),
@@ -183,7 +187,7 @@ impl Link {
             let revoked = self.identity.server_revoked(&stream);
             let (reader, writer) = tokio::io::split(&mut stream);
             tokio::select! {
-                ended = receive(reader, &self.hello.cluster, &self.tables, &self.identity) => break ended,
+                ended = receive(reader, &self.hello.cluster, &self.tables, &self.redis_maps, &self.identity) => break ended,
                 ended = send(writer, &mut self.reports, &self.dials) => break ended,
                 error = revoked => break Broken::Connect(error),
                 Ok(()) = self.renewed.changed() => {}
@@ -221,6 +225,7 @@ async fn receive(
     mut from: ReadHalf<&mut TlsStream<TcpStream>>,
     cluster: &ClusterId,
     tables: &mpsc::Sender<RouteTable>,
+    redis_maps: &watch::Sender<PublishedMaps>,
     identity: &Tls,
 ) -> Broken {
     loop {
@@ -231,6 +236,15 @@ async fn receive(
                 }
             }
             Ok(FromSupervisor::Routes(table)) => return Broken::ForeignTable(table.cluster),
+            Ok(FromSupervisor::Redis(mut maps)) => {
+                // Each supervisor sends them, and one may be behind.
+                redis_maps.send_if_modified(|known| {
+                    maps.retain(|name, map| known.get(name).is_none_or(|known| known.generation < map.generation));
+                    let is_news = !maps.is_empty();
+                    known.extend(maps);
+                    is_news
+                });
+            }
             Ok(FromSupervisor::Certificate(pem)) => identity.adopt(&pem),
             Ok(FromSupervisor::Order(_) | FromSupervisor::Lease(_) | FromSupervisor::Doors(_)) => {
                 return Broken::NotForUs;

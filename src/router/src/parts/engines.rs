@@ -17,6 +17,7 @@ impl Parts {
         let redis = Redis::start(
             self.config.clone(),
             files,
+            self.redis_maps.subscribe(),
             self.metrics.redis.clone(),
             &self.tasks,
             [&self.stop, &self.stopping, &self.stopped],

@@ -37,7 +37,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use quorate_api::clock::Clock;
+use quorate_model::redis::PublishedMaps;
 use tokio::net::TcpStream;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -97,12 +99,13 @@ impl Redis {
     pub(crate) fn start(
         config: Live,
         files: Files,
+        published: watch::Receiver<PublishedMaps>,
         metrics: Arc<RedisMetrics>,
         tasks: &TaskTracker,
         [stop, stopping, stopped]: [&CancellationToken; 3],
     ) -> Arc<Self> {
         let cluster = Cluster::new(config, files.access, metrics.clone());
-        let watcher = Watcher::new(cluster.clone());
+        let watcher = Watcher::new(cluster.clone(), published);
         let replicas = Arc::new(Replicas::default());
         tasks.spawn(replicas.clone().watch(cluster.clone(), stop.clone()));
         tasks.spawn(access::reload(cluster.clone(), stop.clone()));

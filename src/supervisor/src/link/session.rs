@@ -9,6 +9,7 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use quorate_api::link::{FromSupervisor, LinkError, ToSupervisor, encode, receive_known};
 use quorate_api::tls::{PeerName, Role};
+use quorate_model::redis::PublishedMaps;
 use quorate_model::{ClusterId, LeaseGrant, Order};
 use tokio::io::{AsyncRead, AsyncWrite, split};
 use tokio::sync::{mpsc, watch};
@@ -40,7 +41,7 @@ pub(super) enum Sources {
         directory: Arc<ArcSwap<Directory>>,
     },
     /// To the router on the connection with this number.
-    Routes(Arc<Subscribers>, u64),
+    Routes(Arc<Subscribers>, u64, watch::Receiver<PublishedMaps>),
     /// Other supervisors are told on the links that are dialled to them.
     Nothing,
 }
@@ -61,7 +62,7 @@ pub(super) fn queues(role: Role, id: u64, cluster: &ClusterId, gate: &Gate) -> (
         Role::Router => {
             let clusters = gate.rules.clusters.load();
             let sources = clusters.get(cluster).map_or(Sources::Nothing, |listed| {
-                Sources::Routes(gate.routes.of(cluster, &listed.routes), id)
+                Sources::Routes(gate.routes.of(cluster, &listed.routes), id, gate.redis.clone())
             });
             (None, sources)
         }
@@ -160,10 +161,24 @@ async fn write(to: &Arc<Outlet>, cluster: &ClusterId, sources: Sources) -> End {
                 }
             }
         }
-        Sources::Routes(subscribers, id) => subscribers.serve(id, to.clone()).await,
+        Sources::Routes(subscribers, id, maps) => tokio::select! {
+            biased;
+            () = subscribers.serve(id, to.clone()) => {}
+            Err(error) = publish(to, maps) => return error.into(),
+        },
         Sources::Nothing => std::future::pending().await,
     }
     End::stopping()
+}
+
+/// Sends a router the maps of the Redis Clusters. Returns at once if there is no such cluster.
+async fn publish(to: &Outlet, mut maps: watch::Receiver<PublishedMaps>) -> Result<(), LinkError> {
+    // The gate's receiver has seen no version, so the present maps count as a change.
+    while maps.changed().await.is_ok() {
+        let frame = FromSupervisor::Redis(maps.borrow_and_update().clone());
+        send(to, Some(frame)).await?;
+    }
+    Ok(())
 }
 
 /// Offers the peer the renewal of its certificate. A peer that takes it dials anew.

@@ -9,7 +9,7 @@ use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_api::log_limit::LogLimit;
 use quorate_model::redis::{
-    Due, Examination, Incident, Map, MapUpdate, NodeId, Opinion, Sight, Sights, Step, Trouble, View,
+    Due, Examination, Incident, Map, MapUpdate, NodeId, Opinion, PublishedMaps, Sight, Sights, Step, Trouble, View,
 };
 use quorate_model::{ClusterId, Moment, SupervisorId};
 use quorate_planner::redis::{Offsets, Stalls, agree, due, examine_declared, is_still_there};
@@ -45,9 +45,6 @@ const TOLD_EVERY: Duration = Duration::from_secs(60);
 /// Steps of one opinion: it fits into a frame. What is left out is agreed on once the first ones are done.
 const STEPS_MAX: usize = 1024;
 
-/// Addresses from the map that are tried. One node that answers names all others.
-const REMEMBERED_MAX: usize = 32;
-
 /// One cluster's watcher.
 #[derive(Debug)]
 pub(crate) struct Watcher {
@@ -63,6 +60,8 @@ pub(crate) struct Watcher {
     pub(crate) node: Node,
     /// For the others and the API.
     pub(crate) board: Arc<Board>,
+    /// For the routers.
+    pub(crate) published: watch::Sender<PublishedMaps>,
 }
 
 /// What is remembered from look to look.
@@ -114,6 +113,7 @@ impl Watcher {
             self.resume(&mut memory.history).await;
             let found = self.examine(&mut sights, &mut memory);
             let map = self.map();
+            self.publish(map.as_deref());
             updates.send_replace(map.as_ref().and_then(|map| self.compare(map, &mut memory.history)));
             let is_waiting = self.mend_what_is_due(&client, &found, &sights, &mut memory).await;
             let past = (map.as_deref(), &memory.history);
@@ -163,6 +163,16 @@ impl Watcher {
         self.node.state().redis_map(&self.id())
     }
 
+    fn publish(&self, map: Option<&Map>) {
+        let Some(map) = map.filter(|map| map.generation > 0) else {
+            return;
+        };
+        self.published.send_if_modified(|all| {
+            let before = all.insert(self.name.clone(), map.published());
+            before.is_none_or(|before| before.generation != map.generation)
+        });
+    }
+
     /// A leader that has just been started goes on from the committed map, once it is sure to have the newest.
     async fn resume(&self, history: &mut History) {
         let is_due = !history.is_complete() && self.leads() && self.map().is_some();
@@ -187,14 +197,10 @@ impl Watcher {
         let mut seeds: BTreeSet<String> = self.config.nodes.iter().cloned().collect();
         seeds.extend(answering(sights).map(|(address, _)| address.clone()));
         if let Some(map) = map.filter(|_| answering(sights).all(|(_, view)| view.nodes.len() < 2)) {
-            let placed = map
-                .members
-                .iter()
-                .filter_map(|(id, member)| Some((id, member.address.as_ref()?)));
-            let unseen = placed.filter(|(_, address)| !sights.contains_key(*address));
+            let placed = map.published().nodes;
+            let unseen = placed.iter().filter(|(address, _)| !sights.contains_key(*address));
             let looks = unseen
-                .take(REMEMBERED_MAX)
-                .map(async |(id, address)| is_still_there(id, &client.look_at(address).await).then(|| address.clone()));
+                .map(async |(address, id)| is_still_there(id, &client.look_at(address).await).then(|| address.clone()));
             seeds.extend(join_all(looks).await.into_iter().flatten());
         }
         seeds.into_iter().collect()

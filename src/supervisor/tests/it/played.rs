@@ -158,7 +158,10 @@ impl Agent {
                         match frame {
                             FromSupervisor::Order(order) => self.obey(&order),
                             FromSupervisor::Lease(_) => *self.leases.lock().unwrap() += 1,
-                            FromSupervisor::Routes(_) | FromSupervisor::Certificate(_) | FromSupervisor::Doors(_) => {}
+                            FromSupervisor::Routes(_)
+                            | FromSupervisor::Certificate(_)
+                            | FromSupervisor::Doors(_)
+                            | FromSupervisor::Redis(_) => {}
                         }
                     }
                 };
