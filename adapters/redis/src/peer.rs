@@ -153,6 +153,32 @@ impl Peer {
         Ok(fields.into_iter().any(|field| info.number(field) == Some(1)))
     }
 
+    /// Whether the last write to its append-only log has failed.
+    ///
+    /// # Errors
+    /// If it does not answer.
+    pub async fn has_log_failed(&mut self) -> Result<bool, AskError> {
+        let answer = self.info("persistence").await?;
+        Ok(Info::of(&answer).text("aof_last_write_status") == Some("err"))
+    }
+
+    /// Whether its last rewrite of that log has succeeded.
+    ///
+    /// # Errors
+    /// If it does not answer.
+    pub async fn has_rewritten_log(&mut self) -> Result<bool, AskError> {
+        let answer = self.info("persistence").await?;
+        Ok(Info::of(&answer).text("aof_last_bgrewrite_status") == Some("ok"))
+    }
+
+    /// Begins to write its append-only log anew, from memory.
+    ///
+    /// # Errors
+    /// If it does not answer, refuses, or is doing so already.
+    pub async fn rewrite_log(&mut self) -> Result<(), AskError> {
+        Ok(cmd("BGREWRITEAOF").exec_async(&mut self.connection).await?)
+    }
+
     /// Changes settings while it runs.
     ///
     /// # Errors

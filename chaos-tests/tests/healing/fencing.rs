@@ -166,3 +166,33 @@ fn a_master_hands_over_before_its_disk_is_full() -> Result<()> {
             .any(|it| it.code == "disk.filling" && it.problem.contains(&small.address())))
     })
 }
+
+/// Scenario: The disk of a Redis master without a replica is full for a while. Its log is written anew, and it starts again with all keys.
+#[test]
+fn a_log_that_could_not_be_written_is_written_anew() -> Result<()> {
+    let mut cluster = up(&Layout {
+        parents: true,
+        ..Layout::of(3)
+    })?;
+    let master = &cluster.servers[0];
+    let limit = |current| {
+        anyhow::Ok(prlimit(
+            Some(master.pid()?),
+            Resource::Fsize,
+            Rlimit { current, maximum: None },
+        )?)
+    };
+    let rewrites = master.info("aof_rewrites")?;
+    limit(Some(8192))?;
+    let count = write_many(&cluster)?;
+    until("a parent that knows", || {
+        Ok(fs::read_to_string(master.folder.with_extension("log"))?.contains("cannot write its append-only log"))
+    })?;
+    limit(None)?;
+    until("a new log", || {
+        Ok(master.info("aof_rewrites")? != rewrites && master.info("aof_rewrite_in_progress")? == "0")
+    })?;
+    cluster.servers[0].kill()?;
+    cluster.servers[0].start()?;
+    until("all keys", || Ok(cluster.ask(&count)? == "1000"))
+}

@@ -17,16 +17,17 @@ use crate::output::Console;
 const MEASURE_EVERY: Duration = Duration::from_secs(1);
 /// A handover is tried at every so many measurements in a row that call for one. The replica's parent has told of its own disk by then.
 const TRY_EVERY: u64 = 5;
+/// Between questions whether the log can be written. A server tries again once a second.
+const LOG_EVERY: Duration = Duration::from_millis(500);
+/// After a rewrite that failed. Each may fill the disk once more.
+const REWRITE_EVERY: Duration = Duration::from_secs(60);
 
 /// Watches for as long as the server runs.
 pub(super) async fn attend(console: Console, client: &Client, home: &Home) -> Infallible {
     let (mut notice, mut full_for) = (None, 0_u64);
     loop {
         sleep(MEASURE_EVERY).await;
-        let dir = home.dir().to_owned();
-        // A disk that hangs must not hold up the parent's other duties.
-        let space = spawn_blocking(move || disk_space(&dir).ok()).await.ok().flatten();
-        let Some(percent) = space.filter(|it| it.is_filling()).map(|it| it.used_percent()) else {
+        let Some(percent) = disk_percent(home).await else {
             (notice, full_for) = (None, 0);
             continue;
         };
@@ -68,4 +69,45 @@ async fn hand_over(console: Console, client: &Client, home: &Home, percent: u64)
         Ok(()) => console.remark(format_args!("the disk is {percent} % full: {step}")),
         Err(error) => console.remark(format_args!("the disk is {percent} % full; {step}: {}", chain(&error))),
     }
+}
+
+/// Has the append-only log written anew once it can be written again. Valkey 9.1 can leave half a command in it, and then cannot load it.
+pub(super) async fn rewrite_failed_log(console: Console, client: &Client, home: &Home) -> Infallible {
+    let mut has_failed = false;
+    loop {
+        sleep(LOG_EVERY).await;
+        let Ok(mut server) = client.peer(&home.address).await else {
+            continue;
+        };
+        while let Ok(fails) = server.has_log_failed().await {
+            if fails && !std::mem::replace(&mut has_failed, true) {
+                console.remark("the server cannot write its append-only log");
+            }
+            if has_failed && !fails && has_room(disk_percent(home).await) {
+                has_failed = !rewrite(&mut server).await.unwrap_or(false);
+                if has_failed {
+                    console.remark("the append-only log may be damaged, and could not be written anew: make room, or run BGREWRITEAOF");
+                    sleep(REWRITE_EVERY).await;
+                }
+            }
+            sleep(LOG_EVERY).await;
+        }
+    }
+}
+
+/// Says whether it has succeeded.
+async fn rewrite(server: &mut Peer) -> Result<bool, AskError> {
+    server.rewrite_log().await?;
+    while server.is_rewriting_log().await? {
+        sleep(LOG_EVERY).await;
+    }
+    server.has_rewritten_log().await
+}
+
+/// How full the disk is, if it is filling.
+async fn disk_percent(home: &Home) -> Option<u64> {
+    let dir = home.dir().to_owned();
+    // A disk that hangs must not hold up the parent's other duties.
+    let space = spawn_blocking(move || disk_space(&dir).ok()).await.ok().flatten();
+    space.filter(|it| it.is_filling()).map(|it| it.used_percent())
 }

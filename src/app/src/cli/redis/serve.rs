@@ -126,6 +126,7 @@ pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Re
         never = damage::note_log_end(&client, &home) => match never {},
         never = fence::attend(console, &client, &home, options.fence_writes) => match never {},
         never = disk::attend(console, &client, &home) => match never {},
+        never = disk::rewrite_failed_log(console, &client, &home) => match never {},
         never = note(&client, &home, &offsets) => match never {},
         () = replaced_while_frozen(console, &client, &home, (pid, &offsets)) => {
             // It would wake up and confirm what nobody will ever see.
