@@ -26,6 +26,8 @@ pub(super) const PASSWORD: &str = "redis";
 pub(super) const LOGIN: &str = "redis-login.conf";
 /// Part of a pod's memory that keys may have, in percent. The rest is for replicas' buffers and for copies.
 const KEYS_PERCENT: u32 = 60;
+/// Part of it that keeps the latest writes. With Redis's own 1 MiB a replica needs a full copy after every short break.
+const BACKLOG_PERCENT: u32 = 5;
 
 /// A bare connection would leave a line about a broken handshake in the server's log each time.
 const PING: &str = "cd /etc/quorate/secrets && \
@@ -57,11 +59,12 @@ pub(super) fn tls(ca: PathBuf, cert: &Path, key: &Path) -> RedisTls {
 /// Settings of the servers. What differs between them is in their command lines.
 pub(super) fn settings(redis: &Redis) -> String {
     let memory = redis.memory_mib.saturating_mul(KEYS_PERCENT) / 100;
+    let backlog = (memory.saturating_mul(BACKLOG_PERCENT) / 100).max(1);
     format!(
         "port 0\ntls-port {PORT}\ntls-cluster yes\ntls-replication yes\n\
          tls-ca-cert-file /etc/quorate/secrets/ca.crt\ncluster-port {BUS}\nbind * -::*\nprotected-mode no\ndir /data\n\
          appendonly yes\ncluster-enabled yes\ncluster-require-full-coverage no\ncluster-node-timeout 5000\n\
-         maxmemory {memory}mb\nmaxmemory-policy {}\ninclude /etc/quorate/secrets/{LOGIN}\n",
+         tcp-backlog 4096\nrepl-backlog-size {backlog}mb\nmaxmemory {memory}mb\nmaxmemory-policy {}\ninclude /etc/quorate/secrets/{LOGIN}\n",
         redis.maxmemory_policy
     )
 }
