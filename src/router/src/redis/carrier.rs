@@ -13,9 +13,7 @@ use super::map::{Map, Node};
 use super::refused::Refused;
 use super::ticket::Ticket;
 use super::wire::outgoing::Outgoing;
-
-/// Room for one read.
-const READ: usize = 16 * 1024;
+use super::wire::socket::READ;
 
 /// A request that was sent, or is about to be.
 #[derive(Debug)]
@@ -50,7 +48,7 @@ impl Carrier {
     pub(super) fn new(alone: Alone, now: Moment) -> Self {
         Self {
             alone,
-            out: Outgoing::default(),
+            out: Outgoing::shared(),
             asked: VecDeque::new(),
             refused: Refused::default(),
             pushed: 0,

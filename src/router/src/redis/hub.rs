@@ -197,9 +197,9 @@ impl Hub {
     fn line(self: &Arc<Self>, node: &Arc<Node>, role: Role, large: bool) -> Arc<Line> {
         let lane = Lane { large, role };
         let mut lines = locked(&self.lines);
-        let found = lines
-            .iter()
-            .find(|line| line.lane == lane && (Arc::ptr_eq(&line.node, node) || line.node.address == node.address));
+        let of_lane = || lines.iter().filter(|line| line.lane == lane);
+        let found = of_lane().find(|line| Arc::ptr_eq(&line.node, node));
+        let found = found.or_else(|| of_lane().find(|line| line.node.address == node.address));
         if let Some(line) = found {
             return line.clone();
         }

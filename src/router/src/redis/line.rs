@@ -104,7 +104,7 @@ impl Line {
             node,
             lane,
             flow: Mutex::new(Flow {
-                out: Outgoing::default(),
+                out: Outgoing::shared(),
                 tickets: VecDeque::new(),
                 waker: None,
                 open: true,

@@ -94,6 +94,12 @@ impl Replies {
         number
     }
 
+    /// The number that the next request will get.
+    pub(crate) fn end(&self) -> u64 {
+        let inner = self.lock();
+        inner.next + inner.waiting.len() as u64
+    }
+
     /// Answers the next request at once.
     pub(crate) fn say(&self, reply: Bytes) {
         let mut inner = self.lock();
@@ -147,12 +153,17 @@ impl Replies {
         }
     }
 
+    /// Whether a master has carried out writes that no `WAIT` has covered.
+    pub(crate) fn has_open_writes(&self, node: &Node) -> bool {
+        let is_open = |writer: &Writer| writer.vouched == Vouched::Open && writer.node.id == node.id;
+        self.lock().writers.iter().any(is_open)
+    }
+
     /// A master has carried out a write.
     pub(crate) fn wrote(&self, node: &Arc<Node>) {
-        let mut inner = self.lock();
-        // What is on replicas needs this master no more.
-        let is_open = |writer: &Writer| writer.vouched == Vouched::Open && writer.node.id == node.id;
-        if !inner.writers.iter().any(is_open) {
+        if !self.has_open_writes(node) {
+            let mut inner = self.lock();
+            // What is on replicas needs this master no more.
             let stays = |writer: &Writer| writer.vouched != Vouched::Never && writer.node.id != node.id;
             inner.writers.retain(stays);
             inner.writers.push(Writer {

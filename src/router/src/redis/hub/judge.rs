@@ -74,14 +74,15 @@ impl Hub {
         if !ticket.writes() {
             return;
         }
+        let Some(replies) = ticket.to.replies().filter(|replies| !replies.has_open_writes(by)) else {
+            return;
+        };
         let map = self.cluster.map();
         let owner = match ticket.place {
             Place::Slot(slot) => map.owner(slot).filter(|owner| owner.id == by.id),
             _ => None,
         };
-        if let Some(replies) = ticket.to.replies() {
-            replies.wrote(owner.unwrap_or(by));
-        }
+        replies.wrote(owner.unwrap_or(by));
     }
 
     /// The slot is moving, and the key is there already.

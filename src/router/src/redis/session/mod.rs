@@ -11,6 +11,7 @@
 
 mod alone;
 mod aside;
+mod cork;
 mod feed;
 mod local;
 mod patience;
@@ -26,7 +27,6 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use quorate_model::Moment;
-use tokio::io::AsyncReadExt as _;
 use tokio_util::sync::CancellationToken;
 
 use super::dial::Login;
@@ -39,12 +39,10 @@ use super::wire::compose::{Protocol, error};
 use super::wire::outgoing::Outgoing;
 use super::wire::request::{Reader, Request};
 use super::wire::socket::Socket;
+use cork::Cork;
 use patience::Patience;
 use subscribe::Subscriptions;
 use transaction::Transaction;
-
-/// Room for one read.
-const READ: usize = 16 * 1024;
 
 /// What a listener promises.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,6 +59,7 @@ pub(crate) struct Session {
     input: BytesMut,
     reader: Reader,
     out: Outgoing,
+    cork: Cork,
     replies: Arc<Replies>,
     hubs: Arc<Hubs>,
     hub: Arc<Hub>,
@@ -106,6 +105,7 @@ impl Session {
             input: BytesMut::new(),
             reader: Reader::default(),
             out: Outgoing::default(),
+            cork: Cork::default(),
             replies: Replies::new(),
             hubs,
             hub,
@@ -177,7 +177,7 @@ impl Session {
         loop {
             self.hear(cx);
             let standing = self.replies.collect(&mut self.out, cx.waker());
-            let Ok(wrote) = self.write(cx) else {
+            let Ok(wrote) = self.write(standing, cx) else {
                 return Poll::Ready(Pause::Over);
             };
             if self.ending {
@@ -223,10 +223,13 @@ impl Session {
 
     /// Sends on what was read. None: nothing whole is there, or it must wait.
     fn ask(&mut self, standing: Standing) -> Result<Option<Asked>, super::wire::Malformed> {
-        let now = self.hub.clock.now();
         let (mut idle, mut done) = (standing.idle, None);
         // An idle client keeps no old map alive.
         self.map.take_if(|_| idle);
+        if self.input.is_empty() && self.next.is_none() {
+            return Ok(None);
+        }
+        let now = self.hub.clock.now();
         let is_outdated = self
             .map
             .as_ref()
@@ -267,6 +270,9 @@ impl Session {
                 break;
             }
         }
+        if standing.idle && !idle {
+            self.cork.set(self.replies.end());
+        }
         Ok(done)
     }
 
@@ -282,15 +288,13 @@ impl Session {
         }
     }
 
-    fn write(&mut self, cx: &mut Context<'_>) -> std::io::Result<bool> {
-        Ok(self.stream.send(&mut self.out, cx)? > 0)
+    fn write(&mut self, standing: Standing, cx: &mut Context<'_>) -> std::io::Result<bool> {
+        Ok(!self.cork.holds(standing.next, self.out.len(), cx) && self.stream.send(&mut self.out, cx)? > 0)
     }
 
     /// Whether something was read. After a short read the socket is known to be empty, and is not asked again.
     fn read(&mut self, cx: &mut Context<'_>) -> std::io::Result<bool> {
-        self.input.reserve(READ);
-        let reading = std::pin::pin!(self.stream.read_buf(&mut self.input));
-        match reading.poll(cx) {
+        match self.stream.receive(&mut self.input, cx) {
             Poll::Pending => Ok(false),
             Poll::Ready(Ok(0)) => Err(ErrorKind::UnexpectedEof.into()),
             Poll::Ready(Ok(_)) => Ok(true),

@@ -19,6 +19,7 @@ use crate::redis::wire::compose::{Protocol, error, integer, list, value};
 use crate::redis::wire::frame::is_error;
 use crate::redis::wire::request::Request;
 use crate::redis::wire::slot;
+use crate::redis::wire::socket::READ;
 
 /// Messages that wait for a slow client. Beyond it the server keeps them, as long as it likes.
 const MESSAGES_MAX: usize = 1024;
@@ -89,7 +90,7 @@ impl Session {
         let Some(subscriptions) = &mut self.subscriptions else {
             return;
         };
-        while self.out.len() < super::READ
+        while self.out.len() < READ
             && let Poll::Ready(Some(heard)) = subscriptions.messages.poll_recv(cx)
         {
             self.ending |= heard.is_err();

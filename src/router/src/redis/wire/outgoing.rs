@@ -10,18 +10,40 @@ use tokio::net::TcpStream;
 pub(crate) const LARGE: usize = 16 * 1024;
 /// Pieces in one system call.
 const AT_ONCE: usize = 32;
-/// What an idle connection may keep.
-const KEPT: usize = 4 * 1024;
+/// Room that an idle client may keep.
+const KEPT: usize = 12 * 1024;
+/// The same for a connection that clients share. There are few, and they would grow anew for each write.
+const KEPT_SHARED: usize = 256 * 1024;
 
 /// A queue of bytes.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Outgoing {
     pieces: VecDeque<Bytes>,
     tail: BytesMut,
     length: usize,
+    kept: usize,
+}
+
+impl Default for Outgoing {
+    fn default() -> Self {
+        Self {
+            pieces: VecDeque::new(),
+            tail: BytesMut::new(),
+            length: 0,
+            kept: KEPT,
+        }
+    }
 }
 
 impl Outgoing {
+    /// For a connection that clients share.
+    pub(crate) fn shared() -> Self {
+        Self {
+            kept: KEPT_SHARED,
+            ..Self::default()
+        }
+    }
+
     /// How many bytes wait.
     pub(crate) const fn len(&self) -> usize {
         self.length
@@ -104,12 +126,8 @@ impl Outgoing {
             self.pieces.pop_front();
         }
         self.tail.advance(left.min(self.tail.len()));
-        if self.tail.is_empty() {
-            if self.tail.capacity() > KEPT {
-                self.tail = BytesMut::new();
-            } else {
-                self.tail.clear();
-            }
+        if self.tail.is_empty() && self.tail.try_reclaim(self.kept + 1) {
+            self.tail = BytesMut::new();
         }
     }
 }
@@ -117,6 +135,15 @@ impl Outgoing {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// A buffer that was filled to its end seemed to have no room, and was kept however large it was.
+    #[test]
+    fn a_large_buffer_is_freed_once_it_is_sent() {
+        let mut out = Outgoing::default();
+        out.copy(&vec![0; 10 * KEPT]);
+        out.advance(out.len());
+        assert!(!out.tail.try_reclaim(KEPT));
+    }
 
     #[test]
     fn order_is_kept_whatever_the_sizes() {

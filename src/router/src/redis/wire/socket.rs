@@ -1,14 +1,24 @@
 //! A connection, encrypted or not.
 
+use std::cell::RefCell;
 use std::io::{self, ErrorKind};
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use bytes::BytesMut;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
 
 use super::outgoing::Outgoing;
+
+/// Room for one read.
+pub(crate) const READ: usize = 16 * 1024;
+
+thread_local! {
+    /// For all clients of a thread. A buffer of this size for each request costs more than a copy of its few bytes.
+    static SCRATCH: RefCell<Vec<u8>> = RefCell::new(vec![0; READ]);
+}
 
 /// A connection, encrypted or not.
 #[derive(Debug)]
@@ -56,6 +66,20 @@ impl Socket {
                 matches!(peeked, Poll::Ready(Ok(0) | Err(_)))
             }
         }
+    }
+
+    /// Appends what has arrived to `input`, and says how much. An empty `input` gets only the room that this needs.
+    pub(crate) fn receive(&mut self, input: &mut BytesMut, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
+        if !input.is_empty() {
+            input.reserve(READ);
+            return std::pin::pin!(self.read_buf(input)).poll(cx);
+        }
+        SCRATCH.with_borrow_mut(|scratch| {
+            let mut read = ReadBuf::new(scratch);
+            ready!(Pin::new(self).poll_read(cx, &mut read))?;
+            input.extend_from_slice(read.filled());
+            Poll::Ready(Ok(input.len()))
+        })
     }
 
     /// Sends as much as the other side takes now. Says how much of it.
