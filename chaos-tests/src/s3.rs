@@ -93,12 +93,17 @@ impl Client {
     /// # Errors
     /// No answer.
     pub async fn ask(&self, method: Method, key: &str) -> Result<Response> {
+        Ok(self.request(method, key).send().await?)
+    }
+
+    /// The request of [`Self::ask`], not sent yet.
+    pub fn request(&self, method: Method, key: &str) -> RequestBuilder {
         let url = match method {
             Method::HEAD => self.bucket.head_object(self.key(), key).sign(SIGNED_FOR),
             Method::DELETE => self.bucket.delete_object(self.key(), key).sign(SIGNED_FOR),
             _ => self.bucket.get_object(self.key(), key).sign(SIGNED_FOR),
         };
-        Ok(self.http.request(method, url).send().await?)
+        self.http.request(method, url)
     }
 
     /// An object's content.

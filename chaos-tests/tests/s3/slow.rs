@@ -3,10 +3,14 @@
 use std::io;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use futures_util::{StreamExt as _, stream};
 use quorate_chaos::s3::Client;
 use reqwest::{Body, Method, RequestBuilder};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::Case;
@@ -17,6 +21,7 @@ pub(crate) const CASES: &[Case] = &[
     ("a_copy_may_take_longer_than_other_requests", slow_copy),
     ("an_upload_that_is_not_spooled_does_not_wait_for_ever", unspooled),
     ("a_late_copy_fails", late_copy),
+    ("a_delete_is_not_sent_to_a_gateway_that_hangs", late_delete),
     ("a_late_upload_fails_although_a_gateway_has_never_answered", late_upload),
 ];
 
@@ -100,12 +105,65 @@ fn comes_late(world: &World, key: &str, request: impl FnOnce(&Client) -> Request
 /// Scenario: A client gives up a copy at an S3 gateway that hangs, and writes something newer. That stays.
 fn late_copy(world: &World) -> Result<()> {
     world.run(world.plain()?.put("late/from", vec![5; 9000]))?;
-    comes_late(world, "late/copy", |client| client.copy("late/from", "late/copy"))
+    // A gateway that hangs beforehand gets no copy. This one seems to hang from the moment it has the request.
+    let gateway = world.servers()?.gateways.swap_remove(0).address;
+    let (relay, (hold, mut held)) = (
+        world.run(async { Ok(TcpListener::bind("127.0.0.1:0").await?) })?,
+        mpsc::channel(1),
+    );
+    let (address, mut tasks) = (relay.local_addr()?.to_string(), JoinSet::new());
+    world.run(async { Ok(tasks.spawn(hold_puts(relay, gateway.clone(), hold))) })?;
+    let (_router, client) = world.own_router("plain", |side| side.gateways = vec![address])?;
+    let direct = world.direct()?;
+    world.run(async {
+        let request = tokio::select! {
+            answer = client.copy("late/from", "late/copy").send() => bail!("not held: {answer:?}"),
+            request = held.recv() => request.context("no relay")?,
+        };
+        // Its condition names a second of the fastest clock that the gateway may have.
+        sleep(2 * LATER).await;
+        direct.put("late/copy", b"newer".to_vec()).await?;
+        let (mut late, mut status) = (TcpStream::connect(&gateway).await?, [0; 12]);
+        late.write_all(&request).await?;
+        late.read_exact(&mut status).await?;
+        ensure!(&status == b"HTTP/1.1 412", "{}", status.escape_ascii());
+        ensure!(direct.get("late/copy").await? == b"newer");
+        Ok(())
+    })
+}
+
+/// Relays requests without a body to a gateway. A `PUT` goes to `hold` instead.
+async fn hold_puts(relay: TcpListener, gateway: String, hold: mpsc::Sender<Vec<u8>>) -> Result<()> {
+    let mut connections: JoinSet<Result<()>> = JoinSet::new();
+    loop {
+        let (mut from_router, mut to_router) = relay.accept().await?.0.into_split();
+        let (mut from_gateway, mut to_gateway) = TcpStream::connect(&gateway).await?.into_split();
+        connections.spawn(async move { Ok(tokio::io::copy(&mut from_gateway, &mut to_router).await.map(drop)?) });
+        let (hold, mut request) = (hold.clone(), Vec::with_capacity(MIB));
+        connections.spawn(async move {
+            while from_router.read_buf(&mut request).await? > 0 {
+                if request.starts_with(b"PUT ") {
+                    hold.send(request.clone()).await?;
+                } else {
+                    to_gateway.write_all(&request).await?;
+                }
+                request.clear();
+            }
+            Ok(())
+        });
+    }
 }
 
 /// Scenario: The same with an upload, through a router that was started while another gateway was down.
 fn late_upload(world: &World) -> Result<()> {
     comes_late(world, "late/upload", |client| {
         client.upload("late/upload", vec![6; 9000])
+    })
+}
+
+/// Scenario: A client gives up a `DELETE` while an S3 gateway hangs, and writes the object anew. That stays.
+fn late_delete(world: &World) -> Result<()> {
+    comes_late(world, "late/delete", |client| {
+        client.request(Method::DELETE, "late/delete")
     })
 }

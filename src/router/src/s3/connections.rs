@@ -45,6 +45,12 @@ pub(super) enum Failure {
     NoAnswer(#[source] hyper::Error),
 }
 
+impl Failure {
+    pub(super) fn not_sent(why: &'static str) -> Self {
+        Self::NotSent(io::Error::other(why))
+    }
+}
+
 /// One gateway's.
 #[derive(Debug)]
 pub(super) struct Connections {

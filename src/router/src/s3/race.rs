@@ -7,13 +7,12 @@
 //! time: whatever is written after the answer makes the late one fail.
 
 use std::future::Future;
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::StreamExt as _;
 use futures_util::future::pending;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
 use http::header::{HeaderName, IF_UNMODIFIED_SINCE};
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use quorate_api::clock::Clock;
@@ -243,6 +242,7 @@ impl Race<'_> {
         past.open.add(nth, condition);
         let (writes, begun) = (self.upload.is_some(), Clock.now());
         let completion = Completion::of(self.ask).map(|it| (it, self.gateways.filers.clone()));
+        let is_sole = matches!(self.ask.kind, Kind::Copy | Kind::Change);
         let was_sent = past.unclear || past.last.is_some();
         tracing::debug!(
             path = self.ask.head.uri.path(),
@@ -251,21 +251,20 @@ impl Race<'_> {
             gateway = gateway.address(),
             "S3 request"
         );
-        Some(async move {
-            let is_safe = match completion {
-                // The first one may be the client's repetition. If that cannot be found out, it goes as it would without a router.
-                Some((completion, filers)) => Box::pin(completion.make_safe(&filers)).await || !was_sent,
-                None => true,
-            };
-            let result = if is_safe {
-                gateway.send(writes, request).await
-            } else {
-                Err(Failure::NotSent(io::Error::other(
-                    "no filer tells whether the upload is complete",
-                )))
-            };
-            Attempt { nth, begun, result }
-        })
+        let sending = async move {
+            if is_sole {
+                Box::pin(gateway.ensure_alive()).await?;
+            }
+            // The first one may be the client's repetition. If that cannot be found out, it goes as it would without a router.
+            if let Some((completion, filers)) = completion
+                && !Box::pin(completion.make_safe(&filers)).await
+                && was_sent
+            {
+                return Err(Failure::not_sent("no filer tells whether the upload is complete"));
+            }
+            gateway.send(writes, request).await
+        };
+        Some(sending.map(move |result| Attempt { nth, begun, result }))
     }
 
     /// Gives the condition up if it is what makes the upload fail.
