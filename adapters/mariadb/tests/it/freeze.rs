@@ -92,6 +92,11 @@ async fn probes_write_and_hang_where_they_should() {
     let short = Duration::from_millis(200);
     assert!(matches!(commit.beat(4, short).await, Beat::Hanging));
     assert!(matches!(commit.beat(5, short).await, Beat::Hanging));
+    crate::support::until("the beat waits", || async {
+        let sql = "SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync_master_wait_sessions'";
+        cluster.nodes[0].query::<(String, u64)>(sql).await[0].1 > 0
+    })
+    .await;
     // Two hanging beats are one waiting commit.
     assert_eq!(cluster.nodes[0].facts().await.semi_sync.wait_sessions, 1);
     cluster.nodes[1]

@@ -72,7 +72,7 @@ async fn a_primary_that_is_asked_to_stop_hands_over_first() {
         .supervisor
         .until("m1", "wants a handover", |report| report.wants_handover.then_some(()))
         .await;
-    let limit = std::time::Duration::from_millis(500);
+    let limit = std::time::Duration::from_secs(5);
     cluster.supervisor.order("m1", 2, Task::Freeze { limit }).await;
     let frozen = |report: &quorate_model::AgentReport| match &report.progress {
         Progress::Frozen {

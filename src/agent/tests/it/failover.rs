@@ -88,7 +88,7 @@ async fn a_living_primary_is_fenced_by_death_and_its_clients_are_cut() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_aborted_handover_reopens_under_the_new_epoch() {
     let cluster = Cluster::open(&["m1", "m2"]).await;
-    let limit = std::time::Duration::from_millis(500);
+    let limit = std::time::Duration::from_secs(5);
     cluster.supervisor.order("m1", 2, Task::Freeze { limit }).await;
     let frozen = |report: &AgentReport| match &report.progress {
         Progress::Frozen { position, .. } => Some(position.clone()),

@@ -67,12 +67,12 @@ async fn a_replica_keeps_the_door_open_and_then_delays_its_revocation() {
         cluster.revoked("m2", 2),
     )
     .await;
-    let primary = cluster.supervisor.last("m1").unwrap();
-    assert_eq!(
-        primary.door,
-        DoorState::Replicas { epoch: Epoch(1) },
+    assert!(
+        client.query_drop("SELECT 1").await.is_err(),
         "out before the grantor confirms"
     );
     assert_eq!(revoked.io, quorate_model::IoThread::No);
-    assert!(client.query_drop("SELECT 1").await.is_err());
+    // Its own report takes another link, and may come later.
+    let closed = |report: &AgentReport| (report.door == DoorState::Replicas { epoch: Epoch(1) }).then_some(());
+    cluster.supervisor.until("m1", "closed", closed).await;
 }

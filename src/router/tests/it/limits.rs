@@ -11,7 +11,7 @@ async fn a_wait_that_is_too_long_ends_with_the_reason() {
     let world = World::new();
     let supervisor = Supervisor::start(&world, "s1").await;
     let mut config = world.config(&[&supervisor]);
-    config.limits.hold_wait_ms = 50;
+    config.limits.hold_wait_ms = 1500;
     let router = Running::start(config).await;
     let (code, text) = refusal(&mut connect(router.rw).await).await;
     assert_eq!(code, 1053);

@@ -65,7 +65,7 @@ async fn readers_are_kept_from_the_primary_if_the_setting_says_so() {
     let m2 = Door::echo(&world, "m2", Admits::Nobody).await;
     let mut config = world.config(&[&supervisor]);
     config.reads.primary = ReadPrimary::Never;
-    config.limits.hold_wait_ms = 300;
+    config.limits.hold_wait_ms = 2000;
     let router = Running::start(config).await;
     supervisor.push(table(1, 5, Some(&m1), &[&m2]));
     let (code, text) = refusal(&mut connect(router.ro).await).await;

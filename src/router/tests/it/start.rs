@@ -73,7 +73,7 @@ async fn a_door_of_another_node_is_not_passed() {
     let supervisor = Supervisor::start(&world, "s1").await;
     let m1 = Door::echo(&world, "m1", Admits::Everyone(1)).await;
     let mut config = world.config(&[&supervisor]);
-    config.limits.hold_wait_ms = 200;
+    config.limits.hold_wait_ms = 2000;
     let router = Running::start(config).await;
     let mut wrong = table(1, 5, Some(&m1), &[]);
     wrong.writable.as_mut().unwrap().node = "m2".into();

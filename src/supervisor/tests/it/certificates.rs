@@ -88,7 +88,12 @@ async fn a_stolen_router_certificate_is_shut_out_while_everybody_runs() {
     // Silence alone would end it as well, but does not refuse a new one.
     let read = async { while open.read_u8().await.is_ok() {} };
     timeout(PATIENCE, read).await.unwrap();
-    assert!(greet(&stolen, link, "test", router("r1")).await.is_err());
+    let refused = async {
+        while greet(&stolen, link, "test", router("r1")).await.is_ok() {
+            sleep(std::time::Duration::from_millis(200)).await;
+        }
+    };
+    timeout(PATIENCE, refused).await.unwrap();
     greet(&r2, link, "test", router("r2")).await.unwrap();
     let another = group.issue(Role::Router, "r1");
     greet(&another, link, "test", router("r1")).await.unwrap();

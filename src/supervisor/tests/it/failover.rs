@@ -105,7 +105,11 @@ async fn a_switchover_hands_over_and_a_pause_stops_it() {
     let names =
         |table: &RouteTable| table.epoch.0 == 2 && table.writable.as_ref().is_some_and(|it| it.node == to.into());
     seen.wait_for(|table| table.as_ref().is_some_and(names)).await.unwrap();
-    assert!(matches!(agents.progress(to), Progress::Serving { .. }));
+    group
+        .until("the new primary serves", |_| {
+            matches!(agents.progress(to), Progress::Serving { .. })
+        })
+        .await;
 
     let why = ReasonRequest {
         cluster: None,

@@ -344,7 +344,13 @@ async fn a_follower_points_to_the_leader_and_leadership_can_be_handed_over() {
     let mut group = Group::new(3);
     group.start();
     let _agents = Agents::start(&group);
-    let status = group.until_open(1).await;
+    let status = group
+        .until("everybody is well", |status| {
+            let cluster = &status.clusters[0];
+            let all_well = cluster.nodes.iter().all(|node| node.state == NodeStateView::Healthy);
+            cluster.phase == PhaseView::Open && cluster.ack_set.len() == 2 && all_well
+        })
+        .await;
     let (operator, admin) = (group.client("operator"), group.client("admin"));
     // A client that knows one follower only is led to the leader.
     let follower = status.clusters[0]

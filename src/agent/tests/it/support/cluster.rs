@@ -104,6 +104,7 @@ impl Cluster {
             .unwrap();
         for node in &nodes[1..] {
             cluster.attached(node).await;
+            cluster.until_rows(node, &[]).await;
         }
         cluster
     }
@@ -280,7 +281,13 @@ impl Cluster {
 
     pub(crate) async fn until_rows(&self, node: &str, wanted: &[u64]) {
         for _ in 0..1000 {
-            if self.rows(node).await == wanted {
+            // The table itself may still be on its way.
+            let rows = self
+                .admin(node)
+                .await
+                .query::<u64, _>("SELECT id FROM app.t ORDER BY id")
+                .await;
+            if rows.is_ok_and(|rows| rows == wanted) {
                 return;
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
