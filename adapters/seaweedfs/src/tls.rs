@@ -1,4 +1,4 @@
-//! Mutual TLS for gRPC, which carries every command and all names of objects, and for the filers' HTTP (decision 0055).
+//! Mutual TLS for gRPC, which carries every command and all names of objects, for the filers' HTTP, and on request for content (decision 0055).
 
 use std::fmt::Write as _;
 use std::fs;
@@ -25,6 +25,23 @@ pub struct Tls {
 }
 
 impl Tls {
+    /// Flags of `quorate storage serve` for the files that a server reads only at its start, where content is encrypted.
+    #[must_use]
+    pub fn restart_flags(&self) -> [String; 2] {
+        [&self.ca, &self.cert].map(|file| format!("--restart-for={}", file.display()))
+    }
+
+    /// Flags with which an S3 gateway wants mutual TLS. `prefix` is `-` for `weed s3`, and `-s3.` for `weed filer`.
+    #[must_use]
+    pub fn gateway_flags(&self, prefix: &str) -> Vec<String> {
+        let files = [("cacert", &self.ca), ("cert", &self.cert), ("key", &self.key)];
+        let files = files.map(|(name, path)| format!("{prefix}{name}.file={}", path.display()));
+        files
+            .into_iter()
+            .chain([format!("{prefix}tlsVerifyClientCert")])
+            .collect()
+    }
+
     pub(crate) fn config(&self) -> Result<ClientTlsConfig, Error> {
         let read = |path: &PathBuf| {
             fs::read(path).map_err(|source| Error::Certificate {
@@ -44,8 +61,9 @@ impl Tls {
 
 /// The content of `security.toml` for a server with these files. Only certificates with a common name in `callers` may call it over gRPC: the
 /// same authority signs those of application pods. A filer's HTTP takes every certificate of the authority, since routers ask there.
+/// With `encrypt_content` so does a volume server's, whose certificate must name the host of its `-ip`.
 #[must_use]
-pub fn security(files: &Tls, callers: &[String]) -> String {
+pub fn security(files: &Tls, callers: &[String], encrypt_content: bool) -> String {
     // A string of JSON is one of TOML.
     let quoted = |path: &Path| serde_json::Value::from(path.to_string_lossy());
     let pair = format!("cert = {}\nkey = {}\n", quoted(&files.cert), quoted(&files.key));
@@ -54,5 +72,12 @@ pub fn security(files: &Tls, callers: &[String]) -> String {
     for server in SERVERS {
         let _it_cannot_fail = write!(text, "\n[grpc.{server}]\n{pair}allowed_commonNames = {callers}\n");
     }
-    text + &format!("\n[https.filer]\n{pair}ca = {}\n", quoted(&files.ca))
+    let mutual = format!("{pair}ca = {}\n", quoted(&files.ca));
+    if encrypt_content {
+        let _it_cannot_fail = write!(
+            text,
+            "\n[https.volume]\n{mutual}\n[https.client]\nenabled = true\n{mutual}"
+        );
+    }
+    text + &format!("\n[https.filer]\n{mutual}")
 }

@@ -6,7 +6,7 @@ from collections import Counter
 from . import faults, ledger, manifests, quorate
 from .cluster import NODES, STATE, apply, http, kubectl, lab, parse, pods, prepare, refusal, run, say, until
 
-ANSWERS = manifests.SMALL | {"renew_certificates": True}
+ANSWERS = manifests.SMALL | {"renew_certificates": True, "seaweedfs": manifests.SMALL["seaweedfs"] | {"encrypt_content": True}}
 
 
 def three_engines_install():

@@ -5,9 +5,12 @@ use reqwest::Method;
 
 use crate::Case;
 use crate::absence::filers_away;
-use crate::world::World;
+use crate::world::{World, until};
 
-pub(crate) const CASES: &[Case] = &[("strangers_can_neither_read_nor_delete_over_http", strangers)];
+pub(crate) const CASES: &[Case] = &[
+    ("strangers_can_neither_read_nor_delete_over_http", strangers),
+    ("content_is_encrypted_and_outlasts_a_new_certificate", content),
+];
 
 /// Any pod could read every object at a filer, and delete a bucket's volumes at a master.
 ///
@@ -15,10 +18,7 @@ pub(crate) const CASES: &[Case] = &[("strangers_can_neither_read_nor_delete_over
 fn strangers(_without_tls: &World) -> Result<()> {
     let world = World::up_with(&["--seaweedfs-tls"])?;
     let servers = world.servers()?;
-    let http = reqwest::Client::builder()
-        .no_proxy()
-        .tls_danger_accept_invalid_certs(true);
-    let http = http.build()?;
+    let http = stranger()?;
     let mut requests = Vec::new();
     for scheme in ["http", "https"] {
         for filer in &servers.filers {
@@ -42,4 +42,46 @@ fn strangers(_without_tls: &World) -> Result<()> {
         Ok(())
     })?;
     filers_away(&world)
+}
+
+fn stranger() -> Result<reqwest::Client> {
+    Ok(reqwest::Client::builder()
+        .no_proxy()
+        .tls_danger_accept_invalid_certs(true)
+        .build()?)
+}
+
+/// Scenario: SeaweedFS encrypts content. Gateways and volume servers answer no stranger; uploads, parts and copies work, also after new certificates.
+fn content(_without_tls: &World) -> Result<()> {
+    let world = World::up_with(&["--seaweedfs-tls", "--encrypt-content"])?;
+    let (before, client, http) = (world.servers()?, world.plain()?, stranger()?);
+    let works = async |key: &str| {
+        let (content, id) = (vec![7; 9_000_000], client.begin_parts("parts").await?);
+        let tag = client.put_part("parts", &id, 1, content.clone()).await?;
+        client.end_parts("parts", &id, &[tag]).await?;
+        client.copy("parts", key).send().await?.error_for_status()?;
+        client.ask(Method::DELETE, "parts").await?.error_for_status()?;
+        ensure!(client.get(key).await? == content);
+        Ok(())
+    };
+    world.run(async {
+        for server in before.gateways.iter().chain(&before.volumes) {
+            for url in ["http", "https"].map(|scheme| format!("{scheme}://{}/status", server.address)) {
+                let answer = http.get(&url).send().await;
+                ensure!(!answer.is_ok_and(|it| it.status().is_success()), "{url} has answered");
+            }
+        }
+        works("before").await?;
+        let (server, other) = (&before.volumes[0], &before.volumes[1]);
+        for end in ["key", "crt"] {
+            let file = |id: &str| world.dir().join(format!("pki/{id}.{end}"));
+            std::fs::copy(file(&other.id), file(&server.id))?;
+        }
+        until("a restart by its parent", async || {
+            let now = &world.servers()?.volumes[0];
+            Ok(now.pid.is_some() && now.pid != server.pid && now.agent_pid == server.agent_pid)
+        })
+        .await?;
+        works("after").await
+    })
 }

@@ -1,6 +1,7 @@
 //! A SeaweedFS behind a router.
 
 use std::future::Future;
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
@@ -81,6 +82,10 @@ impl World {
                 .unwrap_or_default();
             anyhow!("{error:#}\n{}", String::from_utf8_lossy(&said))
         })
+    }
+
+    pub(crate) fn dir(&self) -> &Path {
+        self.lab.dir()
     }
 
     /// The masters, as the supervisors dial them.

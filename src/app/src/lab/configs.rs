@@ -203,6 +203,7 @@ impl<'a> Configs<'a> {
         Ok(quorate_router::S3Side {
             filers: of(WeedRole::Filer),
             filers_tls: self.spec.seaweedfs_tls,
+            gateways_tls: self.spec.encrypt_content,
             // For machines that do other things as well.
             wait_ms: 60_000,
             cache: Some(quorate_router::S3Cache {

@@ -209,6 +209,7 @@ fn layout(dir: &LabDir, options: &UpOptions) -> anyhow::Result<LabSpec> {
         redis_tls: options.redis_tls,
         seaweedfs: options.seaweedfs,
         seaweedfs_tls: options.seaweedfs_tls,
+        encrypt_content: options.encrypt_content,
         restart: options.restart_delay,
     };
     spec.check_ports()?;

@@ -31,6 +31,9 @@ pub(crate) struct UpOptions {
     /// Mutual TLS for all calls to and between the servers of SeaweedFS
     #[arg(long, requires = "seaweedfs")]
     pub(crate) seaweedfs_tls: bool,
+    /// The same for the content of objects, at gateways and volume servers
+    #[arg(long, requires = "seaweedfs_tls")]
+    pub(crate) encrypt_content: bool,
     /// When a process that died is started again: a delay such as 1s or 250ms, or never
     #[arg(long, value_name = "DELAY", default_value = "1s")]
     pub(crate) restart_delay: RestartDelay,

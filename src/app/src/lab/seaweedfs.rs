@@ -12,7 +12,7 @@ use mysql_async::Conn;
 use mysql_async::prelude::Queryable as _;
 use quorate_api::pki::CA_CERT;
 use quorate_api::tls::Role;
-use quorate_seaweedfs::{ONE_MACHINE_ENV, security, store};
+use quorate_seaweedfs::{ONE_MACHINE_ENV, Tls, security, store};
 use quorate_supervisor::config::{SeaweedfsConfig, SeaweedfsTls};
 use serde_json::json;
 use tokio::net::TcpStream;
@@ -93,7 +93,7 @@ pub(super) fn configure(dir: &LabDir, spec: &LabSpec) -> anyhow::Result<()> {
         let _there_was_none = fs::remove_file(store_file(dir, &server.id));
         let text = spec
             .seaweedfs_tls
-            .then(|| security(&tls(dir, &server.id).into(), &callers));
+            .then(|| security(&tls(dir, &server.id).into(), &callers, spec.encrypt_content));
         replace_private(&data.join("security.toml"), text.unwrap_or_default().as_bytes())?;
     }
     let app = accounts::read(dir, accounts::APP)?;
@@ -227,17 +227,23 @@ pub(super) fn command(dir: &LabDir, role: WeedRole, id: &str) -> anyhow::Result<
             "-port.iceberg=0".to_owned(),
         ],
     };
+    let tls = (spec.encrypt_content && role != WeedRole::Master).then(|| Tls::from(tls(dir, id)));
+    let gateway = tls.iter().filter(|_| role == WeedRole::Gateway);
     let mut command = Command::new("setpriv");
     command
         .args(["--pdeathsig", "KILL"])
         .arg(env::current_exe().context("finding this program's own file")?)
-        .args(["storage", "serve", "--"])
+        .args(["storage", "serve"])
+        .args(tls.iter().flat_map(Tls::restart_flags))
+        .args(tls.as_ref().map(|_| "--restart-within=1"))
+        .arg("--")
         .arg(program()?)
         .arg(format!("-logdir={data}"))
         .arg(role.verb())
         .arg(format!("-port={}", own.port))
         .arg(format!("-port.grpc={}", own.grpc))
         .args(further)
+        .args(gateway.flat_map(|tls| tls.gateway_flags("-")))
         .envs(ONE_MACHINE_ENV)
         .args((spec.seaweedfs_tls && role == WeedRole::Master).then_some("-disableHttp"))
         // It looks for its settings here.

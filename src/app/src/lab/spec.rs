@@ -84,6 +84,9 @@ pub(crate) struct LabSpec {
     /// Whether its servers call each other with mutual TLS.
     #[serde(default)]
     pub(crate) seaweedfs_tls: bool,
+    /// Whether the content of objects has it too.
+    #[serde(default)]
+    pub(crate) encrypt_content: bool,
     /// When the dead are restarted.
     pub(crate) restart: RestartDelay,
 }
@@ -324,6 +327,7 @@ mod tests {
             redis_tls: false,
             seaweedfs: 4,
             seaweedfs_tls: false,
+            encrypt_content: false,
             restart: RestartDelay::Never,
         };
         let mut all: Vec<String> = Vec::new();

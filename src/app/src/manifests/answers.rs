@@ -129,6 +129,8 @@ pub(crate) struct Seaweedfs {
     pub(crate) cached_buckets: Vec<String>,
     /// Mutual TLS for all calls to and between its servers. Servers with it and without cannot reach each other: after a change delete all their pods at once.
     pub(crate) tls: bool,
+    /// The same for the content of objects; needs `tls`, and the same restart. With it SeaweedFS 4.18 cannot read objects that have server-side encryption.
+    pub(crate) encrypt_content: bool,
     /// The disk of each volume server.
     pub(crate) disk: Disk,
 }
@@ -202,6 +204,7 @@ impl Default for Seaweedfs {
             volume_mib: 1024,
             cached_buckets: Vec::new(),
             tls: true,
+            encrypt_content: false,
             memory_mib: 1024,
             disk: Disk {
                 size: "500Gi".to_owned(),

@@ -36,7 +36,10 @@ pub(super) fn holders(answers: &Answers) -> Vec<Holder> {
     }));
     let servers = answers.redis.iter().flat_map(redis::names);
     all.extend(servers.map(|name| holder(Role::Redis, name)));
-    all.extend(seaweedfs::certificate(answers).map(|name| holder(Role::Seaweedfs, name)));
+    all.extend(seaweedfs::certificate(answers).map(|name| Holder {
+        hosts: vec![seaweedfs::volume_hosts(answers)],
+        ..holder(Role::Seaweedfs, name)
+    }));
     for (cluster, database) in &answers.clusters {
         all.extend(databases::names(cluster, database).into_iter().map(|name| Holder {
             clusters: vec![cluster.clone()],

@@ -211,6 +211,7 @@ pub(super) fn router(answers: &Answers, cluster: &str, beside: bool) -> quorate_
             quorate_router::S3Side {
                 filers,
                 filers_tls: store.tls,
+                gateways_tls: store.encrypt_content,
                 cache: routers::cache(answers, beside),
                 spool_dir: Some(PathBuf::from(routers::SPOOL)),
                 ..quorate_router::S3Side::usual(gateways, listen(8333))

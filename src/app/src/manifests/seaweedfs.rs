@@ -5,6 +5,7 @@
 use std::path::Path;
 
 use quorate_api::tls::Role;
+use quorate_seaweedfs::Tls;
 use quorate_seaweedfs::store::SCHEMA;
 use quorate_supervisor::config::SeaweedfsTls;
 use serde_json::{Value, json};
@@ -89,6 +90,11 @@ pub(super) fn certificate(answers: &Answers) -> Option<String> {
         .map(|_| CERTIFICATE.to_owned())
 }
 
+/// The hosts of all volume servers, for their certificate.
+pub(super) fn volume_hosts(answers: &Answers) -> String {
+    pod_host(answers, "*", VOLUME.set)
+}
+
 /// How whoever has the certificate `name` in `folder` calls the servers.
 pub(super) fn tls(folder: &str, name: &str) -> SeaweedfsTls {
     let file = |name: &str| Path::new(folder).join(name);
@@ -101,10 +107,10 @@ pub(super) fn tls(folder: &str, name: &str) -> SeaweedfsTls {
 }
 
 /// The content of [`SECURITY`].
-pub(super) fn security() -> String {
+pub(super) fn security(config: &Seaweedfs) -> String {
     let supervisors = supervisors::names().map(|name| Role::Supervisor.dns_name(&name));
     let callers: Vec<String> = supervisors.chain([Role::Seaweedfs.dns_name(CERTIFICATE)]).collect();
-    quorate_seaweedfs::security(&tls(TLS_FOLDER, CERTIFICATE).into(), &callers)
+    quorate_seaweedfs::security(&tls(TLS_FOLDER, CERTIFICATE).into(), &callers, config.encrypt_content)
 }
 
 /// Variables with which `quorate storage` needs no options in a supervisor's pod.
@@ -250,6 +256,8 @@ fn pod(answers: &Answers, config: &Seaweedfs, kind: Kind, verb: &str, further: V
     } else {
         "0.0.0.0"
     };
+    let tls = (config.encrypt_content && kind.set != MASTER.set).then(|| Tls::from(tls(TLS_FOLDER, CERTIFICATE)));
+    command.extend(tls.iter().flat_map(Tls::restart_flags));
     command.extend(["--", "weed", "-logtostderr=true", verb].map(str::to_owned));
     command.push(format!("-ip={}", pod_host(answers, "$(POD_NAME)", kind.set)));
     command.extend([format!("-ip.bind={bind}"), format!("-port={}", kind.port)]);
@@ -263,6 +271,7 @@ fn pod(answers: &Answers, config: &Seaweedfs, kind: Kind, verb: &str, further: V
         json!({"name": "tmp", "emptyDir": {}}),
     ];
     if kind.set == FILER.set {
+        command.extend(tls.iter().flat_map(|tls| tls.gateway_flags("-s3.")));
         mounts.push(json!({"name": "secrets", "mountPath": "/etc/seaweedfs", "readOnly": true}));
         volumes.push(json!({"name": "secrets", "secret": {"secretName": "quorate-seaweedfs", "defaultMode": 0o440}}));
     } else {

@@ -68,7 +68,7 @@ impl Secrets {
             let login = format!("requirepass {0}\nmasterauth {0}\n", password.trim());
             replace_private(&self.dir.join(redis::LOGIN), login.as_bytes())?;
         }
-        if answers.seaweedfs.is_some() {
+        if let Some(config) = &answers.seaweedfs {
             let secret = |name: &str| {
                 let path = self.dir.join(name);
                 ensure(&path)?;
@@ -78,7 +78,7 @@ impl Secrets {
             let (password, key) = (secret(seaweedfs::PASSWORD)?, secret(seaweedfs::KEY)?);
             for (name, text) in [
                 (seaweedfs::STORE, store::settings("127.0.0.1", TUNNEL, &password)),
-                (seaweedfs::SECURITY, seaweedfs::security()),
+                (seaweedfs::SECURITY, seaweedfs::security(config)),
                 (seaweedfs::DATABASE, store::database(&password)),
                 (
                     seaweedfs::IDENTITIES,

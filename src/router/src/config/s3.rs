@@ -20,6 +20,9 @@ pub struct S3Side {
     /// Call the filers with mutual TLS and the router's own certificate. Needed where they have the `security.toml` of `quorate storage security`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub filers_tls: bool,
+    /// The same for the gateways. Needed where they run with `-cert.file`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub gateways_tls: bool,
     /// For applications. Signatures cover this address: it must reach the gateways as clients wrote it, and does.
     #[serde(default = "usual_listen")]
     pub listen: SocketAddr,
@@ -74,6 +77,7 @@ impl S3Side {
             gateways,
             filers: Vec::new(),
             filers_tls: false,
+            gateways_tls: false,
             listen,
             wait_ms: usual_wait_ms(),
             spool_dir: None,

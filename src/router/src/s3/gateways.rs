@@ -8,6 +8,7 @@ use http::header::SERVER;
 use http::{HeaderMap, Method, Request, Response, Uri};
 use quorate_api::clock::Clock;
 use quorate_model::{Moment, UnixMillis};
+use rustls::ClientConfig;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -108,13 +109,14 @@ pub(super) struct Gateways {
 impl Gateways {
     pub(super) fn new(
         addresses: &[String],
+        tls: Option<&Arc<ClientConfig>>,
         filers: Filers,
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) -> Arc<Self> {
         let all = addresses.iter().map(|address| {
             Arc::new(Gateway {
-                connections: Connections::to(address, None, tasks, stop),
+                connections: Connections::to(address, tls.cloned(), tasks, stop),
                 under_way: AtomicUsize::new(0),
                 reads: Trust::default(),
                 writes: Trust::default(),

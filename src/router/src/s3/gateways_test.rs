@@ -7,6 +7,7 @@ fn whoever_failed_is_asked_last() {
     let addresses = ["a:1", "b:1", "c:1"].map(ToOwned::to_owned);
     let gateways = Gateways::new(
         &addresses,
+        None,
         Filers::new(Vec::new()),
         &TaskTracker::new(),
         &CancellationToken::new(),
@@ -31,6 +32,7 @@ fn a_second_opinion_comes_from_another_gateway_unless_that_fails() {
     let addresses = ["a:1", "b:1"].map(ToOwned::to_owned);
     let gateways = Gateways::new(
         &addresses,
+        None,
         Filers::new(Vec::new()),
         &TaskTracker::new(),
         &CancellationToken::new(),

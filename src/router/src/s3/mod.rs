@@ -93,7 +93,8 @@ impl S3 {
         let tls = side.filers_tls.then(|| identity.link_client());
         let filers = side.filers.iter();
         let filers = filers.map(|address| Connections::to(address, tls.clone(), tasks, stop));
-        let gateways = Gateways::new(&side.gateways, Filers::new(filers.collect()), tasks, stop);
+        let tls = side.gateways_tls.then(|| identity.link_client());
+        let gateways = Gateways::new(&side.gateways, tls.as_ref(), Filers::new(filers.collect()), tasks, stop);
         gateways.watch(tasks, stop);
         Arc::new(Self {
             gateways,

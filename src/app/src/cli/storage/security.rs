@@ -24,6 +24,9 @@ pub(super) struct SecurityOptions {
     /// The names of the supervisors
     #[arg(long, value_name = "ID", value_delimiter = ',', required = true)]
     supervisor: Vec<String>,
+    /// Mutual TLS for content too, at the volume servers' HTTP ports; needs `storage serve --restart-for`
+    #[arg(long)]
+    encrypt_content: bool,
 }
 
 /// Prints it.
@@ -55,6 +58,7 @@ pub(super) fn print(console: Console, options: SecurityOptions) -> anyhow::Resul
         .chain(options.seaweedfs)
         .map(|id| Role::Seaweedfs.dns_name(&id));
     let supervisors = options.supervisor.iter().map(|id| Role::Supervisor.dns_name(id));
-    console.line(security(&files, &servers.chain(supervisors).collect::<Vec<_>>()).trim_end());
+    let callers: Vec<String> = servers.chain(supervisors).collect();
+    console.line(security(&files, &callers, options.encrypt_content).trim_end());
     Ok(Exit::Ok)
 }

@@ -8,6 +8,7 @@
 use std::collections::BTreeSet;
 use std::future::pending;
 use std::net::IpAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -23,6 +24,8 @@ use crate::output::{Console, Exit};
 
 /// Between looks at the server.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// Between looks at the files of `--restart-for`.
+const FILE_EVERY: Duration = Duration::from_secs(2);
 
 /// Which server.
 #[derive(Debug, Args)]
@@ -36,9 +39,48 @@ pub(super) struct ServeOptions {
     /// The ports for --front, for example 9333,19333
     #[arg(long, value_name = "PORTS", value_delimiter = ',', requires = "front")]
     ports: Vec<u16>,
+    /// Restart the server after this file has changed; for certificates that SeaweedFS reads only at its start; may be repeated
+    #[arg(long, value_name = "FILE")]
+    restart_for: Vec<PathBuf>,
+    /// That restart comes at a random time within so many seconds, so that servers do not restart together
+    #[arg(long, value_name = "SECONDS", default_value_t = 3600, requires = "restart_for")]
+    restart_within: u32,
     /// The server's own command line, for example `weed volume -dir=/srv/volumes`
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<String>,
+}
+
+impl ServeOptions {
+    /// The contents of the files of `--restart-for`.
+    async fn watched(&self) -> anyhow::Result<Vec<Vec<u8>>> {
+        try_join_all(self.restart_for.iter().map(async |file| {
+            let content = tokio::fs::read(file).await;
+            content.with_context(|| format!("reading `{}` of --restart-for", file.display()))
+        }))
+        .await
+    }
+
+    /// Returns when a restart is due. A file that is missing or empty is none to start with.
+    async fn changed(&self, console: Console, loaded: &[Vec<u8>]) {
+        let is_new = async || {
+            self.watched()
+                .await
+                .is_ok_and(|now| !now.iter().any(Vec::is_empty) && now != loaded)
+        };
+        loop {
+            sleep(FILE_EVERY).await;
+            if is_new().await {
+                let seconds = rand::random_range(0..=self.restart_within);
+                console.remark(format_args!(
+                    "a file of --restart-for has changed: the server restarts in {seconds} s"
+                ));
+                sleep(Duration::from_secs(seconds.into())).await;
+                if is_new().await {
+                    return;
+                }
+            }
+        }
+    }
 }
 
 /// Runs the server until it ends or is told to.
@@ -90,6 +132,7 @@ async fn attend(
 ) -> anyhow::Result<Exit> {
     let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
     loop {
+        let loaded = options.watched().await?;
         let mut server = start(&options.command, environment)?;
         let pid = server.id();
         let timeouts = async {
@@ -105,6 +148,10 @@ async fn attend(
             _ = terminate.recv() => stop(console, &mut server).await?,
             _ = interrupt.recv() => stop(console, &mut server).await?,
             () = timeouts => continue,
+            () = options.changed(console, &loaded) => {
+                stop(console, &mut server).await?;
+                continue;
+            }
             () = frozen(pid) => {
                 console.remark("the server is frozen: it is killed and started again");
                 server.kill().await?;

@@ -87,6 +87,7 @@ async fn perform(console: Console, dir: &LabDir, options: DemoOptions) -> anyhow
         redis_tls: false,
         seaweedfs: 0,
         seaweedfs_tls: false,
+        encrypt_content: false,
         routers: 1,
         restart_delay: RestartDelay::After(Duration::from_secs(1)),
         timeout: 180,

@@ -124,6 +124,16 @@ impl Answers {
                 "use 1 or more: with classic sidecars SeaweedFS prepares its database through them",
             );
         }
+        if self
+            .seaweedfs
+            .as_ref()
+            .is_some_and(|store| store.encrypt_content && !store.tls)
+        {
+            return wrong(
+                "seaweedfs.encrypt_content is set without seaweedfs.tls",
+                "set `tls: true` as well",
+            );
+        }
         let Some(CertManager { issuer, ca }) = &self.cert_manager else {
             return Ok(());
         };
