@@ -23,8 +23,8 @@ const CORRUPT: [&str; 6] = [
     "out of range",
     "input/output error",
 ];
-/// How it says that an object was deleted or has expired.
-const GONE: [&str; 2] = ["not found", "already deleted"];
+/// How it says that an object was deleted or has expired. 4.48 says `needle not found 7`.
+const GONE: [&str; 3] = ["not found", "needle not found", "already deleted"];
 
 /// What a server finds when it reads an object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,7 +65,7 @@ impl Replicas<'_> {
         match self.server(at).await?.ask(call, asked, OBJECT_MAX).await {
             Ok(ObjectStatus { object: found }) if found == object => Ok(Reading::Sound),
             Ok(ObjectStatus { object: found }) => Ok(Reading::Other(found)),
-            Err(Error::Refused { reason, .. }) if GONE.contains(&reason.as_str()) => Ok(Reading::Gone),
+            Err(Error::Refused { reason, .. }) if GONE.contains(&without_number(&reason)) => Ok(Reading::Gone),
             Err(Error::Refused { reason, .. }) if CORRUPT.iter().any(|word| reason.contains(word)) => {
                 Ok(Reading::Corrupt)
             }
@@ -129,4 +129,8 @@ impl Replicas<'_> {
         }
         Ok(false)
     }
+}
+
+fn without_number(reason: &str) -> &str {
+    reason.trim_end_matches(|last: char| last.is_ascii_digit()).trim_end()
 }

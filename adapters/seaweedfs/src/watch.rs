@@ -76,16 +76,22 @@ impl Client {
         let ask = async |master: &String| {
             // A master that is away itself is no witness.
             let Some(master) = self.answering(master, MASTER_PING, PING_MAX).await else {
-                return false;
+                return Some(false);
             };
             let ping = Ping {
                 target: with_grpc(seen, server),
                 kind: "volumeServer".to_owned(),
             };
-            master.ask::<_, Nothing>(MASTER_PING, ping, PING_MAX).await.is_err()
+            match master.ask::<_, Nothing>(MASTER_PING, ping, PING_MAX).await {
+                // Newer masters try only the servers that report to them, so those that do not lead abstain.
+                Err(Error::Refused { reason, .. }) if reason.contains("unknown ping target") => None,
+                answer => Some(answer.is_err()),
+            }
         };
         let missing = join_all(self.masters.iter().map(ask)).await;
-        missing.iter().filter(|misses| **misses).count() * 2 > self.masters.len()
+        let votes = || missing.iter().flatten();
+        let is_sole_witness = missing.contains(&None) && votes().any(|misses| *misses);
+        is_sole_witness || votes().filter(|misses| **misses).count() * 2 > self.masters.len()
     }
 
     /// A server if it answers a ping, whatever the answer: one that refuses lives. `address`: `host:port` or `host:port.grpcport`.

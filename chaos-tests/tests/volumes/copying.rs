@@ -119,19 +119,15 @@ fn s16_the_leading_supervisor_dies_during_a_copy() -> Result<()> {
     let (leader, _) = store.group()?.status()?;
     store.kill(a)?;
     receiver(&store, volume)?;
-    let begun = store.servers[c].file(volume, "note").metadata()?.modified()?;
+    // A second copy would write this very file again. 4.48 ends the first one with its caller, and the next one has a new file.
+    let note = std::fs::File::open(store.servers[c].file(volume, "note"))?;
+    let begun = note.metadata()?.modified()?;
     store.group()?.signal(leader, Signal::KILL)?;
-    let mut notes = std::collections::BTreeSet::from([begun]);
-    until("the copy", || {
-        notes.extend(
-            store.servers[c]
-                .file(volume, "note")
-                .metadata()
-                .and_then(|it| it.modified()),
-        );
-        Ok(store.holders(volume)?.contains(&c))
-    })?;
-    ensure!(notes.len() == 1, "a second copy was begun beside the first");
+    until("the copy", || Ok(store.holders(volume)?.contains(&c)))?;
+    ensure!(
+        note.metadata()?.modified()? == begun,
+        "a second copy was begun beside the first"
+    );
     // Its server has deleted the files of that one, since nobody took the answer. It counted as a copy all the same.
     store.settles(volume, &[b, c])?;
     ensure!(store.has(volume, &objects, &[c])?);

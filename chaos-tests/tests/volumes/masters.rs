@@ -42,7 +42,11 @@ fn s31_masters_that_resume_their_state_keep_their_ids() -> Result<()> {
         .chain(&mut store.masters)
         .for_each(Server::kill);
     store.masters.iter_mut().try_for_each(Server::start)?;
-    says(&store, "check", "masters.new")?;
+    // 4.48 has no warm-up after a start, and so does not say that it is new.
+    until("a warning", || {
+        let said = store.storage("check")?;
+        Ok(said.contains("masters.new") || said.contains("servers.unheard"))
+    })?;
     until("the highest id", || {
         Ok(store.run(store.client().highest_id())? == volume)
     })

@@ -252,7 +252,8 @@ fn pod(answers: &Answers, config: &Seaweedfs, kind: Kind, verb: &str, further: V
             "--front=$(POD_IP)".to_owned(),
             format!("--ports={},{}", kind.port, kind.port + 10_000),
         ]);
-        "127.0.0.1"
+        // A name: newer versions dial from an address that is given here, and would reach nobody.
+        "localhost"
     } else {
         "0.0.0.0"
     };

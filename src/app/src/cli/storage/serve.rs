@@ -33,7 +33,7 @@ pub(super) struct ServeOptions {
     /// A machine that acknowledges nothing for so long is taken for lost, in seconds: connections to it are ended; 0: never
     #[arg(long, value_name = "SECONDS", default_value_t = 2)]
     peer_timeout: u32,
-    /// In a container: take connections at this address for a master with `-ip.bind=127.0.0.1`, so that it notices lost machines too
+    /// In a container: take connections at this address for a master with `-ip.bind=localhost`, so that it notices lost machines too
     #[arg(long, value_name = "IP", requires = "ports")]
     front: Option<IpAddr>,
     /// The ports for --front, for example 9333,19333
@@ -93,7 +93,7 @@ pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Re
     let (block, blocklist) = watch::channel(BTreeSet::new());
     tokio::select! {
         Err(error) = masters::monitor(console, &options.command, limit, block) => Err(error),
-        Err(error) = try_join_all(fronts) => Err(error).context("listening at --front; the server needs `-ip.bind=127.0.0.1`"),
+        Err(error) = try_join_all(fronts) => Err(error).context("listening at --front; the server needs `-ip.bind=localhost`"),
         exit = relayed(console, &options, limit, &blocklist) => exit,
     }
 }
