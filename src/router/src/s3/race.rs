@@ -372,7 +372,7 @@ impl Race<'_> {
     /// Waits until no other upload of the same object can undo this one: it has ended, or would fail.
     async fn give_way(&self) {
         let path = self.ask.head.uri.path();
-        while self.ask.overwrites()
+        while matches!(self.ask.kind, Kind::Put | Kind::Copy | Kind::Change)
             && let (Some(late), Some(clocks)) = (self.gateways.late.of(path), self.gateways.clocks())
         {
             let wait = clocks.until_after(late, Clock.unix());

@@ -5,7 +5,7 @@ use http::header::{
     TE, TRANSFER_ENCODING, UPGRADE,
 };
 use http::request::Parts;
-use http::{HeaderMap, Method, Request, Version};
+use http::{HeaderMap, HeaderValue, Method, Request, Version};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::payload::Payload;
@@ -13,6 +13,9 @@ use super::payload::Payload;
 /// What is escaped in a path.
 const IN_PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/');
 const COPY_SOURCE: &str = "x-amz-copy-source";
+const RENAME: &str = "renameObject";
+/// A condition that always holds.
+const FAR_FUTURE: HeaderValue = HeaderValue::from_static("Fri, 01 Jan 2100 00:00:00 GMT");
 /// Belong to one connection, not to the request.
 const OF_CONNECTION: [HeaderName; 5] = [CONNECTION, TE, TRANSFER_ENCODING, UPGRADE, EXPECT];
 const OF_CONNECTION_TOO: [&str; 2] = ["keep-alive", "proxy-connection"];
@@ -64,6 +67,11 @@ impl Ask {
     /// Whether it replaces a whole object.
     pub(super) const fn overwrites(&self) -> bool {
         matches!(self.kind, Kind::Put | Kind::Copy)
+    }
+
+    /// Whether it gives an object another name. The former one is in a header.
+    pub(super) fn renames(&self) -> bool {
+        parameters(self.head.uri.query()).any(|name| name == RENAME)
     }
 
     /// Whether the store copies an object or a part for it, which takes the longer the larger that is.
@@ -122,6 +130,10 @@ impl Ask {
         *request.version_mut() = Version::HTTP_11;
         *request.headers_mut() = self.head.headers.clone();
         without_connection(request.headers_mut());
+        // Without a date newer gateways skip the object's lock, and a compare-and-swap would not exclude other uploads.
+        if self.overwrites() && self.has_condition() {
+            request.headers_mut().entry(IF_UNMODIFIED_SINCE).or_insert(FAR_FUTURE);
+        }
         further(request.headers_mut());
         request
     }
@@ -182,7 +194,7 @@ fn put(query: Option<&str>) -> Kind {
     let names: Vec<&str> = parameters(query).collect();
     if names.contains(&"uploadId") {
         Kind::Part
-    } else if names.iter().any(|name| SUBRESOURCES.contains(name)) {
+    } else if names.contains(&RENAME) || names.iter().any(|name| SUBRESOURCES.contains(name)) {
         Kind::Change
     } else {
         Kind::Put
@@ -196,6 +208,27 @@ mod tests {
     fn ask(method: &str, path: &str) -> Ask {
         let request = Request::builder().method(method).uri(path).body(()).unwrap();
         Ask::new(request.into_parts().0)
+    }
+
+    #[test]
+    fn a_rename_is_never_sent_twice_at_a_time() {
+        assert_eq!(ask("PUT", "/b/new?renameObject").kind, Kind::Change);
+    }
+
+    #[test]
+    fn a_conditional_upload_gets_a_date_unless_it_has_one() {
+        let date = |ask: &Ask| {
+            ask.request(crate::s3::payload::empty(), |_| {})
+                .headers()
+                .get(IF_UNMODIFIED_SINCE)
+                .cloned()
+        };
+        let (mut put, own) = (ask("PUT", "/b/k"), HeaderValue::from_static("own"));
+        assert_eq!(date(&put), None);
+        put.head.headers.insert(IF_MATCH, own.clone());
+        assert_eq!(date(&put), Some(FAR_FUTURE));
+        put.head.headers.insert(IF_UNMODIFIED_SINCE, own.clone());
+        assert_eq!(date(&put), Some(own));
     }
 
     #[test]

@@ -237,7 +237,8 @@ impl Cache {
         }
         self.writes.fetch_add(1, Ordering::Release);
         let object = stored_name(object);
-        let named = |key: &str| body.is_some_and(|body| names(body, key));
+        let renames = ask.renames();
+        let named = |key: &str| renames || body.is_some_and(|body| names(body, key));
         let mut index = self.index();
         let gone = index.keys(|key| {
             let path = key.split(' ').nth(1).unwrap_or_default();
