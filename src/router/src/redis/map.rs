@@ -149,6 +149,19 @@ impl Map {
         }
     }
 
+    /// The same map with the process that has spoken, if that is a new one of a master.
+    pub(crate) fn after_restart(&self, said: &Said) -> Option<Self> {
+        let is_speaker =
+            |node: &Arc<Node>| node.address == said.address && said.nodes.get(&node.id).is_some_and(|line| line.myself);
+        let nth = self
+            .masters
+            .iter()
+            .position(|node| is_speaker(node) && node.run != said.run)?;
+        let mut map = self.clone();
+        Arc::make_mut(map.masters.get_mut(nth)?).run.clone_from(&said.run);
+        Some(map)
+    }
+
     /// Without those who know none of the others: they lost their memory, or are of another cluster, and their claims mean nothing here.
     fn of_this_cluster<'a>(&self, said: &'a [Said]) -> Vec<&'a Said> {
         let known = self.everybody().count();
@@ -255,138 +268,5 @@ pub(crate) fn example_with_replicas(runs: &[&str]) -> Map {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::ops::RangeInclusive;
-
-    use quorate_model::redis::{Failing, SlotSet};
-
-    use super::*;
-
-    pub(super) fn line(id: &str, epoch: u64, slots: RangeInclusive<u16>) -> NodeLine {
-        let mut set = SlotSet::default();
-        set.insert(slots);
-        NodeLine {
-            id: NodeId::new(id),
-            address: Some(format!("{id}:6379")),
-            host: None,
-            bus_port: 16379,
-            myself: false,
-            role: Role::Master,
-            failing: Failing::No,
-            handshake: false,
-            pinged_unix_ms: 0,
-            heard_unix_ms: 0,
-            config_epoch: epoch,
-            connected: true,
-            slots: set,
-            migrating: BTreeMap::new(),
-            importing: BTreeMap::new(),
-        }
-    }
-
-    pub(super) fn said(nth: usize, run: &str, nodes: &BTreeMap<NodeId, NodeLine>) -> Said {
-        let own = NodeId::new(format!("node{nth}"));
-        let mut nodes = nodes.clone();
-        nodes.get_mut(&own).unwrap().myself = true;
-        Said {
-            address: format!("node{nth}:6379"),
-            run: run.to_owned(),
-            nodes,
-        }
-    }
-
-    fn of(lines: &[NodeLine]) -> BTreeMap<NodeId, NodeLine> {
-        lines.iter().map(|line| (line.id.clone(), line.clone())).collect()
-    }
-
-    #[test]
-    fn a_restart_is_a_break_in_the_lead() {
-        let (before, after) = (example(&["one", "two"]), example(&["one", "again"]));
-        let leads = |nth: usize| after.still_leads(&before.masters()[nth]);
-        assert!(leads(0) && !leads(1));
-    }
-
-    #[test]
-    fn every_slot_has_the_owner_with_the_latest_claim() {
-        let map = example(&["a", "b", "c"]);
-        assert_eq!((map.covered(), map.masters().len()), (usize::from(SLOTS), 3));
-        let taken = of(&[
-            line("node0", 1, 0..=5460),
-            line("new", 9, 0..=5460),
-            line("node1", 2, 5461..=16383),
-        ]);
-        let next = map.merge(&[said(1, "b", &taken)]);
-        assert_eq!(next.owner(0).unwrap().id, NodeId::new("new"));
-        assert!(!next.has_master(map.owner(0).unwrap()));
-        assert!(next.still_leads(map.owner(6000).unwrap()));
-        let back = of(&[line("node0", 10, 0..=5460), line("node1", 2, 5461..=16383)]);
-        let back = next.merge(&[said(1, "b", &back)]);
-        assert!(back.has_master(map.owner(0).unwrap()) && !back.still_leads(map.owner(0).unwrap()));
-    }
-
-    #[test]
-    fn masters_keep_their_order_when_one_is_replaced() {
-        let taken = of(&[
-            line("zz", 9, 0..=5460),
-            line("node1", 2, 5461..=10920),
-            line("node2", 3, 10921..=16383),
-        ]);
-        let map = example(&["a", "b", "c"]).merge(&[said(1, "b", &taken)]);
-        let order: Vec<&str> = map.masters().iter().map(|master| master.id.as_str()).collect();
-        assert_eq!(order, ["zz", "node1", "node2"]);
-    }
-
-    #[test]
-    fn who_does_not_answer_in_time_is_the_same_still() {
-        let before = example(&["a", "b", "c"]);
-        let nodes: Vec<NodeLine> = [(0, 0..=5460), (1, 5461..=10921), (2, 10922..=16383)]
-            .into_iter()
-            .map(|(nth, slots)| line(&format!("node{nth}"), nth + 1, slots))
-            .collect();
-        let after = before.merge(&[said(1, "b", &of(&nodes)), said(2, "c", &of(&nodes))]);
-        assert_eq!(after.masters()[0].run, "a");
-    }
-
-    #[test]
-    fn a_node_of_another_cluster_is_never_believed() {
-        let foreign = Said {
-            address: "foreign:6379".to_owned(),
-            run: "f".to_owned(),
-            nodes: of(&[NodeLine {
-                myself: true,
-                ..line("foreign", 99, 0..=16383)
-            }]),
-        };
-        let ours = of(&[line("node0", 1, 0..=8000), line("node1", 2, 8001..=16383)]);
-        let owners = |map: &Map| -> Vec<String> { map.masters().iter().map(|it| it.id.to_string()).collect() };
-        let first = Map::default().merge(&[foreign.clone(), said(0, "a", &ours), said(1, "b", &ours)]);
-        assert_eq!(owners(&first), ["node0", "node1"]);
-        let next = first.merge(&[foreign.clone(), said(1, "b", &ours)]);
-        assert!(next.is_like(&first), "{next:?}");
-        assert!(
-            next.merge(std::slice::from_ref(&foreign)).is_like(&first),
-            "it alone answers"
-        );
-        // A cluster that was made anew at the same addresses.
-        assert_eq!(owners(&next.merge(&[foreign.clone(), foreign])), ["foreign"]);
-    }
-
-    #[test]
-    fn one_that_slept_is_not_believed_alone() {
-        let before = example(&["a", "b", "c"]);
-        let taken = of(&[
-            line("new", 9, 0..=5460),
-            line("node1", 2, 5461..=10920),
-            line("node2", 3, 10921..=16383),
-        ]);
-        let map = before.merge(&[said(1, "b", &taken), said(2, "c", &taken)]);
-        let slept = of(&[
-            line("node0", 1, 0..=5460),
-            line("node1", 2, 5461..=10920),
-            line("node2", 3, 10921..=16383),
-        ]);
-        let after = map.merge(&[said(0, "a", &slept)]);
-        assert_eq!(after.owner(0).unwrap().id, NodeId::new("new"));
-        assert_eq!(after.covered(), usize::from(SLOTS));
-    }
-}
+#[path = "map_test.rs"]
+mod tests;

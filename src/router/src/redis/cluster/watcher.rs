@@ -94,6 +94,10 @@ impl Watcher {
     /// Says whether two nodes have answered, or no second one is to be expected.
     async fn look(&mut self) -> bool {
         self.round += 1;
+        // Or a node that was late once would be left out of this look as well.
+        while let Some(late) = self.asking.try_join_next() {
+            late.into_iter().for_each(|late| drop(self.take_back(late)));
+        }
         // One at a time: a look over new connections only would be late.
         let access = self.cluster.access();
         let mut idle = self.idle.iter();
@@ -179,6 +183,20 @@ impl Watcher {
         nodes
     }
 
+    /// Keeps the connection of a question that has ended, and returns the answer.
+    fn take_back(&mut self, Asked { address, answer, .. }: Asked) -> Option<Said> {
+        self.busy.remove(&address);
+        let (known, said) = answer
+            .inspect_err(|error| tracing::debug!(address, %error, "a Redis node does not tell"))
+            .ok()?;
+        self.idle.insert(address, known);
+        // However late it is. Writes that are noted under a former process would make `WAIT` say 0.
+        if let Some(map) = self.cluster.map().after_restart(&said) {
+            self.cluster.map.store(Arc::new(map));
+        }
+        Some(said)
+    }
+
     /// What nodes say in time, and whether all others have refused.
     async fn answers(&mut self, asked: usize) -> (Vec<Said>, bool) {
         let mut said = Vec::new();
@@ -189,21 +207,10 @@ impl Watcher {
         while answered < asked
             && let Ok(Some(next)) = timeout_at(until, self.asking.join_next()).await
         {
-            let Ok(Asked { address, round, answer }) = next else {
-                continue;
-            };
-            self.busy.remove(&address);
-            let current = round == self.round;
-            answered += usize::from(current);
-            match answer {
-                Ok((known, nodes)) => {
-                    self.idle.insert(address, known);
-                    if current {
-                        said.push(nodes);
-                    }
-                }
-                Err(error) => tracing::debug!(address, %error, "a Redis node does not tell"),
-            }
+            let Ok(next) = next else { continue };
+            let is_current = next.round == self.round;
+            answered += usize::from(is_current);
+            said.extend(self.take_back(next).filter(|_| is_current));
             if said.len() * 2 > asked {
                 until = until.min(Instant::now() + REST_MAX);
             }
