@@ -9,6 +9,8 @@ use tempfile::TempDir;
 
 use crate::bench::beside::{Running, find, free_port, start};
 use crate::lab::Lab;
+use crate::redis::ask;
+use crate::wait::until;
 
 /// A way to Redis.
 #[derive(Debug, Clone)]
@@ -51,7 +53,7 @@ impl Stage {
         let mut paths = vec![
             Path {
                 name: "direct",
-                address: address(servers[0]),
+                address: address(like_a_shard(&folder, &mut running)?),
                 pid: None,
             },
             Path {
@@ -96,6 +98,25 @@ impl Stage {
             _folder: folder,
         })
     }
+}
+
+/// A server with a log and a replica, as the masters behind the router have. Returns its port.
+fn like_a_shard(folder: &TempDir, running: &mut Vec<Running>) -> Result<u16> {
+    let mut serve = || {
+        let port = free_port()?;
+        let mut command = Command::new("redis-server");
+        let settings = format!("--port {port} --appendonly yes --appenddirname {port} --repl-diskless-sync-delay 0");
+        command
+            .args(settings.split(' '))
+            .args(["--save", "", "--dir"])
+            .arg(folder.path());
+        running.push(start(command, folder.path(), port)?);
+        anyhow::Ok(port)
+    };
+    let (master, replica) = (serve()?, address(serve()?));
+    ask(&replica, &format!("REPLICAOF 127.0.0.1 {master}"))?;
+    until("a replica", || Ok(ask(&replica, "ROLE")?.contains("connected")))?;
+    Ok(master)
 }
 
 fn address(port: u16) -> String {
