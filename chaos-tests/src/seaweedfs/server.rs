@@ -31,6 +31,12 @@ pub(super) fn weed() -> Result<PathBuf> {
     find("weed").context("`weed` is not installed: run scripts/setup.sh --dev")
 }
 
+/// Whether `weed` has this version, such as `4.18`.
+pub fn version_is(version: &str) -> Result<bool> {
+    let said = std::process::Command::new(weed()?).arg("version").output()?.stdout;
+    Ok(String::from_utf8(said)?.split_whitespace().any(|word| word == version))
+}
+
 impl Server {
     /// It does not run yet.
     pub(super) fn new(verb: &str, dir: PathBuf) -> Result<Self> {

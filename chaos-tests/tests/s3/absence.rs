@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result, ensure};
 use futures_util::future::try_join_all;
 use quorate_chaos::lab::Server;
 use quorate_chaos::s3::Client;
-use quorate_chaos::seaweedfs::shell;
+use quorate_chaos::seaweedfs::{shell, version_is};
 use reqwest::{Method, StatusCode};
 use rustix::process::Signal;
 use tokio::time::sleep;
@@ -79,7 +79,11 @@ pub(crate) fn filers_away(world: &World) -> Result<()> {
             ensure!(denials(gateway).await?.is_empty(), "denied while all is well");
         }
         let down = keep_down(&world.servers()?.filers)?;
-        ensure!(!denials(&gateways[0]).await?.is_empty(), "no gateway lies any more");
+        // Otherwise this test proves nothing. 4.48 answers with an error by itself.
+        ensure!(
+            !version_is("4.18")? || !denials(&gateways[0]).await?.is_empty(),
+            "no gateway lies any more"
+        );
         let back = async {
             sleep(OUTAGE).await;
             drop(down);
@@ -110,10 +114,13 @@ fn taken_back(world: &World) -> Result<()> {
     shell(&format!("fs.rm /buckets/{VERSIONED}/old.versions/v_{newest}"))?;
     shell(&format!("fs.mkdir /buckets/{VERSIONED}/new.versions"))?;
     world.run(async {
-        for (key, truth) in [
-            ("old", StatusCode::INTERNAL_SERVER_ERROR),
-            ("new", StatusCode::NOT_FOUND),
-        ] {
+        // 4.48 goes back to the older version by itself.
+        let old = if version_is("4.18")? {
+            StatusCode::INTERNAL_SERVER_ERROR
+        } else {
+            StatusCode::OK
+        };
+        for (key, truth) in [("old", old), ("new", StatusCode::NOT_FOUND)] {
             for method in [Method::GET, Method::HEAD] {
                 let status = client.ask(method, key).await?.status();
                 ensure!(status == truth, "{key}: {status}");
