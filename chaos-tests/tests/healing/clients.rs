@@ -263,3 +263,24 @@ fn s49_a_transaction_follows_its_key() -> Result<()> {
     client.must(&format!("INCR {TAG}new"), "QUEUED")?;
     client.must("EXEC", "nil")
 }
+
+/// Each cost a connection to every master that the client had ever written to.
+///
+/// Scenario: A client calls `WAIT` after each write. The router does not connect to the Redis master anew for that.
+#[test]
+fn waits_share_a_connection() -> Result<()> {
+    const WRITES: u64 = 100;
+    let cluster = up(&Layout::of(6))?;
+    (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
+    let connections = || anyhow::Ok(cluster.servers[0].info("total_connections_received")?.parse::<u64>()?);
+    let (mut client, before) = (Connection::open(&cluster.control.router)?, connections()?);
+    for nth in 0..WRITES {
+        client.must(&format!("SET {TAG} {nth}"), "OK")?;
+        client.must("WAIT 1 0", "1")?;
+    }
+    let opened = connections()? - before;
+    ensure!(opened < WRITES / 2, "{opened} connections");
+    cluster.servers[3].signal(Signal::STOP)?;
+    client.must(&format!("SET {TAG} alone"), "OK")?;
+    client.must("WAIT 1 100", "0")
+}

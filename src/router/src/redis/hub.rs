@@ -25,6 +25,7 @@ use super::line::{Lane, Line, Role};
 use super::map::{Map, Node};
 use super::metrics::RedisMetrics;
 use super::miss::Miss;
+use super::pool::Pool;
 use super::replicas::Replicas;
 use super::replies::{Replies, Reply};
 use super::scripts::Scripts;
@@ -49,6 +50,7 @@ pub(crate) struct Hub {
     pub(crate) tasks: TaskTracker,
     pub(crate) scripts: Arc<Scripts>,
     pub(crate) metrics: Arc<RedisMetrics>,
+    pub(crate) pool: Pool,
     lines: Mutex<Vec<Arc<Line>>>,
     parked: Mutex<VecDeque<Ticket>>,
     /// Masters that took no connection, and when.
@@ -85,6 +87,7 @@ impl Hub {
             tasks: around.tasks,
             scripts: around.scripts,
             metrics: around.metrics,
+            pool: Pool::default(),
             lines: Mutex::default(),
             parked: Mutex::default(),
             avoided: Mutex::default(),

@@ -24,6 +24,7 @@ mod line;
 mod map;
 pub(crate) mod metrics;
 mod miss;
+mod pool;
 mod refused;
 mod replicas;
 mod replies;

@@ -11,7 +11,7 @@ use futures_util::future::join_all;
 use tokio::time::timeout;
 
 use super::Session;
-use crate::redis::dial::Lost;
+use crate::redis::dial::{Alone, Lost};
 use crate::redis::map::Node;
 use crate::redis::replies::Vouched;
 use crate::redis::wire::compose::{command, integer_reply};
@@ -24,6 +24,8 @@ const PAUSE: Duration = Duration::from_millis(1);
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 /// Readings without a pause. A replica nearby answers within a few round trips, and the shortest pause is longer.
 const AT_ONCE: u32 = 3;
+/// After so long the wait blocks at the master too, where operators see it and can end it.
+const SHOWN_AFTER: Duration = Duration::from_secs(1);
 
 /// The arguments of `WAIT`.
 #[derive(Debug, Clone, Copy)]
@@ -105,11 +107,15 @@ impl Session {
         if !cluster.map().still_leads(node) {
             return Err(Lost::Replaced);
         }
-        // Returns at once, and shows whether this client may ask.
-        let (mut alone, reply) = self.ask_node(node, &command(&[b"WAIT", b"0", b"1"])).await?;
-        if is_error(&reply) {
-            return Ok(reply);
-        }
+        let mut alone = match self.hub.pool.take(node) {
+            Some(alone) => alone,
+            // Returns at once, and shows whether this client may ask.
+            None => match self.ask_node(node, &command(&[b"WAIT", b"0", b"1"])).await? {
+                (_, reply) if is_error(&reply) => return Ok(reply),
+                (alone, _) => alone,
+            },
+        };
+        let mut is_blocked = false;
         let (mut target, mut replicas, mut readings) = (None, 0, 0_u32);
         let began = self.hub.clock.now();
         while cluster.map().still_leads(node) {
@@ -119,15 +125,21 @@ impl Session {
                 let target = *target.get_or_insert(offsets.written);
                 replicas = offsets.replicas.iter().map(|offset| i64::from(*offset >= target)).sum();
                 if is_first && replicas < wanted.replicas {
-                    // Replicas acknowledge once a second, and at once when a `WAIT` blocks. This one ends with its connection.
-                    alone.tell(&command(&[b"WAIT", b"1000000", b"0"])).await?;
+                    request_acks(&mut alone).await?;
                 }
             }
             readings = readings.saturating_add(1);
             let waited = self.hub.clock.now().since(began);
             let left = wanted.within.map_or(PAUSE_MAX, |within| within.saturating_sub(waited));
-            if replicas >= wanted.replicas || (left.is_zero() && readings > AT_ONCE) {
+            if replicas >= wanted.replicas || (left.is_zero() && (readings > AT_ONCE || waited > SHOWN_AFTER)) {
+                if !is_blocked {
+                    self.hub.pool.give_back(alone);
+                }
                 return Ok(integer_reply(replicas));
+            }
+            if waited > SHOWN_AFTER && !std::mem::replace(&mut is_blocked, true) {
+                // It ends with its connection.
+                alone.tell(&command(&[b"WAIT", b"1000000", b"0"])).await?;
             }
             if readings > AT_ONCE
                 && let Ok(ended) = timeout(waited.clamp(PAUSE, PAUSE_MAX).min(left), alone.reply()).await
@@ -144,6 +156,12 @@ impl Session {
         }
         Err(Lost::Replaced)
     }
+}
+
+/// Replicas acknowledge once a second, and at once when a `WAIT` blocks. This one blocks for a millisecond, and its reply is skipped.
+async fn request_acks(alone: &mut Alone) -> std::io::Result<()> {
+    alone.skip += 1;
+    alone.tell(&command(&[b"WAIT", b"1000000", b"1"])).await
 }
 
 /// Whether a reply to `WAIT` says that the master has become a replica. The map learns that a moment later.

@@ -1,0 +1,44 @@
+//! Idle connections for `WAIT`. A new one each time would cost the master a TLS handshake for each write.
+
+use std::collections::VecDeque;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use futures_util::FutureExt as _;
+
+use super::dial::Alone;
+use super::map::Node;
+
+/// For one thread and one login. The oldest is closed first.
+const IDLE_MAX: usize = 64;
+/// Replies that one may owe. They come at one a millisecond, and a client may ask more often.
+const OWED_MAX: u32 = 64;
+
+/// Connections with one login. Each may still owe replies that are to be skipped.
+#[derive(Debug, Default)]
+pub(crate) struct Pool(Mutex<VecDeque<Alone>>);
+
+impl Pool {
+    /// One to this node that is open and has had no error.
+    pub(crate) fn take(&self, node: &Node) -> Option<Alone> {
+        let mut idle = self.idle();
+        loop {
+            let nth = idle.iter().position(|alone| alone.node.address == node.address)?;
+            let mut alone = idle.remove(nth)?;
+            if alone.reply().now_or_never().is_none() && alone.trouble.is_none() && alone.skip < OWED_MAX {
+                return Some(alone);
+            }
+        }
+    }
+
+    pub(crate) fn give_back(&self, alone: Alone) {
+        let mut idle = self.idle();
+        if idle.len() == IDLE_MAX {
+            idle.pop_front();
+        }
+        idle.push_back(alone);
+    }
+
+    fn idle(&self) -> MutexGuard<'_, VecDeque<Alone>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
