@@ -490,6 +490,7 @@ fn scripts(world: &World) -> Result<()> {
 /// Scenario: An application uses Redis as a cache, and the master of a key is frozen or gone.
 fn cache(world: &World) -> Result<()> {
     let mut wire = Wire::open(&world.cache()?)?;
+    wire.must("WAIT 1 100", &Value::Int(0))?;
     // A cache may forget what it is slow to take.
     let mut store = Wire::open(&world.router()?)?;
     store.must("HSET tensor f v", &Value::Int(1))?;

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use tokio::time::timeout;
 
-use super::Session;
+use super::{Manner, Session};
 use crate::redis::dial::{Alone, Lost};
 use crate::redis::map::Node;
 use crate::redis::replies::Vouched;
@@ -54,6 +54,10 @@ impl Session {
             let reply = self.wait_anywhere(request).await;
             return if is_error(&reply) { reply } else { integer_reply(0) };
         };
+        if matches!(self.manner, Manner::Cache { .. }) {
+            // It confirms writes that it has dropped.
+            return integer_reply(0);
+        }
         let writers = self.replies.writers();
         let asked = writers.iter().map(|(node, vouched)| async move {
             match vouched {
