@@ -50,6 +50,9 @@ pub(crate) fn replication(info: &Info<'_>) -> Replication {
         history: info.text("master_replid").unwrap_or_default().to_owned(),
         behind_ms: None,
         behind_bytes: None,
+        unacknowledged_s: online(info)
+            .filter_map(|line| Some((address(line)?, field(line, "lag")?.parse().ok()?)))
+            .collect(),
         barred: info.text("slave_priority") == Some(BARRED),
         // The first offset of the new history, or -1.
         inherited: info
@@ -61,12 +64,17 @@ pub(crate) fn replication(info: &Info<'_>) -> Replication {
 
 /// Addresses of the replicas that a master knows.
 pub(crate) fn followers(info: &Info<'_>) -> Vec<String> {
-    let address = |line| {
-        // Programs that copy without being a server have none.
-        let port = field(line, "port").filter(|port| *port != "0")?;
-        Some(format!("{}:{port}", field(line, "ip")?))
-    };
     replicas(info).filter_map(address).collect()
+}
+
+/// Programs that copy without being a server have none.
+fn address(replica: &str) -> Option<String> {
+    let port = field(replica, "port").filter(|port| *port != "0")?;
+    Some(format!("{}:{port}", field(replica, "ip")?))
+}
+
+fn online<'a>(info: &Info<'a>) -> impl Iterator<Item = &'a str> {
+    replicas(info).filter(|line| field(line, "state") == Some("online"))
 }
 
 /// Whether a replica of this master is online and has confirmed something within the last second or two.
@@ -78,8 +86,9 @@ pub(crate) fn has_timely_replica(info: &Info<'_>) -> bool {
 
 /// The offset that each online replica of a master has acknowledged.
 pub(crate) fn acknowledged(info: &Info<'_>) -> Vec<u64> {
-    let online = replicas(info).filter(|line| field(line, "state") == Some("online"));
-    online.filter_map(|line| field(line, "offset")?.parse().ok()).collect()
+    online(info)
+        .filter_map(|line| field(line, "offset")?.parse().ok())
+        .collect()
 }
 
 fn replicas<'a>(info: &Info<'a>) -> impl Iterator<Item = &'a str> {

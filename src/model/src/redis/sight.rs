@@ -133,6 +133,9 @@ pub struct Replication {
     /// The same in bytes of the replication stream.
     #[serde(default)]
     pub behind_bytes: Option<u64>,
+    /// Of a master: for how many seconds each replica that is online has acknowledged nothing, by `ip:port`.
+    #[serde(default)]
+    pub unacknowledged_s: BTreeMap<String, u64>,
     /// Whether Quorate has barred it from Redis's own elections.
     #[serde(default)]
     pub barred: bool,

@@ -105,7 +105,7 @@ fn objection(picture: &Picture<'_>, master: &NodeId, view: &View) -> Option<Stri
     }
     // Whoever barred it had seen the master's offset. A single look, as that of `quorate redis fix`, has not.
     if replication.barred && !replication.link_up && replication.behind_bytes.is_none() {
-        return Some("is barred from elections: the supervisors have found that it lacks writes".to_owned());
+        return Some("is barred from elections: the supervisors have found that it may lack writes".to_owned());
     }
     let lacks = |ms: u64, why: &str| format!("lacks the last {} s: {why}", ms.div_ceil(1000));
     if let Some(behind) = replication.behind_ms.filter(|behind| *behind > STALE_MAX_MS) {

@@ -9,6 +9,8 @@ use quorate_model::redis::{Failing, NodeId, NodeLine, Role, SLOTS, Shard, Sight,
 const UNHEARD_MIN_MS: u64 = 3000;
 /// The same once a ping to it is unanswered: then the silence is not for want of a question.
 const UNANSWERED_MIN_MS: u64 = 1000;
+/// Replicas acknowledge every second, and the count is in whole seconds.
+const UNACKNOWLEDGED_MAX_S: u64 = 4;
 
 /// What all views say together.
 #[derive(Debug)]
@@ -165,6 +167,13 @@ impl<'a> Picture<'a> {
         ages.min().is_some_and(|age| age > ms)
     }
 
+    /// Whether a replica's master hears nothing from it. Both take such a stream for sound until `repl-timeout`, a minute.
+    pub(super) fn is_stalled(&self, replica: &View) -> bool {
+        let master = replica.master().and_then(|master| self.views.get(master));
+        let seconds = master.and_then(|master| master.replication.unacknowledged_s.get(*self.places.get(&replica.id)?));
+        seconds.is_some_and(|seconds| *seconds > UNACKNOWLEDGED_MAX_S)
+    }
+
     fn owes_pong(&self, node: &NodeId) -> bool {
         let mut pings = self.others(node).filter(|(_, line)| line.pinged_unix_ms > 0);
         pings.any(|(speaker, line)| {
@@ -193,7 +202,7 @@ impl<'a> Picture<'a> {
             of(master).map(place).collect()
         };
         let successor = |master| {
-            let fit = of(master).filter(|view| view.replication.is_in_sync());
+            let fit = of(master).filter(|view| view.replication.is_in_sync() && !self.is_stalled(view));
             let best = fit.max_by_key(|view| (view.replication.offset, std::cmp::Reverse(&view.id)));
             best.map(|view| view.id.clone())
         };

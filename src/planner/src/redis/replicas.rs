@@ -33,11 +33,11 @@ pub(super) fn examine(picture: &Picture<'_>, shards: &[Shard], troubles: &mut Ve
 fn stream(picture: &Picture<'_>, node: &NodeId, view: &View, master: &NodeId) -> Option<Trouble> {
     let replication = &view.replication;
     let place = picture.places.get(master)?;
-    if replication.link_up || replication.syncing {
+    if (replication.link_up && !picture.is_stalled(view)) || replication.syncing {
         return None;
     }
     let source = replication.source.as_deref();
-    if source != Some(*place) {
+    if !replication.link_up && source != Some(*place) {
         let problem = format!(
             "{} copies from {}, where its master {} is no longer",
             named(picture, node),
@@ -112,7 +112,7 @@ fn bare(picture: &Picture<'_>, shards: &[Shard], shard: &Shard) -> Option<Troubl
 fn spare<'a>(picture: &Picture<'_>, shards: &'a [Shard], master: &NodeId) -> Option<&'a NodeId> {
     let receives = |(node, _): &&(NodeId, String)| {
         let view = picture.views.get(node);
-        view.is_some_and(|view| view.replication.is_in_sync())
+        view.is_some_and(|view| view.replication.is_in_sync() && !picture.is_stalled(view))
     };
     let spares = shards.iter().filter_map(|shard| {
         let mut replicas: Vec<&NodeId> = shard.replicas.iter().filter(receives).map(|(node, _)| node).collect();

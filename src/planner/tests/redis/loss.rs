@@ -193,3 +193,20 @@ fn an_unanswered_ping_shortens_the_wait_for_a_lost_machine_only() {
         assert_eq!(codes(&scene), [expected], "{sight}, {heard_ms_ago}, {pinged_ms_ago:?}");
     }
 }
+
+/// `status` found nothing, and `explain` named a successor that could not take over.
+#[test]
+fn a_replica_whose_stream_drops_all_packets_is_reported_and_is_no_successor() {
+    for (seconds, expected, successors) in [(1, vec![], 3), (19, vec!["replica.cut"], 2)] {
+        let mut scene = Scene::whole();
+        scene.view(1, |view| {
+            view.replication.unacknowledged_s = [(address(4), seconds)].into();
+        });
+        assert_eq!(codes(&scene), expected);
+        let shards = examine_declared(&scene.sights, 6, Policy::Store).shards;
+        assert_eq!(
+            shards.iter().filter(|shard| shard.successor.is_some()).count(),
+            successors
+        );
+    }
+}
