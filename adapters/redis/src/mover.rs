@@ -11,7 +11,7 @@ use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use quorate_model::redis::{NodeId, Sights, Winner};
+use quorate_model::redis::{NodeId, Sights, Winner, key_slot};
 use redis::{Cmd, RedisError, cmd};
 
 use crate::act::{STEP_MAX, catch_up};
@@ -34,9 +34,9 @@ pub struct Mover<'a> {
     client: &'a Client,
     source: Line,
     target: Line,
-    /// A replica of the target that was in sync when this began, and how many keys have moved since it had all.
+    /// A replica of the target that was in sync when this began, and the keys that have moved since it had all, with their databases.
     replica: Option<Line>,
-    uncopied: usize,
+    uncopied: Vec<(u32, Vec<u8>)>,
     /// All other masters, which are told where a slot is now.
     others: Vec<Line>,
     from: &'a NodeId,
@@ -75,7 +75,7 @@ impl Client {
         let mut mover = Mover {
             client: self,
             replica,
-            uncopied: 0,
+            uncopied: Vec::new(),
             source,
             target: self.line(to, sights, MIGRATE_MAX).await?,
             others,
@@ -124,7 +124,7 @@ impl Mover<'_> {
             keys += self.keys(*slot, winner).await?;
         }
         // While the slots are open, a replica that lacks their keys is not promoted.
-        if self.uncopied > 0 {
+        if !self.uncopied.is_empty() {
             self.await_copy().await?;
         }
         self.target.set_slots(slots, "NODE", self.to).await?;
@@ -174,8 +174,8 @@ impl Mover<'_> {
                 told => drop(told?),
             }
             moved += keys.len();
-            self.uncopied += keys.len();
-            if self.uncopied >= UNCOPIED_MAX {
+            self.uncopied.extend(keys.iter().map(|key| (database, key.clone())));
+            if self.uncopied.len() >= UNCOPIED_MAX {
                 self.await_copy().await?;
             }
             before = keys;
@@ -183,11 +183,20 @@ impl Mover<'_> {
     }
 
     async fn await_copy(&mut self) -> Result<(), StepError> {
-        self.uncopied = 0;
-        match &mut self.replica {
-            Some(replica) => catch_up(&mut self.target, replica).await,
-            None => Ok(()),
+        if let Some(replica) = &mut self.replica {
+            catch_up(&mut self.target, replica).await?;
         }
+        self.uncopied.clear();
+        Ok(())
+    }
+
+    /// After an error: the keys of database 0 that only the receiver may have had.
+    #[must_use]
+    pub fn into_uncopied(self) -> Vec<Vec<u8>> {
+        self.uncopied
+            .into_iter()
+            .filter_map(|(database, key)| (database == 0).then_some(key))
+            .collect()
     }
 
     /// The receiver has some of them: those are older here.
@@ -213,6 +222,24 @@ impl Mover<'_> {
 }
 
 impl Client {
+    /// Those of `keys` that the owners of their slots do not have. An owner that does not tell is taken to have them.
+    pub async fn missing<'k>(&self, keys: &'k [Vec<u8>], sights: &Sights) -> Vec<&'k [u8]> {
+        let mut missing = Vec::new();
+        for owner in views(sights).filter_map(|view| view.own()) {
+            let mut owned = keys.iter().filter(|key| owner.slots.contains(key_slot(key))).peekable();
+            if owned.peek().is_some()
+                && let Ok(mut line) = self.line(&owner.id, sights, STEP_MAX).await
+            {
+                for key in owned {
+                    if matches!(line.ask(cmd("EXISTS").arg(key), "EXISTS").await, Ok(false)) {
+                        missing.push(key.as_slice());
+                    }
+                }
+            }
+        }
+        missing
+    }
+
     /// The command that sends keys of a database to `target`, and waits for it for `patience`.
     pub(crate) fn migrate(
         &self,

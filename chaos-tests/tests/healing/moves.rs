@@ -122,3 +122,39 @@ fn s20_a_frozen_receiver_is_killed_before_it_is_replaced() -> Result<()> {
         ..Layout::of(6)
     })
 }
+
+/// The command said that nothing was wrong.
+///
+/// Scenario: The receiver of a Redis slot is replaced by a replica that lacks the first keys. `reshard` fails, and names them.
+#[test]
+fn s19_keys_that_are_lost_with_their_receiver_are_named() -> Result<()> {
+    let cluster = up(&Layout::of(6))?;
+    (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
+    let count = write_many(&cluster)?;
+    let (receiver, replica) = (&cluster.servers[1], &cluster.servers[4]);
+    let reshard = format!(
+        "redis reshard --range {SLOT} --to {} {}",
+        receiver.address(),
+        cluster.servers[0].address()
+    );
+    cluster.servers[0].ask("CLIENT PAUSE 600000 WRITE")?;
+    let said = thread::scope(|scope| {
+        let command = scope.spawn(|| cluster.control.says(&reshard));
+        until("a move that is planned", || {
+            Ok(cluster.servers[0].info("blocked_clients")? != "0")
+        })?;
+        break_replication(replica)?;
+        cluster.servers[0].ask("CLIENT UNPAUSE")?;
+        until("the first keys", || {
+            Ok(receiver.ask(&format!("CLUSTER COUNTKEYSINSLOT {SLOT}"))? == "100")
+        })?;
+        replica.ask("CLUSTER FAILOVER TAKEOVER")?;
+        command.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })?;
+    ensure!(
+        said.contains("100 keys that were moving") && said.contains("{b}many"),
+        "{said}"
+    );
+    ensure!(cluster.ask(&count)? == "900");
+    Ok(())
+}

@@ -100,7 +100,7 @@ pub(super) async fn carry(
     plan: impl Fn(&Sights) -> Result<Vec<Shift>, String>,
 ) -> anyhow::Result<Exit> {
     let mut seeds = nodes.to_vec();
-    let mut mended = true;
+    let (mut mended, mut at_risk) = (true, Vec::new());
     for _ in 0..ROUNDS_MAX {
         let (sights, found) = look(client, &seeds).await?;
         let shifts = match plan(&sights) {
@@ -122,17 +122,38 @@ pub(super) async fn carry(
         }
         if shifts.is_empty() {
             show(console, &found)?;
+            ensure_present(client, &at_risk, &sights).await?;
             return Ok(done(&found));
         }
         seeds.extend(sights.keys().cloned());
         seeds.sort();
         seeds.dedup();
-        move_all(console, client, &shifts, &sights).await?;
+        at_risk.extend(move_all(console, client, &shifts, &sights).await?);
         mended = false;
         // For the replicas to hear of it too.
         unless_interrupted(sleep(SETTLING)).await?;
     }
     Err(undone().into())
+}
+
+/// A receiver that dies takes along the keys that its replica did not have yet (decision 0065).
+async fn ensure_present(client: &Client, keys: &[Vec<u8>], sights: &Sights) -> Result<(), Problem> {
+    let missing = client.missing(keys, sights).await;
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let names: Vec<String> = missing
+        .iter()
+        .map(|key| format!("\"{}\"", key.escape_ascii()))
+        .collect();
+    Err(Problem::new(
+        format!(
+            "the slots have moved, but {} keys that were moving when a server failed are gone: {}",
+            names.len(),
+            names.join(" ")
+        ),
+        "unless they have expired or were deleted, write them again",
+    ))
 }
 
 /// Once a move has listened for Ctrl-C, that ends the program no longer by itself.
@@ -172,7 +193,13 @@ fn tell(console: Console, shifts: &[Shift], sights: &Sights) -> anyhow::Result<(
 }
 
 /// Slot by slot. Where a node fails the rest is left for the next round; where the user wants to stop, the present slot is finished.
-async fn move_all(console: Console, client: &Client, shifts: &[Shift], sights: &Sights) -> anyhow::Result<()> {
+/// Returns the keys that had one copy only when a node failed.
+async fn move_all(
+    console: Console,
+    client: &Client,
+    shifts: &[Shift],
+    sights: &Sights,
+) -> anyhow::Result<Vec<Vec<u8>>> {
     let all: usize = shifts.iter().map(|shift| shift.slots.len()).sum();
     let (mut slots, mut keys, mut stops) = (0, 0, false);
     let mut terminate = signal(SignalKind::terminate())?;
@@ -214,7 +241,7 @@ async fn move_all(console: Console, client: &Client, shifts: &[Shift], sights: &
                         quorate_api::chain(&error)
                     ));
                     progress.done();
-                    return Ok(());
+                    return Ok(mover.into_uncopied());
                 }
             }
             if stops {
@@ -236,5 +263,5 @@ async fn move_all(console: Console, client: &Client, shifts: &[Shift], sights: &
     }
     progress.milestone(format_args!("{slots} slots with {keys} keys moved"));
     progress.done();
-    Ok(())
+    Ok(Vec::new())
 }
