@@ -88,7 +88,8 @@ pub(crate) fn filers_away(world: &World) -> Result<()> {
             sleep(OUTAGE).await;
             drop(down);
         };
-        let (denied, ()) = tokio::join!(denials(&client), back);
+        let (denied, copied, ()) = tokio::join!(denials(&client), client.copy("folder/object", "copy").send(), back);
+        copied?.error_for_status()?;
         let denied = denied?;
         ensure!(denied.is_empty(), "{denied:#?}");
         until("a 404 that is true", async || {

@@ -33,7 +33,7 @@ impl Race<'_> {
     pub(super) async fn run_confirming(self) -> End {
         let end = Clock.now().after(self.wait);
         let first = match self.run(None).await {
-            End::Answer(answer) if answer.status() == StatusCode::NOT_FOUND => answer,
+            End::Answer(answer) if self.ask.is_absent(answer.status()) => answer,
             ended => return ended,
         };
         if let Some(upload) = self.upload

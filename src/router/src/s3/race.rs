@@ -333,7 +333,7 @@ impl Race<'_> {
             if status.is_success() && self.ask.stores_data() {
                 self.gateways.stored(attempt.begun);
             }
-            if (status == StatusCode::NOT_FOUND || self.ask.is_lossy_list())
+            if (self.ask.is_absent(status) || self.ask.is_lossy_list())
                 && let Some(gateway) = past.asked.get(attempt.nth)
             {
                 answer.extensions_mut().insert(gateway.clone());

@@ -5,7 +5,7 @@ use http::header::{
     TE, TRANSFER_ENCODING, UPGRADE,
 };
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue, Method, Request, Version};
+use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Version};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::payload::Payload;
@@ -77,6 +77,11 @@ impl Ask {
     /// Whether the store copies an object or a part for it, which takes the longer the larger that is.
     pub(super) fn copies(&self) -> bool {
         self.head.headers.contains_key(COPY_SOURCE)
+    }
+
+    /// Whether this answer may mean that something is missing. Of the source of a copy SeaweedFS says so with 400.
+    pub(super) fn is_absent(&self, status: StatusCode) -> bool {
+        status == StatusCode::NOT_FOUND || (status == StatusCode::BAD_REQUEST && self.copies())
     }
 
     /// Whether it is about names and settings only: filers answer it without any volume server.
