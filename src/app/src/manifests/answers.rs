@@ -129,7 +129,7 @@ pub(crate) struct Seaweedfs {
     pub(crate) cached_buckets: Vec<String>,
     /// Mutual TLS for all calls to and between its servers. Servers with it and without cannot reach each other: after a change delete all their pods at once.
     pub(crate) tls: bool,
-    /// The same for the content of objects; needs `tls`, and the same restart. With it SeaweedFS 4.18 cannot read objects that have server-side encryption.
+    /// The same for the content of objects; needs `tls`, and the same restart. With it SeaweedFS cannot read ranges of objects that have server-side encryption.
     pub(crate) encrypt_content: bool,
     /// The disk of each volume server.
     pub(crate) disk: Disk,
