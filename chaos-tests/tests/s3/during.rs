@@ -1,6 +1,7 @@
 //! Something that takes a while is under way when a server is lost.
 
 use anyhow::{Context as _, Result, ensure};
+use futures_util::future::try_join_all;
 use reqwest::Method;
 use rustix::process::Signal;
 
@@ -13,6 +14,7 @@ pub(crate) const CASES: &[Case] = &[
     ("s39_a_model_is_loaded_while_a_volume_server_hangs", model),
     ("s34_no_upload_fails_during_a_rolling_restart", rolling),
     ("s29_a_filer_that_was_away_follows_a_new_policy", policy),
+    ("s38_uploads_in_parts_are_completed_as_a_filer_dies", completions),
 ];
 
 /// The least that S3 allows for a part, in bytes.
@@ -118,4 +120,37 @@ fn policy(world: &World) -> Result<()> {
             .error_for_status()?)
     })?;
     whole(world)
+}
+
+/// On 4.48 each key has its filer. The router believed the error 500, since uploads of other keys succeeded.
+///
+/// Scenario: A SeaweedFS filer dies just before uploads in parts are completed, while other uploads go on: none fails.
+fn completions(world: &World) -> Result<()> {
+    let (client, filer) = (world.plain()?, world.servers()?.filers.swap_remove(0));
+    world.run(async {
+        let mut uploads = Vec::new();
+        for key in (0..8).map(|nth| format!("completed/{nth}")) {
+            let id = client.begin_parts(&key).await?;
+            let tags = [client.put_part(&key, &id, 1, vec![8; 9000]).await?];
+            uploads.push((key, id, tags));
+        }
+        let _down = hang_parent(&filer)?;
+        signal(&filer, Signal::KILL)?;
+        let completing = try_join_all(uploads.iter().map(|(key, id, tags)| client.end_parts(key, id, tags)));
+        let others = until("the completions", async || {
+            client.put("completed/other", vec![9]).await.map(|()| false)
+        });
+        tokio::select! {
+            completed = completing => drop(completed?),
+            never = others => never?,
+        }
+        for (key, ..) in &uploads {
+            ensure!(client.get(key).await? == [8; 9000], "{key} has other content");
+        }
+        Ok(())
+    })?;
+    world.run(until("another filer", async || {
+        let now = world.servers()?.filers.swap_remove(0);
+        Ok(now.pid.is_some() && now.pid != filer.pid && tokio::net::TcpStream::connect(&now.address).await.is_ok())
+    }))
 }

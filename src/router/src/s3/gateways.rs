@@ -82,8 +82,6 @@ impl Trust {
 struct Successes {
     /// The last one, in microseconds.
     last: AtomicU64,
-    /// When the latest began that has stored data, in microseconds.
-    stored: AtomicU64,
     /// How long they take, in microseconds.
     usual: AtomicU64,
 }
@@ -164,16 +162,6 @@ impl Gateways {
     /// Whether any was since then.
     pub(super) fn succeeded_since(&self, writes: bool, then: Moment) -> bool {
         self.successes(writes).last.load(Ordering::Relaxed) > then.as_micros()
-    }
-
-    /// Notes that an upload which began then has stored its data.
-    pub(super) fn stored(&self, begun: Moment) {
-        self.writes.stored.fetch_max(begun.as_micros(), Ordering::Relaxed);
-    }
-
-    /// Whether an upload that began after then has stored its data. One that began earlier may have had its place from before an outage.
-    pub(super) fn stored_since(&self, then: Moment) -> bool {
-        self.writes.stored.load(Ordering::Relaxed) > then.as_micros()
     }
 
     const fn successes(&self, writes: bool) -> &Successes {

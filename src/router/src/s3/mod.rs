@@ -40,6 +40,8 @@ use hyper::body::{Body as _, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use quorate_api::clock::Clock;
+use quorate_api::log_limit::LogLimit;
 use quorate_api::tls::Tls;
 use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
@@ -62,6 +64,8 @@ use upload::{Spool, Upload};
 
 /// For the head of a client's request.
 const HEAD_MAX: Duration = Duration::from_secs(60);
+/// How often a request that failed is logged.
+const TOLD_EVERY: Duration = Duration::from_secs(10);
 
 /// For the store, when there is a copy of what it is asked for.
 const KEPT_WAIT: Duration = Duration::from_millis(1500);
@@ -75,6 +79,7 @@ pub(crate) struct S3 {
     spool: Arc<Spool>,
     cache: Option<Arc<Cache>>,
     metrics: Arc<S3Metrics>,
+    failures_told: LogLimit<()>,
     wait: Duration,
     stopping: CancellationToken,
     stopped: CancellationToken,
@@ -108,6 +113,7 @@ impl S3 {
             }),
             cache,
             metrics,
+            failures_told: LogLimit::new(TOLD_EVERY),
             wait: side.wait(),
             stopping: stopping.clone(),
             stopped: stopped.clone(),
@@ -291,6 +297,10 @@ impl S3 {
 
     fn failed(&self, ask: &Ask, last: Option<Response<Answered>>) -> Response<Payload> {
         self.metrics.failed.increment(1);
+        if let Some(left_out) = self.failures_told.due((), Clock.now()) {
+            let (path, status) = (ask.head.uri.path(), last.as_ref().map(|last| last.status().as_u16()));
+            tracing::warn!(method = %ask.head.method, path, status, left_out, "no S3 gateway has carried out a request");
+        }
         match last {
             Some(answer) => {
                 let (head, body) = passed_on(answer);

@@ -45,7 +45,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(15);
 /// Pause after a failure, doubled at each further one.
 const PAUSE: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
-/// So many failures are final if other requests succeed meanwhile: then it is this one that cannot be carried out.
+/// So many failures of a read are final if others succeed meanwhile: then it is this one that cannot be carried out.
 const ALONE_MAX: u32 = 4;
 /// SeaweedFS answers 400 also when a call of its own was cancelled, as at a change of the masters' leader. So many are not believed of an
 /// upload.
@@ -330,9 +330,6 @@ impl Race<'_> {
         let doubtful = rejected || (missing && past.asked.len() < self.gateways.count());
         if !fails(status) && !doubtful {
             self.gateways.succeeded(self.upload.is_some(), past.begun);
-            if status.is_success() && self.ask.stores_data() {
-                self.gateways.stored(attempt.begun);
-            }
             if (self.ask.is_absent(status) || self.ask.is_lossy_list())
                 && let Some(gateway) = past.asked.get(attempt.nth)
             {
@@ -354,12 +351,9 @@ impl Race<'_> {
         None
     }
 
-    /// Whether requests like this one have succeeded since then. Without a master, uploads fail and all else goes on.
+    /// Whether this is a read, and others have succeeded since then. For a write that proves nothing: its filer or its bucket may be the one in trouble.
     fn others_succeed(&self, then: Moment) -> bool {
-        if self.ask.stores_data() {
-            return self.gateways.stored_since(then);
-        }
-        self.gateways.succeeded_since(self.upload.is_some(), then)
+        self.upload.is_none() && self.gateways.succeeded_since(false, then)
     }
 
     /// Waits until nothing that was left behind can undo what the client will do next.
