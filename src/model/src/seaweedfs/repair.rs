@@ -226,7 +226,9 @@ impl fmt::Display for Growth {
         write!(
             f,
             "add a volume ({}) to `{}` at {}",
-            self.placement, self.collection, self.at
+            self.placement,
+            super::label(&self.collection),
+            self.at
         )
     }
 }

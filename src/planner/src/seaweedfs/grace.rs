@@ -6,6 +6,9 @@ use std::time::Duration;
 use quorate_model::Moment;
 use quorate_model::seaweedfs::{Examination, Policies, Step, Topology, VolumeId};
 
+/// A volume without a plan is forgotten after so long: it may have been deleted.
+const REMEMBERED: Duration = Duration::from_hours(24);
+
 /// When copies are made, and how fast.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
@@ -44,11 +47,21 @@ impl Limits {
 pub struct Grace(BTreeMap<VolumeId, Moment>);
 
 impl Grace {
-    /// Takes in a look.
-    pub fn note(&mut self, found: &Examination, now: Moment) {
+    /// Takes in a look. A volume keeps its time until it has all its copies: while its source hangs for a moment, no copy is planned.
+    pub fn note(&mut self, found: &Examination, living: &Topology, now: Moment) {
         let steps = found.troubles.iter().flat_map(|trouble| &trouble.steps);
         let waiting = steps.filter(|step| waits(step)).map(Step::volume);
+        let lacks = |id: VolumeId| {
+            living
+                .volume(id)
+                .is_none_or(|volume| living.copies(id).count() < volume.placement.copies())
+        };
+        let lacking = self
+            .0
+            .iter()
+            .filter(|(id, since)| now.since(**since) < REMEMBERED && lacks(**id));
         self.0 = waiting
+            .chain(lacking.map(|(id, _)| *id))
             .map(|id| (id, self.0.get(&id).copied().unwrap_or(now)))
             .collect();
     }

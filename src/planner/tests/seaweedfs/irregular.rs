@@ -80,8 +80,8 @@ fn s34_a_restart_during_a_repair_has_its_own_grace() {
             look(topology, &Policies::new()),
             Moment::ZERO.after(Duration::from_secs(seconds)),
         );
-        grace.note(&found, now);
-        let steps = found.troubles[0].steps.iter();
+        grace.note(&found, topology, now);
+        let steps = found.troubles.iter().flat_map(|trouble| &trouble.steps);
         steps
             .filter(|step| grace.left(step, length, now).is_zero())
             .map(Step::volume)
@@ -93,6 +93,16 @@ fn s34_a_restart_during_a_repair_has_its_own_grace() {
     copy(&mut topology, 2, "2").size = 1;
     assert_eq!(due(&topology, 100), [1]);
     assert_eq!(due(&topology, 160), [2, 1], "the smaller one first");
+    assert!(due(&servers(&[1, 2, 3], 5), 161).is_empty());
+    assert_eq!(
+        due(&topology, 162),
+        [2, 1],
+        "a look without their sources gives no new grace"
+    );
+    let mut whole = topology.clone();
+    put(&mut whole, 1, 10, &["3"]);
+    assert_eq!(due(&whole, 163), [2]);
+    assert_eq!(due(&topology, 164), [2], "a new loss does");
 }
 
 #[test]

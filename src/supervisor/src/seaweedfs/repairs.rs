@@ -95,7 +95,7 @@ impl<'a> Repairs<'a> {
         keeping: &Keeping,
         now: Moment,
     ) -> (Vec<Due>, Vec<Waiting>) {
-        self.grace.note(&seen.found, now);
+        self.grace.note(&seen.found, &seen.living, now);
         self.resting.retain(|_, rest| now < rest.until.after(RETRY_MAX));
         let (mut due, mut waiting) = (Vec::new(), Vec::new());
         for step in seen.steps().cloned() {
