@@ -85,12 +85,16 @@ impl Peer {
     /// # Errors
     /// If it does not answer.
     pub async fn acknowledgements(&mut self) -> Result<Option<Acknowledgements>, AskError> {
-        let answer = self.info("replication").await?;
+        let answer: String = cmd("INFO")
+            .arg(&["server", "replication"])
+            .query_async(&mut self.connection)
+            .await?;
         let info = Info::of(&answer);
         let written = info
             .number("master_repl_offset")
             .filter(|_| info.text("role") == Some("master"));
         Ok(written.map(|written| Acknowledgements {
+            run: info.text("run_id").unwrap_or_default().to_owned(),
             written,
             replicas: acknowledged(&info),
         }))
@@ -254,6 +258,8 @@ impl Peer {
 /// Offsets in a master's replication stream, in bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Acknowledgements {
+    /// The process in which they count.
+    pub run: String,
     /// The master's own.
     pub written: u64,
     /// What each replica that is online has acknowledged.

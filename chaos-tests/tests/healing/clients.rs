@@ -44,7 +44,11 @@ fn a_wait_ends_with_its_client() -> Result<()> {
     let mut client = Connection::open(&cluster.control.router)?;
     client.must(&format!("SET {TAG} written"), "OK")?;
     client.send(&["WAIT 2 0"])?;
-    blocked("1")?;
+    // The router's first `WAIT` there ends by itself.
+    let is_blocked = || Ok(cluster.servers[0].info("blocked_clients")? == "1");
+    until("a wait that lasts", || {
+        stays("a blocked client", WATCHED, is_blocked).map(|()| true)
+    })?;
     drop(client);
     blocked("0")
 }

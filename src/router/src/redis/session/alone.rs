@@ -20,7 +20,7 @@ use crate::redis::wire::slot;
 /// Between attempts to find a master.
 pub(super) const RETRY: Duration = Duration::from_millis(20);
 /// What comes so soon was said by a master that was awake.
-const TRUSTED: Duration = Duration::from_millis(250);
+pub(super) const TRUSTED: Duration = Duration::from_millis(250);
 /// How often it is checked that the server that is waited for is the master still.
 const CHECK: Duration = Duration::from_secs(1);
 /// The end of a wait for a stream that its server has no more.
@@ -88,7 +88,7 @@ impl Session {
     }
 
     /// Whether a look that begins now still names this master.
-    async fn confirm(&self, node: &Node) -> Result<(), Lost> {
+    pub(super) async fn confirm(&self, node: &Node) -> Result<(), Lost> {
         self.hub.cluster.second_opinion().await?;
         self.hub
             .cluster

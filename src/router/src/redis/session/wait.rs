@@ -10,6 +10,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use tokio::time::timeout;
 
+use super::alone::TRUSTED;
 use super::{Manner, Session};
 use crate::redis::dial::{Alone, Lost};
 use crate::redis::map::Node;
@@ -124,7 +125,12 @@ impl Session {
         let began = self.hub.clock.now();
         while cluster.map().still_leads(node) {
             let read = cluster.ask(&node.address, |mut peer| async move { peer.acknowledgements().await });
-            if let Ok(Some(offsets)) = read.await {
+            if let Ok(offsets) = read.await {
+                // It is a replica by now, or was restarted: the map is behind.
+                let Some(offsets) = offsets.filter(|it| node.run.is_empty() || it.run == node.run) else {
+                    cluster.look_again().await;
+                    return Err(Lost::Replaced);
+                };
                 let is_first = target.is_none();
                 let target = *target.get_or_insert(offsets.written);
                 replicas = offsets.replicas.iter().map(|offset| i64::from(*offset >= target)).sum();
@@ -136,6 +142,9 @@ impl Session {
             let waited = self.hub.clock.now().since(began);
             let left = wanted.within.map_or(PAUSE_MAX, |within| within.saturating_sub(waited));
             if replicas >= wanted.replicas || (left.is_zero() && (readings > AT_ONCE || waited > SHOWN_AFTER)) {
+                if replicas > 0 && waited > TRUSTED {
+                    self.confirm(node).await?;
+                }
                 if !is_blocked {
                     self.hub.pool.give_back(alone);
                 }
