@@ -163,6 +163,8 @@ impl Mover<'_> {
                     "the keys of slot {slot} stay where they are"
                 )));
             }
+            // Beforehand: a `MIGRATE` that fails may have moved some.
+            self.uncopied.extend(keys.iter().map(|key| (database, key.clone())));
             match self
                 .source
                 .tell(&self.migrate(database, &keys, winner), "MIGRATE")
@@ -174,7 +176,6 @@ impl Mover<'_> {
                 told => drop(told?),
             }
             moved += keys.len();
-            self.uncopied.extend(keys.iter().map(|key| (database, key.clone())));
             if self.uncopied.len() >= UNCOPIED_MAX {
                 self.await_copy().await?;
             }

@@ -211,11 +211,16 @@ fn lagging_replica(picture: &Picture<'_>, master: &NodeId) -> Option<String> {
     let follows = |id: &&NodeId| picture.most_say(id, |line| line.master() == Some(master));
     let replicas: Vec<&NodeId> = picture.known().filter(follows).collect();
     let stream = |id: &NodeId| picture.views.get(id).map(|view| &view.replication);
+    let is_stalled = |id: &NodeId| picture.views.get(id).is_some_and(|view| picture.is_stalled(view));
     let lags = |id: &&&NodeId| match stream(id) {
-        Some(stream) => stream.down_ms.is_some() && !stream.syncing,
+        Some(stream) => (stream.down_ms.is_some() && !stream.syncing) || is_stalled(id),
         None => picture.sight(id) == Some(&Sight::Silent) || !picture.is_dead(id),
     };
-    let is_covered = replicas.iter().filter_map(|id| stream(id)).any(Replication::is_in_sync);
+    let is_covered = replicas
+        .iter()
+        .filter(|id| !is_stalled(id))
+        .filter_map(|id| stream(id))
+        .any(Replication::is_in_sync);
     let lagging = replicas.iter().find(lags).filter(|_| !is_covered)?;
     Some(format!(
         "its replica {} does not keep up, so a failover would lose them: wait for that replica, or stop it",
