@@ -75,23 +75,25 @@ impl Client {
     pub async fn masters_miss(&self, server: &str, seen: &Topology) -> bool {
         let ask = async |master: &String| {
             // A master that is away itself is no witness.
-            let Some(master) = self.answering(master, MASTER_PING, PING_MAX).await else {
-                return Some(false);
-            };
+            let master = self.answering(master, MASTER_PING, PING_MAX).await?;
             let ping = Ping {
                 target: with_grpc(seen, server),
                 kind: "volumeServer".to_owned(),
             };
-            match master.ask::<_, Nothing>(MASTER_PING, ping, PING_MAX).await {
-                // Newer masters try only the servers that report to them, so those that do not lead abstain.
-                Err(Error::Refused { reason, .. }) if reason.contains("unknown ping target") => None,
-                answer => Some(answer.is_err()),
-            }
+            Some(master.ask::<_, Nothing>(MASTER_PING, ping, PING_MAX).await)
         };
-        let missing = join_all(self.masters.iter().map(ask)).await;
-        let votes = || missing.iter().flatten();
-        let is_sole_witness = missing.contains(&None) && votes().any(|misses| *misses);
-        is_sole_witness || votes().filter(|misses| **misses).count() * 2 > self.masters.len()
+        let answers: Vec<_> = join_all(self.masters.iter().map(ask))
+            .await
+            .into_iter()
+            .flatten()
+            .collect();
+        // Newer masters try only the servers that report to them. Then one miss counts, unless another master reaches the server.
+        let abstains =
+            |error: &&Error| matches!(error, Error::Refused { reason, .. } if reason.contains("unknown ping target"));
+        let (abstained, missed): (Vec<_>, Vec<_>) =
+            answers.iter().filter_map(|it| it.as_ref().err()).partition(abstains);
+        let is_unopposed = !abstained.is_empty() && !missed.is_empty() && answers.iter().all(Result::is_err);
+        is_unopposed || missed.len() * 2 > self.masters.len()
     }
 
     /// A server if it answers a ping, whatever the answer: one that refuses lives. `address`: `host:port` or `host:port.grpcport`.
