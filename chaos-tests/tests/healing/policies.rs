@@ -99,6 +99,30 @@ fn s07_keys_are_put_aside_although_all_others_have_moved() -> Result<()> {
     Ok(())
 }
 
+/// Its parent went by what most nodes said. They hear of a claim a tenth of a second late.
+///
+/// Scenario: The same, and only the neighbour itself knows that it has the slots when the lost master returns. Its keys are put aside all the same.
+#[test]
+fn s07_keys_are_put_aside_although_few_know_the_new_owner() -> Result<()> {
+    let mut cluster = up(&Layout {
+        policy: "cache",
+        parents: true,
+        relays: true,
+        ..Layout::of(6)
+    })?;
+    let keys: usize = cluster.servers[0].ask("DBSIZE")?.parse()?;
+    cluster.cut(&cluster.servers[1], &cluster.servers[2..]);
+    cluster.servers[3].kill()?;
+    cluster.servers[0].kill()?;
+    until("the neighbour with all of the slots", || {
+        Ok(cluster.servers[1].ask("CLUSTER NODES")?.contains(" 0-10921\n"))
+    })?;
+    cluster.servers[0].launch()?;
+    until("keys that are put aside", || {
+        Ok(quarantined(&cluster.servers[0])?.matches("kept").count() == keys)
+    })
+}
+
 /// The replica of server 0 lacks a thousand keys and some seconds when that dies.
 fn lose_stale_shard(layout: &Layout) -> Result<(Cluster, String)> {
     let mut cluster = up(layout)?;

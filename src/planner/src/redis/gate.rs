@@ -94,6 +94,11 @@ pub fn successor_of(own: &NodeLine, sights: &Sights) -> Option<NodeId> {
     let picture = Picture::new(sights);
     let mut owners = own.slots.iter().map(|slot| picture.owner(slot));
     let first = owners.next()??;
+    let claims_all = |it: &&NodeLine| own.slots.iter().all(|slot| it.slots.contains(slot));
+    let answering = rivals(&picture, own).filter(|it| picture.views.contains_key(&it.id));
+    if let Some(winner) = answering.filter(claims_all).max_by_key(|it| it.config_epoch) {
+        return Some(winner.id.clone());
+    }
     let leads = *first != own.id && picture.views.get(first).is_some_and(|view| view.master().is_none());
     (leads && owners.all(|owner| owner == Some(first))).then(|| first.clone())
 }
@@ -108,12 +113,18 @@ pub fn is_given_away(known: &Nodes, sights: &Sights) -> bool {
         return false;
     };
     let is_of_shard = |id: &NodeId| *id == master.id || known.get(id).and_then(NodeLine::master) == Some(&master.id);
-    // Others may only not have heard of its slots yet. The new owner's own claim counts, if it would win.
-    let is_taken = |slot: u16| {
-        let owner = picture.owner(slot).and_then(|owner| picture.views.get(owner)?.own());
-        owner.is_some_and(|it| !is_of_shard(&it.id) && it.slots.contains(slot) && it.config_epoch > master.config_epoch)
-    };
+    let rivals: Vec<&NodeLine> = rivals(&picture, master).filter(|it| !is_of_shard(&it.id)).collect();
+    let is_taken = |slot: u16| rivals.iter().any(|rival| rival.slots.contains(slot));
     !master.slots.is_empty() && master.slots.iter().all(is_taken)
+}
+
+/// Masters whose claims would win against those of `master`. Redis goes by the epoch, however few have heard of a claim. Others may be behind,
+/// so their word counts only for a node that does not answer.
+fn rivals<'a>(picture: &Picture<'a>, master: &NodeLine) -> impl Iterator<Item = &'a NodeLine> {
+    let silent = picture.known().filter(|id| !picture.views.contains_key(id));
+    let hearsay = silent.flat_map(|id| picture.others(id)).map(|(_, line)| line);
+    let lines = picture.views.values().filter_map(|view| view.own()).chain(hearsay);
+    lines.filter(|it| it.id != master.id && it.role == Role::Master && it.config_epoch > master.config_epoch)
 }
 
 /// Whether a server that does not run can do without its data: it would copy all of it anew from a master that serves. `sights` are those of

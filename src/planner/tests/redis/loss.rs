@@ -1,7 +1,7 @@
 //! Where data could be lost: the policies, rival claims, and the write fence.
 
 use quorate_model::redis::{Failing, Nodes, Policy, Role, Sight, SlotSet};
-use quorate_planner::redis::{examine_declared, is_given_away, may_write_alone};
+use quorate_planner::redis::{examine_declared, is_given_away, may_write_alone, successor_of};
 
 use super::scene::{Scene, address, id};
 use super::{codes, steps};
@@ -79,13 +79,40 @@ fn a_master_writes_alone_only_if_most_are_there_and_nobody_has_replaced_it() {
     assert!(!may(|scene| scene.others_say(1, |line| line.slots = SlotSet::default())));
 }
 
+/// The `nodes.conf` of a node of a whole cluster.
+fn known(nth: usize) -> Nodes {
+    let mut nodes = Nodes::new();
+    Scene::whole().view(nth, |view| nodes = view.nodes.clone());
+    nodes
+}
+
+/// The server started, met the claim, and deleted its keys.
+#[test]
+fn a_claim_counts_before_most_have_heard_of_it() {
+    let after = |heir: usize, slots: &str| {
+        let mut scene = Scene::whole();
+        scene.dies(1);
+        claims(&mut scene, heir, slots);
+        scene.sights
+    };
+    assert!(is_given_away(&known(1), &after(2, "0-10922")));
+    assert_eq!(successor_of(&known(1)[&id(1)], &after(4, "0-5460")), Some(id(4)));
+}
+
+#[test]
+fn a_claim_counts_while_its_master_does_not_answer() {
+    let mut scene = Scene::whole();
+    scene.dies(1);
+    scene.dies(2);
+    scene.others_say(1, |line| line.slots = SlotSet::default());
+    scene.others_say(2, |line| {
+        (line.slots, line.config_epoch) = ("0-10922".parse().unwrap(), 9);
+    });
+    assert!(is_given_away(&known(1), &scene.sights));
+}
+
 #[test]
 fn data_is_put_aside_only_if_another_shard_has_all_its_slots() {
-    let known = |nth: usize| {
-        let mut nodes = Nodes::new();
-        Scene::whole().view(nth, |view| nodes = view.nodes.clone());
-        nodes
-    };
     let after = |heir: usize, slots: &str, is_claimed: bool| {
         let mut scene = Scene::whole();
         scene.dies(1);
