@@ -92,10 +92,12 @@ fn s23_a_repair_that_comes_too_late_takes_no_slot_from_its_new_owner() -> Result
 #[test]
 fn s19_a_half_moved_slot_is_finished() -> Result<()> {
     let (cluster, count) = half_moved()?;
-    let said = cluster
-        .finds("slot.open")
-        .and_then(|_| cluster.control.says("explain"))?;
-    ensure!(said.contains(&format!("holds back: slot {SLOT} moves on")), "{said}");
+    // A look is not one moment: the first may have the flag of one side only.
+    until("the plan", || {
+        let said = cluster.control.says("explain")?;
+        ensure!(said.contains(&format!("holds back: slot {SLOT} moves on")), "{said}");
+        Ok(true)
+    })?;
     fix(&cluster)?;
     ensure!(cluster.ask(&count)? == "1000" && keys(&cluster.servers[0])? == "0");
     Ok(())
