@@ -25,6 +25,8 @@ const INFO: [&str; 4] = ["server", "replication", "memory", "persistence"];
 const AT_ONCE: usize = 64;
 /// For a whole look over a kept connection; by so much a silent node is noticed later.
 const KEPT_MAX: Duration = Duration::from_millis(100);
+/// Looks in a row at a node that says nothing: three seconds.
+const SILENT_LOOKS_MAX: usize = 5;
 
 impl Client {
     /// What every node answers, found by way of these addresses. Takes about a second where nodes are silent.
@@ -32,7 +34,18 @@ impl Client {
         self.walk(seeds, Arc::default()).await
     }
 
-    /// The same, but of a large cluster only the [`witnesses`] of this round are asked for their lists of nodes.
+    /// The same for those who decide on one look: it is repeated while a node is silent, which may only be syncing a file.
+    pub async fn look_patiently(&self, seeds: &[String]) -> Sights {
+        for _ in 1..SILENT_LOOKS_MAX {
+            let sights = self.look(seeds).await;
+            if !sights.values().any(|sight| *sight == Sight::Silent) {
+                return sights;
+            }
+        }
+        self.look(seeds).await
+    }
+
+    /// As [`Client::look`], but of a large cluster only the [`witnesses`] of this round are asked for their lists of nodes.
     pub async fn sample(&self, seeds: &[String], round: usize) -> Sights {
         let asked = witnesses(seeds, round).unwrap_or_default();
         let seen = join_all(asked.iter().map(|address| self.look_at(address))).await;

@@ -195,3 +195,18 @@ fn a_server_is_added_beside_one_that_was_removed() -> Result<()> {
     ensure!(!cluster.servers[6].leads()? && cluster.servers[7].ask("CLUSTER NODES")?.lines().count() == 1);
     Ok(())
 }
+
+/// One look of 600 ms decided, and `redis add` refused a server that was syncing its files.
+///
+/// Scenario: The only Redis server that a command names says nothing for a second and a half. The command waits for it.
+#[test]
+fn a_command_waits_for_a_server_that_is_silent_for_a_moment() -> Result<()> {
+    let cluster = up(&Layout::of(6))?;
+    let named = &cluster.servers[3];
+    for verb in ["check", "fix", "rebalance --dry-run"] {
+        named.ask("CLIENT PAUSE 1500 ALL")?;
+        let said = cluster.control.says(&format!("redis {verb} {}", named.address()))?;
+        ensure!(!said.contains("no node of a Redis Cluster answers"), "{verb}: {said}");
+    }
+    Ok(())
+}

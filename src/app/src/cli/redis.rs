@@ -160,17 +160,16 @@ pub(super) async fn run(console: Console, global: &Global, mut options: RedisOpt
 }
 
 async fn check(console: Console, target: &Target, policy: Policy) -> anyhow::Result<Exit> {
-    let (_, found) = look_under(&target.client()?, &target.nodes, policy).await?;
+    let (_, found) = examined(target.client()?.look_patiently(&target.nodes).await, policy)?;
     show(console, &found)?;
     Ok(exit(&found))
 }
 
 async fn look(client: &Client, nodes: &[String]) -> anyhow::Result<(Sights, Examination)> {
-    look_under(client, nodes, Policy::Store).await
+    examined(client.look_patiently(nodes).await, Policy::Store)
 }
 
-async fn look_under(client: &Client, nodes: &[String], policy: Policy) -> anyhow::Result<(Sights, Examination)> {
-    let sights = client.look(nodes).await;
+fn examined(sights: Sights, policy: Policy) -> anyhow::Result<(Sights, Examination)> {
     if !sights.values().any(|sight| matches!(sight, Sight::Answers(_))) {
         let said: Vec<String> = sights
             .iter()
@@ -224,7 +223,11 @@ async fn mend(
     let (mut repairs, mut looks) = (0, 0);
     let (mut half_moved, mut moves) = (BTreeSet::new(), 0);
     while repairs < ROUNDS_MAX {
-        let (sights, found) = look_under(client, &seeds, policy).await?;
+        // A silent node must not delay repairs, unless it is the only one that was named.
+        let (sights, found) = match examined(client.look(&seeds).await, policy) {
+            Ok(seen) => seen,
+            Err(_) => examined(client.look_patiently(&seeds).await, policy)?,
+        };
         let now = half_moved_slots(&found);
         if !now.is_subset(&half_moved) {
             // Whoever is at it has gone on to others by the next look. Two that move the same slots get into each other's way.
@@ -302,7 +305,7 @@ fn planned(nodes: &[String], sights: &Sights, masters: usize) -> anyhow::Result<
 
 async fn create(console: Console, target: &Target, masters: Option<usize>, dry_run: bool) -> anyhow::Result<Exit> {
     let client = target.client()?;
-    let sights = client.look(&target.nodes).await;
+    let sights = client.look_patiently(&target.nodes).await;
     let steps = planned(&target.nodes, &sights, masters.unwrap_or(target.nodes.len() / 2))?;
     if dry_run {
         if console.json {
