@@ -81,6 +81,15 @@ impl Client {
         Ok(rules(&filer).await?.replication(&prefix(&buckets, bucket)))
     }
 
+    /// Whether the bucket or path of a collection exists.
+    ///
+    /// # Errors
+    /// No filer answers, or its store does not.
+    pub async fn has_folder(&self, collection: &str) -> Result<bool, Error> {
+        let filer = self.filer().await?;
+        exists(&filer, &prefix(&buckets_folder(&filer).await?, collection)).await
+    }
+
     /// Replaces the wishes. The rules are another matter: [`Client::set_rules`].
     ///
     /// # Errors
@@ -113,12 +122,8 @@ impl Client {
         // To ask for the effect on a bucket that does not exist would make volumes for it.
         let mut there = BTreeMap::new();
         for (bucket, placement) in wanted {
-            let path = prefix(&buckets, bucket);
-            let (parent, name) = path.trim_end_matches('/').rsplit_once('/').unwrap_or_default();
             if let Some(placement) = placement
-                && read(filer, (if parent.is_empty() { "/" } else { parent }, name))
-                    .await?
-                    .is_some()
+                && exists(filer, &prefix(&buckets, bucket)).await?
             {
                 there.insert(bucket.clone(), *placement);
             }
@@ -308,6 +313,12 @@ fn unreadable((folder, name): (&str, &str), source: serde_json::Error) -> Error 
         path: format!("{folder}/{name}"),
         source,
     }
+}
+
+async fn exists(filer: &Server, folder: &str) -> Result<bool, Error> {
+    let (parent, name) = folder.trim_end_matches('/').rsplit_once('/').unwrap_or_default();
+    let parent = if parent.is_empty() { "/" } else { parent };
+    Ok(read(filer, (parent, name)).await?.is_some())
 }
 
 /// None if there is no such file.

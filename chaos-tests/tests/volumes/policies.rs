@@ -234,3 +234,30 @@ fn a_removal_that_was_broken_off_can_be_repeated() -> Result<()> {
     ensure!(!has_rule(&store)?);
     Ok(())
 }
+
+/// Servers tell of a deleted bucket with their next heartbeat. One that died before that caused a critical alarm for a day.
+///
+/// Scenario: The last copy of a SeaweedFS bucket's volume goes with its server, after the other was deleted. That is a loss only while the bucket exists.
+#[test]
+fn the_volumes_of_a_deleted_bucket_are_not_lost() -> Result<()> {
+    let mut store = up(&Layout {
+        filer: true,
+        ..Layout::of(&[1, 2])
+    })?;
+    store.ask("/vol/grow?count=1&collection=data&replication=010")?;
+    let volume = volumes(&store, "data")?.pop().context("no volume")?;
+    file(&store, Method::PUT, "buckets/data/empty", Vec::new())?;
+    store.supervise(&json!({"grace_s": 3600}))?;
+    until("a look", || Ok(store.status()?.servers == 2))?;
+    store.shell(&format!(
+        "volume.delete -node {} -volumeId {volume}",
+        store.servers[0].both()
+    ))?;
+    store.told("volumes.copies")?;
+    store.kill(1)?;
+    store.told("volumes.lost")?;
+    let is_told = || Ok(store.status()?.troubles.iter().any(|it| it.code == "volumes.lost"));
+    stays("the alarm", WATCHED, is_told)?;
+    file(&store, Method::DELETE, "buckets/data?recursive=true", Vec::new())?;
+    until("its end", || Ok(!is_told()?))
+}

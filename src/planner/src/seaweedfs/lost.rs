@@ -30,8 +30,10 @@ pub struct Memory {
 
 #[derive(Debug, Clone)]
 struct Last {
-    bucket: String,
+    collection: String,
     holders: BTreeSet<String>,
+    /// The last change of these was that one of them deleted it.
+    is_dwindling: bool,
     /// Since when all of these have been away, or were back without it.
     lost: Option<Moment>,
 }
@@ -46,12 +48,18 @@ impl Memory {
         let there = topology.volumes();
         for id in &there {
             let copies: Vec<_> = topology.copies(*id).collect();
+            let holders: BTreeSet<String> = copies.iter().map(|(address, _, _)| (*address).clone()).collect();
+            let is_dwindling = self.last.get(id).is_some_and(|last| {
+                let mut former = last.holders.difference(&holders);
+                (last.is_dwindling && last.holders == holders) || former.any(|it| topology.servers.contains_key(it))
+            });
             let last = Last {
-                bucket: copies
+                collection: copies
                     .first()
-                    .map(|(_, _, volume)| label(&volume.collection))
+                    .map(|(_, _, volume)| volume.collection.clone())
                     .unwrap_or_default(),
-                holders: copies.iter().map(|(address, _, _)| (*address).clone()).collect(),
+                holders,
+                is_dwindling,
                 lost: None,
             };
             self.last.insert(*id, last);
@@ -66,13 +74,31 @@ impl Memory {
         self.trouble(topology)
     }
 
-    fn trouble(&self, topology: &Topology) -> Option<Trouble> {
+    /// Collections that may have been deleted, and not lost: a server can die before it has told the masters of its part in that.
+    #[must_use]
+    pub fn maybe_deleted(&self) -> BTreeSet<String> {
+        let (gone, others): (Vec<_>, Vec<_>) = self.last.values().partition(|it| it.lost.is_some() && it.is_dwindling);
+        let others: BTreeSet<&str> = others.iter().map(|last| last.collection.as_str()).collect();
+        gone.into_iter()
+            .map(|last| last.collection.clone())
+            .filter(|it| !it.is_empty() && !others.contains(it.as_str()))
+            .collect()
+    }
+
+    /// A collection was deleted.
+    pub fn forget(&mut self, collection: &str) {
+        self.last.retain(|_, last| last.collection != collection);
+    }
+
+    /// What is lost, as of the last [`Memory::note`].
+    #[must_use]
+    pub fn trouble(&self, topology: &Topology) -> Option<Trouble> {
         let lost: Vec<_> = self.last.iter().filter(|(_, last)| last.lost.is_some()).collect();
         let holders: BTreeSet<&str> = lost
             .iter()
             .flat_map(|(_, last)| last.holders.iter().map(String::as_str))
             .collect();
-        let buckets: BTreeSet<&str> = lost.iter().map(|(_, last)| last.bucket.as_str()).collect();
+        let buckets: Vec<String> = lost.iter().map(|(_, last)| label(&last.collection)).collect();
         let back = holders.iter().all(|holder| topology.servers.contains_key(*holder));
         let named = |names: BTreeSet<&str>| names.into_iter().take(NAMED_MAX).collect::<Vec<_>>().join(", ");
         let ids: Vec<String> = lost.iter().take(NAMED_MAX).map(|(id, _)| id.to_string()).collect();
@@ -83,7 +109,7 @@ impl Memory {
                 "{} no copy left, for example {}: objects in {} cannot be read",
                 volumes_have(lost.len()),
                 ids.join(", "),
-                named(buckets)
+                named(buckets.iter().map(String::as_str).collect())
             ),
             remedy: if back {
                 format!(

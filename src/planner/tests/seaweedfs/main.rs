@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on stops")]
 
 mod irregular;
+mod lost;
 mod schedules;
 mod scrub;
 mod silence;
@@ -15,7 +16,7 @@ use quorate_model::seaweedfs::{
     Apart, Examination, Place, Placement, Policies, Policy, Step, Topology, Volume, VolumeId, VolumeServer,
 };
 use quorate_model::{Moment, Severity};
-use quorate_planner::seaweedfs::{Compared, Memory, Unread, examine, filers, gateways, rules, together, withheld};
+use quorate_planner::seaweedfs::{Compared, Unread, examine, filers, gateways, rules, together, withheld};
 
 /// Servers `1` to `racks.len()`, each in the rack of that number.
 fn servers(racks: &[u8], free: u64) -> Topology {
@@ -331,42 +332,6 @@ proptest! {
             }
         }
     }
-}
-
-/// The masters' own list just gets shorter.
-#[test]
-fn volumes_without_any_copy_are_remembered() {
-    let at = |seconds: u64| Moment::from_micros(seconds * 1_000_000);
-    let mut memory = Memory::default();
-    let mut topology = servers(&[1, 2, 3], 5);
-    put(&mut topology, 1, 10, &["1", "2"]);
-    put(&mut topology, 2, 0, &["3"]);
-    put(&mut topology, 3, 0, &["1"]);
-    assert_eq!(memory.note(&topology, at(1)), None);
-    // A bucket is deleted.
-    topology.servers.get_mut("1").unwrap().volumes.remove(&3);
-    assert_eq!(memory.note(&topology, at(2)), None);
-    let mut without = topology.clone();
-    without.servers.remove("3");
-    let told = memory.note(&without, at(3)).unwrap();
-    assert!(
-        told.problem.starts_with("1 volume has no copy left, for example 2"),
-        "{}",
-        told.problem
-    );
-    assert!(told.remedy.starts_with("start 3 again"), "{}", told.remedy);
-    assert_eq!(
-        memory.note(&Topology::default(), at(4)),
-        None,
-        "after an election nobody is known"
-    );
-    assert_eq!(memory.note(&topology, at(5)), None, "it is back");
-    // It comes back on a new disk.
-    assert!(memory.note(&without, at(6)).is_some());
-    topology.servers.get_mut("3").unwrap().volumes.clear();
-    let told = memory.note(&topology, at(7)).unwrap();
-    assert!(told.remedy.contains("came back without them"), "{}", told.remedy);
-    assert_eq!(memory.note(&topology, at(90_000)), None);
 }
 
 #[test]

@@ -105,7 +105,7 @@ impl Survey {
         seen.found.troubles.extend(hangs(hanging).into_iter().chain(no_room));
         let [running, gone] = self.heard.missing(client, &seen.all, now).await;
         if running.is_empty() {
-            seen.found.troubles.extend(self.memory.note(&seen.all, now));
+            seen.found.troubles.extend(self.lost(client, &seen.all, now).await);
             self.last.clone_from(&seen.found);
         } else {
             // Nothing is concluded from a list in which servers are missing that run: what was found before holds.
@@ -121,6 +121,20 @@ impl Survey {
             .extend(others.into_iter().chain(gone_servers(&gone, self.grace_s)));
         seen.found.troubles.sort_by_key(|trouble| Reverse(trouble.severity));
         Ok(seen)
+    }
+
+    /// Volumes without any copy, except those of buckets that were deleted.
+    async fn lost(&mut self, client: &Client, all: &Topology, now: Moment) -> Option<Trouble> {
+        self.memory.note(all, now)?;
+        for collection in self.memory.maybe_deleted() {
+            match client.has_folder(&collection).await {
+                Ok(true) => {}
+                Ok(false) => self.memory.forget(&collection),
+                // Filers that fail are reported by themselves.
+                Err(_) => break,
+            }
+        }
+        self.memory.trouble(all)
     }
 
     /// What is wrong with masters, filers and gateways.
