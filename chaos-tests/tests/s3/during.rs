@@ -122,9 +122,10 @@ fn policy(world: &World) -> Result<()> {
     whole(world)
 }
 
-/// On 4.48 each key has its filer. The router believed the error 500, since uploads of other keys succeeded.
+/// On 4.48 each key has its filer. The router believed the error 500, since uploads of other keys succeeded. On 4.18 half of them
+/// went to the gateway that takes its locks from the dead filer.
 ///
-/// Scenario: A SeaweedFS filer dies just before uploads in parts are completed, while other uploads go on: none fails.
+/// Scenario: A SeaweedFS filer dies just before uploads in parts are completed, while other uploads go on: none fails, and no copy or delete either.
 fn completions(world: &World) -> Result<()> {
     let (client, filer) = (world.plain()?, world.servers()?.filers.swap_remove(0));
     world.run(async {
@@ -146,6 +147,8 @@ fn completions(world: &World) -> Result<()> {
         }
         for (key, ..) in &uploads {
             ensure!(client.get(key).await? == [8; 9000], "{key} has other content");
+            client.copy(key, "completed/copy").send().await?.error_for_status()?;
+            client.ask(Method::DELETE, key).await?.error_for_status()?;
         }
         Ok(())
     })?;

@@ -202,6 +202,7 @@ impl<'a> Configs<'a> {
         };
         Ok(quorate_router::S3Side {
             filers: of(WeedRole::Filer),
+            filers_paired: true,
             filers_tls: self.spec.seaweedfs_tls,
             gateways_tls: self.spec.encrypt_content,
             // For machines that do other things as well.

@@ -17,6 +17,10 @@ pub struct S3Side {
     /// with this the router knows better, and waits.
     #[serde(default)]
     pub filers: Vec<String>,
+    /// Says that each gateway's `-filer` begins with the filer at the same position in `filers`. It then gets no deletes, copies and completions
+    /// while that filer is down: before SeaweedFS 4.44 they would wait for it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub filers_paired: bool,
     /// Call the filers with mutual TLS and the router's own certificate. Needed where they have the `security.toml` of `quorate storage security`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub filers_tls: bool,
@@ -76,6 +80,7 @@ impl S3Side {
         Self {
             gateways,
             filers: Vec::new(),
+            filers_paired: false,
             filers_tls: false,
             gateways_tls: false,
             listen,
@@ -108,6 +113,10 @@ impl S3Side {
             if let Some(address) = addresses.iter().find(|address| !names_place(address)) {
                 return Some((field, format!("has `{address}`, which is not `host:port`")));
             }
+        }
+        if self.filers_paired && self.filers.len() != self.gateways.len() {
+            let how = "must name the first filer of each gateway, since `s3.filers_paired` is set; a filer may be named twice";
+            return Some(("s3.filers", how.to_owned()));
         }
         let cache = self.cache.as_ref()?;
         if cache.buckets.is_empty() {
@@ -148,6 +157,9 @@ mod tests {
         assert_eq!(side(&["store1:8333"]).wrong(), None);
         assert_eq!(side(&[]).wrong().unwrap().0, "s3.gateways");
         assert_eq!(side(&["http://store1:8333"]).wrong().unwrap().0, "s3.gateways");
+        let mut paired = side(&["store1:8333"]);
+        paired.filers_paired = true;
+        assert_eq!(paired.wrong().unwrap().0, "s3.filers");
         let mut open = side(&["store1:8333"]);
         open.cache = Some(S3Cache {
             buckets: vec!["models".to_owned()],

@@ -22,7 +22,7 @@ use super::request::Ask;
 
 /// For a filer's word on its store, and where it says it.
 const HEALTH_MAX: Duration = Duration::from_millis(500);
-const HEALTH_PATH: &str = "/healthz";
+pub(super) const HEALTH_PATH: &str = "/healthz";
 /// Between looks at filers that were never reached.
 const REACH_EVERY: Duration = Duration::from_secs(1);
 /// Looks in vain before that is logged: a router may start before the filers.

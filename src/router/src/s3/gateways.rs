@@ -8,7 +8,6 @@ use http::header::SERVER;
 use http::{HeaderMap, Method, Request, Response, Uri};
 use quorate_api::clock::Clock;
 use quorate_model::{Moment, UnixMillis};
-use rustls::ClientConfig;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -16,7 +15,7 @@ use tokio_util::task::TaskTracker;
 use super::clock::Offset;
 use super::connections::Answered;
 use super::connections::{Connections, Failure};
-use super::filers::Filers;
+use super::filers::{Filers, HEALTH_PATH};
 use super::late::Late;
 use super::payload::Payload;
 
@@ -38,6 +37,8 @@ const LOOK_PATH: &str = "/status";
 const VERSION_PATH: &str = "/";
 /// From this version on a gateway looks at a request's conditions once more when it writes the object, not only when the request comes.
 const CONDITIONS_HOLD: (u32, u32) = (4, 18);
+/// Before this version a gateway asks only its first filer for the lock on an object, and waits for it without a limit.
+const LOCKS_FAIL_OVER: (u32, u32) = (4, 44);
 
 /// Clocks that are further apart cannot be relied on: answers would have to wait for the slowest one.
 const SPREAD_MAX: Duration = Duration::from_secs(3);
@@ -48,6 +49,7 @@ const USUAL_OF: u64 = 16;
 #[derive(Debug)]
 pub(super) struct Gateway {
     connections: Arc<Connections>,
+    first_filer: Option<Arc<Connections>>,
     under_way: AtomicUsize,
     reads: Trust,
     writes: Trust,
@@ -89,7 +91,13 @@ struct Successes {
 #[derive(Debug, Clone, Copy)]
 struct Known {
     offset: Offset,
-    conditions_hold: bool,
+    version: Option<(u32, u32)>,
+}
+
+impl Known {
+    fn is_at_least(self, version: (u32, u32)) -> bool {
+        self.version >= Some(version)
+    }
 }
 
 /// All of them.
@@ -105,16 +113,12 @@ pub(super) struct Gateways {
 }
 
 impl Gateways {
-    pub(super) fn new(
-        addresses: &[String],
-        tls: Option<&Arc<ClientConfig>>,
-        filers: Filers,
-        tasks: &TaskTracker,
-        stop: &CancellationToken,
-    ) -> Arc<Self> {
-        let all = addresses.iter().map(|address| {
+    /// `are_paired`: each gateway takes its locks from the filer at the same position.
+    pub(super) fn new(all: Vec<Arc<Connections>>, filers: Filers, are_paired: bool) -> Arc<Self> {
+        let all = all.into_iter().enumerate().map(|(nth, connections)| {
             Arc::new(Gateway {
-                connections: Connections::to(address, tls.cloned(), tasks, stop),
+                connections,
+                first_filer: filers.all.get(nth).filter(|_| are_paired).cloned(),
                 under_way: AtomicUsize::new(0),
                 reads: Trust::default(),
                 writes: Trust::default(),
@@ -213,7 +217,7 @@ impl Gateways {
     /// no writes, and does not count.
     pub(super) fn clocks(&self) -> Option<Offset> {
         let known = self.all.iter().filter_map(|gateway| gateway.known());
-        let offsets = known.map(|known| known.conditions_hold.then_some(known.offset));
+        let offsets = known.map(|known| known.is_at_least(CONDITIONS_HOLD).then_some(known.offset));
         let together = offsets.reduce(|one, other| Some(one?.or(other?))).flatten();
         together.filter(|offset| offset.spread() <= SPREAD_MAX)
     }
@@ -245,12 +249,23 @@ impl Gateway {
     }
 
     /// Before a write that cannot be sent to a second gateway beside the first. At one that hangs it would wait, and be carried out late.
-    pub(super) async fn ensure_alive(&self) -> Result<(), Failure> {
-        if !self.is_alive().await {
-            self.doubt(true);
-            return Err(Failure::not_sent("it does not answer a look"));
+    pub(super) async fn ensure_alive(&self, filers: &Filers) -> Result<(), Failure> {
+        let why = match tokio::join!(self.is_alive(), self.can_lock(filers)) {
+            (true, true) => return Ok(()),
+            (false, _) => "it does not answer a look",
+            (true, false) => "its first filer does not answer a look",
+        };
+        self.doubt(true);
+        Err(Failure::not_sent(why))
+    }
+
+    /// Whether the filer that it takes its locks from answers, as far as the router can tell.
+    async fn can_lock(&self, filers: &Filers) -> bool {
+        let fails_over = self.known().is_some_and(|known| known.is_at_least(LOCKS_FAIL_OVER));
+        match &self.first_filer {
+            Some(filer) if !fails_over && filers.was_reached() => answers(filer, HEALTH_PATH).await,
+            _ => true,
         }
-        Ok(())
     }
 
     /// It fails, or says nothing.
@@ -266,7 +281,7 @@ impl Gateway {
 
     /// Whether it answers a look now.
     pub(super) async fn is_alive(&self) -> bool {
-        matches!(timeout(LOOK_MAX, look(&self.connections, LOOK_PATH)).await, Ok(Ok(_)))
+        answers(&self.connections, LOOK_PATH).await
     }
 
     fn known(&self) -> Option<Known> {
@@ -281,10 +296,10 @@ impl Gateway {
             && let Some(offset) = Offset::of(headers, sent, came)
         {
             let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-            let before = known.is_some_and(|known| known.conditions_hold);
+            let before = known.and_then(|known| known.version);
             *known = Some(Known {
                 offset,
-                conditions_hold: version(headers).map_or(before, |version| version >= CONDITIONS_HOLD),
+                version: version(headers).or(before),
             });
         }
     }
@@ -293,7 +308,7 @@ impl Gateway {
         loop {
             let sent = Clock.unix();
             let path = match self.known() {
-                Some(known) if known.conditions_hold => LOOK_PATH,
+                Some(known) if known.is_at_least(CONDITIONS_HOLD) => LOOK_PATH,
                 _ => VERSION_PATH,
             };
             match timeout(LOOK_MAX, look(&self.connections, path)).await {
@@ -306,6 +321,10 @@ impl Gateway {
             sleep(LOOK_EVERY).await;
         }
     }
+}
+
+async fn answers(connections: &Arc<Connections>, path: &'static str) -> bool {
+    matches!(timeout(LOOK_MAX, look(connections, path)).await, Ok(Ok(_)))
 }
 
 async fn look(connections: &Arc<Connections>, path: &'static str) -> Result<Response<Answered>, Failure> {

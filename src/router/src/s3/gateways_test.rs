@@ -2,16 +2,14 @@
 
 use super::*;
 
+fn at(addresses: &[&str]) -> Arc<Gateways> {
+    let to = |address: &&str| Connections::to(address, None, &TaskTracker::new(), &CancellationToken::new());
+    Gateways::new(addresses.iter().map(to).collect(), Filers::new(Vec::new()), false)
+}
+
 #[test]
 fn whoever_failed_is_asked_last() {
-    let addresses = ["a:1", "b:1", "c:1"].map(ToOwned::to_owned);
-    let gateways = Gateways::new(
-        &addresses,
-        None,
-        Filers::new(Vec::new()),
-        &TaskTracker::new(),
-        &CancellationToken::new(),
-    );
+    let gateways = at(&["a:1", "b:1", "c:1"]);
     let first = gateways.choose(true, &[], None).unwrap().clone();
     first.doubt(true);
     for _ in 0..9 {
@@ -29,14 +27,7 @@ fn whoever_failed_is_asked_last() {
 
 #[test]
 fn a_second_opinion_comes_from_another_gateway_unless_that_fails() {
-    let addresses = ["a:1", "b:1"].map(ToOwned::to_owned);
-    let gateways = Gateways::new(
-        &addresses,
-        None,
-        Filers::new(Vec::new()),
-        &TaskTracker::new(),
-        &CancellationToken::new(),
-    );
+    let gateways = at(&["a:1", "b:1"]);
     let second = || gateways.choose(false, &[], gateways.all.first()).unwrap().address();
     assert_eq!([second(), second()], ["b:1"; 2]);
     gateways.all[1].doubt(false);

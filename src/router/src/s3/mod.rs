@@ -95,11 +95,17 @@ impl S3 {
         tasks: &TaskTracker,
         [stop, stopping, stopped]: [&CancellationToken; 3],
     ) -> Arc<Self> {
-        let tls = side.filers_tls.then(|| identity.link_client());
-        let filers = side.filers.iter();
-        let filers = filers.map(|address| Connections::to(address, tls.clone(), tasks, stop));
-        let tls = side.gateways_tls.then(|| identity.link_client());
-        let gateways = Gateways::new(&side.gateways, tls.as_ref(), Filers::new(filers.collect()), tasks, stop);
+        let connections = |addresses: &[String], is_encrypted: bool| {
+            let tls = is_encrypted.then(|| identity.link_client());
+            let to = |address: &String| Connections::to(address, tls.clone(), tasks, stop);
+            addresses.iter().map(to).collect()
+        };
+        let filers = Filers::new(connections(&side.filers, side.filers_tls));
+        let gateways = Gateways::new(
+            connections(&side.gateways, side.gateways_tls),
+            filers,
+            side.filers_paired,
+        );
         gateways.watch(tasks, stop);
         Arc::new(Self {
             gateways,

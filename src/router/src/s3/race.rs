@@ -241,7 +241,7 @@ impl Race<'_> {
         past.asked.push(gateway.clone());
         past.open.add(nth, condition);
         let (writes, begun) = (self.upload.is_some(), Clock.now());
-        let completion = Completion::of(self.ask).map(|it| (it, self.gateways.filers.clone()));
+        let (completion, filers) = (Completion::of(self.ask), self.gateways.filers.clone());
         let is_sole = matches!(self.ask.kind, Kind::Copy | Kind::Change);
         let was_sent = past.unclear || past.last.is_some();
         tracing::debug!(
@@ -253,10 +253,10 @@ impl Race<'_> {
         );
         let sending = async move {
             if is_sole {
-                Box::pin(gateway.ensure_alive()).await?;
+                Box::pin(gateway.ensure_alive(&filers)).await?;
             }
             // The first one may be the client's repetition. If that cannot be found out, it goes as it would without a router.
-            if let Some((completion, filers)) = completion
+            if let Some(completion) = completion
                 && !Box::pin(completion.make_safe(&filers)).await
                 && was_sent
             {
