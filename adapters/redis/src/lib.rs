@@ -7,6 +7,7 @@
 mod act;
 mod answers;
 mod application;
+mod backup;
 mod claim;
 mod client;
 mod duplicates;
@@ -24,6 +25,7 @@ mod tls;
 
 pub use answers::{Answers, witnesses};
 pub use application::Application;
+pub use backup::Backup;
 pub use client::{Account, Client};
 pub use error::{AskError, ParseError, StepError, TlsError};
 pub use home::{Home, LogEnd};

@@ -33,6 +33,25 @@ impl Line {
         self.ask(command, said).await
     }
 
+    /// Asks the same about several keys, without waiting in between. None where the reply is nil or an error.
+    pub(crate) async fn ask_each<T: FromRedisValue>(
+        &mut self,
+        command: &Cmd,
+        keys: &[Vec<u8>],
+        said: &str,
+    ) -> Result<Vec<Option<T>>, StepError> {
+        if keys.is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut all = redis::pipe();
+        for key in keys {
+            all.add_command(command.clone()).arg(key);
+        }
+        let replies = all.ignore_errors().query_async(&mut self.connection).await;
+        let replies: Vec<RedisResult<Option<T>>> = replies.map_err(|source| self.refused(said, source))?;
+        Ok(replies.into_iter().map(|reply| reply.ok().flatten()).collect())
+    }
+
     fn refused(&self, said: &str, source: RedisError) -> StepError {
         StepError::Refused {
             address: self.address.clone(),

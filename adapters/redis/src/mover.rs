@@ -11,10 +11,11 @@ use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use quorate_model::redis::{NodeId, Sights, Winner, key_slot};
+use quorate_model::redis::{NodeId, Sights, Winner};
 use redis::{Cmd, RedisError, cmd};
 
 use crate::act::{STEP_MAX, catch_up};
+use crate::backup::{Backup, VALUE_MAX};
 use crate::line::{Line, MOVER, views};
 use crate::parse::Info;
 use crate::{Client, StepError};
@@ -34,9 +35,11 @@ pub struct Mover<'a> {
     client: &'a Client,
     source: Line,
     target: Line,
-    /// A replica of the target that was in sync when this began, and the keys that have moved since it had all, with their databases.
+    /// A replica of the target that was in sync when this began, and how many keys have moved since it had all.
     replica: Option<Line>,
-    uncopied: Vec<(u32, Vec<u8>)>,
+    uncopied: usize,
+    /// Of those keys. Only [`Mover::slots`] makes them: a repair has nobody to hand them to.
+    backups: Option<Vec<Backup>>,
     /// All other masters, which are told where a slot is now.
     others: Vec<Line>,
     from: &'a NodeId,
@@ -75,7 +78,8 @@ impl Client {
         let mut mover = Mover {
             client: self,
             replica,
-            uncopied: Vec::new(),
+            uncopied: 0,
+            backups: None,
             source,
             target: self.line(to, sights, MIGRATE_MAX).await?,
             others,
@@ -112,6 +116,7 @@ impl Mover<'_> {
     /// # Errors
     /// If a node refuses or is gone; the slots are then open, and can be finished later.
     pub async fn slots(&mut self, slots: &[u16]) -> Result<usize, StepError> {
+        self.backups.get_or_insert_default();
         self.target.set_slots(slots, "IMPORTING", self.from).await?;
         self.source.set_slots(slots, "MIGRATING", self.to).await?;
         self.finish(slots, Winner::Sender).await
@@ -124,7 +129,7 @@ impl Mover<'_> {
             keys += self.keys(*slot, winner).await?;
         }
         // While the slots are open, a replica that lacks their keys is not promoted.
-        if !self.uncopied.is_empty() {
+        if self.uncopied > 0 {
             self.await_copy().await?;
         }
         self.target.set_slots(slots, "NODE", self.to).await?;
@@ -164,7 +169,10 @@ impl Mover<'_> {
                 )));
             }
             // Beforehand: a `MIGRATE` that fails may have moved some.
-            self.uncopied.extend(keys.iter().map(|key| (database, key.clone())));
+            if let Some(backups) = self.backups.as_mut().filter(|_| database == 0) {
+                backups.extend(self.source.back_up(&keys).await?);
+            }
+            self.uncopied += keys.len();
             match self
                 .source
                 .tell(&self.migrate(database, &keys, winner), "MIGRATE")
@@ -176,7 +184,8 @@ impl Mover<'_> {
                 told => drop(told?),
             }
             moved += keys.len();
-            if self.uncopied.len() >= UNCOPIED_MAX {
+            let held: usize = self.backups.iter().flatten().map(Backup::size).sum();
+            if self.uncopied >= UNCOPIED_MAX || held >= VALUE_MAX {
                 self.await_copy().await?;
             }
             before = keys;
@@ -187,17 +196,15 @@ impl Mover<'_> {
         if let Some(replica) = &mut self.replica {
             catch_up(&mut self.target, replica).await?;
         }
-        self.uncopied.clear();
+        self.uncopied = 0;
+        self.backups.iter_mut().for_each(Vec::clear);
         Ok(())
     }
 
     /// After an error: the keys of database 0 that only the receiver may have had.
     #[must_use]
-    pub fn into_uncopied(self) -> Vec<Vec<u8>> {
-        self.uncopied
-            .into_iter()
-            .filter_map(|(database, key)| (database == 0).then_some(key))
-            .collect()
+    pub fn into_backups(self) -> Vec<Backup> {
+        self.backups.unwrap_or_default()
     }
 
     /// The receiver has some of them: those are older here.
@@ -223,24 +230,6 @@ impl Mover<'_> {
 }
 
 impl Client {
-    /// Those of `keys` that the owners of their slots do not have. An owner that does not tell is taken to have them.
-    pub async fn missing<'k>(&self, keys: &'k [Vec<u8>], sights: &Sights) -> Vec<&'k [u8]> {
-        let mut missing = Vec::new();
-        for owner in views(sights).filter_map(|view| view.own()) {
-            let mut owned = keys.iter().filter(|key| owner.slots.contains(key_slot(key))).peekable();
-            if owned.peek().is_some()
-                && let Ok(mut line) = self.line(&owner.id, sights, STEP_MAX).await
-            {
-                for key in owned {
-                    if matches!(line.ask(cmd("EXISTS").arg(key), "EXISTS").await, Ok(false)) {
-                        missing.push(key.as_slice());
-                    }
-                }
-            }
-        }
-        missing
-    }
-
     /// The command that sends keys of a database to `target`, and waits for it for `patience`.
     pub(crate) fn migrate(
         &self,

@@ -1,8 +1,10 @@
 //! Slots move while their receiver has troubles. The sender deletes what the receiver confirms, however old it is.
 
+use std::fs::{self, File};
+use std::process::Command;
 use std::thread;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use quorate_chaos::redis::{Cluster, Layout};
 use quorate_chaos::standalone::Connection;
 use quorate_chaos::wait::until;
@@ -125,12 +127,17 @@ fn s20_a_frozen_receiver_is_killed_before_it_is_replaced() -> Result<()> {
 
 /// The command said that nothing was wrong.
 ///
-/// Scenario: The receiver of a Redis slot is replaced by a replica that lacks the first keys. `reshard` fails, and names them.
+/// Scenario: The receiver of a Redis slot is replaced by a replica that lacks the first keys. `reshard` fails, names them, and leaves a file that restores them.
 #[test]
-fn s19_keys_that_are_lost_with_their_receiver_are_named() -> Result<()> {
+fn s19_keys_that_are_lost_with_their_receiver_can_be_restored() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
     (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
     let count = write_many(&cluster)?;
+    let mut connection = Connection::open(&cluster.control.router)?;
+    let (value, expires) = ("\"it's\\ä\0", 4_102_444_800_000_u64);
+    for nth in 0..1000 {
+        connection.ask(&format!("SET {TAG}many{nth} {value}{nth} PXAT {expires}"))?;
+    }
     let (receiver, replica) = (&cluster.servers[1], &cluster.servers[4]);
     let reshard = format!(
         "redis reshard --range {SLOT} --to {} {}",
@@ -156,5 +163,18 @@ fn s19_keys_that_are_lost_with_their_receiver_are_named() -> Result<()> {
         "{said}"
     );
     ensure!(cluster.ask(&count)? == "900");
+    let file = said.split_whitespace().find(|word| word.contains("quorate-keys-"));
+    let file = file.with_context(|| format!("no file is named: {said}"))?;
+    let mut restore = Command::new("redis-cli");
+    restore.args(["-c", "-h", &receiver.host, "-p", &receiver.port.to_string()]);
+    let restored = restore.stdin(File::open(file)?).output()?;
+    fs::remove_file(file)?;
+    ensure!(cluster.ask(&count)? == "1000", "{restored:?}");
+    for nth in 0..1000 {
+        ensure!(connection.ask(&format!("GET {TAG}many{nth}"))? == format!("{value}{nth}"));
+        // `MIGRATE` adds the time that a key is on its way.
+        let now: u64 = connection.ask(&format!("PEXPIRETIME {TAG}many{nth}"))?.parse()?;
+        ensure!(now.abs_diff(expires) < 60_000, "{now}");
+    }
     Ok(())
 }

@@ -6,6 +6,7 @@ mod disk;
 mod fence;
 mod members;
 mod newcomer;
+mod rescue;
 mod serve;
 mod show;
 mod slots;

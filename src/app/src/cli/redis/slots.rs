@@ -7,12 +7,12 @@ use std::pin::pin;
 use clap::Args;
 use quorate_model::redis::{NodeId, Policy, Shift, Sight, Sights, SlotSet};
 use quorate_planner::redis::{Wanted, find, rebalance, reshard, resume};
-use quorate_redis::{Client, StepError};
+use quorate_redis::{Backup, Client, StepError};
 use tokio::signal::ctrl_c;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
-use super::{ROUNDS_MAX, SETTLING, Target, done, look, mend, show, undone};
+use super::{ROUNDS_MAX, SETTLING, Target, done, look, mend, rescue, show, undone};
 use crate::output::{Console, Exit, Problem, Progress};
 
 /// Slots that move together. While they do, their keys are on both sides.
@@ -99,10 +99,23 @@ pub(super) async fn carry(
     dry_run: bool,
     plan: impl Fn(&Sights) -> Result<Vec<Shift>, String>,
 ) -> anyhow::Result<Exit> {
-    let mut seeds = nodes.to_vec();
-    let (mut mended, mut at_risk) = (true, Vec::new());
+    let (mut seeds, mut at_risk) = (nodes.to_vec(), Vec::new());
+    let ended = rounds(console, client, (&mut seeds, &mut at_risk), dry_run, plan).await;
+    let accounted = rescue::account_for(console, client, &seeds, &at_risk).await;
+    ended.and_then(|exit| accounted.map(|()| exit))
+}
+
+/// Adds the addresses that it learns to `seeds`, and to `at_risk` the keys that had one copy only when a node failed.
+async fn rounds(
+    console: Console,
+    client: &Client,
+    (seeds, at_risk): (&mut Vec<String>, &mut Vec<Backup>),
+    dry_run: bool,
+    plan: impl Fn(&Sights) -> Result<Vec<Shift>, String>,
+) -> anyhow::Result<Exit> {
+    let mut mended = true;
     for _ in 0..ROUNDS_MAX {
-        let (sights, found) = look(client, &seeds).await?;
+        let (sights, found) = look(client, seeds).await?;
         let shifts = match plan(&sights) {
             Ok(shifts) => shifts,
             Err(why) if mended => {
@@ -111,7 +124,7 @@ pub(super) async fn carry(
             }
             // The last move was interrupted: what is open must be closed first.
             Err(_) => {
-                unless_interrupted(mend(client, &seeds, Policy::Store, |line| console.remark(line))).await??;
+                unless_interrupted(mend(client, seeds, Policy::Store, |line| console.remark(line))).await??;
                 mended = true;
                 continue;
             }
@@ -122,7 +135,6 @@ pub(super) async fn carry(
         }
         if shifts.is_empty() {
             show(console, &found)?;
-            ensure_present(client, &at_risk, &sights).await?;
             return Ok(done(&found));
         }
         seeds.extend(sights.keys().cloned());
@@ -134,26 +146,6 @@ pub(super) async fn carry(
         unless_interrupted(sleep(SETTLING)).await?;
     }
     Err(undone().into())
-}
-
-/// A receiver that dies takes along the keys that its replica did not have yet (decision 0065).
-async fn ensure_present(client: &Client, keys: &[Vec<u8>], sights: &Sights) -> Result<(), Problem> {
-    let missing = client.missing(keys, sights).await;
-    if missing.is_empty() {
-        return Ok(());
-    }
-    let names: Vec<String> = missing
-        .iter()
-        .map(|key| format!("\"{}\"", key.escape_ascii()))
-        .collect();
-    Err(Problem::new(
-        format!(
-            "the slots have moved, but {} keys that were moving when a server failed are gone: {}",
-            names.len(),
-            names.join(" ")
-        ),
-        "unless they have expired or were deleted, write them again",
-    ))
 }
 
 /// Once a move has listened for Ctrl-C, that ends the program no longer by itself.
@@ -194,12 +186,7 @@ fn tell(console: Console, shifts: &[Shift], sights: &Sights) -> anyhow::Result<(
 
 /// Slot by slot. Where a node fails the rest is left for the next round; where the user wants to stop, the present slot is finished.
 /// Returns the keys that had one copy only when a node failed.
-async fn move_all(
-    console: Console,
-    client: &Client,
-    shifts: &[Shift],
-    sights: &Sights,
-) -> anyhow::Result<Vec<Vec<u8>>> {
+async fn move_all(console: Console, client: &Client, shifts: &[Shift], sights: &Sights) -> anyhow::Result<Vec<Backup>> {
     let all: usize = shifts.iter().map(|shift| shift.slots.len()).sum();
     let (mut slots, mut keys, mut stops) = (0, 0, false);
     let mut terminate = signal(SignalKind::terminate())?;
@@ -241,7 +228,7 @@ async fn move_all(
                         quorate_api::chain(&error)
                     ));
                     progress.done();
-                    return Ok(mover.into_uncopied());
+                    return Ok(mover.into_backups());
                 }
             }
             if stops {

@@ -1,0 +1,95 @@
+//! Copies of keys that are on their way. `MIGRATE` deletes a key at its sender before the receiver's replica has it (decision 0065).
+
+use std::fmt;
+
+use quorate_model::redis::{Sights, key_slot};
+use redis::cmd;
+
+use crate::act::STEP_MAX;
+use crate::line::{Line, views};
+use crate::{Client, StepError};
+
+/// Of a key that is copied, in bytes of its server's memory. Copies are held in this process.
+pub(crate) const VALUE_MAX: usize = 16 << 20;
+
+/// A key of database 0, as it was just before it left its sender.
+pub struct Backup {
+    key: Vec<u8>,
+    /// What `DUMP` said; none if the key is too large, or the account may not read it.
+    dump: Option<Vec<u8>>,
+    /// 0 if it does not expire.
+    expires_unix_ms: i64,
+}
+
+impl fmt::Debug for Backup {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&self.name())
+    }
+}
+
+impl Backup {
+    /// The key, quoted for `redis-cli`.
+    #[must_use]
+    pub fn name(&self) -> String {
+        format!("\"{}\"", self.key.escape_ascii())
+    }
+
+    /// A line for `redis-cli` that makes the key again unless it exists; none without its value.
+    #[must_use]
+    pub fn restore_command(&self) -> Option<String> {
+        let dump = self.dump.as_ref()?.escape_ascii();
+        Some(format!(
+            "RESTORE {} {} \"{dump}\" ABSTTL",
+            self.name(),
+            self.expires_unix_ms
+        ))
+    }
+
+    /// In bytes.
+    pub(crate) fn size(&self) -> usize {
+        self.dump.as_ref().map_or(0, Vec::len)
+    }
+}
+
+impl Line {
+    pub(crate) async fn back_up(&mut self, keys: &[Vec<u8>]) -> Result<Vec<Backup>, StepError> {
+        let sizes: Vec<Option<usize>> = self.ask_each(cmd("MEMORY").arg("USAGE"), keys, "MEMORY USAGE").await?;
+        let expiries: Vec<Option<i64>> = self.ask_each(&cmd("PEXPIRETIME"), keys, "PEXPIRETIME").await?;
+        let fits = |size: &Option<usize>| size.is_some_and(|size| size <= VALUE_MAX);
+        let small = keys.iter().zip(&sizes).filter(|(_, size)| fits(size));
+        let small: Vec<Vec<u8>> = small.map(|(key, _)| key.clone()).collect();
+        let mut dumps = self.ask_each(&cmd("DUMP"), &small, "DUMP").await?.into_iter();
+        let backups = keys
+            .iter()
+            .zip(&sizes)
+            .zip(expiries)
+            .map(|((key, size), expires)| Backup {
+                key: key.clone(),
+                dump: if fits(size) { dumps.next().flatten() } else { None },
+                expires_unix_ms: expires.unwrap_or(0).max(0),
+            });
+        Ok(backups.collect())
+    }
+}
+
+impl Client {
+    /// For each of these keys whether the owner of its slot has it; none if that does not tell, or sends on to another master.
+    pub async fn exist(&self, backups: &[Backup], sights: &Sights) -> Vec<Option<bool>> {
+        let mut found = vec![None; backups.len()];
+        for owner in views(sights).filter_map(|view| view.own()) {
+            let all = backups.iter().zip(&mut found);
+            let owned = all.filter(|(backup, _)| owner.slots.contains(key_slot(&backup.key)));
+            let (keys, places): (Vec<_>, Vec<_>) = owned.map(|(backup, place)| (backup.key.clone(), place)).unzip();
+            if !keys.is_empty()
+                && let Ok(mut line) = self.line(&owner.id, sights, STEP_MAX).await
+                && let Ok(answers) = line.ask_each(&cmd("EXISTS"), &keys, "EXISTS").await
+            {
+                places
+                    .into_iter()
+                    .zip(answers)
+                    .for_each(|(place, exists)| *place = exists);
+            }
+        }
+        found
+    }
+}
