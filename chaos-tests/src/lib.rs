@@ -40,3 +40,5 @@ pub mod standalone;
 pub mod wait;
 pub mod wire;
 pub mod workloads;
+
+pub use process::free_port;

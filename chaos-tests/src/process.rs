@@ -60,3 +60,11 @@ pub(crate) fn port(host: &str) -> Result<u16> {
         .find(|port| TcpListener::bind((host, *port)).is_ok())
         .context("no port is free")
 }
+
+/// A free port of `127.0.0.1` that this process has not handed out before. The kernel's own choice repeats itself: once in a thousand times among five.
+///
+/// # Errors
+/// If none is free.
+pub fn free_port() -> Result<u16> {
+    port("127.0.0.1")
+}

@@ -1,7 +1,7 @@
 //! Other programs that run beside a lab.
 
 use std::env;
-use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -37,11 +37,6 @@ pub(crate) fn start(mut command: Command, folder: &Path, port: u16) -> Result<Ru
         std::thread::sleep(LOOK_EVERY);
     }
     bail!("it does not listen on port {port}: {command:?}")
-}
-
-/// A port that nobody uses now.
-pub(crate) fn free_port() -> Result<u16> {
-    Ok(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port())
 }
 
 /// Debian keeps servers in sbin; programs from PyPI are where `scripts/setup.sh` puts them.

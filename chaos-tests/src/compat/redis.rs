@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, Result, ensure};
 
 use super::Difference;
-use crate::bench::beside::free_port;
+use crate::free_port;
 use crate::standalone::{Masters, Router};
 
 /// Left out on both ways. The router refuses `DEBUG` and replication commands; the last needs gigabytes.

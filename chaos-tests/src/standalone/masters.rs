@@ -7,7 +7,8 @@ use quorate_model::redis::SLOTS;
 use tempfile::TempDir;
 
 use super::{Connection, until};
-use crate::bench::beside::{Running, free_port, start};
+use crate::bench::beside::{Running, start};
+use crate::free_port;
 
 /// Masters with equal shares of the slots, in their order. They end with this.
 #[derive(Debug)]

@@ -13,7 +13,8 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use super::{Connection, until};
-use crate::bench::beside::{Running, free_port};
+use crate::bench::beside::Running;
+use crate::free_port;
 
 /// The process. It ends with this.
 #[derive(Debug)]

@@ -10,11 +10,12 @@ use quorate_api::pki::Authority;
 use quorate_api::redis::RedisTls;
 use quorate_api::tls::Role;
 use quorate_chaos::bench::redis::idle_kib;
+use quorate_chaos::free_port;
 use quorate_chaos::lab::binary;
 use quorate_chaos::standalone::{Connection, Masters, Router, until};
 
 use crate::Case;
-use crate::world::{World, port};
+use crate::world::World;
 
 pub(crate) const CASES: &[Case] = &[
     ("a_node_that_returns_is_not_asked_for_the_same_commands_again", returns),
@@ -164,7 +165,7 @@ fn tls(_: &World) -> Result<()> {
     let authority = Authority::create(&folder.path().join("pki"), "test")?;
     let files = authority.issue(Role::Redis, "node", &["127.0.0.1".to_owned()])?;
     let [ca, cert, key] = [&files.ca, &files.cert, &files.key].map(|path| path.display().to_string());
-    let port = port()?.to_string();
+    let port = free_port()?.to_string();
     let settings = [
         ["--tls-port", &port],
         ["--tls-ca-cert-file", &ca],

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
+use quorate_chaos::free_port;
 use quorate_chaos::lab::Server;
 use redis::Value;
 use rustix::process::Signal;
@@ -10,7 +11,7 @@ use rustix::process::Signal;
 use crate::Case;
 use crate::failover::another;
 use crate::load::{Load, Writes};
-use crate::world::{Alone, Wire, World, port};
+use crate::world::{Alone, Wire, World};
 
 pub(crate) const CASES: &[Case] = &[
     ("a_new_master_gets_slots_and_leaves_again", master),
@@ -31,7 +32,7 @@ const LEARNT: Duration = Duration::from_secs(2);
 
 /// An empty server that is no part of the cluster yet.
 fn spare(world: &World) -> Result<Alone> {
-    let bus = port()?.to_string();
+    let bus = free_port()?.to_string();
     let spare = Alone::start(&["--cluster-enabled", "yes", "--cluster-port", &bus])?;
     world.answers(&spare)?;
     Ok(spare)

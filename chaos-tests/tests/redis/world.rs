@@ -1,12 +1,13 @@
 //! A Redis Cluster behind a router, and one server alone beside it.
 
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use quorate_chaos::free_port;
 use quorate_chaos::lab::{Lab, Server, binary};
 use quorate_chaos::signals::send_signal;
 use redis::{Parser, Value};
@@ -38,7 +39,7 @@ impl Alone {
     /// Starts one with further settings.
     pub(crate) fn start(settings: &[&str]) -> Result<Self> {
         let folder = tempfile::Builder::new().prefix("quorate-redis-").tempdir()?;
-        let port = port()?.to_string();
+        let port = free_port()?.to_string();
         let mut command = Command::new("setpriv");
         command.args(["--pdeathsig", "KILL", "redis-server", "--save", "", "--port", &port]);
         Ok(Self {
@@ -51,11 +52,6 @@ impl Alone {
             _folder: folder,
         })
     }
-}
-
-/// A free one.
-pub(crate) fn port() -> Result<u16> {
-    Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?.port())
 }
 
 impl Drop for Alone {

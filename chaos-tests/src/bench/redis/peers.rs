@@ -7,7 +7,8 @@ use std::process::Command;
 use anyhow::{Context as _, Result};
 use tempfile::TempDir;
 
-use crate::bench::beside::{Running, find, free_port, start};
+use crate::bench::beside::{Running, find, start};
+use crate::free_port;
 use crate::lab::Lab;
 use crate::redis::ask;
 use crate::wait::until;

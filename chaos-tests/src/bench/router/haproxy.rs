@@ -1,6 +1,6 @@
 //! HAProxy in front of a server, set up for least cost: one thread, TCP mode, nothing logged.
 
-use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::{Path as FilePath, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -25,7 +25,7 @@ pub(super) struct Haproxy {
 impl Haproxy {
     /// Starts one that forwards to `server`; its configuration goes to `folder`.
     pub(super) fn start(folder: &FilePath, server: &str) -> Result<Self> {
-        let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port();
+        let port = crate::free_port()?;
         let address = format!("127.0.0.1:{port}");
         let config = folder.join("haproxy.cfg");
         std::fs::write(&config, configuration(&address, server))?;

@@ -7,7 +7,8 @@ use anyhow::{Context as _, Result};
 use rusty_s3::Credentials;
 use tempfile::TempDir;
 
-use crate::bench::beside::{Running, find, free_port, start};
+use crate::bench::beside::{Running, find, start};
+use crate::free_port;
 use crate::lab::{Lab, Server};
 use crate::s3::Client;
 

@@ -11,8 +11,9 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::bench::beside::{Running, free_port};
+use crate::bench::beside::Running;
 use crate::bench::{Figure, Unit};
+use crate::free_port;
 use crate::lab::Lab;
 use crate::s3::Client;
 
