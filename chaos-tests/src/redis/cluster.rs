@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use super::bus::Bus;
 use super::server::send;
-use super::{Control, Server, ask};
+use super::{Control, Server, ask, persisted};
 use crate::standalone::Connection;
 use crate::wait::until;
 
@@ -102,6 +102,7 @@ impl Cluster {
         until("a leading supervisor", || {
             Ok(cluster.control.leader()?.1.served == u32::from(SLOTS))
         })?;
+        cluster.servers.iter().try_for_each(|it| persisted(&it.address()))?;
         Ok(cluster)
     }
 

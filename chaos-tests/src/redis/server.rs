@@ -249,3 +249,19 @@ pub(super) fn send(connection: &mut Connection, command: &str) -> Result<String>
     ensure!(!reply.starts_with('-'), "{reply}");
     Ok(reply)
 }
+
+/// Waits until a server's log has all that it has carried out. With `everysec` even the write waits for up to two seconds behind a slow sync.
+///
+/// # Errors
+/// If it does not get there.
+pub fn persisted(address: &str) -> Result<()> {
+    let idle = [
+        "aof_rewrite_in_progress:0",
+        "aof_rewrite_scheduled:0",
+        "aof_buffer_length:0",
+    ];
+    until("a written log", || {
+        let info = ask(address, "INFO persistence")?;
+        Ok(idle.iter().all(|field| info.contains(field)))
+    })
+}

@@ -21,7 +21,7 @@ fn s25_of_two_promotions_one_is_carried_out() -> Result<()> {
     for master in 0..3 {
         cluster.servers[master].kill()?;
         let replicas = [&cluster.servers[master + 3], &cluster.servers[master + 6]];
-        let sights = runtime.block_on(client.look(&[replicas[0].address()]));
+        let sights = runtime.block_on(client.look_patiently(&[replicas[0].address()]));
         let steps = replicas.map(|replica| Step::TakeOver {
             node: id(replica),
             from: id(&cluster.servers[master]),

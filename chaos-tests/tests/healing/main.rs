@@ -28,7 +28,7 @@ mod starts;
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use quorate_chaos::lab::binary;
 use quorate_chaos::redis::{Cluster, Layout, Server};
 use quorate_chaos::wait::{stays, until};
@@ -70,4 +70,13 @@ fn write_many(cluster: &Cluster) -> Result<String> {
 fn takeovers(cluster: &Cluster) -> Result<usize> {
     let steps = cluster.control.steps()?;
     Ok(steps.iter().filter(|step| step.contains("takes over")).count())
+}
+
+/// Waits until `explain` says something. A look is not one moment, and may miss a node.
+fn explains(cluster: &Cluster, text: &str) -> Result<()> {
+    until(text, || {
+        let said = cluster.control.says("explain")?;
+        ensure!(said.contains(text), "{said}");
+        Ok(true)
+    })
 }

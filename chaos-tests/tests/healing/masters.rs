@@ -9,7 +9,7 @@ use quorate_chaos::redis::{Cluster, Layout, Writer, ask};
 use quorate_chaos::wait::until;
 use rustix::process::Signal;
 
-use crate::{TAG, WATCHED, promoted, stays, takeovers, up};
+use crate::{TAG, WATCHED, explains, promoted, stays, takeovers, up};
 
 /// Scenario: A Redis master without a parent is killed. The supervisors replace it before Redis notices, and report the offset gap.
 #[test]
@@ -20,8 +20,7 @@ fn s01_a_killed_master_is_replaced_before_redis_notices() -> Result<()> {
         cluster.servers[0].address(),
         cluster.servers[3].address()
     );
-    let said = cluster.control.says("explain")?;
-    ensure!(said.contains(&forecast), "{said}");
+    explains(&cluster, &forecast)?;
     let writer = Writer::start(&cluster.control.router)?;
     cluster.servers[0].kill()?;
     promoted(&cluster.servers[3])?;
@@ -172,7 +171,7 @@ fn s01_a_killed_server_is_noticed_without_a_look() -> Result<()> {
             let within = Duration::from_millis(ms);
             tokio::time::timeout(within, client.connection_closed()).await.is_ok()
         };
-        client.look_at(&cluster.servers[0].address()).await;
+        client.look_patiently(&[cluster.servers[0].address()]).await;
         ensure!(!is_told(100).await);
         cluster.servers[0].kill()?;
         ensure!(is_told(90_000).await);

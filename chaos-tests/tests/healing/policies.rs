@@ -139,11 +139,14 @@ fn lose_stale_shard(layout: &Layout) -> Result<(Cluster, String)> {
 #[test]
 fn s18_a_store_does_not_promote_a_stale_replica() -> Result<()> {
     let (cluster, _) = lose_stale_shard(&Layout::of(6))?;
-    let said = cluster.finds("shard.lost")?;
-    ensure!(
-        said.contains("lacks the last") && said.contains("--policy cache"),
-        "{said}"
-    );
+    until("the reason", || {
+        let said = cluster.finds("shard.lost")?;
+        ensure!(
+            said.contains("lacks the last") && said.contains("--policy cache"),
+            "{said}"
+        );
+        Ok(true)
+    })?;
     stays("a replica", PATIENCE, || Ok(!cluster.servers[3].leads()?))?;
     let said = cluster
         .control

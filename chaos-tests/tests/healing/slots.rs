@@ -4,12 +4,13 @@
 
 use anyhow::{Result, ensure};
 use quorate_chaos::redis::{Cluster, Layout, Server};
+use quorate_chaos::standalone::Connection;
 use quorate_chaos::wait::until;
 use quorate_model::redis::{NodeId, Step};
 use quorate_redis::{Client, StepError};
 use rustix::process::Signal;
 
-use crate::{SLOT, TAG, promoted, takeovers, up, write_many};
+use crate::{SLOT, TAG, explains, promoted, takeovers, up, write_many};
 
 fn set_slot(server: &Server, state: &str, other: &Server) -> Result<()> {
     server
@@ -69,7 +70,7 @@ fn s23_a_repair_that_comes_too_late_takes_no_slot_from_its_new_owner() -> Result
     let cluster = up(&Layout::of(6))?;
     let (client, runtime) = (Client::default(), tokio::runtime::Runtime::new()?);
     let [old, new] = [0, 1].map(|nth| NodeId::new(cluster.servers[nth].id.as_str()));
-    let sights = runtime.block_on(client.look(&[cluster.servers[0].address()]));
+    let sights = runtime.block_on(client.look_patiently(&[cluster.servers[0].address()]));
     runtime.block_on(async { client.mover(&old, &new, &sights).await?.slots(&[SLOT]).await })?;
     let back = Step::Return {
         slot: SLOT,
@@ -92,12 +93,7 @@ fn s23_a_repair_that_comes_too_late_takes_no_slot_from_its_new_owner() -> Result
 #[test]
 fn s19_a_half_moved_slot_is_finished() -> Result<()> {
     let (cluster, count) = half_moved()?;
-    // A look is not one moment: the first may have the flag of one side only.
-    until("the plan", || {
-        let said = cluster.control.says("explain")?;
-        ensure!(said.contains(&format!("holds back: slot {SLOT} moves on")), "{said}");
-        Ok(true)
-    })?;
+    explains(&cluster, &format!("holds back: slot {SLOT} moves on"))?;
     fix(&cluster)?;
     ensure!(cluster.ask(&count)? == "1000" && keys(&cluster.servers[0])? == "0");
     Ok(())
@@ -187,7 +183,9 @@ fn s20_a_key_that_was_on_its_way_to_a_dead_receiver_is_at_one_master() -> Result
     };
     tokio::runtime::Runtime::new()?.block_on(async {
         let client = Client::default();
-        client.carry_out(&step, &client.look(&[sender.address()]).await).await
+        client
+            .carry_out(&step, &client.look_patiently(&[sender.address()]).await)
+            .await
     })?;
     ensure!(Cluster::asking(successor, &format!("GET {key}"))? == "newer");
     ensure!(
@@ -296,9 +294,16 @@ fn s22_foreign_keys_go_to_the_slots_owner() -> Result<()> {
     let mut cluster = up(&Layout::of(3))?;
     cluster.ask(&format!("SET {TAG}0 own"))?;
     let (owner, stray) = (&cluster.servers[0], &cluster.servers[1]);
-    set_slot(stray, "IMPORTING", owner)?;
-    (0..5).try_for_each(|nth| Cluster::asking(stray, &format!("SET {TAG}{nth} foreign")).map(drop))?;
-    stray.ask(&format!("CLUSTER SETSLOT {SLOT} STABLE"))?;
+    stray.ask("CONFIG SET appendfsync always")?;
+    // In one piece, or the supervisors mend it halfway.
+    let mut commands = vec![format!("CLUSTER SETSLOT {SLOT} IMPORTING {}", owner.id)];
+    commands.extend((0..5).flat_map(|nth| ["ASKING".to_owned(), format!("SET {TAG}{nth} foreign")]));
+    commands.push(format!("CLUSTER SETSLOT {SLOT} STABLE"));
+    let mut direct = Connection::open(&stray.address())?;
+    direct.send(&commands.iter().map(String::as_str).collect::<Vec<_>>())?;
+    for command in &commands {
+        ensure!(direct.reply()? == "OK", "{command}");
+    }
     let valkey = stray.info("valkey_version").is_ok();
     cluster.servers[1].kill()?;
     cluster.servers[1].start()?;

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Result, ensure};
-use quorate_chaos::redis::{Cluster, Layout, Server};
+use quorate_chaos::redis::{Cluster, Layout, Server, persisted};
 use quorate_chaos::wait::until;
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -17,6 +17,7 @@ fn waits_for_its_replica(damage: fn(&Path) -> Result<()>, why: &str) -> Result<(
     let mut cluster = with_parents()?;
     let count = write_many(&cluster)?;
     Cluster::replicated(&cluster.servers[0])?;
+    cluster.servers.iter().try_for_each(|it| persisted(&it.address()))?;
     let folder = cluster.servers[0].folder.clone();
     let note = folder.join("quorate-log-end");
     let bytes = fs::metadata(folder.join(LOG))?.len();
@@ -97,10 +98,8 @@ fn misses_writes(settings: &[&str], is_ready: fn(&Path) -> Result<bool>) -> Resu
     let forks = Forks::of(&cluster.servers[0])?;
     let count = write_many(&cluster)?;
     Cluster::replicated(&cluster.servers[0])?;
-    until("a replica that has written its log", || {
-        let is_rewriting = cluster.servers[3].info("aof_rewrite_in_progress")? != "0";
-        Ok(!is_rewriting && is_ready(&cluster.servers[0].folder)?)
-    })?;
+    until("the master's note", || is_ready(&cluster.servers[0].folder))?;
+    persisted(&cluster.servers[3].address())?;
     cluster.servers[3].kill()?;
     cluster.servers[0].kill()?;
     drop(forks);

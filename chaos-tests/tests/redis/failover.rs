@@ -193,7 +193,7 @@ fn memory(world: &World) -> Result<()> {
     let successor = || {
         let mut others = world.servers()?;
         others.retain(|server| server.id != lost.id);
-        World::master_among(others, "a")
+        World::master_among(&others, "a")
     };
     world.until("another master", || Ok(successor().is_ok()))?;
     world.until("a word of it", || Ok(world.says("status")?.contains("node.stray")))?;

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use quorate_chaos::lab::Server;
+use quorate_chaos::redis::persisted;
 use redis::Value;
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -186,6 +187,9 @@ fn rolling(world: &World) -> Result<()> {
 fn blackout(world: &World) -> Result<()> {
     survives(world, || {
         let servers = world.servers()?;
+        for server in &servers {
+            persisted(&server.address)?;
+        }
         for stopped in [world.freeze_supervisors()?, World::hang(&servers)] {
             stopped.signal(Signal::KILL);
         }

@@ -71,8 +71,10 @@ fn slots(_: &World) -> Result<()> {
     under_load(&router.store, "b", || {
         for to in [1, 0, 1] {
             let (seen, id) = (maps()?, nodes[to].ask("CLUSTER MYID")?);
-            nodes[to].must(&format!("CLUSTER SETSLOT {slot} NODE {id}"), "OK")?;
-            nodes[to].ask("CLUSTER BUMPEPOCH")?;
+            // In one piece: a ping of the former owner in between would take the slot back.
+            nodes[to].send(&[&format!("CLUSTER SETSLOT {slot} NODE {id}"), "CLUSTER BUMPEPOCH"])?;
+            ensure!(nodes[to].reply()? == "OK");
+            nodes[to].reply()?;
             nodes[1 - to].must(&format!("CLUSTER SETSLOT {slot} NODE {id}"), "OK")?;
             until("the next map", || Ok(maps()? > seen))?;
             let epoch = |node: &mut Connection| node.field("CLUSTER INFO", "cluster_current_epoch");
@@ -108,6 +110,7 @@ fn limits(_: &World) -> Result<()> {
         })
     })?;
     let changes = |router: &Router| anyhow::Ok(router.log()?.matches("configuration is in effect").count());
+    until("the first change", || Ok(changes(&router)? > 0))?;
     let before = changes(&router)?;
     router.change(|side| (side.wait_ms, side.cache_wait_ms) = (1, 1))?;
     until("the second change", || Ok(changes(&router)? > before))?;

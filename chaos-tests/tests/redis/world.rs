@@ -202,11 +202,24 @@ impl World {
     fn in_sync(&self) -> Result<bool> {
         let mut followed = 0;
         for server in self.lab.info()?.redis {
+            ensure!(
+                server.pid.is_some(),
+                "the lab has not noted the process of {}",
+                server.id
+            );
             let Value::Array(role) = Wire::open(&server.address)?.ask("ROLE")? else {
                 return Ok(false);
             };
             if role.first() == Some(&text("slave")) && role.get(3) != Some(&text("connected")) {
                 return Ok(false);
+            }
+            if let [_, _, Value::Int(port), _, before] = role.as_slice() {
+                // After a first copy the stream begins up to a second late. A `WAIT` that blocks sends something through it.
+                Wire::open(&format!("127.0.0.1:{port}"))?.ask("WAIT 1000 10")?;
+                let now = Wire::open(&server.address)?.ask("ROLE")?;
+                if !matches!(now, Value::Array(now) if now.get(3) == role.get(3) && now.get(4) != Some(before)) {
+                    return Ok(false);
+                }
             }
             followed += usize::from(matches!(role.get(2), Some(Value::Array(replicas)) if !replicas.is_empty()));
         }
@@ -220,11 +233,18 @@ impl World {
 
     /// The master that has a key.
     pub(crate) fn master(&self, key: &str) -> Result<Server> {
-        Self::master_among(self.servers()?, key)
+        Self::master_among(&self.servers()?, key)
     }
 
     /// The same among some servers. One that has left the cluster with its data takes itself for the master of its keys.
-    pub(crate) fn master_among(servers: Vec<Server>, key: &str) -> Result<Server> {
+    pub(crate) fn master_among(servers: &[Server], key: &str) -> Result<Server> {
+        // A master may be silent for a moment on a busy machine.
+        const LOOKS: usize = 6;
+        let look = || Self::look_for_master(servers, key);
+        (1..LOOKS).find_map(|_| look().ok()).map_or_else(look, Ok)
+    }
+
+    fn look_for_master(servers: &[Server], key: &str) -> Result<Server> {
         for server in servers {
             let Ok(mut wire) = Wire::open(&server.address) else {
                 continue;
@@ -234,7 +254,7 @@ impl World {
             let Ok(role) = wire.ask("ROLE") else { continue };
             let is_master = matches!(role, Value::Array(role) if role.first() == Some(&text("master")));
             if is_master && !matches!(wire.ask(&format!("EXISTS {key}"))?, Value::ServerError(_)) {
-                return Ok(server);
+                return Ok(server.clone());
             }
         }
         bail!("no master has `{key}`")
@@ -324,7 +344,11 @@ impl World {
     /// Kills a server, and returns when it is gone: what is sent to a server that is about to die is uncertain by right.
     pub(crate) fn kill(&self, server: &Server) -> Result<()> {
         Self::signal(server, Signal::KILL)?;
-        self.until("the end of a server", || Ok(Wire::open(&server.address).is_err()))
+        // Its port is closed only until the next start, and its process stays while its parent hangs.
+        let process = PathBuf::from(format!("/proc/{}", server.pid.context("it does not run")?));
+        self.until("the end of a server", || {
+            Ok(!process.exists() || Wire::open(&server.address).is_err())
+        })
     }
 
     /// Waits until something is so.
