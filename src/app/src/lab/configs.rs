@@ -189,6 +189,8 @@ impl<'a> Configs<'a> {
         Ok(quorate_router::RedisSide {
             cluster: Some(redis::NAME.to_owned()),
             cache: Some(cache.parse()?),
+            // For machines that do other things as well. Redis by itself needs longer than this to replace a master.
+            wait_ms: 5000,
             tls: self.spec.redis_tls.then(|| redis::tls(self.dir, id)),
             ..quorate_router::RedisSide::usual(nodes, store.parse()?)
         })
