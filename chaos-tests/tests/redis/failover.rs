@@ -353,7 +353,11 @@ fn vouched(world: &World) -> Result<()> {
         let hanging = World::hang(&world.replicas(&master)?);
         // What was sent to them would still arrive.
         Wire::open(&master.address)?.ask("CLIENT KILL TYPE replica")?;
-        wire.must(&format!("SET {key} new"), &Value::Okay)?;
+        // To the parent that looks like a takeover, so it keeps its fence. This is about a master without one.
+        world.until("a write without a replica", || {
+            Wire::open(&master.address)?.ask("CONFIG SET min-replicas-to-write 0")?;
+            wire.must(&format!("SET {key} new"), &Value::Okay).map(|()| true)
+        })?;
         for asked in ["WAIT 0 100", "WAIT 1 100", "WAIT 1 100"] {
             wire.must(asked, &Value::Int(0))?;
         }

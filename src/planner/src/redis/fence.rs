@@ -2,7 +2,7 @@
 //!
 //! A master cannot tell a replica that died from one that took its place: both end their stream. The other nodes can.
 
-use quorate_model::redis::{Failing, NodeId, Sights};
+use quorate_model::redis::{Failing, NodeId, Sight, Sights};
 
 use super::picture::Picture;
 
@@ -21,5 +21,17 @@ pub fn may_write_alone(own: &NodeId, sights: &Sights) -> bool {
     let is_given_up = picture.most_say(own, |said| {
         said.failing != Failing::No || (said.slots.is_empty() && !line.slots.is_empty())
     });
-    picture.views.len() * 2 >= picture.known().count() && !is_replaced && !is_given_up
+    picture.views.len() * 2 >= picture.known().count()
+        && !is_replaced
+        && !is_given_up
+        && !may_be_replaced(&picture, own)
+}
+
+/// A replica that takes over ends its stream, syncs a file, and only then tells anybody. One that is frozen keeps its stream.
+fn may_be_replaced(picture: &Picture<'_>, own: &NodeId) -> bool {
+    picture.views.get(own).is_some_and(|view| {
+        let replicas = view.nodes.values().filter(|it| it.master() == Some(own));
+        let mut silent = replicas.filter(|it| picture.sight(&it.id) == Some(&Sight::Silent));
+        silent.clone().count() > view.replication.unacknowledged_s.len() && silent.any(|it| it.failing == Failing::No)
+    })
 }

@@ -79,6 +79,22 @@ fn a_master_writes_alone_only_if_most_are_there_and_nobody_has_replaced_it() {
     assert!(!may(|scene| scene.others_say(1, |line| line.slots = SlotSet::default())));
 }
 
+/// The fence was lifted while the successor wrote its `nodes.conf`.
+#[test]
+fn a_silent_replica_that_has_ended_its_stream_may_be_taking_over() {
+    let may = |has_stream: bool, failing: Failing| {
+        let mut scene = Scene::whole();
+        scene.sights.insert(address(4), Sight::Silent);
+        scene.others_say(4, |line| line.failing = failing);
+        scene.view(1, |view| {
+            view.replication.unacknowledged_s = has_stream.then(|| (address(4), 3)).into_iter().collect();
+        });
+        may_write_alone(&id(1), &scene.sights)
+    };
+    assert!(!may(false, Failing::No));
+    assert!(may(true, Failing::No) && may(false, Failing::Suspected));
+}
+
 /// The `nodes.conf` of a node of a whole cluster.
 fn known(nth: usize) -> Nodes {
     let mut nodes = Nodes::new();
