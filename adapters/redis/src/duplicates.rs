@@ -7,7 +7,6 @@ use std::time::Duration;
 use quorate_model::redis::{NodeId, Sights, Winner};
 use redis::Cmd;
 
-use crate::client::ANSWER_MAX;
 use crate::line::Line;
 use crate::mover::UNCOPIED_MAX;
 use crate::{Client, StepError};
@@ -18,6 +17,8 @@ const LISTED_MAX: usize = 10_000;
 const SLOTS_MAX: usize = 4;
 /// For how long a new master may stand still for the receiver, which has just answered.
 const PATIENCE_MAX: Duration = Duration::from_millis(500);
+/// For an answer of the other side of a move, during a takeover. Without it keys seem to be gone, so it is worth some delay.
+pub(crate) const PARTNER_MAX: Duration = Duration::from_secs(2);
 
 impl Client {
     /// The senders of the `arriving` slots send again what `receiver`, which has just taken over, has too.
@@ -30,7 +31,7 @@ impl Client {
         for from in arriving.values().collect::<BTreeSet<_>>() {
             let slots = arriving.iter().filter(|(_, other)| *other == from);
             let open = slots.map(|(slot, _)| (*slot, receiver.clone())).collect();
-            let mut sender = self.line(from, sights, ANSWER_MAX).await?;
+            let mut sender = self.line(from, sights, PARTNER_MAX).await?;
             for resend in self.resends(&mut sender, &open, sights).await? {
                 sender.tell(&resend, "MIGRATE").await?;
             }
@@ -51,7 +52,7 @@ impl Client {
         for to in open.values().collect::<BTreeSet<_>>() {
             let slots = open.iter().filter_map(|(slot, other)| (other == to).then_some(*slot));
             let left: Vec<u16> = sender.filled(&slots.collect::<Vec<_>>()).await?.iter().collect();
-            let mut receiver = self.line(to, sights, ANSWER_MAX).await?;
+            let mut receiver = self.line(to, sights, PARTNER_MAX).await?;
             for slot in receiver.filled(&left).await?.iter().take(SLOTS_MAX) {
                 let arrived: BTreeSet<Vec<u8>> = receiver.keys(slot, LISTED_MAX).await?.into_iter().collect();
                 let mut both = sender.keys(slot, LISTED_MAX).await?;

@@ -26,6 +26,14 @@ pub enum AskError {
     Parse(#[from] ParseError),
 }
 
+impl AskError {
+    /// Whether the node has only said nothing in time.
+    #[must_use]
+    pub fn is_timeout(&self) -> bool {
+        matches!(self, Self::Server(error) if error.is_timeout())
+    }
+}
+
 /// Why a step was not carried out.
 #[derive(Debug, Error)]
 pub enum StepError {

@@ -7,6 +7,7 @@ use tokio::time::sleep;
 
 use crate::act::{LOOK_EVERY, LOOKS_MAX};
 use crate::client::ANSWER_MAX;
+use crate::duplicates::PARTNER_MAX;
 use crate::line::{Line, find, views};
 use crate::parse::{Info, nodes};
 use crate::{Client, StepError};
@@ -115,7 +116,10 @@ impl Client {
 
     /// What a master says, after which nobody moves slots to or from it.
     async fn settled(&self, master: &NodeId, sights: &Sights) -> Result<Nodes, StepError> {
-        let mut line = self.line(master, sights, ANSWER_MAX).await?;
+        let own = find(master, sights)?.1.own();
+        let is_moving = own.is_some_and(|own| !own.importing.is_empty() || !own.migrating.is_empty());
+        let answer_max = if is_moving { PARTNER_MAX } else { ANSWER_MAX };
+        let mut line = self.line(master, sights, answer_max).await?;
         line.stop_movers().await?;
         line.nodes().await
     }

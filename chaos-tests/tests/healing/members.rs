@@ -203,10 +203,14 @@ fn a_server_is_added_beside_one_that_was_removed() -> Result<()> {
 fn a_command_waits_for_a_server_that_is_silent_for_a_moment() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
     let named = &cluster.servers[3];
-    for verb in ["check", "fix", "rebalance --dry-run"] {
+    for (verb, result) in [
+        ("check", "serves"),
+        ("fix", "serves"),
+        ("rebalance --dry-run", "nothing would move"),
+    ] {
         named.ask("CLIENT PAUSE 1500 ALL")?;
         let said = cluster.control.says(&format!("redis {verb} {}", named.address()))?;
-        ensure!(!said.contains("no node of a Redis Cluster answers"), "{verb}: {said}");
+        ensure!(said.contains(result), "{verb}: {said}");
     }
     Ok(())
 }

@@ -198,6 +198,10 @@ fn half_moved_slots(found: &Examination) -> BTreeSet<String> {
     open.map(|trouble| trouble.problem.clone()).collect()
 }
 
+const fn loses_data(step: &Step) -> bool {
+    matches!(step, Step::Reassign { .. } | Step::TakeOverLossy { .. })
+}
+
 fn moved_by_others() -> Problem {
     Problem::new(
         "somebody else is moving slots now, `redis-cli --cluster reshard` perhaps",
@@ -224,10 +228,10 @@ async fn mend(
     let (mut repairs, mut looks) = (0, 0);
     let (mut half_moved, mut moves) = (BTreeSet::new(), 0);
     while repairs < ROUNDS_MAX {
-        // A silent node must not delay repairs, unless it is the only one that was named.
+        // A silent node must not delay repairs, unless it is the only one that was named, or its data would be given up.
         let (sights, found) = match examined(client.look(&seeds).await, policy) {
-            Ok(seen) => seen,
-            Err(_) => examined(client.look_patiently(&seeds).await, policy)?,
+            Ok((sights, found)) if !found.steps().any(loses_data) => (sights, found),
+            _ => examined(client.look_patiently(&seeds).await, policy)?,
         };
         let now = half_moved_slots(&found);
         if !now.is_subset(&half_moved) {
@@ -336,7 +340,7 @@ async fn join(
     }
     // Until all have heard of each other some seem to belong elsewhere.
     for _ in 0..STARTS_MAX {
-        let (sights, _) = look(client, nodes).await?;
+        let sights = client.look(nodes).await;
         let knows_all = |sight: &Sight| matches!(sight, Sight::Answers(view) if view.nodes.len() >= nodes.len());
         if sights.values().all(knows_all) {
             break;

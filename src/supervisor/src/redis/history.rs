@@ -42,6 +42,12 @@ impl History {
         self.is_complete
     }
 
+    pub(super) fn was_replica(&self, node: &NodeId) -> bool {
+        self.members
+            .get(node)
+            .is_some_and(|it| matches!(it.role, Role::Replica { .. }))
+    }
+
     /// Goes on from the newest committed map, so that takeovers since then are noted, also those that no supervisor saw.
     pub(super) fn resume(&mut self, map: &Map) {
         self.is_complete = true;

@@ -36,6 +36,8 @@ const LOOK_EVERY_MENDING: Duration = Duration::from_millis(160);
 const LOOK_PAUSE: Duration = Duration::from_millis(20);
 /// Connections are made anew so often, which shows whether nodes still let anybody in.
 const LOG_IN_EVERY: Duration = Duration::from_secs(3);
+/// How long the map waits for a silent successor to tell its offset.
+const SUCCESSOR_MAX: Duration = Duration::from_secs(3);
 /// After a repair that failed: nodes and logs are not to be flooded with the same again.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 /// A failure after which nothing waits: no node was asked, and the next heartbeat may pass.
@@ -71,6 +73,8 @@ struct Memory {
     history: History,
     offsets: Offsets,
     stalls: Stalls,
+    /// Since when a takeover has not been noted, because the successor is silent.
+    unnoted_since: Option<Moment>,
 }
 
 impl Watcher {
@@ -150,7 +154,17 @@ impl Watcher {
             info!(cluster = self.name, %former, %new, %gap, "a Redis master was replaced");
             Some(gap)
         };
-        let takeovers = found.members.as_ref().map(|members| memory.history.note(members, gap));
+        // The gap is noted once, and only the successor can tell it.
+        let is_early = found.shards.iter().any(|shard| {
+            let sight = shard.address.as_ref().and_then(|address| sights.get(address));
+            sight == Some(&Sight::Silent) && memory.history.was_replica(&shard.master)
+        });
+        memory.unnoted_since = is_early.then(|| memory.unnoted_since.unwrap_or(now));
+        let waits = memory
+            .unnoted_since
+            .is_some_and(|since| now.since(since) < SUCCESSOR_MAX);
+        let members = found.members.as_ref().filter(|_| !waits);
+        let takeovers = members.map(|members| memory.history.note(members, gap));
         metric::redis(&self.name, &found, &takeovers.unwrap_or_default());
         found
     }

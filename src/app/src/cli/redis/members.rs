@@ -210,7 +210,7 @@ async fn carry_out(console: Console, client: &Client, steps: &[Step], sights: &S
 /// Waits until a node and all others know each other, and it serves.
 async fn known(client: &Client, seeds: &[String], node: &NodeId) -> anyhow::Result<Sights> {
     for _ in 0..STARTS_MAX {
-        let (sights, _) = look(client, seeds).await?;
+        let sights = client.look(seeds).await;
         if is_known(&sights, node) {
             return Ok(sights);
         }
@@ -237,7 +237,7 @@ fn is_known(sights: &Sights, node: &NodeId) -> bool {
 async fn copied(client: &Client, seeds: &[String], node: &NodeId) -> anyhow::Result<()> {
     let mut looks = 0;
     loop {
-        let (sights, _) = look(client, seeds).await?;
+        let sights = client.look(seeds).await;
         let view = sights.values().find_map(|sight| match sight {
             Sight::Answers(view) if view.id == *node => Some(&view.replication),
             _ => None,

@@ -375,7 +375,7 @@ async fn wait_for_successors_log(console: Console, client: &Client, home: &Home)
     };
     let is_rewriting = async || {
         let asked = async { client.peer(address).await?.is_rewriting_log().await };
-        asked.await.unwrap_or(false)
+        asked.await.unwrap_or_else(|error| error.is_timeout())
     };
     if !is_rewriting().await {
         return;

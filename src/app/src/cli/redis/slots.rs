@@ -115,7 +115,7 @@ async fn rounds(
 ) -> anyhow::Result<Exit> {
     let mut mended = true;
     for _ in 0..ROUNDS_MAX {
-        let (sights, found) = look(client, seeds).await?;
+        let (sights, found) = unless_interrupted(look(client, seeds)).await??;
         let shifts = match plan(&sights) {
             Ok(shifts) => shifts,
             Err(why) if mended => {
