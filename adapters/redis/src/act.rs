@@ -106,7 +106,8 @@ impl Client {
                 "{node} is no replica with a whole copy of {from} any more"
             )));
         }
-        self.promote(&mut line, node, from, sights).await
+        let promotion = self.prepare_promotion(&mut line, node, from, sights).await?;
+        self.promote(&mut line, promotion, sights).await
     }
 
     /// As Redis's own manual failover, but without its election: masters vote once in a while only, and refuse for up to twice the node
@@ -114,13 +115,12 @@ impl Client {
     async fn hand_over(&self, node: &NodeId, from: &NodeId, sights: &Sights) -> Result<(), StepError> {
         let mut master = self.line(from, sights, STEP_MAX).await?;
         let mut replica = self.line(node, sights, STEP_MAX).await?;
-        let pause = STEP_MAX.as_millis().to_string();
-        master
-            .tell(cmd("CLIENT").arg(&["PAUSE", &pause, "WRITE"]), "CLIENT PAUSE")
-            .await?;
         let done = async {
-            follow_up(&mut master, &mut replica).await?;
-            self.promote(&mut replica, node, from, sights).await?;
+            pause_writes(&mut master, &mut replica).await?;
+            let promotion = self.prepare_promotion(&mut replica, node, from, sights).await?;
+            // Other nodes may have been so slow that the pause is over.
+            pause_writes(&mut master, &mut replica).await?;
+            self.promote(&mut replica, promotion, sights).await?;
             follows(&mut master).await
         };
         let done = done.await;
@@ -184,8 +184,12 @@ impl Client {
     }
 }
 
-/// Writes wait at the master until the replica has got the rest.
-async fn follow_up(master: &mut Line, replica: &mut Line) -> Result<(), StepError> {
+/// Makes writes wait at the master, and returns when the replica has got the rest.
+async fn pause_writes(master: &mut Line, replica: &mut Line) -> Result<(), StepError> {
+    let pause = STEP_MAX.as_millis().to_string();
+    master
+        .tell(cmd("CLIENT").arg(&["PAUSE", &pause, "WRITE"]), "CLIENT PAUSE")
+        .await?;
     for _ in 0..LOOKS_MAX {
         let (from, to) = (master.replication().await?, replica.replication().await?);
         let (from, to) = (Info::of(&from), Info::of(&to));

@@ -2,7 +2,7 @@
 
 use futures_util::future::join_all;
 use quorate_model::redis::{Inheritance, NodeId, NodeLine, Nodes, Sights, inherit};
-use redis::{Pipeline, cmd};
+use redis::{Cmd, Pipeline, cmd};
 use tokio::time::sleep;
 
 use crate::act::{LOOK_EVERY, LOOKS_MAX};
@@ -18,17 +18,27 @@ const PROMOTER: &str = "quorate-promoter-";
 /// Half a second; then slots that are served count more than the epoch.
 const EPOCH_LOOKS: u32 = 50;
 
+/// A takeover that is ready to be sent. No other replica of the shard is promoted while this lives.
+pub(crate) struct Promotion<'a> {
+    node: &'a NodeId,
+    takeover: Pipeline,
+    resends: Vec<Cmd>,
+    inheritance: Inheritance,
+    is_valkey: bool,
+    _lock: Vec<Line>,
+}
+
 impl Client {
-    /// `replica` leads in the place of `from`.
-    pub(crate) async fn promote(
+    /// Finds out all that `replica` needs to lead in the place of `from`. It can be given up at any time.
+    pub(crate) async fn prepare_promotion<'a>(
         &self,
         replica: &mut Line,
-        node: &NodeId,
+        node: &'a NodeId,
         from: &NodeId,
         sights: &Sights,
-    ) -> Result<(), StepError> {
+    ) -> Result<Promotion<'a>, StepError> {
         let (_, planned) = find(node, sights)?;
-        let _lock = self.lock_shard(node, from, sights).await?;
+        let lock = self.lock_shard(node, from, sights).await?;
         let masters = views(sights).filter(|view| view.master().is_none());
         let asked = join_all(masters.map(|master| self.settled(&master.id, sights))).await;
         // What one does not tell now is found to be torn at the next look.
@@ -39,17 +49,37 @@ impl Client {
             return Err(StepError::Changed(format!("{node} follows {from} no longer")));
         }
         let inheritance = inherit(&known, &masters, from);
-        let all = takeover(&known, from, &inheritance, planned.valkey);
         let resends = self.resends(replica, &inheritance.open, sights).await;
-        replica.together(&all, "CLUSTER FAILOVER TAKEOVER").await?;
+        Ok(Promotion {
+            node,
+            takeover: takeover(&known, from, &inheritance, planned.valkey),
+            resends: resends.unwrap_or_default(),
+            inheritance,
+            is_valkey: planned.valkey,
+            _lock: lock,
+        })
+    }
+
+    /// `replica` leads.
+    pub(crate) async fn promote(
+        &self,
+        replica: &mut Line,
+        promotion: Promotion<'_>,
+        sights: &Sights,
+    ) -> Result<(), StepError> {
+        replica
+            .together(&promotion.takeover, "CLUSTER FAILOVER TAKEOVER")
+            .await?;
         // What fails here is sent when the move is finished.
-        for resend in resends.unwrap_or_default() {
-            let _ = replica.tell(&resend, "MIGRATE").await;
+        for resend in &promotion.resends {
+            let _ = replica.tell(resend, "MIGRATE").await;
         }
-        let _ = self.resend_to(node, &inheritance.arriving, sights).await;
+        let _ = self
+            .resend_to(promotion.node, &promotion.inheritance.arriving, sights)
+            .await;
         // A Valkey's replicas know of moves. The takeover stands whatever becomes of this; Redis does the same at its next start.
-        if !planned.valkey {
-            let _ = replica.mark_orphans(&inheritance.slots).await;
+        if !promotion.is_valkey {
+            let _ = replica.mark_orphans(&promotion.inheritance.slots).await;
         }
         Ok(())
     }
