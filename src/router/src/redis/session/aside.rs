@@ -16,6 +16,8 @@ use crate::redis::wire::request::Request;
 
 /// For the login of a client at one master, before another one is asked.
 const LOGIN_MAX: Duration = Duration::from_secs(1);
+/// Timeout for a master that is running a script.
+const BUSY_MAX: Duration = Duration::from_secs(3);
 
 impl Session {
     /// Does it, and answers. An error: the client has left.
@@ -76,10 +78,10 @@ impl Session {
         for master in masters {
             let asking = async {
                 let mut alone =
-                    Alone::open(self.hub.cluster.tls().as_ref(), &master, &self.hub.login, LOGIN_MAX).await?;
+                    Alone::open(self.hub.cluster.tls().as_ref(), &master, &self.hub.login, BUSY_MAX).await?;
                 alone.ask(&request.bytes).await
             };
-            match timeout(LOGIN_MAX, asking).await {
+            match timeout(BUSY_MAX, asking).await {
                 Ok(Ok(reply)) if reply == OK || names_script(&reply) => return reply,
                 Ok(Ok(reply)) if !reply.starts_with(b"-NOTBUSY") => last = reply,
                 _ => {}
