@@ -101,6 +101,7 @@ impl Store {
             .chain(&mut store.filer)
             .try_for_each(Server::start)?;
         store.heard()?;
+        (0..store.servers.len()).try_for_each(|nth| store.serves(nth))?;
         if layout.filer {
             until("the filer", || Ok(store.run(client.wishes()).map(|_| true)?))?;
         }
@@ -204,7 +205,23 @@ impl Store {
     /// Starts a volume server, and waits until the masters hear it.
     pub fn start(&mut self, nth: usize) -> Result<()> {
         self.servers[nth].start()?;
-        self.heard()
+        self.heard()?;
+        self.serves(nth)
+    }
+
+    /// The masters list a server before its volumes, and before it listens.
+    fn serves(&self, nth: usize) -> Result<()> {
+        let address = &self.servers[nth].address;
+        until("a server with its volumes", || {
+            let (_, body) = self.request(reqwest::Method::GET, &format!("{address}/status"), Vec::new())?;
+            let status: Value = serde_json::from_slice(&body)?;
+            let own = status["Volumes"].as_array().map_or(0, Vec::len);
+            Ok(self
+                .topology()?
+                .servers
+                .get(address)
+                .is_some_and(|it| it.volumes.len() == own))
+        })
     }
 
     /// Starts three supervisors, with these settings for the cluster. Returns when the leading one has looked.

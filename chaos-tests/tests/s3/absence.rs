@@ -12,7 +12,7 @@ use rustix::process::Signal;
 use tokio::time::sleep;
 
 use crate::Case;
-use crate::world::{Hanging, VERSIONED, World, hang_parent, signal, until, whole};
+use crate::world::{Hanging, VERSIONED, World, hang_parent, is_made, signal, until, whole};
 
 pub(crate) const CASES: &[Case] = &[
     ("nothing_is_called_missing_while_the_filers_are_away", filers_away),
@@ -162,11 +162,6 @@ fn versions_stay(world: &World) -> Result<()> {
         }
     }
     world.run(until("no trouble", async || Ok(world.troubles()?.is_empty())))
-}
-
-/// A repeated request may find the bucket of the first.
-fn is_made(status: StatusCode) -> bool {
-    status.is_success() || status == StatusCode::CONFLICT
 }
 
 async fn version(client: &Client, key: &str) -> Result<String> {

@@ -107,9 +107,19 @@ fn policy(world: &World) -> Result<()> {
         let write = reqwest::Client::new().put(format!("http://{}/buckets/later/x", away.address));
         Ok(write.body(vec![1; 9000]).send().await?.status().is_success())
     }))?;
-    let said: serde_json::Value = serde_json::from_str(&world.must(&["--json", "storage", "policy"])?)?;
-    let copies = said[0]["copies_of_volumes"].as_array().context("no policy")?;
-    ensure!(!copies.is_empty() && copies.iter().all(|copies| *copies == 3), "{said}");
+    let seen = world.run(async { Ok(quorate_seaweedfs::Client::new(world.masters()?, None).look().await?) })?;
+    let all = seen.servers.values().flat_map(|server| server.volumes.values());
+    let own: Vec<_> = all.filter(|it| it.collection == "later").collect();
+    ensure!(
+        !own.is_empty() && own.iter().all(|it| it.placement.copies() == 3),
+        "{own:?}"
+    );
+    // The master goes on making volumes after the first, copy by copy.
+    world.run(until("three volumes with three copies", async || {
+        let said: serde_json::Value = serde_json::from_str(&world.must(&["--json", "storage", "policy"])?)?;
+        let copies = said[0]["copies_of_volumes"].as_array().context("no policy")?;
+        Ok(copies.len() >= 3 && copies.iter().all(|copies| *copies == 3))
+    }))?;
     world.must(&["storage", "policy", "later", "--remove"])?;
     // Three copies would not fit into what later tests leave.
     world.run(async {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use quorate_chaos::lab::{Seaweedfs, Server};
+use quorate_model::seaweedfs::Topology;
 use quorate_seaweedfs::Client;
 use reqwest::Method;
 use rustix::process::Signal;
@@ -75,9 +76,10 @@ fn killed_is_silent(world: &World) -> Result<()> {
     let lost = &servers.volumes[3];
     let client = Client::new(world.masters()?, None);
     world.run(async {
-        let topology = client.look().await?;
+        let mut topology = Topology::default();
         until("an answer of each", async || {
-            Ok(client.silent(&topology).await.is_empty())
+            topology = client.look().await?;
+            Ok(topology.servers.len() == servers.volumes.len() && client.silent(&topology).await.is_empty())
         })
         .await?;
         let _parent = hang_parent(lost)?;

@@ -10,6 +10,7 @@ use quorate_chaos::s3::Client;
 use quorate_chaos::signals::send_signal;
 use quorate_chaos::standalone::Router;
 use quorate_router::S3Side;
+use reqwest::StatusCode;
 use rustix::process::{Pid, Signal};
 use rusty_s3::Credentials;
 use tokio::runtime::Runtime;
@@ -61,7 +62,7 @@ impl World {
         world.run(async {
             let versioned = world.through_router(VERSIONED)?;
             for bucket in [&versioned, &world.plain()?, &world.kept()?] {
-                until("a bucket", async || Ok(bucket.create_bucket().await?.is_success())).await?;
+                until("a bucket", async || Ok(is_made(bucket.create_bucket().await?))).await?;
                 until("the first object", async || {
                     Ok(bucket.put("first", vec![1; 10_000]).await.is_ok())
                 })
@@ -244,4 +245,9 @@ pub(crate) fn whole(world: &World) -> Result<()> {
             .flatten();
         Ok(all.all(|server| server.pid.is_some()))
     }))
+}
+
+/// A repeated request may find the bucket of the first.
+pub(crate) fn is_made(status: StatusCode) -> bool {
+    status.is_success() || status == StatusCode::CONFLICT
 }

@@ -44,10 +44,13 @@ fn s07_a_server_that_is_back_in_time_costs_no_copy() -> Result<()> {
     store.supervise(&json!({"grace_s": 3600}))?;
     store.kill(a)?;
     store.told("volumes.copies")?;
-    let said = store.group()?.says("explain")?;
-    ensure!(said.contains("waits for the end of the grace period"), "{said}");
-    let forecast = format!("if {} died now: 1 of its", store.servers[b].address);
-    ensure!(said.contains(&forecast), "{said}");
+    until("the reason and the forecast", || {
+        let said = store.group()?.says("explain")?;
+        ensure!(said.contains("waits for the end of the grace period"), "{said}");
+        let forecast = format!("if {} died now: 1 of its", store.servers[b].address);
+        ensure!(said.contains(&forecast), "{said}");
+        Ok(true)
+    })?;
     stays("no copy", WATCHED, || no_steps(&store))?;
     store.start(a)?;
     store.settles(volume, &[a, b])?;

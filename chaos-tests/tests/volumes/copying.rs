@@ -63,9 +63,11 @@ fn s14_the_source_dies_during_a_copy() -> Result<()> {
     let objects = large(&store, volume, 4, &[a, b, c])?;
     // The largest copy is the source.
     store.put(volume, &objects[..1], 1 << 20 | 1, &[b])?;
-    store.kill(a)?;
-    says(&store, "check", &format!("from {}", store.servers[b].address))?;
+    until("its size", || {
+        Ok(store.topology()?.copies(volume).any(|(_, _, copy)| copy.size > 5 << 20))
+    })?;
     store.supervise(&json!({"grace_s": 0, "rate_mib": 1}))?;
+    store.kill(a)?;
     receiver(&store, volume)?;
     store.kill(b)?;
     store.settles(volume, &[c, d, e])?;

@@ -34,6 +34,12 @@ fn s21_no_copy_goes_to_a_full_disk() -> Result<()> {
     store.servers[c].arguments.push("-max=99".to_owned());
     store.start(c)?;
     says(&store, "check", "servers.disk")?;
+    until("the size of both copies", || {
+        Ok(store
+            .topology()?
+            .copies(volume)
+            .all(|(_, _, copy)| copy.size >= 2 << 20))
+    })?;
     store.kill(a)?;
     store.storage("repair")?;
     store.settles(volume, &[b, d])

@@ -20,6 +20,9 @@ fn s31_a_master_that_has_forgotten_its_ids_skips_them() -> Result<()> {
     until("the ids to be skipped", || {
         Ok(!store.group()?.logged("new volumes get ids above")?.is_empty())
     })?;
+    until("the master to know", || {
+        Ok(store.run(store.client().highest_id())? > volume)
+    })?;
     until("the placeholder to go", || Ok(store.topology()?.volumes().is_empty()))?;
     let (next, _) = store.volume::<4>("010")?;
     ensure!(next > volume, "{next} was given out again");

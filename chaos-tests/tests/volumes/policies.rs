@@ -14,6 +14,8 @@ fn with_policy(racks: &[u8], policy: &str) -> Result<Store> {
     store.storage(&format!("policy data {policy}"))?;
     store.supervise(&json!({"grace_s": 3600}))?;
     written(&store, 1)?;
+    // The master goes on making volumes after the first. This makes none, and waits for those.
+    store.ask("/vol/grow?count=0&collection=data")?;
     Ok(store)
 }
 
