@@ -89,6 +89,25 @@ impl Client {
         comparing.filter_map(ready).collect().await
     }
 
+    /// Whether the masters list the volumes of these steps as their servers have them. Whoever does not tell is passed over.
+    pub async fn are_heard(&self, steps: &[Step]) -> bool {
+        let Ok(seen) = self.look().await else { return true };
+        for (step, at) in steps
+            .iter()
+            .flat_map(|step| step.servers().into_iter().map(move |at| (step, at)))
+        {
+            let Some(server) = seen.servers.get(at) else { continue };
+            let listed = server.volumes.get(&step.volume());
+            let is_old =
+                matches!((step, listed), (Step::Raise { placement, .. }, Some(it)) if it.placement != *placement);
+            let status = self.replicas(&seen, step.volume(), 0).status_if_any(at).await;
+            if status.is_ok_and(|it| is_old || it.is_some() != listed.is_some()) {
+                return false;
+            }
+        }
+        true
+    }
+
     /// Whether the copy `at` a server is torn, or has lost its files. Of one that is read-only it reads the index.
     ///
     /// # Errors

@@ -8,7 +8,7 @@ use clap::Args;
 use quorate_api::chain;
 use quorate_model::seaweedfs::{Step, VolumeId};
 use quorate_seaweedfs::{Client, Error, Lock};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::survey::{CheckOptions, Seen, Survey};
 use crate::output::{Console, Exit, Problem};
@@ -19,6 +19,8 @@ const ROUNDS_MAX: usize = 100_000;
 const LOCK_TRIES: u32 = 300;
 /// For the masters to hear of what was done.
 const SETTLING: Duration = Duration::from_millis(100);
+/// The same at most: a server lists all of its volumes every five seconds.
+const HEARD_MAX: Duration = Duration::from_secs(8);
 
 /// How to repair.
 #[derive(Debug, Args)]
@@ -45,11 +47,13 @@ pub(super) async fn repair(console: Console, options: RepairOptions) -> anyhow::
         if due.is_empty() {
             break;
         }
+        let mut done = Vec::new();
         for (step, is_done) in round(console, &mut survey, due, &seen).await? {
             failed += usize::from(!is_done);
             tried.insert(what(&step));
+            done.extend(is_done.then_some(step));
         }
-        sleep(SETTLING).await;
+        let _ = timeout(HEARD_MAX, heard(&survey.client, &done)).await;
         seen = survey.look().await?;
     }
     let exit = seen.report(console)?;
@@ -61,6 +65,14 @@ pub(super) async fn repair(console: Console, options: RepairOptions) -> anyhow::
         .into());
     }
     Ok(exit)
+}
+
+/// An earlier look would plan the same steps again, and not those that follow them.
+async fn heard(client: &Client, done: &[Step]) {
+    sleep(SETTLING).await;
+    while !client.are_heard(done).await {
+        sleep(SETTLING).await;
+    }
 }
 
 /// Supervisors take it for seconds at a time.

@@ -18,8 +18,8 @@ use super::target::{Target, topology};
 use crate::cli::time;
 use crate::output::{Console, Exit};
 
-/// Pings that a server must miss to count as one that hangs.
-const PINGS: u32 = 4;
+/// Pings that a server must miss to count as one that hangs: two seconds.
+const PINGS: u32 = 8;
 /// Troubles' steps that are shown.
 const SHOWN_MAX: usize = 10;
 /// What a copy without a limit is taken to reach, in MiB a second: a network of 1 Gbit/s.
