@@ -33,6 +33,8 @@ const SHUNNED_FOR: Duration = Duration::from_secs(30);
 const ENTRY_MAX: usize = 16 << 20;
 /// For a look at an object's versions. The upload's other attempts wait meanwhile.
 const VERSIONS_MAX: Duration = Duration::from_secs(1);
+/// The same before an object is called missing.
+const HIDDEN_MAX: Duration = Duration::from_secs(5);
 /// Attribute of the folder with an object's versions: the name of the newest.
 pub(super) const LATEST_VERSION: &str = "Seaweed-X-Amz-Latest-Version-File-Name";
 
@@ -101,20 +103,20 @@ impl Filers {
     ///
     /// An upload that failed half-way leaves it so. Gateways then refuse every upload with a condition; one without mends it (decision 0068).
     pub(super) async fn lack_latest_version(&self, ask: &Ask) -> bool {
-        self.versions(ask).await != Versions::Sound
+        self.versions(ask, VERSIONS_MAX).await != Versions::Sound
     }
 
     /// Whether the object's newest version is missing, and older ones are there. Gateways call the object missing then.
     pub(super) async fn hide_versions(&self, ask: &Ask) -> bool {
-        self.versions(ask).await == Versions::Hidden
+        self.versions(ask, HIDDEN_MAX).await == Versions::Hidden
     }
 
     /// By the first filer that tells.
-    async fn versions(&self, ask: &Ask) -> Versions {
+    async fn versions(&self, ask: &Ask, limit: Duration) -> Versions {
         let folder = format!("{}.versions", ask.filer_path());
         let mut looks = FuturesUnordered::new();
         for filer in &self.all {
-            looks.push(timeout(VERSIONS_MAX, versions_at(filer, &folder)));
+            looks.push(timeout(limit, versions_at(filer, &folder)));
         }
         while let Some(looked) = looks.next().await {
             if let Ok(Some(versions)) = looked {
