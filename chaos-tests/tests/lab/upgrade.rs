@@ -33,6 +33,26 @@ impl Sidecar {
             .unwrap();
         Self(child)
     }
+
+    /// Waits until it is the one that the next would take over from.
+    async fn has_taken_over(&self, conf: &Path) {
+        let config: quorate_router::Config = serde_saphyr::from_str(&std::fs::read_to_string(conf).unwrap()).unwrap();
+        let path = format!("{}.handover", config.state_file.display());
+        let owner = async || {
+            tokio::net::UnixStream::connect(&path)
+                .await
+                .ok()?
+                .peer_cred()
+                .ok()?
+                .pid()
+        };
+        let offers = async {
+            while owner().await != i32::try_from(self.0.id()).ok() {
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+        };
+        tokio::time::timeout(super::RECOVERY, offers).await.unwrap();
+    }
 }
 
 impl Drop for Sidecar {
@@ -114,7 +134,9 @@ async fn a_router_is_upgraded_under_load_and_no_client_notices() {
     for nth in 0..=TIMES {
         if nth < TIMES {
             let conf = alone.lab.dir().join("conf/r1.yaml");
-            sidecars.push(Sidecar::start(alone.lab.binary(), &conf));
+            let sidecar = Sidecar::start(alone.lab.binary(), &conf);
+            sidecar.has_taken_over(&conf).await;
+            sidecars.push(sidecar);
         } else {
             // Those who stay are still with the first router, several upgrades behind, and follow the primary all the same.
             alone.lab.must(&["switchover", "--why", "a test"]).unwrap();

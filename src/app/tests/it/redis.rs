@@ -318,6 +318,14 @@ fn slots_that_were_abandoned_on_their_way_are_closed_with_all_their_keys() {
 fn nodes_find_each_other_again_after_all_have_new_addresses() {
     let mut cluster = Cluster::up();
     cluster.fill();
+    // With `everysec` even the write waits behind a slow sync.
+    let idle = [
+        "aof_rewrite_in_progress:0",
+        "aof_rewrite_scheduled:0",
+        "aof_buffer_length:0",
+    ];
+    let is_written = |said: &str| idle.iter().all(|field| said.contains(field));
+    (0..6).for_each(|nth| cluster.until(nth, &["INFO", "persistence"], is_written));
     (0..6).for_each(|nth| cluster.kill(nth));
     for nth in 0..6 {
         cluster.servers[nth].port = free_port();
