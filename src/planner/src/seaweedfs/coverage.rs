@@ -133,7 +133,7 @@ fn room(topology: &Topology, policies: &Policies) -> Option<Trouble> {
         code: "servers.room",
         severity: Severity::Warning,
         problem: format!(
-            "if one more server were lost, {} buckets could not be written to: {}",
+            "if one more server were lost, {} of the buckets could not be written to: {}",
             at_risk.len(),
             at_risk.first()?
         ),
