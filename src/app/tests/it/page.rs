@@ -56,6 +56,11 @@ fn the_page_outlives_its_supervisor_and_acts_for_who_may() {
     assert!(after["epoch"].as_u64() > before["epoch"].as_u64(), "{after:#}");
 
     browser.click("Pause…");
+    // The answer of a leader that has just been elected. Real elections meet a click too seldom.
+    let refuse_once = "const real = window.fetch; window.fetch = (url, init) => { \
+                       if (init?.method !== 'POST') return real(url, init); \
+                       window.fetch = real; return Promise.resolve(new Response(arguments[0], {status: 503})); }";
+    browser.run(refuse_once, r#"{"code": "no_quorum"}"#);
     browser.click("Pause");
     browser.until("Automatic action is paused by lab");
     assert_ne!(lab.status()["clusters"][0]["paused"], Value::Null);

@@ -3,12 +3,16 @@
 // A supervisor that hangs must not leave an old picture standing.
 const ANSWER_MS = 1500;
 const CHANGE_MS = 10000;
+// An election takes less than these tries together.
+const TRIES = 20;
+const RETRY_MS = 250;
 
 /** An answer that says no. */
 export class Refusal extends Error {
   constructor(status, body) {
     super(body.message || "the supervisor answered " + status);
     this.status = status;
+    this.code = body.code;
     this.hint = body.hint || "";
     this.leader = body.leader_api;
   }
@@ -68,14 +72,17 @@ export class Supervisors {
     return this.seeking;
   }
 
-  /** Asks the leader for a change. */
+  /** Asks the leader for a change, and again during an election: those refusals say that nothing was done. */
   async change(path, wish) {
     const body = { cluster: this.cluster, ...wish };
-    try {
-      return await (await this.ask(this.at, path, body)).json();
-    } catch (error) {
-      if (!error.leader) throw error;
-      return (await this.ask(base(error.leader), path, body)).json();
+    for (let tries = 1, at = this.at; ; tries++) {
+      try {
+        return await (await this.ask(at, path, body)).json();
+      } catch (error) {
+        if (tries === TRIES || !["not_leader", "no_quorum"].includes(error.code)) throw error;
+        if (!error.leader || tries > 1) await new Promise(resolve => setTimeout(resolve, RETRY_MS));
+        at = error.leader ? base(error.leader) : this.at;
+      }
     }
   }
 
