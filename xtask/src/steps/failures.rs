@@ -2,6 +2,8 @@
 
 /// Lines kept of one failure.
 const LINES_MAX: usize = 12;
+/// So many of them are its first ones: an error comes before the status that is added to it.
+const FIRST_LINES: usize = 4;
 /// Characters kept of one line.
 const WIDTH_MAX: usize = 600;
 /// Failures kept; more than these have one cause.
@@ -10,7 +12,7 @@ const TESTS_MAX: usize = 5;
 /// Reads the output of a test run, line by line.
 #[derive(Debug, Default)]
 pub(super) struct Failures {
-    /// Each test's name and its last lines: a panic's message follows whatever the test printed.
+    /// Each test's name and its first and last lines: a panic's message follows whatever the test printed.
     tests: Vec<(String, Vec<String>)>,
     inside: bool,
 }
@@ -29,7 +31,7 @@ impl Failures {
             self.inside = false;
         } else if let Some((_, said)) = self.tests.last_mut().filter(|_| self.inside && !line.is_empty()) {
             if said.len() == LINES_MAX {
-                said.remove(0);
+                said.remove(FIRST_LINES);
             }
             said.push(line.chars().take(WIDTH_MAX).collect());
         }
@@ -71,10 +73,16 @@ mod unit {
     }
 
     #[test]
-    fn of_a_long_output_the_end_is_kept() {
-        let output = format!("---- a stdout ----\n{}the panic\nfailures:\n", "noise\n".repeat(100));
+    fn of_a_long_output_both_ends_are_kept() {
+        let output = format!(
+            "---- a stdout ----\nthe error\n{}the panic\nfailures:\n",
+            "noise\n".repeat(100)
+        );
         let found = findings(&output).concat();
-        assert!(found.ends_with("the panic"), "{found}");
+        assert!(
+            found.starts_with("a: the error") && found.ends_with("the panic"),
+            "{found}"
+        );
         assert_eq!(found.lines().count(), LINES_MAX);
     }
 }
