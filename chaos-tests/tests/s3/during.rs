@@ -12,6 +12,11 @@ use crate::world::{World, hang, hang_parent, signal, until, whole};
 pub(crate) const CASES: &[Case] = &[
     ("s38_an_upload_in_parts_outlives_a_volume_server", parts),
     ("s39_a_model_is_loaded_while_a_volume_server_hangs", model),
+    (
+        "s39_no_read_of_a_thousand_fails_while_a_volume_server_hangs",
+        many_reads,
+    ),
+    ("s39_a_large_model_is_loaded_while_a_volume_server_hangs", large_model),
     ("s34_no_upload_fails_during_a_rolling_restart", rolling),
     ("s29_a_filer_that_was_away_follows_a_new_policy", policy),
     ("s38_uploads_in_parts_are_completed_as_a_filer_dies", completions),
@@ -34,6 +39,15 @@ fn parts(world: &World) -> Result<()> {
             tags.push(client.put_part(key, &id, nth, part(nth)).await?);
         }
         client.end_parts(key, &id, &tags).await?;
+        // A gateway that first reads a volume now would know of one copy only, and the next test freezes that.
+        until("the killed server's return", async || {
+            let is_new = !has_faults
+                || world.servers()?.volumes[1]
+                    .pid
+                    .is_some_and(|pid| Some(pid) != volumes[1].pid);
+            Ok(is_new && world.topology().await?.servers.len() == volumes.len())
+        })
+        .await?;
         ensure!(
             client.get(key).await? == [1, 2, 3].map(part).concat(),
             "{key} has other content"
@@ -73,6 +87,42 @@ fn model(world: &World) -> Result<()> {
     whole(world)
 }
 
+/// A read had eight tries, and each went to that server by the toss of a coin. So long a hang starts repairs: hence a lab of its own.
+///
+/// Scenario: An object is read a thousand times while one of its two SeaweedFS volume servers hangs: no read fails.
+fn many_reads(_: &World) -> Result<()> {
+    let world = World::up()?;
+    let client = world.plain()?;
+    world.run(async {
+        client.put("often", vec![3; 9000]).await?;
+        let _hanging = hang(&world.holders("often").await?[..1]);
+        let reader = async || {
+            for _ in 0..10 {
+                ensure!(client.get("often").await? == [3; 9000]);
+            }
+            Ok(())
+        };
+        try_join_all((0..100).map(|_| reader())).await.map(drop)
+    })
+}
+
+/// The ninth chunk that hung ended the download.
+///
+/// Scenario: An object of eighty chunks is read while a SeaweedFS volume server with many of them hangs: it arrives whole.
+fn large_model(_: &World) -> Result<()> {
+    let world = World::up()?;
+    let (client, filer) = (world.plain()?, world.servers()?.filers.swap_remove(0));
+    let content: Vec<u8> = (0..80_u8).flat_map(|nth| vec![nth; 1 << 20]).collect();
+    world.run(async {
+        // As many chunks as 640 MiB have with the usual size.
+        let upload = reqwest::Client::new().put(format!("http://{}/buckets/plain/weights?maxMB=1", filer.address));
+        upload.body(content.clone()).send().await?.error_for_status()?;
+        let _hanging = hang(&world.holders("weights").await?[..1]);
+        ensure!(client.get("weights").await? == content, "it has other content");
+        Ok(())
+    })
+}
+
 /// Scenario: All SeaweedFS volume servers are restarted one after the other while applications write and read: no request fails.
 fn rolling(world: &World) -> Result<()> {
     world.run(async {
@@ -107,7 +157,7 @@ fn policy(world: &World) -> Result<()> {
         let write = reqwest::Client::new().put(format!("http://{}/buckets/later/x", away.address));
         Ok(write.body(vec![1; 9000]).send().await?.status().is_success())
     }))?;
-    let seen = world.run(async { Ok(quorate_seaweedfs::Client::new(world.masters()?, None).look().await?) })?;
+    let seen = world.run(world.topology())?;
     let all = seen.servers.values().flat_map(|server| server.volumes.values());
     let own: Vec<_> = all.filter(|it| it.collection == "later").collect();
     ensure!(

@@ -9,6 +9,7 @@ use quorate_chaos::lab::{Lab, Seaweedfs, Server, binary};
 use quorate_chaos::s3::Client;
 use quorate_chaos::signals::send_signal;
 use quorate_chaos::standalone::Router;
+use quorate_model::seaweedfs::Topology;
 use quorate_router::S3Side;
 use reqwest::StatusCode;
 use rustix::process::{Pid, Signal};
@@ -94,6 +95,33 @@ impl World {
         let config = std::fs::read_to_string(self.lab.dir().join("conf/s1.yaml"))?;
         let config: quorate_supervisor::Config = serde_saphyr::from_str(&config)?;
         Ok(config.seaweedfs.into_values().flat_map(|store| store.masters).collect())
+    }
+
+    /// What the masters' leader knows.
+    pub(crate) async fn topology(&self) -> Result<Topology> {
+        Ok(quorate_seaweedfs::Client::new(self.masters()?, None).look().await?)
+    }
+
+    /// The volume servers with the first chunk of an object of [`Self::plain`].
+    pub(crate) async fn holders(&self, key: &str) -> Result<Vec<Server>> {
+        let Seaweedfs {
+            filers, mut volumes, ..
+        } = self.servers()?;
+        let entry = reqwest::get(format!(
+            "http://{}/buckets/{PLAIN}/{key}?metadata=true",
+            filers[0].address
+        ))
+        .await?;
+        let entry: serde_json::Value = serde_json::from_str(&entry.text().await?)?;
+        let volume = serde_json::from_value(entry["chunks"][0]["fid"]["volume_id"].clone())?;
+        let listed = self.topology().await?.servers;
+        volumes.retain(|server| {
+            listed
+                .get(&server.address)
+                .is_some_and(|it| it.volumes.contains_key(&volume))
+        });
+        ensure!(!volumes.is_empty(), "nobody has {entry}");
+        Ok(volumes)
     }
 
     fn credentials(&self) -> Result<Credentials> {

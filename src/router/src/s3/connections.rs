@@ -43,6 +43,9 @@ pub(super) enum Failure {
     /// It may have carried it out.
     #[error("the gateway did not answer")]
     NoAnswer(#[source] hyper::Error),
+    /// A read that has made room for another try.
+    #[error("the gateway was not waited for")]
+    GivenUp,
 }
 
 impl Failure {

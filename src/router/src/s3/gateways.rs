@@ -44,6 +44,9 @@ const LOCKS_FAIL_OVER: (u32, u32) = (4, 44);
 const SPREAD_MAX: Duration = Duration::from_secs(3);
 /// Requests that the usual time is the mean of, roughly.
 const USUAL_OF: u64 = 16;
+/// A gateway may be silent for so many times the usual time, up to a limit.
+const SLOW: u32 = 4;
+const SILENCE_MAX: Duration = Duration::from_secs(15);
 
 /// One gateway.
 #[derive(Debug)]
@@ -163,7 +166,12 @@ impl Gateways {
         Duration::from_micros(self.successes(writes).usual.load(Ordering::Relaxed))
     }
 
-    /// Whether any was since then.
+    /// After what silence to ask another one. A store that is slow must not get everything twice.
+    pub(super) fn silence(&self, writes: bool, least: Duration) -> Duration {
+        self.usual(writes).saturating_mul(SLOW).clamp(least, SILENCE_MAX)
+    }
+
+    /// Whether any has succeeded since then.
     pub(super) fn succeeded_since(&self, writes: bool, then: Moment) -> bool {
         self.successes(writes).last.load(Ordering::Relaxed) > then.as_micros()
     }

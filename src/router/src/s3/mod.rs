@@ -13,6 +13,7 @@
 //! changed; the router holds no keys.
 
 mod absence;
+mod backoff;
 mod cache;
 mod clock;
 mod completion;

@@ -17,8 +17,9 @@ use http::header::{HeaderName, IF_UNMODIFIED_SINCE};
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use quorate_api::clock::Clock;
 use quorate_model::Moment;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
+use super::backoff;
 use super::clock::http_date;
 use super::completion::Completion;
 use super::connections::{Answered, Failure};
@@ -29,22 +30,12 @@ use super::payload::empty;
 use super::request::{Ask, Kind};
 use super::upload::Upload;
 
-/// Gateways that are asked at a time.
-const AT_ONCE_MAX: usize = 3;
-/// The same for reads. Each gateway may pick the one volume server that hangs, again and again.
-const READS_AT_ONCE_MAX: usize = 8;
 /// Silence after which another gateway is asked to read the same.
 const READ_SILENCE: Duration = Duration::from_millis(400);
 /// The same for uploads, from the end of the body.
 const WRITE_SILENCE: Duration = Duration::from_secs(1);
 /// Between looks whether another upload of the same object has ended.
 const GIVE_WAY: Duration = Duration::from_millis(5);
-/// Both are longer while requests usually take longer: so many times as long, up to a limit.
-const SLOW: u32 = 4;
-const SILENCE_MAX: Duration = Duration::from_secs(15);
-/// Pause after a failure, doubled at each further one.
-const PAUSE: Duration = Duration::from_millis(20);
-const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// So many failures of a read are final if others succeed meanwhile: then it is this one that cannot be carried out.
 const ALONE_MAX: u32 = 4;
 /// SeaweedFS answers 400 also when a call of its own was cancelled, as at a change of the masters' leader. So many are not believed of an
@@ -126,7 +117,7 @@ impl Race<'_> {
         };
         let mut repeatable = true;
         let mut running = FuturesUnordered::new();
-        running.extend(self.attempt(&mut past));
+        running.extend(self.attempt(&mut past, 0));
         let mut over = std::pin::pin!(self.time_limit());
         loop {
             let pause = self.pause(&past, running.len()).filter(|_| repeatable);
@@ -150,7 +141,7 @@ impl Race<'_> {
                     repeatable = again;
                     if again {
                         self.leave_behind(&past, running.is_empty());
-                        running.extend(self.attempt(&mut past));
+                        running.extend(self.attempt(&mut past, running.len()));
                     }
                 }
                 () = &mut over => {
@@ -186,27 +177,23 @@ impl Race<'_> {
     /// After what time to ask another gateway; none if not at all.
     fn pause(&self, past: &Past<'_>, running: usize) -> Option<Duration> {
         if running == 0 {
-            let doubled = PAUSE.saturating_mul(1 << past.failures.min(16));
-            return Some(doubled.min(PAUSE_MAX));
+            return Some(backoff::after_failures(past.failures));
         }
-        let reads = matches!(self.ask.kind, Kind::Read | Kind::HeadBucket);
-        if running >= if reads { READS_AT_ONCE_MAX } else { AT_ONCE_MAX } {
+        if running >= backoff::AT_ONCE_MAX {
             return None;
         }
+        let upload = || backoff::before_upload(running, self.silence(WRITE_SILENCE));
         match self.ask.kind {
-            // Each further one later: the store may only be slow.
-            Kind::Read | Kind::HeadBucket => Some(self.silence(READ_SILENCE).saturating_mul(1 << (running - 1))),
-            Kind::Part => Some(self.silence(WRITE_SILENCE)),
+            Kind::Read | Kind::HeadBucket => Some(backoff::before_read(running, self.silence(READ_SILENCE))),
+            Kind::Part => Some(upload()),
             // Only if the one that is left behind cannot do harm.
-            Kind::Put => past.open.all_have_conditions().then(|| self.silence(WRITE_SILENCE)),
+            Kind::Put => past.open.all_have_conditions().then(upload),
             Kind::Copy | Kind::Change => None,
         }
     }
 
-    /// A store that is slow must not get everything twice.
     fn silence(&self, least: Duration) -> Duration {
-        let usual = self.gateways.usual(self.upload.is_some());
-        usual.saturating_mul(SLOW).clamp(least, SILENCE_MAX)
+        self.gateways.silence(self.upload.is_some(), least)
     }
 
     /// Returns once another gateway should be asked, or with `false` if the body cannot be sent again.
@@ -228,8 +215,8 @@ impl Race<'_> {
         }
     }
 
-    /// Asks the next gateway.
-    fn attempt(&self, past: &mut Past<'_>) -> Option<impl Future<Output = Attempt> + use<>> {
+    /// Asks the next gateway, beside so many `running` attempts.
+    fn attempt(&self, past: &mut Past<'_>, running: usize) -> Option<impl Future<Output = Attempt> + use<>> {
         let gateway = self
             .gateways
             .choose(self.upload.is_some(), &past.asked, past.avoided.as_ref())?
@@ -244,6 +231,8 @@ impl Race<'_> {
         let (completion, filers) = (Completion::of(self.ask), self.gateways.filers.clone());
         let is_sole = matches!(self.ask.kind, Kind::Copy | Kind::Change);
         let was_sent = past.unclear || past.last.is_some();
+        let reads = matches!(self.ask.kind, Kind::Read | Kind::HeadBucket);
+        let limit = backoff::read_limit(running, self.silence(READ_SILENCE)).filter(|_| reads);
         tracing::debug!(
             path = self.ask.head.uri.path(),
             nth,
@@ -262,7 +251,11 @@ impl Race<'_> {
             {
                 return Err(Failure::not_sent("no filer tells whether the upload is complete"));
             }
-            gateway.send(writes, request).await
+            let answer = gateway.send(writes, request);
+            match limit {
+                Some(limit) => timeout(limit, answer).await.unwrap_or(Err(Failure::GivenUp)),
+                None => answer.await,
+            }
         };
         Some(sending.map(move |result| Attempt { nth, begun, result }))
     }
@@ -306,6 +299,7 @@ impl Race<'_> {
                         past.open.end(attempt.nth);
                     }
                     Failure::NoAnswer(_) => past.unclear = true,
+                    Failure::GivenUp => return None,
                 }
                 past.failures += 1;
                 return None;
@@ -329,7 +323,10 @@ impl Race<'_> {
         past.rejected += u32::from(rejected);
         let doubtful = rejected || (missing && past.asked.len() < self.gateways.count());
         if !fails(status) && !doubtful {
-            self.gateways.succeeded(self.upload.is_some(), past.begun);
+            // Reads that met a server that hangs must not make the store look slow: the next ones would get fewer tries.
+            let writes = self.upload.is_some();
+            self.gateways
+                .succeeded(writes, if writes { past.begun } else { attempt.begun });
             if (self.ask.is_absent(status) || self.ask.is_lossy_list())
                 && let Some(gateway) = past.asked.get(attempt.nth)
             {

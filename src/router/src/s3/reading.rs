@@ -10,20 +10,21 @@ use http::header::{CONTENT_LENGTH, CONTENT_RANGE, ETAG, IF_MATCH, RANGE};
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode};
 use http_body_util::{BodyExt as _, StreamBody};
 use hyper::body::{Body as _, Frame};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::S3;
+use super::backoff::after_failures;
 use super::cache::Keeping;
 use super::connections::Answered;
 use super::payload::Payload;
 use super::race::{End, Race};
 use super::request::Ask;
 
-/// A gateway that sends nothing for so long is left, each further one after twice the time: the store may only be slow. A frozen volume
+/// A gateway that sends nothing for so long is left, each further one later: the store may only be slow. A frozen volume
 /// server holds its readers up for half a minute.
-const SILENCE_MAX: Duration = Duration::from_secs(2);
-/// Gateways that one object is read from, one after the other.
-const PIECES_MAX: u32 = 8;
+const SILENCE: Duration = Duration::from_secs(2);
+/// How often in a row a read may break off. Each chunk of a large object can meet the server that hangs, so progress begins the count anew.
+const BREAKS_MAX: u32 = 24;
 
 /// An object that is being read.
 pub(super) struct Reading {
@@ -38,7 +39,7 @@ pub(super) struct Reading {
     sent: u64,
     /// Bytes to pass over: the client has them.
     surplus: u64,
-    pieces: u32,
+    breaks: u32,
     /// Also takes every piece.
     keeping: Option<Keeping>,
 }
@@ -64,7 +65,7 @@ impl Reading {
             last,
             sent: 0,
             surplus: 0,
-            pieces: 0,
+            breaks: 0,
             keeping,
         };
         let frames = stream::unfold(Some(reading), async |reading| {
@@ -83,7 +84,11 @@ impl Reading {
             if self.first + self.sent > self.last {
                 return None;
             }
-            let silence = SILENCE_MAX.saturating_mul(1 << self.pieces.min(PIECES_MAX));
+            let silence = self
+                .s3
+                .gateways
+                .silence(false, SILENCE)
+                .max(SILENCE * (self.breaks + 1));
             let broken = match timeout(silence, self.body.frame()).await {
                 Ok(Some(Ok(frame))) => {
                     let Ok(mut piece) = frame.into_data() else { continue };
@@ -94,6 +99,10 @@ impl Reading {
                         continue;
                     }
                     self.sent += piece.len() as u64;
+                    // A signed range is read from its beginning each time, which would not end.
+                    if self.breaks > 0 && !self.ask.head.headers.contains_key(RANGE) {
+                        self.breaks = 0;
+                    }
                     if let Some(keeping) = &mut self.keeping {
                         keeping.take(&piece).await;
                     }
@@ -109,8 +118,10 @@ impl Reading {
                 Ok(None) => io::ErrorKind::UnexpectedEof.into(),
                 Err(_) => io::ErrorKind::TimedOut.into(),
             };
-            self.pieces += 1;
-            if self.pieces > PIECES_MAX || !self.read_on().await {
+            // A gateway answers 200 before it has reached any volume server. While those restart, all tries would be spent at once.
+            sleep(after_failures(self.breaks)).await;
+            self.breaks += 1;
+            if self.breaks > BREAKS_MAX || !self.read_on().await {
                 return Some(Err(broken));
             }
         }
