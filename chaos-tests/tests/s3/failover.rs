@@ -179,10 +179,18 @@ fn lost_and_back(world: &World) -> Result<()> {
     })?;
     let parent = hang_parent(lost)?;
     kill(lost)?;
-    world.run(until("copies of all volumes elsewhere", async || {
-        let [servers, volumes, complete] = world.volumes()?;
-        Ok(servers == 3 && volumes > 0 && complete == volumes)
-    }))?;
+    // How much there is to copy depends on the tests before, so the limit is for each step.
+    let mut lacking = u64::MAX;
+    while lacking > 0 {
+        world.run(until("copies of further volumes elsewhere", async || {
+            let [servers, volumes, complete] = world.volumes()?;
+            let has_advanced = servers == 3 && volumes > 0 && volumes - complete < lacking;
+            if has_advanced {
+                lacking = volumes - complete;
+            }
+            Ok(has_advanced)
+        }))?;
+    }
     drop(parent);
     world.run(async {
         until("nothing too much", async || {
