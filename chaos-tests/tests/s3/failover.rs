@@ -45,6 +45,7 @@ pub(crate) const CASES: &[Case] = &[
     ("s08_a_volume_server_is_lost_and_comes_back", lost_and_back),
     ("an_upload_that_was_given_up_comes_late", late),
     ("s08_a_server_is_back_with_old_copies_when_another_is_lost", old_copies),
+    ("s08_an_object_is_read_after_all_its_copies_have_moved", moved),
 ];
 
 /// A client's patience.
@@ -202,6 +203,30 @@ fn lost_and_back(world: &World) -> Result<()> {
         load.end().await
     })?;
     whole(world)
+}
+
+/// Gateways remember where a volume is, and some versions never ask again. This has its own lab, with little to copy.
+///
+/// Scenario: Both SeaweedFS volume servers of an object are lost, one after the other, and their volumes are copied elsewhere: it can be read.
+fn moved(_: &World) -> Result<()> {
+    let world = World::up()?;
+    world.run(async {
+        for gateway in world.at_gateways("plain")? {
+            gateway.get("first").await?;
+        }
+        let mut lost = Vec::new();
+        for holder in world.holders("first").await? {
+            lost.push(hang_parent(&holder)?);
+            kill(&holder)?;
+            until("a copy elsewhere", async || {
+                let now = world.holders("first").await?;
+                Ok(now.len() == 2 && now.iter().all(|it| it.id != holder.id))
+            })
+            .await?;
+        }
+        ensure!(world.plain()?.get("first").await? == [1; 10_000]);
+        Ok(())
+    })
 }
 
 /// The addresses of all servers that have this volume.
