@@ -7,9 +7,10 @@ use quorate_model::redis::{NodeId, Sights, Step, Winner};
 use redis::cmd;
 use tokio::time::sleep;
 
+use crate::bar::Bar;
 use crate::client::ANSWER_MAX;
 use crate::line::{Line, find};
-use crate::parse::{BARRED, Info, replication};
+use crate::parse::{Info, replication};
 use crate::{Client, StepError};
 
 /// A replica that is told to take over, or a node that must ask others, may need longer than for a mere answer.
@@ -131,16 +132,8 @@ impl Client {
     }
 
     async fn bar(&self, node: &NodeId, barred: bool, sights: &Sights) -> Result<(), StepError> {
-        let (refrains, priority) = if barred { ("yes", BARRED) } else { ("no", "100") };
-        let words = [
-            "SET",
-            "cluster-replica-no-failover",
-            refrains,
-            "replica-priority",
-            priority,
-        ];
-        let mut line = self.line(node, sights, ANSWER_MAX).await?;
-        line.tell(cmd("CONFIG").arg(&words), "CONFIG SET").await.map(drop)
+        let bar = if barred { Bar::Set } else { Bar::Lifted };
+        bar.apply(&mut self.line(node, sights, ANSWER_MAX).await?).await
     }
 
     pub(crate) async fn meet(
@@ -202,20 +195,7 @@ async fn pause_writes(master: &mut Line, replica: &mut Line) -> Result<(), StepE
     Err(behind(master, replica))
 }
 
-/// Waits until a replica has what its master has now; that one goes on writing.
-pub(crate) async fn catch_up(master: &mut Line, replica: &mut Line) -> Result<(), StepError> {
-    let written = Info::of(&master.replication().await?).number("master_repl_offset");
-    for _ in 0..LOOKS_MAX {
-        let stream = replication(&Info::of(&replica.replication().await?));
-        if stream.is_in_sync() && Some(stream.offset) >= written {
-            return Ok(());
-        }
-        sleep(LOOK_EVERY).await;
-    }
-    Err(behind(master, replica))
-}
-
-fn behind(master: &Line, replica: &Line) -> StepError {
+pub(crate) fn behind(master: &Line, replica: &Line) -> StepError {
     StepError::Changed(format!(
         "{} did not get everything from {} in time",
         replica.address(),

@@ -8,6 +8,7 @@ mod act;
 mod answers;
 mod application;
 mod backup;
+mod bar;
 mod claim;
 mod client;
 mod duplicates;

@@ -13,11 +13,13 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use quorate_model::redis::{NodeId, Sights, Winner};
 use redis::{Cmd, RedisError, cmd};
+use tokio::time::sleep;
 
-use crate::act::{STEP_MAX, catch_up};
+use crate::act::{LOOK_EVERY, LOOKS_MAX, STEP_MAX, behind};
 use crate::backup::{Backup, VALUE_MAX};
+use crate::bar::Bar;
 use crate::line::{Line, MOVER, views};
-use crate::parse::Info;
+use crate::parse::{Info, replication};
 use crate::{Client, StepError};
 
 /// For one batch of keys on its way.
@@ -28,6 +30,8 @@ const NODE_TIMEOUT_MS: u64 = 5000;
 const BATCH: usize = 10;
 /// Keys that may have moved before the receiver's replica is waited for. The sender has deleted them, and so has its replica.
 pub(crate) const UNCOPIED_MAX: usize = 100;
+/// A replica that still lacks moved keys after so many looks is barred: a tenth of a second.
+const LOOKS_BEFORE_BAR: u32 = 10;
 
 /// Moves slots between two masters.
 #[derive(Debug)]
@@ -254,6 +258,31 @@ impl Client {
         command.arg("KEYS").arg(keys);
         command
     }
+}
+
+/// Waits until a replica has what its master has now; that one goes on writing. One that is late is barred until it has: nobody else knows
+/// yet that it lacks old keys.
+async fn catch_up(master: &mut Line, replica: &mut Line) -> Result<(), StepError> {
+    let written = replication(&Info::of(&master.replication().await?));
+    for look in 0..LOOKS_MAX {
+        let stream = replication(&Info::of(&replica.replication().await?));
+        let has_all = !stream.syncing && stream.history == written.history && stream.offset >= written.offset;
+        let is_late = stream.barred || !stream.link_up || look >= LOOKS_BEFORE_BAR;
+        let barred = stream.source.is_some() && !has_all && is_late;
+        if barred || stream.barred {
+            let bar = if barred {
+                Bar::Until(written.offset)
+            } else {
+                Bar::Lifted
+            };
+            let _the_account_may_lack_the_right = bar.apply(replica).await;
+        }
+        if has_all && stream.link_up {
+            return Ok(());
+        }
+        sleep(LOOK_EVERY).await;
+    }
+    Err(behind(master, replica))
 }
 
 /// Whether the receiver has a key of that name. The sender says it in its own error's text.

@@ -5,14 +5,14 @@ use std::process::Command;
 use std::thread;
 
 use anyhow::{Context as _, Result, ensure};
-use quorate_chaos::redis::{Cluster, Layout};
+use quorate_chaos::redis::{Cluster, Layout, persisted};
 use quorate_chaos::standalone::Connection;
-use quorate_chaos::wait::until;
+use quorate_chaos::wait::{stays, until};
 use quorate_model::redis::NodeId;
 use quorate_redis::Client;
 use rustix::process::Signal;
 
-use crate::{SLOT, TAG, break_replication, promoted, up, write_many};
+use crate::{SLOT, TAG, WATCHED, break_replication, promoted, up, write_many};
 
 /// Keys that had two copies for minutes were lost with a failover a moment after their move.
 ///
@@ -40,6 +40,11 @@ fn s19_a_move_stops_when_the_receivers_replica_falls_behind() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
     (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
     write_many(&cluster)?;
+    move_without_replica(&cluster)
+}
+
+/// Leaves a hundred keys that only server 1 has.
+fn move_without_replica(cluster: &Cluster) -> Result<()> {
     let (client, runtime) = (Client::default(), tokio::runtime::Runtime::new()?);
     let [from, to] = [0, 1].map(|nth| NodeId::new(cluster.servers[nth].id.as_str()));
     let sights = runtime.block_on(client.look_patiently(&[cluster.servers[0].address()]));
@@ -48,6 +53,33 @@ fn s19_a_move_stops_when_the_receivers_replica_falls_behind() -> Result<()> {
     let arrived = cluster.servers[1].ask(&format!("CLUSTER COUNTKEYSINSLOT {SLOT}"))?;
     ensure!(moved.is_err() && arrived == "100", "{arrived} keys: {moved:?}");
     Ok(())
+}
+
+/// Nobody but the mover had seen that the replica lacked them, and `fix` or Redis promoted it.
+///
+/// Scenario: The receiver of a Redis slot freezes and dies while its replica lacks moved keys. Nobody promotes that, and all keys come back.
+#[test]
+fn s19_a_replica_that_lacks_moved_keys_does_not_take_over() -> Result<()> {
+    let mut cluster = up(&Layout {
+        node_timeout_ms: 2000,
+        ..Layout::of(6)
+    })?;
+    (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
+    let count = write_many(&cluster)?;
+    move_without_replica(&cluster)?;
+    persisted(&cluster.servers[1].address())?;
+    cluster.servers[1].signal(Signal::STOP)?;
+    stays("a replica", 3 * WATCHED, || Ok(!cluster.servers[4].leads()?))?;
+    cluster.servers[1].kill()?;
+    let fix = format!("redis fix {}", cluster.servers[0].address());
+    let said = cluster.control.says(&fix)?;
+    ensure!(said.contains("is barred") && !cluster.servers[4].leads()?, "{said}");
+    cluster.servers[1].start()?;
+    cluster.servers[4].ask("CONFIG SET masterauth  masteruser ")?;
+    until("all keys, and a replica that may be elected", || {
+        cluster.control.says(&fix)?;
+        Ok(cluster.ask(&count)? == "1000" && cluster.servers[4].info("slave_priority")? == "100")
+    })
 }
 
 /// Scenario: A client of the router waits for a stream while its slot moves. It gets the next entry from the new master.

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate_model::redis::Replication;
 
-/// The `replica-priority` of a replica that Quorate has barred from elections. A cluster ignores that setting, and `INFO` shows it.
-pub(crate) const BARRED: &str = "65001";
+use crate::bar::awaited;
 
 /// The fields of an answer.
 #[derive(Debug)]
@@ -40,20 +39,25 @@ pub(crate) fn replication(info: &Info<'_>) -> Replication {
     } else {
         "slave_repl_offset"
     };
+    let offset = info.number(offset).unwrap_or(0);
+    let bar = info
+        .number("slave_priority")
+        .and_then(|priority| awaited(priority, offset));
     let down_s = info.number("master_link_down_since_seconds");
     Replication {
         source: source.map(|(host, port)| format!("{host}:{port}")),
         link_up: info.text("master_link_status") == Some("up"),
         down_ms: down_s.map(|seconds| seconds.saturating_mul(1000)),
         syncing: info.number("master_sync_in_progress") == Some(1),
-        offset: info.number(offset).unwrap_or(0),
+        offset,
         history: info.text("master_replid").unwrap_or_default().to_owned(),
         behind_ms: None,
         behind_bytes: None,
         unacknowledged_s: online(info)
             .filter_map(|line| Some((address(line)?, field(line, "lag")?.parse().ok()?)))
             .collect(),
-        barred: info.text("slave_priority") == Some(BARRED),
+        barred: bar.is_some(),
+        awaited_bytes: bar.unwrap_or(0),
         // The first offset of the new history, or -1.
         inherited: info
             .text("master_replid2")

@@ -139,6 +139,9 @@ pub struct Replication {
     /// Whether Quorate has barred it from Redis's own elections.
     #[serde(default)]
     pub barred: bool,
+    /// Of one that a mover of slots has barred: the bytes of the stream that it must still get to have all moved keys.
+    #[serde(default)]
+    pub awaited_bytes: u64,
     /// The history that it had before the last takeover in its shard, and the offset at which that one ends.
     #[serde(default)]
     pub inherited: Option<(String, u64)>,

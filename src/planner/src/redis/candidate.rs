@@ -50,6 +50,11 @@ pub(super) fn choose<'a>(picture: &Picture<'a>, master: &NodeId) -> Result<&'a N
     }
 }
 
+/// Whether a replica is known to lack more than it may.
+pub(super) fn is_stale(picture: &Picture<'_>, master: &NodeId, replica: &View) -> bool {
+    replica.replication.behind_bytes > Some(0) && objection(picture, master, replica).is_some()
+}
+
 /// One whose process is there: it may have confirmed what the others lack.
 fn silent_replica<'a>(picture: &Picture<'a>, master: &NodeId) -> Option<&'a NodeId> {
     let follows = |id: &NodeId| picture.most_say(id, |line| line.master() == Some(master));
@@ -104,8 +109,18 @@ fn objection(picture: &Picture<'_>, master: &NodeId, view: &View) -> Option<Stri
         return Some("does not know that it serves any slots".to_owned());
     }
     // Whoever barred it had seen the master's offset. A single look, as that of `quorate redis fix`, has not.
-    if replication.barred && !replication.link_up && replication.behind_bytes.is_none() {
-        return Some("is barred from elections: the supervisors have found that it may lack writes".to_owned());
+    if replication.barred && replication.behind_bytes.is_none() {
+        return Some("is barred from elections: it was found that it may lack writes".to_owned());
+    }
+    // A mover has seen a later offset than anybody else, and marks only the replica that it waits for.
+    let marked = picture
+        .views
+        .values()
+        .filter(|it| it.master() == Some(master))
+        .map(|it| &it.replication);
+    let mut marked = marked.filter(|it| it.awaited_bytes > 0 && it.history == replication.history);
+    if marked.any(|it| replication.offset < it.offset.saturating_add(it.awaited_bytes)) {
+        return Some("lacks old keys that have moved to its master".to_owned());
     }
     let lacks = |ms: u64, why: &str| format!("lacks the last {} s: {why}", ms.div_ceil(1000));
     if let Some(behind) = replication.behind_ms.filter(|behind| *behind > STALE_MAX_MS) {

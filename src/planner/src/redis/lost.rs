@@ -26,9 +26,19 @@ pub(super) fn shard(picture: &Picture<'_>, shard: &Shard, policy: Policy, found:
 
 /// Redis would elect a replica of a lost shard after its node timeout, however much that one lacks.
 pub(super) fn bar(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
-    let replicas = shard.replicas.iter().map(|(node, _)| node);
     // An empty shard looks lost too, and there Redis's election is the way out.
-    let may_lack = |view: &View| view.keys > 0 || view.replication.behind_bytes > Some(0);
+    bar_if(picture, shard, |view| {
+        view.keys > 0 || view.replication.behind_bytes > Some(0)
+    })
+}
+
+/// A frozen master counts as dead only when Redis is about to elect, which is too late for a bar.
+pub(super) fn bar_stale(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
+    bar_if(picture, shard, |view| candidate::is_stale(picture, &shard.master, view))
+}
+
+fn bar_if(picture: &Picture<'_>, shard: &Shard, may_lack: impl Fn(&View) -> bool) -> Option<Trouble> {
+    let replicas = shard.replicas.iter().map(|(node, _)| node);
     let electable = replicas.filter(|node| {
         picture
             .views
@@ -50,11 +60,17 @@ pub(super) fn bar(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
 
 /// Barred replicas that have caught up with a living master.
 pub(super) fn unbar(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
+    // A stream that drops all packets still counts as up. A sound one is acknowledged every second.
+    let receives = |view: &View| view.replication.is_in_sync() && picture.unacknowledged_s(view) <= 1;
+    // An offset that the master has not reached itself is of a former history.
+    let written = picture.views.get(&shard.master)?.replication.offset;
+    let awaits =
+        |view: &View| (1..=written.saturating_sub(view.replication.offset)).contains(&view.replication.awaited_bytes);
     let is_fit = |node: &&NodeId| {
         picture
             .views
             .get(node)
-            .is_some_and(|view| view.replication.barred && view.replication.is_in_sync())
+            .is_some_and(|view| view.replication.barred && receives(view) && !awaits(view))
     };
     let node = shard.replicas.iter().map(|(node, _)| node).find(is_fit)?;
     let problem = format!(

@@ -29,6 +29,7 @@ pub(super) fn examine(picture: &Picture<'_>, shards: &[Shard], policy: Policy, t
             troubles.extend(lost::bar(picture, shard).filter(|_| waits));
         } else {
             troubles.push(quiet(picture, shard));
+            troubles.extend(lost::bar_stale(picture, shard).filter(|_| policy == Policy::Store));
         }
     }
 }

@@ -169,9 +169,14 @@ impl<'a> Picture<'a> {
 
     /// Whether a replica's master hears nothing from it. Both take such a stream for sound until `repl-timeout`, a minute.
     pub(super) fn is_stalled(&self, replica: &View) -> bool {
+        self.unacknowledged_s(replica) > UNACKNOWLEDGED_MAX_S
+    }
+
+    /// For how long its master has heard nothing from it; 0 if that does not tell.
+    pub(super) fn unacknowledged_s(&self, replica: &View) -> u64 {
         let master = replica.master().and_then(|master| self.views.get(master));
         let seconds = master.and_then(|master| master.replication.unacknowledged_s.get(*self.places.get(&replica.id)?));
-        seconds.is_some_and(|seconds| *seconds > UNACKNOWLEDGED_MAX_S)
+        seconds.copied().unwrap_or(0)
     }
 
     fn owes_pong(&self, node: &NodeId) -> bool {

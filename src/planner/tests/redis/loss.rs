@@ -172,6 +172,25 @@ fn a_stale_replica_is_barred_until_it_is_in_sync_and_that_of_an_empty_shard_is_n
     let mut scene = Scene::whole();
     scene.view(4, |view| view.replication.barred = true);
     assert_eq!(steps(&scene), ["00000004 may be elected again"]);
+    scene.view(1, |view| view.replication.unacknowledged_s = [(address(4), 2)].into());
+    assert_eq!(steps(&scene), Vec::<String>::new(), "its stream drops all packets");
+}
+
+/// Valkey elected it, and the master's parent then killed the only full copy.
+#[test]
+fn a_stale_replica_is_barred_while_its_master_is_only_silent() {
+    for (behind_ms, bars) in [(0, 0), (5000, 1)] {
+        let mut scene = Scene::whole();
+        scene.sights.insert(address(1), Sight::Silent);
+        scene.view(4, |view| {
+            (view.replication.behind_bytes, view.replication.behind_ms) = (Some(9), Some(behind_ms));
+        });
+        assert!(codes(&scene).contains(&"master.quiet".to_owned()));
+        assert_eq!(
+            steps(&scene),
+            vec!["00000004 is barred from Redis's own elections"; bars]
+        );
+    }
 }
 
 #[test]
@@ -199,6 +218,12 @@ fn a_barred_replica_is_not_promoted_by_whoever_has_not_seen_its_master() {
     assert!(codes(&scene).contains(&"master.dead".to_owned()));
     scene.view(4, |view| view.replication.barred = true);
     assert_eq!(codes(&scene), ["shard.lost"]);
+    scene.view(4, |view| view.replication.link_up = true);
+    assert_eq!(
+        codes(&scene),
+        ["shard.lost"],
+        "a stream that drops all packets does not end"
+    );
 }
 
 /// The sound replica was refused and barred, and then copied from a master that had lost its last second.

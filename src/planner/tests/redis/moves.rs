@@ -101,3 +101,32 @@ fn a_replica_that_lacks_moved_keys_does_not_take_over() {
     scene.view(5, |view| view.replication.behind_bytes = Some(0));
     assert_eq!(codes(&scene)[0], "master.dead");
 }
+
+#[test]
+fn a_movers_mark_holds_for_all_replicas_until_one_has_reached_it() {
+    for (awaited, takes_over) in [(40, false), (0, true)] {
+        let mut scene = Scene::whole();
+        scene.each(|view| view.nodes.get_mut(&id(5)).unwrap().role = quorate_model::redis::Role::Replica { of: id(1) });
+        scene.dies(1);
+        let mut stream = quorate_model::redis::Replication::default();
+        scene.view(4, |view| {
+            view.replication.behind_bytes = Some(0);
+            stream.clone_from(&view.replication);
+            (view.replication.barred, view.replication.awaited_bytes) = (true, awaited);
+        });
+        scene.view(5, |view| view.replication.clone_from(&stream));
+        assert_eq!(steps(&scene).iter().any(|step| step.contains("takes over")), takes_over);
+    }
+}
+
+#[test]
+fn a_slow_replica_stays_barred_unless_its_mark_is_of_a_former_history() {
+    for (awaited, is_admitted) in [(0, true), (40, false), (101, true)] {
+        let mut scene = Scene::whole();
+        scene.view(1, |view| view.replication.offset += 100);
+        scene.view(4, |view| {
+            (view.replication.barred, view.replication.awaited_bytes) = (true, awaited);
+        });
+        assert_eq!(!steps(&scene).is_empty(), is_admitted, "{awaited}");
+    }
+}

@@ -1,0 +1,71 @@
+//! A replica is barred from taking over. The mark is on the server, so that everybody who might promote it sees it.
+//!
+//! `cluster-replica-no-failover` stops Redis's own election. `replica-priority` tells that Quorate set it: a cluster ignores that setting,
+//! and `INFO` shows it. It has 31 bits, so of an offset it holds the lower 30, which are compared as serial numbers (RFC 1982).
+
+use redis::cmd;
+
+use crate::StepError;
+use crate::line::Line;
+
+/// Redis's default.
+const ADMITTED: u64 = 100;
+const BARRED: u64 = 65_001;
+/// Priorities from here on hold an offset.
+const WITH_OFFSET: u64 = 1 << 30;
+
+/// Whether a replica may take over.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Bar {
+    Lifted,
+    Set,
+    /// It lacks moved keys until it has reached this offset.
+    Until(u64),
+}
+
+impl Bar {
+    pub(crate) async fn apply(self, replica: &mut Line) -> Result<(), StepError> {
+        let refrains = if self == Self::Lifted { "no" } else { "yes" };
+        let mut set = cmd("CONFIG");
+        set.arg(&["SET", "cluster-replica-no-failover", refrains, "replica-priority"]);
+        replica.tell(set.arg(self.priority()), "CONFIG SET").await.map(drop)
+    }
+
+    const fn priority(self) -> u64 {
+        match self {
+            Self::Lifted => ADMITTED,
+            Self::Set => BARRED,
+            Self::Until(offset) => WITH_OFFSET + offset % WITH_OFFSET,
+        }
+    }
+}
+
+/// The bytes that a replica at `offset` is known to lack; none if it is not barred.
+pub(crate) fn awaited(priority: u64, offset: u64) -> Option<u64> {
+    if priority < WITH_OFFSET {
+        return (priority == BARRED).then_some(0);
+    }
+    let ahead = priority.wrapping_sub(offset) % WITH_OFFSET;
+    Some(if ahead < WITH_OFFSET / 2 { ahead } else { 0 })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_awaited_is_read_back_across_the_wrap() {
+        for mark in [500, 7 * WITH_OFFSET - 1, 7 * WITH_OFFSET + 1] {
+            let priority = Bar::Until(mark).priority();
+            assert!(i32::try_from(priority).is_ok());
+            assert_eq!(
+                [mark - 9, mark, mark + 9].map(|at| awaited(priority, at)),
+                [9, 0, 0].map(Some)
+            );
+        }
+        assert_eq!(
+            [Bar::Lifted, Bar::Set].map(|bar| awaited(bar.priority(), 5)),
+            [None, Some(0)]
+        );
+    }
+}
