@@ -195,6 +195,8 @@ fn s19_keys_that_are_lost_with_their_receiver_can_be_restored() -> Result<()> {
         "{said}"
     );
     ensure!(cluster.ask(&count)? == "900");
+    let early = said.split_whitespace().find(|word| word.contains("quorate-moving-"));
+    ensure!(!fs::exists(early.context("the keys were in memory only")?)?, "{said}");
     let file = said.split_whitespace().find(|word| word.contains("quorate-keys-"));
     let file = file.with_context(|| format!("no file is named: {said}"))?;
     let mut restore = Command::new("redis-cli");

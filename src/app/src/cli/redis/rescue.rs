@@ -3,21 +3,43 @@
 //! They are not restored unasked: a key that a client has deleted since is missing in the same way.
 
 use std::io::{self, Write as _};
-use std::path::PathBuf;
 
 use quorate_redis::{Backup, Client};
+use tempfile::NamedTempFile;
 
 use crate::output::{Console, Problem};
 
 /// The only folder that can be written in a supervisor's pod.
 const POD_DIR: &str = "/var/lib/quorate";
 
+/// Keys that had one copy only when a node failed.
+#[derive(Debug, Default)]
+pub(super) struct AtRisk {
+    keys: Vec<Backup>,
+    /// They outlast only a command that is killed.
+    files: Vec<NamedTempFile>,
+}
+
+impl AtRisk {
+    /// Writes them to disk at once: it can take a minute until it is known whether they have arrived.
+    pub(super) fn add(&mut self, console: Console, keys: Vec<Backup>) {
+        if let Ok((file, saved @ 1..)) = save("quorate-moving-", &Vec::from_iter(&keys)) {
+            console.remark(format_args!(
+                "{saved} keys were on their way; should this command be killed, `redis-cli -c` restores missing ones from {}",
+                file.path().display()
+            ));
+            self.files.push(file);
+        }
+        self.keys.extend(keys);
+    }
+}
+
 /// Saves those of these keys that the cluster is not known to have, and fails if some are known to be gone.
 pub(super) async fn account_for(
     console: Console,
     client: &Client,
     seeds: &[String],
-    at_risk: &[Backup],
+    AtRisk { keys: at_risk, .. }: &AtRisk,
 ) -> anyhow::Result<()> {
     if at_risk.is_empty() {
         return Ok(());
@@ -35,10 +57,14 @@ pub(super) async fn account_for(
         "{} keys that were on their way are not known to have arrived",
         unconfirmed.len()
     );
-    match save(&unconfirmed) {
+    let (host, port) = seeds
+        .first()
+        .and_then(|seed| seed.rsplit_once(':'))
+        .unwrap_or(("HOST", "PORT"));
+    match save("quorate-keys-", &unconfirmed).and_then(|(file, saved)| Ok((file.keep()?.1, saved))) {
         Ok((path, saved)) => console.remark(format_args!(
             "warning: {what}; {saved} of them are saved with their values from just before the move. Once the cluster is whole, this restores \
-             the missing ones, including any deleted since: redis-cli -c -h HOST -p PORT < {}",
+             the missing ones, including any deleted since: redis-cli -c -h {host} -p {port} < {}",
             path.display()
         )),
         Err(error) => console.remark(format_args!("warning: {what}, and cannot be saved: {error}")),
@@ -60,9 +86,9 @@ pub(super) async fn account_for(
 }
 
 /// Writes a file that only this user can read. Says which, and how many keys are in it.
-fn save(backups: &[&Backup]) -> io::Result<(PathBuf, usize)> {
+fn save(prefix: &str, backups: &[&Backup]) -> io::Result<(NamedTempFile, usize)> {
     let mut builder = tempfile::Builder::new();
-    builder.prefix("quorate-keys-").suffix(".redis");
+    builder.prefix(prefix).suffix(".redis");
     let file = builder.tempfile().or_else(|_| builder.tempfile_in("."));
     let mut file = file.or_else(|_| builder.tempfile_in(POD_DIR))?;
     let mut saved = 0;
@@ -72,5 +98,5 @@ fn save(backups: &[&Backup]) -> io::Result<(PathBuf, usize)> {
         saved += 1;
     }
     file.as_file().sync_all()?;
-    Ok((file.keep()?.1, saved))
+    Ok((file, saved))
 }

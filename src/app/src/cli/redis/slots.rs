@@ -7,12 +7,13 @@ use std::pin::pin;
 use clap::Args;
 use quorate_model::redis::{NodeId, Policy, Shift, Sight, Sights, SlotSet};
 use quorate_planner::redis::{Wanted, find, rebalance, reshard, resume};
-use quorate_redis::{Backup, Client, StepError};
+use quorate_redis::{Client, StepError};
 use tokio::signal::ctrl_c;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
-use super::{ROUNDS_MAX, SETTLING, Target, done, look, mend, rescue, show, undone};
+use super::rescue::{self, AtRisk};
+use super::{ROUNDS_MAX, SETTLING, Target, done, look, mend, show, undone};
 use crate::output::{Console, Exit, Problem, Progress};
 
 /// Slots that move together. While they do, their keys are on both sides.
@@ -85,7 +86,7 @@ fn weights(given: &[String], sights: &Sights) -> Result<BTreeMap<NodeId, u32>, S
         let (node, weight) = text
             .rsplit_once('=')
             .ok_or_else(|| format!("`{text}` is no weight: write NODE=N"))?;
-        let weight = weight.parse().map_err(|_| format!("`{weight}` is no number"))?;
+        let weight = weight.parse().map_err(|_| format!("`{weight}` is no whole number"))?;
         Ok((find(sights, node)?, weight))
     };
     given.iter().map(weight).collect()
@@ -99,7 +100,7 @@ pub(super) async fn carry(
     dry_run: bool,
     plan: impl Fn(&Sights) -> Result<Vec<Shift>, String>,
 ) -> anyhow::Result<Exit> {
-    let (mut seeds, mut at_risk) = (nodes.to_vec(), Vec::new());
+    let (mut seeds, mut at_risk) = (nodes.to_vec(), AtRisk::default());
     let ended = rounds(console, client, (&mut seeds, &mut at_risk), dry_run, plan).await;
     let accounted = rescue::account_for(console, client, &seeds, &at_risk).await;
     ended.and_then(|exit| accounted.map(|()| exit))
@@ -109,7 +110,7 @@ pub(super) async fn carry(
 async fn rounds(
     console: Console,
     client: &Client,
-    (seeds, at_risk): (&mut Vec<String>, &mut Vec<Backup>),
+    (seeds, at_risk): (&mut Vec<String>, &mut AtRisk),
     dry_run: bool,
     plan: impl Fn(&Sights) -> Result<Vec<Shift>, String>,
 ) -> anyhow::Result<Exit> {
@@ -140,7 +141,7 @@ async fn rounds(
         seeds.extend(sights.keys().cloned());
         seeds.sort();
         seeds.dedup();
-        at_risk.extend(move_all(console, client, &shifts, &sights).await?);
+        move_all(console, client, &shifts, &sights, at_risk).await?;
         mended = false;
         // For the replicas to hear of it too.
         unless_interrupted(sleep(SETTLING)).await?;
@@ -156,11 +157,12 @@ async fn unless_interrupted<T>(work: impl Future<Output = T>) -> anyhow::Result<
         _ = ctrl_c() => {}
         _ = terminate.recv() => {}
     }
-    Err(Problem::new(
-        "stopped",
-        "`quorate redis fix` closes slots that are half moved; then repeat the command",
-    )
-    .into())
+    Err(interrupted())
+}
+
+fn interrupted() -> anyhow::Error {
+    let remedy = "`quorate redis fix` closes slots that are half moved; then repeat the command";
+    Problem::new("stopped", remedy).into()
 }
 
 /// What would move, and about how much that is.
@@ -185,11 +187,16 @@ fn tell(console: Console, shifts: &[Shift], sights: &Sights) -> anyhow::Result<(
 }
 
 /// Slot by slot. Where a node fails the rest is left for the next round; where the user wants to stop, the present slot is finished.
-/// Returns the keys that had one copy only when a node failed.
-async fn move_all(console: Console, client: &Client, shifts: &[Shift], sights: &Sights) -> anyhow::Result<Vec<Backup>> {
+async fn move_all(
+    console: Console,
+    client: &Client,
+    shifts: &[Shift],
+    sights: &Sights,
+    at_risk: &mut AtRisk,
+) -> anyhow::Result<()> {
     let all: usize = shifts.iter().map(|shift| shift.slots.len()).sum();
     let (mut slots, mut keys, mut stops) = (0, 0, false);
-    let mut terminate = signal(SignalKind::terminate())?;
+    let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
     let mut progress = Progress::new(console);
     for shift in shifts {
         let mut mover = match client.mover(&shift.from, &shift.to, sights).await {
@@ -210,11 +217,8 @@ async fn move_all(console: Console, client: &Client, shifts: &[Shift], sights: &
                 let mut moving = pin!(mover.slots(batch));
                 tokio::select! {
                     moved = &mut moving => moved,
-                    _ = ctrl_c() => {
-                        stops = true;
-                        moving.await
-                    }
-                    _ = terminate.recv() => {
+                    () = async { tokio::select! { _ = interrupt.recv() => {} _ = terminate.recv() => {} } } => {
+                        progress.milestone("stopping after the slots that are under way");
                         stops = true;
                         moving.await
                     }
@@ -228,7 +232,8 @@ async fn move_all(console: Console, client: &Client, shifts: &[Shift], sights: &
                         quorate_api::chain(&error)
                     ));
                     progress.done();
-                    return Ok(mover.into_backups());
+                    at_risk.add(console, mover.into_backups());
+                    return if stops { Err(interrupted()) } else { Ok(()) };
                 }
             }
             if stops {
@@ -250,5 +255,5 @@ async fn move_all(console: Console, client: &Client, shifts: &[Shift], sights: &
     }
     progress.milestone(format_args!("{slots} slots with {keys} keys moved"));
     progress.done();
-    Ok(Vec::new())
+    Ok(())
 }
