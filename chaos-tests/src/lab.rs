@@ -235,7 +235,8 @@ impl Lab {
     }
 
     /// The last events, for whoever reads a failure. Empty if nobody tells.
-    fn events(&self) -> String {
+    #[must_use]
+    pub fn events(&self) -> String {
         const LAST: usize = 25;
         let told = self.run(&["events"]).map(|output| output.stdout).unwrap_or_default();
         let text = String::from_utf8_lossy(&told);

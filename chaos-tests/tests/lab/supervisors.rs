@@ -35,40 +35,39 @@ async fn one_supervisor_less_changes_nothing_and_writes_keep_their_connections()
     assert_eq!((after.epoch, after.primary), (before.epoch, before.primary));
 }
 
-/// With its node gone and one ack-set member frozen nothing is safe yet, so the failover stands in its first phase when its
-/// leader dies; the next leader goes on from the log. It stands until the node is back, which a slow machine may miss, hence the attempts.
+/// While a member of the ack set is missing and nobody saw the old primary's binlog end, no election is safe. So the failover stands in
+/// its first phase however fast or slow the machine is, and the next leader goes on from the log.
 ///
 /// Scenario: The leading supervisor dies in the middle of a failover, before a new primary is chosen.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_failover_whose_leader_dies_while_revoking_is_completed_by_the_next() {
-    let alone = Alone::up(&["--restart-delay", "3s"]);
-    for _ in 0..ATTEMPTS {
-        let before = alone.lab.wait_healthy(RECOVERY).unwrap();
-        let replica = before.ack_set.last().unwrap();
-        nemesis::freeze(&alone.lab, replica).unwrap();
-        nemesis::kill_agent(&alone.lab, before.primary.as_ref().unwrap()).unwrap();
-        let begun = alone
-            .lab
-            .wait("the failover", RECOVERY, |status| status.epoch > before.epoch)
-            .unwrap();
-        let stands = begun.phase != "open";
-        if stands {
-            nemesis::kill_supervisor(&alone.lab, begun.leader().unwrap()).unwrap();
-            alone
-                .lab
-                .wait("another leader", RECOVERY, |status| {
-                    status.leader().is_some_and(|leader| Some(leader) != begun.leader())
-                })
-                .unwrap();
-        }
-        nemesis::thaw(&alone.lab, replica).unwrap();
-        let after = alone.lab.wait_healthy(RECOVERY).unwrap();
-        assert!(after.epoch > before.epoch);
-        if stands {
-            return;
-        }
+    let alone = Alone::up(&["--restart-delay", "never"]);
+    let lab = &alone.lab;
+    let restart = |node: &str| lab.must(&["lab", "restart", node]).unwrap();
+    let before = lab.wait_healthy(RECOVERY).unwrap();
+    let old = before.primary.as_ref().unwrap();
+    // All members: one may leave the set before the primary dies, the last one never does.
+    for node in before.ack_set.iter().chain([old]) {
+        nemesis::kill_agent(lab, node).unwrap();
     }
-    panic!("no failover stood in its first phase in {ATTEMPTS} attempts");
+    restart(old);
+    let begun = lab
+        .wait("the failover", RECOVERY, |status| {
+            status.epoch > before.epoch && status.leader().is_some() && !status.ack_set.is_empty()
+        })
+        .unwrap();
+    let missing = begun.ack_set.last().unwrap();
+    restart(before.ack_set.iter().find(|node| *node != missing).unwrap());
+
+    nemesis::kill_supervisor(lab, begun.leader().unwrap()).unwrap();
+    let taken_over = lab
+        .wait("another leader", RECOVERY, |status| {
+            status.epoch > before.epoch && status.leader().is_some_and(|leader| Some(leader) != begun.leader())
+        })
+        .unwrap();
+    assert_eq!(taken_over.primary, None, "elected without {missing}:\n{}", lab.events());
+    restart(missing);
+    assert!(lab.wait_healthy(RECOVERY).unwrap().epoch > before.epoch);
 }
 
 /// With the old primary and the router frozen nobody confirms that its readers are gone, so an elected primary waits for the end
