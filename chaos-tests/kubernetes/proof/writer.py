@@ -12,6 +12,7 @@ import time
 import uuid
 
 import pymysql
+from pymysql.constants import CR
 
 stopping = threading.Event()
 
@@ -47,10 +48,19 @@ class Service(Mariadb):
     def read(self, key):
         with self.cursor.connection:
             found = super().read(key)
-        # This one may lag behind another session's write, and must only answer.
+        try:
+            self.ask_a_replica()
+        except pymysql.OperationalError as error:
+            # A connection to `ro` ends with its epoch or its server, and the client must connect again (docs/mysql-router.md).
+            if error.args[0] not in (CR.CR_SERVER_LOST, CR.CR_SERVER_GONE_ERROR):
+                raise
+            self.ask_a_replica()
+        return found
+
+    def ask_a_replica(self):
+        """It may lag behind another session's write, and must only answer."""
         with connect("mariadb-ro.quorate", connect_timeout=3, read_timeout=20) as database:
             database.query("SELECT 1")
-        return found
 
 
 class Unreplicated(Exception):
