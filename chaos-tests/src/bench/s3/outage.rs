@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, bail};
 use quorate_api::clock::Clock;
 use quorate_api::rest::StatusView;
 use rustix::process::{Pid, Signal, kill_process};
-use tokio::time::sleep;
+use tokio::time::{interval, sleep};
 use tokio_util::task::TaskTracker;
 
 use super::peers::Stage;
@@ -16,9 +16,9 @@ use crate::bench::{Figure, Unit};
 use crate::lab::Lab;
 use crate::s3::Client;
 
-/// Clients, and the pause of each between two uploads: about 200 uploads a second.
-const WRITERS: usize = 10;
-const PAUSE: Duration = Duration::from_millis(30);
+/// Clients, and how often each begins an upload: 200 uploads a second, if the store keeps up.
+const WRITERS: u32 = 50;
+const EVERY: Duration = Duration::from_millis(250);
 /// Each upload, in bytes.
 const SIZE: usize = 8192;
 /// Before and after the fault.
@@ -87,8 +87,9 @@ pub async fn outages(
         if fault == Fault::Hang {
             pids.iter().rev().try_for_each(|pid| kill_process(*pid, Signal::CONT))?;
         }
+        let rate = f64::from(uploads) / (AROUND + AFTER).as_secs_f64();
         say(&format!(
-            "  {round}/{rounds} {name}: {longest:.1?}, {uploads} uploads, none failed"
+            "  {round}/{rounds} {name}: {longest:.1?}, {rate:.0} uploads a second, none failed"
         ));
         samples.push(longest.as_secs_f64() * 1000.0);
     }
@@ -96,14 +97,16 @@ pub async fn outages(
     Ok(Figure::of(name, Unit::Milliseconds, samples, &[("max", most)]))
 }
 
-async fn write(client: Client, nth: usize, stop: Arc<AtomicBool>) -> Result<(Duration, u32)> {
+async fn write(client: Client, nth: u32, stop: Arc<AtomicBool>) -> Result<(Duration, u32)> {
     let (mut longest, mut count) = (Duration::ZERO, 0);
+    sleep(EVERY * nth / WRITERS).await;
+    let mut turns = interval(EVERY);
     while !stop.load(Ordering::Relaxed) {
+        turns.tick().await;
         let begun = Clock.now();
         client.put(&format!("outage/{nth}/{count}"), vec![3; SIZE]).await?;
         longest = longest.max(Clock.now().since(begun));
         count += 1;
-        sleep(PAUSE).await;
     }
     Ok((longest, count))
 }
