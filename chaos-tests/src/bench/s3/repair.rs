@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use quorate_api::clock::Clock;
+use quorate_model::seaweedfs::VolumeServer;
 
 use crate::bench::{Figure, Unit};
 use crate::seaweedfs::{Layout, Store};
@@ -78,15 +79,13 @@ fn timed<T>(work: impl FnOnce() -> Result<T>) -> Result<f64> {
 /// The MiB that the fullest server had, and the seconds that `repair` took. The server comes back empty.
 fn lose(store: &mut Store, repair: impl FnOnce(&Store) -> Result<f64>) -> Result<(f64, f64)> {
     let volume_bytes = (OBJECTS.len() * SIZE) as u64;
+    // After some minutes the master makes empty volumes of its own.
+    let filled = |server: &VolumeServer| server.volumes.values().filter(|it| it.size >= volume_bytes).count();
     until("the sizes of all copies", || {
-        let servers = store.topology()?.servers;
-        Ok(servers
-            .values()
-            .flat_map(|it| it.volumes.values())
-            .all(|copy| copy.size >= volume_bytes))
+        Ok(store.topology()?.servers.values().map(filled).sum::<usize>() == 2 * VOLUMES)
     })?;
     let servers = store.topology()?.servers;
-    let copies = |nth: &usize| servers[&store.servers[*nth].address].volumes.len();
+    let copies = |nth: &usize| filled(&servers[&store.servers[*nth].address]);
     let lost = (0..store.servers.len()).max_by_key(copies).context("no server")?;
     let mib = (copies(&lost) as u64 * (volume_bytes >> 20)) as f64;
     store.kill(lost)?;
