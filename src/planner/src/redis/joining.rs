@@ -82,7 +82,7 @@ pub fn replaced_by(before: &Sights, sights: &Sights, master: &NodeId) -> Option<
 /// How a node without slots leaves: its replicas follow others, it forgets everything, and everybody forgets it.
 ///
 /// # Errors
-/// If it has slots.
+/// If it has slots, or may have the only copy of their keys.
 pub fn dismiss(sights: &Sights, node: &NodeId) -> Result<Vec<Step>, String> {
     let picture = Picture::new(sights);
     let slots = picture.slots_of(Some(node));
@@ -93,6 +93,14 @@ pub fn dismiss(sights: &Sights, node: &NodeId) -> Result<Vec<Step>, String> {
             "it is dead, and they are nobody else's: start it again, or a replica of it"
         };
         return Err(format!("{node} has slots {slots}: {remedy}"));
+    }
+    if let Some(master) = picture.views.get(node).and_then(|view| view.master())
+        && !picture.views.contains_key(master)
+        && !picture.slots_of(Some(master)).is_empty()
+    {
+        return Err(format!(
+            "{node} may have the only copy of its keys: its master {master} does not answer. Wait until that is back or replaced"
+        ));
     }
     let followers = picture.views.iter().filter(|(_, view)| view.master() == Some(node));
     let followers: Result<Vec<Step>, String> = followers.map(|(id, _)| attach(&picture, id, None)).collect();

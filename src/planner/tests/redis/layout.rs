@@ -187,6 +187,14 @@ fn whoever_leaves_is_forgotten_by_all_and_leaves_nobody_without_a_master() {
     );
 }
 
+#[test]
+fn the_replica_of_a_silent_master_is_not_emptied() {
+    let mut scene = Scene::whole();
+    scene.dies(1);
+    assert!(dismiss(&scene.sights, &id(4)).unwrap_err().contains("only copy"));
+    assert!(dismiss(&scene.sights, &id(5)).is_ok());
+}
+
 /// On three machines with two servers each, as Kubernetes puts them: every address differs, and only the announced names tell.
 #[test]
 fn a_replica_is_on_another_machine_than_its_master() {
