@@ -78,11 +78,12 @@ impl Hub {
             return;
         };
         let map = self.cluster.map();
-        let owner = match ticket.place {
-            Place::Slot(slot) => map.owner(slot).filter(|owner| owner.id == by.id),
+        let master = match ticket.place {
+            // Not always the slot's owner: the key may have moved ahead.
+            Place::Slot(_) => map.masters().iter().find(|master| master.id == by.id),
             _ => None,
         };
-        replies.wrote(owner.unwrap_or(by));
+        replies.wrote(master.unwrap_or(by));
     }
 
     /// The slot is moving, and the key is there already.
