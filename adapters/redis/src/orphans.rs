@@ -1,7 +1,9 @@
 //! Keys at a master that does not own their slot. Redis tells of them only when it is asked, slot by slot.
 
+use std::collections::BTreeMap;
+
 use futures_util::future::join_all;
-use quorate_model::redis::{NodeId, Role, SLOTS, Sight, Sights, SlotSet};
+use quorate_model::redis::{NodeId, Nodes, Role, SLOTS, Sight, Sights, SlotSet};
 
 use crate::client::ANSWER_MAX;
 use crate::line::{Line, views};
@@ -31,6 +33,41 @@ impl Client {
                 }
             }
         }
+    }
+
+    /// Those `slots` of the dead master `from` that were on their way to one that is gone too, each with that one or its successor.
+    /// `known` is what the replica that is to take over knows.
+    ///
+    /// The flags of the move went with the two. Only the keys at the receiver's replica tell of it.
+    pub(crate) async fn unflagged_moves(
+        &self,
+        (from, slots): (&NodeId, &SlotSet),
+        known: &Nodes,
+        sights: &Sights,
+    ) -> BTreeMap<u16, NodeId> {
+        let is_master = |id: &NodeId| known.get(id).is_some_and(|line| line.role == Role::Master);
+        let is_gone = |id: &NodeId| id != from && is_master(id) && views(sights).all(|view| view.id != *id);
+        if !known.keys().any(is_gone) {
+            return BTreeMap::new();
+        }
+        let replicas = views(sights).filter_map(|view| Some((&view.id, view.master().filter(|id| is_gone(id))?)));
+        // It may have taken over a moment ago, and not be marked yet.
+        let masters = views(sights).filter(|view| view.master().is_none() && view.id != *from && is_master(&view.id));
+        let latest = masters.max_by_key(|view| view.own().map(|own| own.config_epoch));
+        let slots: Vec<u16> = slots.iter().collect();
+        let mut asked = Vec::new();
+        for (holder, receiver) in replicas.chain(latest.map(|view| (&view.id, &view.id))) {
+            let slots = &slots;
+            asked.push(async move {
+                let mut line = self.line(holder, sights, ANSWER_MAX).await.ok()?;
+                Some((line.filled(slots).await.ok()?, receiver))
+            });
+        }
+        let mut moves = BTreeMap::new();
+        for (filled, receiver) in join_all(asked).await.into_iter().flatten() {
+            moves.extend(filled.iter().map(|slot| (slot, receiver.clone())));
+        }
+        moves
     }
 }
 

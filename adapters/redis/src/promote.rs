@@ -48,8 +48,13 @@ impl Client {
         if known.get(node).and_then(NodeLine::master) != Some(from) {
             return Err(StepError::Changed(format!("{node} follows {from} no longer")));
         }
-        let inheritance = inherit(&known, &masters, from);
+        let mut inheritance = inherit(&known, &masters, from);
         let resends = self.resends(replica, &inheritance.open, sights).await;
+        if !planned.valkey {
+            for (slot, to) in self.unflagged_moves((from, &inheritance.slots), &known, sights).await {
+                inheritance.open.entry(slot).or_insert(to);
+            }
+        }
         Ok(Promotion {
             node,
             takeover: takeover(&known, from, &inheritance, planned.valkey),

@@ -9,6 +9,7 @@
 //!   members     addresses, forgotten nodes, placement
 //!   slots       slots that are half moved, or claimed twice
 //!   moves       slots move while their receiver has troubles
+//!   torn        clients write to keys that have moved ahead of their slot
 //!   fencing     masters that must take no writes, and those that take none
 //!   clients     what the router confirms meanwhile, and in which order
 //! ```
@@ -25,6 +26,7 @@ mod moves;
 mod policies;
 mod slots;
 mod starts;
+mod torn;
 
 use std::time::Duration;
 

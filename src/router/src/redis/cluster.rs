@@ -3,6 +3,7 @@
 //! In quiet times one look a second is enough. Whoever meets a redirection, a lost connection or a long silence asks for a look at once, and
 //! may wait for it: a reply that comes late is passed on only if a look that began after it names the same master.
 
+mod moves;
 mod watcher;
 
 use std::collections::BTreeMap;

@@ -103,7 +103,9 @@ impl Hub {
 
     /// Sends a request to whoever can answer it by `map`, or lets it wait for one. Requests for one slot keep their order if they go by one map.
     pub(crate) fn send(self: &Arc<Self>, map: &Map, ticket: Ticket) {
-        if let Err(ticket) = self.try_send(map, ticket) {
+        if matches!(ticket.place, Place::Slot(slot) | Place::Near(slot) if map.is_torn(slot)) {
+            self.park_for(ticket, Cause::HalfMoved);
+        } else if let Err(ticket) = self.try_send(map, ticket) {
             self.park(ticket);
         }
     }
@@ -130,7 +132,7 @@ impl Hub {
 
     fn node_by<'a>(&self, map: &'a Map, place: &'a Place) -> Option<&'a Arc<Node>> {
         match place {
-            Place::Slot(slot) | Place::Near(slot) => map.owner(*slot),
+            Place::Slot(slot) | Place::Near(slot) => map.owner(*slot).filter(|_| !map.is_torn(*slot)),
             Place::Anybody(nth) => {
                 let masters = map.masters();
                 let (before, from) = masters.split_at(nth % masters.len().max(1));

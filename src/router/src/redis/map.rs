@@ -31,6 +31,7 @@ pub(crate) struct Map {
     owners: Vec<Option<u16>>,
     masters: Vec<Arc<Node>>,
     replicas: Vec<Arc<Node>>,
+    torn: BTreeSet<u16>,
 }
 
 impl Map {
@@ -38,6 +39,16 @@ impl Map {
     pub(crate) fn owner(&self, slot: u16) -> Option<&Arc<Node>> {
         let nth = self.owners.get(usize::from(slot)).copied().flatten()?;
         self.masters.get(usize::from(nth))
+    }
+
+    /// Whether keys have left a slot without its owner's knowledge. Its answers would be wrong, so commands wait for the repair.
+    pub(crate) fn is_torn(&self, slot: u16) -> bool {
+        self.torn.contains(&slot)
+    }
+
+    /// The same map with these slots [torn](Self::is_torn).
+    pub(crate) fn with_torn(self, torn: BTreeSet<u16>) -> Self {
+        Self { torn, ..self }
     }
 
     /// All that own slots, always in the same order as long as they are the same.
@@ -72,9 +83,11 @@ impl Map {
 
     /// A slot of each master: whoever serves that, serves what the master has.
     pub(crate) fn one_slot_each(&self) -> Vec<u16> {
-        let mut found = vec![None; self.masters.len()];
+        let mut found: Vec<Option<u16>> = vec![None; self.masters.len()];
         for (slot, owner) in (0..SLOTS).zip(&self.owners) {
-            if let Some(place @ None) = owner.and_then(|owner| found.get_mut(usize::from(owner))) {
+            if let Some(place) = owner.and_then(|owner| found.get_mut(usize::from(owner)))
+                && place.is_none_or(|chosen| self.is_torn(chosen))
+            {
                 *place = Some(slot);
             }
         }
@@ -146,6 +159,7 @@ impl Map {
             owners,
             masters: order.iter().filter_map(|id| masters.remove(id)).map(Arc::new).collect(),
             replicas,
+            torn: self.torn.clone(),
         }
     }
 
@@ -220,7 +234,10 @@ impl Map {
 
     /// Whether both say the same.
     pub(crate) fn is_like(&self, other: &Self) -> bool {
-        self.owners == other.owners && self.masters == other.masters && self.replicas == other.replicas
+        self.owners == other.owners
+            && self.masters == other.masters
+            && self.replicas == other.replicas
+            && self.torn == other.torn
     }
 }
 

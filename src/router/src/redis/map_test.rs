@@ -141,3 +141,9 @@ fn a_late_answer_tells_of_a_restart_and_of_nothing_else() {
     let after = before.after_restart(&said(1, "again", &claim)).unwrap();
     assert!(after.is_like(&example(&["a", "again"])));
 }
+
+#[test]
+fn commands_for_all_masters_do_not_wait_for_a_torn_slot() {
+    let map = example(&["a", "b"]).with_torn([0, 1].into());
+    assert_eq!(map.one_slot_each(), [2, 8192]);
+}

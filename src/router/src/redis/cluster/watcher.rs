@@ -13,9 +13,10 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::Cluster;
+use super::moves::Moves;
 use crate::redis::access::Access;
 use crate::redis::commands::Commands;
-use crate::redis::map::Said;
+use crate::redis::map::{Map, Said};
 
 /// Between looks when nothing is the matter.
 const CALM: Duration = Duration::from_secs(1);
@@ -29,6 +30,8 @@ const LOOK_MAX: Duration = Duration::from_millis(300);
 const FIRST_MAX: Duration = Duration::from_secs(3);
 /// For the rest of them, once most are there.
 const REST_MAX: Duration = Duration::from_millis(3);
+/// For the other masters, when there is a new one.
+const RECEIVERS_MAX: Duration = Duration::from_millis(100);
 
 /// Asks the nodes.
 #[derive(Debug)]
@@ -42,6 +45,7 @@ pub(crate) struct Watcher {
     busy: BTreeSet<String>,
     round: u64,
     silent: bool,
+    moves: Moves,
 }
 
 #[derive(Debug)]
@@ -68,6 +72,7 @@ impl Watcher {
             busy: BTreeSet::new(),
             round: 0,
             silent: false,
+            moves: Moves::default(),
         }
     }
 
@@ -135,8 +140,22 @@ impl Watcher {
             return is_witnessed;
         }
         self.silent = false;
-        let before = self.cluster.map();
-        let map = before.merge(&said);
+        self.replace_map(&said).await;
+        self.cluster.commands.store(self.cluster.learnt.load_full());
+        is_witnessed
+    }
+
+    async fn replace_map(&mut self, said: &[Said]) {
+        let before = self.cluster.map.load_full();
+        let mut map = before.merge(said);
+        if !map.masters().iter().all(|master| before.has_master(master)) {
+            self.await_receivers(&map).await;
+            // A late answer may have told of a restart.
+            map = self.cluster.map().merge(said);
+        }
+        self.moves.expire(&map, Instant::now());
+        let torn = self.moves.torn(&map, &before);
+        let map = map.with_torn(torn);
         if !map.is_like(&before) {
             let (slots, masters) = (map.covered(), map.masters().len());
             tracing::info!(slots, masters, "the Redis Cluster's masters or replicas changed");
@@ -146,23 +165,33 @@ impl Watcher {
                 .set(f64::from(u32::try_from(slots).unwrap_or_default()));
             self.cluster.map.store(Arc::new(map));
         }
-        self.cluster.commands.store(self.cluster.learnt.load_full());
-        is_witnessed
     }
 
-    /// Masters first; of many each time others. While none of them answers, all of `redis.nodes` are asked too.
+    /// Any master that is still being asked may have keys that a new one knows nothing of.
+    async fn await_receivers(&mut self, map: &Map) {
+        let until = Instant::now() + RECEIVERS_MAX;
+        while map.masters().iter().any(|master| self.busy.contains(&master.address))
+            && let Ok(Some(late)) = timeout_at(until, self.asking.join_next()).await
+        {
+            late.into_iter().for_each(|late| drop(self.take_back(late)));
+        }
+    }
+
+    /// Masters first; of many each time others, and always those amid a move. While none of them answers, all of `redis.nodes` are asked too.
     fn targets(&self) -> Vec<String> {
         let map = self.cluster.map();
         let masters = map.masters().len().max(1);
         let first = usize::try_from(self.round).unwrap_or_default() % masters;
         let nodes = map.masters().iter().cycle().skip(first).take(map.masters().len());
         let rest = map.everybody().skip(map.masters().len());
-        let known = nodes.chain(rest).map(|node| node.address.clone());
+        let known = nodes
+            .chain(rest)
+            .map(|node| (node.address.clone(), self.moves.involve(&node.id)));
         let mut found: Vec<String> = Vec::new();
         let config = self.cluster.config.load();
         let seeds = config.redis.iter().flat_map(|side| &side.nodes);
         let seeds = seeds.map(|address| (address.clone(), self.silent));
-        for (address, is_needed) in known.map(|address| (address, false)).chain(seeds) {
+        for (address, is_needed) in known.chain(seeds) {
             if (found.len() < ASKED || is_needed) && !found.contains(&address) {
                 found.push(address);
             }
@@ -190,6 +219,7 @@ impl Watcher {
             .inspect_err(|error| tracing::debug!(address, %error, "a Redis node does not tell"))
             .ok()?;
         self.idle.insert(address, known);
+        self.moves.note(&said, Instant::now());
         // However late it is. Writes that are noted under a former process would make `WAIT` say 0.
         if let Some(map) = self.cluster.map().after_restart(&said) {
             self.cluster.map.store(Arc::new(map));

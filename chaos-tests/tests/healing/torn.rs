@@ -1,0 +1,82 @@
+//! Clients write to keys that have moved ahead of their slot. A master that calls such a key absent makes a second one of it.
+
+use anyhow::{Result, ensure};
+use quorate_chaos::redis::{Cluster, Layout};
+use quorate_chaos::standalone::Connection;
+use quorate_chaos::wait::until;
+use quorate_model::redis::{NodeId, Step};
+use quorate_redis::Client;
+use rustix::process::Signal;
+
+use crate::slots::half_moved_in;
+use crate::{TAG, promoted};
+
+/// `many0` is 1, and has gone from server 0 to server 1. No supervisor runs.
+fn half_moved_unattended() -> Result<Cluster> {
+    let (cluster, _) = half_moved_in(&Layout::of(6))?;
+    (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
+    cluster.servers[..2].iter().try_for_each(Cluster::replicated)?;
+    Ok(cluster)
+}
+
+/// An increment may be refused. If it is confirmed, it has counted on from the old value, and outlasts the repair.
+fn increments_the_moved_key(cluster: &Cluster) -> Result<()> {
+    let said = cluster.ask(&format!("INCR {TAG}many0"));
+    let expected = if said.is_ok() { "2" } else { "1" };
+    ensure!(said.as_ref().ok().is_none_or(|it| it == expected), "1 + 1 is {said:?}");
+    until("the key, after the repair", || {
+        let fix = format!("redis fix {}", cluster.servers[2].address());
+        cluster.control.says(&fix)?;
+        Ok(cluster.ask(&format!("GET {TAG}many0"))? == expected)
+    })
+}
+
+/// Scenario: Redis itself replaces the sender of a half moved slot. The router takes no write for a moved key that the repair would drop.
+#[test]
+fn s20_no_write_goes_to_a_successor_that_knows_of_no_move() -> Result<()> {
+    let cluster = half_moved_unattended()?;
+    cluster.servers[3].ask("CLUSTER FAILOVER TAKEOVER")?;
+    promoted(&cluster.servers[3])?;
+    until("the former master's end", || Ok(!cluster.servers[0].leads()?))?;
+    increments_the_moved_key(&cluster)
+}
+
+/// Scenario: Both masters of a half moved Redis slot die, and the sender is replaced first. Its successor calls no moved key absent.
+#[test]
+fn s20_a_successor_learns_of_a_move_whose_receiver_is_dead_too() -> Result<()> {
+    let mut cluster = half_moved_unattended()?;
+    cluster.servers[0].kill()?;
+    cluster.servers[1].kill()?;
+    let successor = &cluster.servers[3];
+    until("the stream's end", || {
+        Ok(successor.info("master_link_status")? == "down")
+    })?;
+    let step = Step::TakeOver {
+        node: NodeId::new(&successor.id),
+        from: NodeId::new(&cluster.servers[0].id),
+    };
+    let (client, runtime) = (Client::default(), tokio::runtime::Runtime::new()?);
+    let sights = runtime.block_on(client.look_patiently(&[successor.address()]));
+    runtime.block_on(client.carry_out(&step, &sights))?;
+    increments_the_moved_key(&cluster)
+}
+
+/// It said 0 once the receiver had raised its epoch, as it does for the first slots of a move.
+///
+/// Scenario: A client writes a key that has moved ahead of its Redis slot. `WAIT` counts the receiver's replica.
+#[test]
+fn wait_counts_the_replica_of_a_receiver() -> Result<()> {
+    let cluster = half_moved_unattended()?;
+    let mut client = Connection::open(&cluster.control.router)?;
+    client.must(&format!("SET {TAG}many0 before"), "OK")?;
+    until("a higher epoch", || {
+        cluster.servers[2].ask("CLUSTER BUMPEPOCH")?;
+        Ok(cluster.servers[1].ask("CLUSTER BUMPEPOCH")?.starts_with("BUMPED"))
+    })?;
+    // There is no second replica. It ends when the router sees the new epoch: nobody vouches for a write under the old one.
+    client.must("WAIT 2 0", "0")?;
+    until("a confirmed write", || {
+        client.must(&format!("SET {TAG}many0 after"), "OK")?;
+        Ok(client.ask("WAIT 1 0")? == "1")
+    })
+}
