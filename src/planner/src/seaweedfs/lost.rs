@@ -113,7 +113,8 @@ impl Memory {
             ),
             remedy: if back {
                 format!(
-                    "{} came back without them: bring back the old disk, or restore these buckets from elsewhere",
+                    "{} came back without them: bring back the old disk, or restore these buckets from elsewhere. Other servers may have \
+                     older copies that were put aside: look for BUCKET_ID.dat in their folders, which a restart loads",
                     named(holders)
                 )
             } else {
