@@ -10,6 +10,8 @@ const PAUSE: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// Tries that follow each other closely, and are waited for to the end.
 const FIRST: usize = 3;
+/// A read has time for about so many further tries, however slow the store is.
+const TRIES_MIN: u32 = 32;
 /// Tries of one request at a time.
 pub(super) const AT_ONCE_MAX: usize = 8;
 
@@ -18,14 +20,20 @@ pub(super) fn after_failures(failures: u32) -> Duration {
     PAUSE.saturating_mul(1 << failures.min(16)).min(PAUSE_MAX)
 }
 
-/// The pause before a further read, beside `running` silent ones: 1, 2, 4, 4, … times `silence`.
-pub(super) fn before_read(running: usize, silence: Duration) -> Duration {
-    silence * (1 << (running.clamp(1, FIRST) - 1))
+/// The pause before a further read, beside `running` silent ones: 1, 2, 4, 4, … times `silence`. The later ones are shorter if too few would
+/// fit into `wait`: by then it is not the store that is slow.
+pub(super) fn before_read(running: usize, silence: Duration, wait: Duration) -> Duration {
+    let pause = silence * (1 << (running.clamp(1, FIRST) - 1));
+    if running < FIRST {
+        pause.min((wait / 4).max(silence))
+    } else {
+        pause.min((wait / TRIES_MIN).max(PAUSE_MAX))
+    }
 }
 
 /// When that read is given up, to make room for further ones; none if never.
-pub(super) fn read_limit(running: usize, silence: Duration) -> Option<Duration> {
-    (running >= FIRST).then(|| silence * 16)
+pub(super) fn read_limit(running: usize, silence: Duration, wait: Duration) -> Option<Duration> {
+    (running >= FIRST).then(|| before_read(running, silence, wait) * 4)
 }
 
 /// The same pause for an upload: 1, 1, 4, 8, … times. It costs more, and a fence soon keeps it from the server that hangs.
@@ -41,10 +49,23 @@ pub(super) fn before_upload(running: usize, silence: Duration) -> Duration {
 mod tests {
     use super::*;
 
+    const WAIT: Duration = Duration::from_secs(60);
+
+    /// Where reads took a second, one that met a server that hangs had six tries: one of 64 failed.
+    #[test]
+    fn a_slow_store_leaves_a_read_enough_tries() {
+        for silence in [400, 4000, 15_000].map(Duration::from_millis) {
+            let pauses = (1..=16).map(|running| before_read(running, silence, WAIT));
+            assert!(pauses.sum::<Duration>() < WAIT, "{silence:?}");
+            assert_eq!(before_read(1, silence, WAIT), silence);
+        }
+    }
+
     #[test]
     fn reads_are_given_up_before_they_take_all_places() {
         let silence = Duration::from_millis(400);
-        let further = read_limit(FIRST, silence).unwrap().as_millis() / before_read(FIRST, silence).as_millis();
+        let further =
+            read_limit(FIRST, silence, WAIT).unwrap().as_millis() / before_read(FIRST, silence, WAIT).as_millis();
         assert!(FIRST + usize::try_from(further).unwrap() < AT_ONCE_MAX);
     }
 }

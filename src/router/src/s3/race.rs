@@ -184,7 +184,7 @@ impl Race<'_> {
         }
         let upload = || backoff::before_upload(running, self.silence(WRITE_SILENCE));
         match self.ask.kind {
-            Kind::Read | Kind::HeadBucket => Some(backoff::before_read(running, self.silence(READ_SILENCE))),
+            Kind::Read | Kind::HeadBucket => Some(backoff::before_read(running, self.silence(READ_SILENCE), self.wait)),
             Kind::Part => Some(upload()),
             // Only if the one that is left behind cannot do harm.
             Kind::Put => past.open.all_have_conditions().then(upload),
@@ -232,7 +232,7 @@ impl Race<'_> {
         let is_sole = matches!(self.ask.kind, Kind::Copy | Kind::Change);
         let was_sent = past.unclear || past.last.is_some();
         let reads = matches!(self.ask.kind, Kind::Read | Kind::HeadBucket);
-        let limit = backoff::read_limit(running, self.silence(READ_SILENCE)).filter(|_| reads);
+        let limit = backoff::read_limit(running, self.silence(READ_SILENCE), self.wait).filter(|_| reads);
         tracing::debug!(
             path = self.ask.head.uri.path(),
             nth,
