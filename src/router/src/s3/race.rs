@@ -88,6 +88,8 @@ struct Past<'a> {
     avoided: Option<Arc<Gateway>>,
     open: Open<'a>,
     failures: u32,
+    /// Those that were a gateway's answer. One that is down says nothing about the request.
+    errors: u32,
     /// When it was first seen that other requests succeed, and the failures of attempts that began after that.
     others_since: Option<Moment>,
     alone: u32,
@@ -108,6 +110,7 @@ impl Race<'_> {
             avoided: avoided.cloned(),
             open: Open::new(&self.gateways.late, self.ask.head.uri.path()),
             failures: 0,
+            errors: 0,
             others_since: None,
             alone: 0,
             changed: 0,
@@ -128,8 +131,7 @@ impl Race<'_> {
                         return end;
                     }
                     // Some requests fail at every gateway while all is well, such as for the ACL of a folder.
-                    if past.failures >= ALONE_MAX
-                        && past.last.is_some()
+                    if past.errors >= ALONE_MAX
                         && self.ask.needs_no_volume()
                         && self.gateways.filers.store_works().await
                     {
@@ -335,6 +337,7 @@ impl Race<'_> {
             return Some(End::Answer(answer));
         }
         past.failures += 1;
+        past.errors += 1;
         past.last = Some(answer);
         // At the end of an outage others succeed while this one is still told of it.
         match past.others_since {
