@@ -83,7 +83,11 @@ pub fn examine(topology: &Topology, policies: &Policies, compared: &Compared) ->
         }
     }
     // The fewest copies first: one more loss would be the last. Of these the smallest, which are safe soonest.
-    lacking.sort_by_cached_key(|(copies, id)| (*copies, topology.copies(*id).map(|(_, _, copy)| copy.size).max()));
+    // Empty ones last, or they would take the slots that data needs.
+    lacking.sort_by_cached_key(|(copies, id)| {
+        let size = topology.copies(*id).map(|(_, _, copy)| copy.size).max();
+        (size <= Some(coverage::EMPTY), *copies, size)
+    });
     let mut free: Slots<'_> = topology
         .servers
         .iter()
@@ -106,7 +110,7 @@ pub fn examine(topology: &Topology, policies: &Policies, compared: &Compared) ->
 }
 
 fn missing<'a>(topology: &'a Topology, lacking: &[(usize, VolumeId)], free: &mut Slots<'a>) -> Option<Trouble> {
-    let (fewest, _) = lacking.first()?;
+    let (fewest, _) = lacking.iter().min()?;
     let (mut steps, mut stuck) = (Vec::new(), Vec::new());
     for (_, id) in lacking {
         match copy(topology, *id, free) {

@@ -15,7 +15,7 @@ const MORE_ROOM: &str = "start volume servers that are down, add one, free space
 /// Writable volumes of a bucket, above which it gets no more. The masters choose the servers by chance, and may pick the wrong one each time.
 const WRITABLE_MAX: usize = 12;
 /// Size of a volume without objects, in bytes.
-const EMPTY: u64 = 8;
+pub(super) const EMPTY: u64 = 8;
 
 /// The volumes that take a bucket's new data.
 #[derive(Debug, Default)]

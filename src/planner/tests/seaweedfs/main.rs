@@ -82,6 +82,15 @@ fn a_lost_copy_is_made_again_in_another_rack_the_rarest_first() {
 }
 
 #[test]
+fn the_last_slot_goes_to_a_volume_with_data() {
+    let mut topology = servers(&[1, 2], 1);
+    put(&mut topology, 1, 10, &["1"]);
+    put(&mut topology, 2, 10, &["1"]);
+    topology.servers.get_mut("1").unwrap().volumes.get_mut(&1).unwrap().size = 8;
+    assert_eq!(steps(&topology), ["copy volume 2 from 1 to 2 (0.0 MiB)"]);
+}
+
+#[test]
 fn without_room_in_the_right_place_nothing_is_copied_and_it_is_said() {
     let mut topology = servers(&[1, 1], 5);
     put(&mut topology, 1, 10, &["1"]);
