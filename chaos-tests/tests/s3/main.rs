@@ -5,6 +5,7 @@
 //!   libraries  client libraries of four languages
 //!   during     an upload in parts, a load of a model and a change of policy meet a loss
 //!   failover   writers and readers while servers are killed and frozen: nothing confirmed is lost, nothing fails
+//!   lost       all copies of a volume are gone
 //!   slow       uploads and copies that take long, or are overtaken
 //!   absence    nothing is called missing that only cannot be looked up
 //!   strangers  with mutual TLS the HTTP ports neither tell nor delete anything
@@ -21,6 +22,7 @@ mod failover;
 mod kept;
 mod libraries;
 mod load;
+mod lost;
 mod masters;
 mod requests;
 mod slow;
@@ -49,6 +51,7 @@ fn main() -> ExitCode {
         failover::CASES,
         absence::CASES,
         strangers::CASES,
+        lost::CASES,
     ]
     .into_iter()
     .flatten();

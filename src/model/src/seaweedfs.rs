@@ -18,4 +18,4 @@ pub use path::{collection_of, label, path_of};
 pub use placement::{Place, Placement};
 pub use policy::{Apart, COPIES_MAX, Policies, Policy};
 pub use repair::{Examination, Fence, Growth, Step, Trouble};
-pub use topology::{Damage, Topology, Volume, VolumeId, VolumeServer, Written};
+pub use topology::{Damage, LastSeen, Topology, Volume, VolumeId, VolumeServer, Written};

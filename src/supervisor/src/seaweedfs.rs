@@ -15,6 +15,7 @@ mod doors;
 mod guard;
 mod heard;
 mod ids;
+mod lost;
 mod note;
 mod repairs;
 mod scrubber;
@@ -44,6 +45,7 @@ use crate::metric;
 use guard::Guard;
 use heard::Heard;
 use ids::Ids;
+use lost::Lost;
 use note::Note;
 use repairs::{Repairs, mend};
 use scrubber::Scrubber;
@@ -70,7 +72,7 @@ pub(crate) struct Keeper {
     pub(crate) config: SeaweedfsConfig,
     /// Who leads.
     pub(crate) node: Node,
-    /// Where the highest volume id and the known volume servers are kept.
+    /// Where the highest volume id and the known servers and volumes are kept.
     pub(crate) data_dir: PathBuf,
     /// This supervisor.
     pub(crate) me: SupervisorId,
@@ -98,7 +100,8 @@ impl Keeper {
     async fn keep(&self, client: &Client, latest: &Latest, guard: &Guard, scrubber: &Scrubber) {
         let note = |topic| Note::new(&self.data_dir, &self.name, topic);
         let heard = Heard::load(note("servers"), Clock.now());
-        let mut survey = Survey::new(Clock.now(), self.config.grace_s, heard);
+        let lost = Lost::load(note("volumes"), Clock.now());
+        let mut survey = Survey::new(Clock.now(), self.config.grace_s, heard, lost);
         let (mut ids, mut repairs) = (Ids::load(note("volume-id")), Repairs::default());
         loop {
             let hanging = guard.hanging();

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
+
 use super::{ObjectId, Place, Placement};
 
 /// Number of a volume.
@@ -52,6 +54,19 @@ pub struct Written {
     pub deleted: u64,
     /// How often it was compacted.
     pub revision: u32,
+}
+
+/// Where a volume was. The masters forget one of which they hear no more.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LastSeen {
+    /// The bucket, or empty.
+    pub collection: String,
+    /// `host:port` of the servers that had it last.
+    pub holders: BTreeSet<String>,
+    /// Another one had deleted it, as when its bucket is deleted.
+    pub is_dwindling: bool,
+    /// All of these went away, and none has brought it back.
+    pub is_lost: bool,
 }
 
 /// A volume server.

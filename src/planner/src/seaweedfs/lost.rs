@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_model::seaweedfs::{Topology, Trouble, VolumeId, label};
+use quorate_model::seaweedfs::{LastSeen, Topology, Trouble, VolumeId, label};
 use quorate_model::{Moment, Severity};
 
 use super::volumes_have;
@@ -39,6 +39,32 @@ struct Last {
 }
 
 impl Memory {
+    /// From a [snapshot](Self::snapshot). What was lost then is told of anew.
+    #[must_use]
+    pub fn restore(snapshot: &BTreeMap<VolumeId, LastSeen>, now: Moment) -> Self {
+        let last = |seen: &LastSeen| Last {
+            collection: seen.collection.clone(),
+            holders: seen.holders.clone(),
+            is_dwindling: seen.is_dwindling,
+            lost: seen.is_lost.then_some(now),
+        };
+        Self {
+            last: snapshot.iter().map(|(id, seen)| (*id, last(seen))).collect(),
+        }
+    }
+
+    /// What must outlast a restart.
+    #[must_use]
+    pub fn snapshot(&self) -> BTreeMap<VolumeId, LastSeen> {
+        let seen = |last: &Last| LastSeen {
+            collection: last.collection.clone(),
+            holders: last.holders.clone(),
+            is_dwindling: last.is_dwindling,
+            is_lost: last.lost.is_some(),
+        };
+        self.last.iter().map(|(id, last)| (*id, seen(last))).collect()
+    }
+
     /// Notes what is there, and says what is not. Whatever vanishes from a server that lives was deleted.
     pub fn note(&mut self, topology: &Topology, now: Moment) -> Option<Trouble> {
         // After an election the masters hear of the servers one after the other.

@@ -7,14 +7,13 @@ use std::sync::Arc;
 use quorate_api::clock::Clock;
 use quorate_model::Moment;
 use quorate_model::seaweedfs::{Examination, Step, Topology, Trouble};
-use quorate_planner::seaweedfs::{
-    Compared, Memory, disks, examine, exhausted, gone_servers, hangs, masters, scripts, unheard,
-};
+use quorate_planner::seaweedfs::{Compared, disks, examine, exhausted, gone_servers, hangs, masters, scripts, unheard};
 use quorate_seaweedfs::{Client, Error};
 
 use super::Latest;
 use super::doors::Doors;
 use super::heard::Heard;
+use super::lost::Lost;
 use super::scrubber::Scrubber;
 use super::wishes::Keeping;
 
@@ -58,13 +57,13 @@ pub(super) struct Survey {
     grace_s: u32,
     doors: Doors,
     heard: Heard,
-    memory: Memory,
+    lost: Lost,
     /// Of the last look that had all servers.
     last: Examination,
 }
 
 impl Survey {
-    pub(super) fn new(now: Moment, grace_s: u32, heard: Heard) -> Self {
+    pub(super) fn new(now: Moment, grace_s: u32, heard: Heard, lost: Lost) -> Self {
         Self {
             keeping: Keeping::new(now),
             compared: Compared::default(),
@@ -72,7 +71,7 @@ impl Survey {
             grace_s,
             doors: Doors::default(),
             heard,
-            memory: Memory::default(),
+            lost,
             last: Examination::default(),
         }
     }
@@ -105,7 +104,7 @@ impl Survey {
         seen.found.troubles.extend(hangs(hanging).into_iter().chain(no_room));
         let [running, gone] = self.heard.missing(client, &seen.all, now).await;
         if running.is_empty() {
-            seen.found.troubles.extend(self.lost(client, &seen.all, now).await);
+            seen.found.troubles.extend(self.lost.find(client, &seen.all, now).await);
             self.last.clone_from(&seen.found);
         } else {
             // Nothing is concluded from a list in which servers are missing that run: what was found before holds.
@@ -121,20 +120,6 @@ impl Survey {
             .extend(others.into_iter().chain(gone_servers(&gone, self.grace_s)));
         seen.found.troubles.sort_by_key(|trouble| Reverse(trouble.severity));
         Ok(seen)
-    }
-
-    /// Volumes without any copy, except those of buckets that were deleted.
-    async fn lost(&mut self, client: &Client, all: &Topology, now: Moment) -> Option<Trouble> {
-        self.memory.note(all, now)?;
-        for collection in self.memory.maybe_deleted() {
-            match client.has_folder(&collection).await {
-                Ok(true) => {}
-                Ok(false) => self.memory.forget(&collection),
-                // Filers that fail are reported by themselves.
-                Err(_) => break,
-            }
-        }
-        self.memory.trouble(all)
     }
 
     /// What is wrong with masters, filers and gateways.
