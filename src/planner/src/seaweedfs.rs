@@ -16,6 +16,7 @@ mod damage;
 mod failover;
 mod grace;
 mod irregular;
+mod locations;
 mod lost;
 mod policy;
 mod schedule;

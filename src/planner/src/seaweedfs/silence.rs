@@ -6,12 +6,15 @@ use std::time::Duration;
 use quorate_model::seaweedfs::{Fence, Step, Topology, VolumeId};
 use quorate_model::{Moment, Opinion};
 
+use super::locations::StaleLocations;
 use super::withheld::withheld;
 
 /// A server that hangs for longer counts as lost.
 const LOST_AFTER: Duration = Duration::from_millis(1500);
-/// A volume server knows for ten minutes where the other copies of a volume were.
-const REMEMBERS: Duration = Duration::from_secs(610);
+/// A silent server that the masters still list after so long hangs. They drop a dead one sooner.
+const HANGS_AFTER: Duration = Duration::from_secs(4);
+/// Writes that it has held up go on within so long after it was last listed.
+const HELD_UP: Duration = Duration::from_secs(30);
 
 /// What one supervisor has found, ping after ping.
 #[derive(Debug, Clone, Default)]
@@ -24,8 +27,9 @@ pub struct Silence {
     fenced: BTreeSet<String>,
     /// Servers whose disk takes nothing more.
     exhausted: BTreeSet<String>,
-    /// Until when each is withheld.
-    repaired: BTreeMap<VolumeId, Moment>,
+    stale: StaleLocations,
+    /// When a server was last seen to hang.
+    hung: Option<Moment>,
 }
 
 impl Silence {
@@ -44,6 +48,15 @@ impl Silence {
             self.silent.entry(server.clone()).or_insert(now);
         }
         self.missed = missed;
+        if self.silent.values().any(|since| now.since(*since) >= HANGS_AFTER) {
+            self.hung = Some(now);
+        }
+    }
+
+    /// Takes in where the copies are now.
+    pub fn observe(&mut self, topology: &Topology, now: Moment) {
+        let hangs = self.hung.is_some_and(|then| now.since(then) < HELD_UP);
+        self.stale.observe(topology, hangs, now);
     }
 
     /// What the other supervisors are told.
@@ -74,11 +87,8 @@ impl Silence {
 
     /// A step was tried. Afterwards copies may be at other servers than before.
     pub fn tried(&mut self, step: &Step, now: Moment) {
-        self.repaired.retain(|_, until| now < *until);
         match step {
-            Step::Copy { volume, .. } | Step::Raise { volume, .. } => {
-                self.repaired.insert(*volume, now.after(REMEMBERS));
-            }
+            Step::Copy { volume, .. } | Step::Raise { volume, .. } => self.stale.add(*volume, now),
             Step::Reconcile { .. } | Step::PutAside { .. } | Step::Replace { .. } | Step::Restore { .. } => {}
         }
     }
@@ -86,11 +96,6 @@ impl Silence {
     /// The volumes in which the masters shall give out no places now, as [`withheld`] names them.
     #[must_use]
     pub fn withheld(&self, topology: &Topology, now: Moment) -> BTreeMap<VolumeId, String> {
-        let repaired = self.repaired.iter().filter(|(_, until)| now < **until);
-        withheld(
-            topology,
-            &(&self.fenced | &self.exhausted),
-            &repaired.map(|(id, _)| *id).collect(),
-        )
+        withheld(topology, &(&self.fenced | &self.exhausted), &self.stale.volumes(now))
     }
 }

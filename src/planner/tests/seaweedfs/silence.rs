@@ -75,3 +75,32 @@ fn a_server_with_a_full_disk_is_fenced_and_rules_do_without_it() {
     assert!(disks(&mut topology, &room).is_some());
     assert!(!topology.takes_writes(1) && topology.takes_writes(2));
 }
+
+/// Whether volume 1 is withheld after server 1 was silent for `silent_s`, then away, and the volume is at `then`.
+fn is_withheld_after(silent_s: u64, then: &[&str]) -> bool {
+    let second = |nth| Moment::ZERO.after(Duration::from_secs(nth));
+    let held_by = |holders| {
+        let mut topology = servers(&[1, 2, 3], 5);
+        put(&mut topology, 1, 10, holders);
+        topology
+    };
+    let (mut silence, first) = (Silence::default(), BTreeSet::from(["1".to_owned()]));
+    silence.observe(&held_by(&["1", "2"]), second(0));
+    silence.pinged(first.clone(), &first, second(0));
+    silence.pinged(first.clone(), &first, second(silent_s));
+    silence.pinged(BTreeSet::new(), &BTreeSet::new(), second(9));
+    silence.observe(&held_by(&["2"]), second(9));
+    // An election of the masters.
+    silence.observe(&held_by(&[]), second(20));
+    silence.observe(&held_by(then), second(1000));
+    silence.observe(&held_by(then), second(1500));
+    assert!(silence.withheld(&held_by(then), second(1700)).is_empty());
+    silence.withheld(&held_by(then), second(1600)).contains_key(&1)
+}
+
+#[test]
+fn a_volume_is_withheld_after_a_hang_or_anybodys_repair_but_not_after_a_restart() {
+    assert!(is_withheld_after(8, &["1", "2"]));
+    assert!(is_withheld_after(1, &["2", "3"]));
+    assert!(!is_withheld_after(1, &["1", "2"]));
+}

@@ -62,6 +62,7 @@ impl Guard {
             }
             if !fenced.is_empty() || Clock.now().since(told) >= AGAIN_AFTER {
                 told = Clock.now();
+                self.known().observe(&topology, told);
                 self.fence(keeper, client, &topology, &mut marked).await;
             }
             beat.await;

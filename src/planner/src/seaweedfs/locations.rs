@@ -1,0 +1,59 @@
+//! Volumes whose servers may have a wrong list of the other copies, and then refuse writes.
+//!
+//! A volume server looks that list up at a write, and caches it for ten minutes, also if it is too short. It gets wrong when a copy moves. It
+//! is wrong from the start when a write comes while a copy is away: a server that hangs holds writes up until just then.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use quorate_model::Moment;
+use quorate_model::seaweedfs::{Topology, VolumeId};
+
+/// For how long a volume server caches a list, and a little more.
+const CACHED: Duration = Duration::from_secs(610);
+
+/// Every supervisor finds them by itself, whoever has moved a copy.
+#[derive(Debug, Clone, Default)]
+pub(super) struct StaleLocations {
+    /// When the masters last knew each volume.
+    listed: BTreeMap<VolumeId, Moment>,
+    /// Who had each volume when it last took writes.
+    holders: BTreeMap<VolumeId, Vec<String>>,
+    /// Volumes that lacked a copy while a server hung, and have taken no writes since.
+    exposed: BTreeSet<VolumeId>,
+    until: BTreeMap<VolumeId, Moment>,
+}
+
+impl StaleLocations {
+    /// Takes in what the masters say now.
+    pub(super) fn observe(&mut self, topology: &Topology, a_server_hangs: bool, now: Moment) {
+        let volumes = topology.volumes();
+        self.until.retain(|_, until| now < *until);
+        // A new leader of the masters lacks volumes for a while.
+        self.listed.extend(volumes.iter().map(|id| (*id, now)));
+        self.listed.retain(|_, then| now.since(*then) < CACHED);
+        self.holders.retain(|id, _| self.listed.contains_key(id));
+        self.exposed.retain(|id| self.listed.contains_key(id));
+        for id in volumes {
+            let holders = topology.holders(id);
+            let differs = self.holders.get(&id).is_some_and(|before| *before != holders);
+            if topology.takes_writes(id) {
+                if self.exposed.remove(&id) || differs {
+                    self.add(id, now);
+                }
+                self.holders.insert(id, holders);
+            } else if differs && a_server_hangs {
+                self.exposed.insert(id);
+            }
+        }
+    }
+
+    pub(super) fn add(&mut self, volume: VolumeId, now: Moment) {
+        self.until.insert(volume, now.after(CACHED));
+    }
+
+    pub(super) fn volumes(&self, now: Moment) -> BTreeSet<VolumeId> {
+        let stale = self.until.iter().filter(|(_, until)| now < **until);
+        stale.map(|(id, _)| *id).collect()
+    }
+}
