@@ -41,6 +41,11 @@ pub(crate) fn http_address(address: &str) -> &str {
     grpc.and_then(|dot| address.get(..dot)).unwrap_or(address)
 }
 
+/// Of `host:port`.
+pub(crate) fn port(address: &str) -> Option<u16> {
+    address.rsplit_once(':')?.1.parse().ok()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -13,9 +13,6 @@ use tokio::time::timeout;
 use crate::Error;
 use crate::address::{grpc_address, http_address};
 
-/// The options of `weed` that name masters.
-const OPTIONS: [&str; 2] = ["master", "mserver"];
-
 #[derive(Debug, Deserialize)]
 pub(crate) struct ClusterStatus {
     #[serde(default, rename = "IsLeader")]
@@ -76,13 +73,26 @@ impl StatusClient {
 /// The masters that a command line of `weed` names, in any of the spellings that Go's flags allow. The last option counts.
 #[must_use]
 pub fn named_masters(command: &[String]) -> Vec<String> {
+    named(command, &["master", "mserver"])
+}
+
+/// The same for the command line of a master.
+#[must_use]
+pub fn named_peers(command: &[String]) -> Vec<String> {
+    named(command, &["peers", "master.peers"])
+        .into_iter()
+        .filter(|peer| peer != "none")
+        .collect()
+}
+
+fn named(command: &[String], options: &[&str]) -> Vec<String> {
     let value = |(nth, argument): (usize, &String)| {
         let option = argument.strip_prefix('-')?.trim_start_matches('-');
         let (name, value) = match option.split_once('=') {
             Some(both) => both,
             None => (option, command.get(nth + 1)?.as_str()),
         };
-        OPTIONS
+        options
             .contains(&name)
             .then(|| value.split(',').map(str::to_owned).collect())
     };

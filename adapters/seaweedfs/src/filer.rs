@@ -14,7 +14,6 @@ use tokio::time::sleep;
 use crate::address::http_address;
 use crate::call::Server;
 use crate::messages::filer::{Assign, Assigned, Attributes, CreateEntry, Entry, FilerConfiguration, LookedUp, Lookup};
-use crate::messages::master::{ClusterNode, ClusterNodes, ListNodes};
 use crate::messages::{Created, Nothing};
 use crate::rules::Rules;
 use crate::{Client, Error, watch};
@@ -215,10 +214,7 @@ impl Client {
 
     /// Servers of a kind that have a connection to the masters, and those of them that answer.
     async fn known(&self, kind: &str, limit: Duration) -> Result<Vec<(String, Option<Server>)>, Error> {
-        let asked = ListNodes { kind: kind.to_owned() };
-        let call = "/master_pb.Seaweed/ListClusterNodes";
-        let known: ClusterNodes = self.leader().await?.ask(call, asked, LIMIT).await?;
-        let dial = async |ClusterNode { address }: ClusterNode| {
+        let dial = async |address: String| {
             let shown = http_address(&address).to_owned();
             let called = if kind != "filer" && shown == address {
                 with_own_port(&address)
@@ -227,7 +223,7 @@ impl Client {
             };
             (shown, self.answering(&called, PING, limit).await)
         };
-        Ok(join_all(known.nodes.into_iter().map(dial)).await)
+        Ok(join_all(self.listed(kind).await?.into_iter().map(dial)).await)
     }
 }
 

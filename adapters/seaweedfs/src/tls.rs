@@ -31,6 +31,17 @@ impl Tls {
         [&self.ca, &self.cert].map(|file| format!("--restart-for={}", file.display()))
     }
 
+    /// Flags with which `quorate storage serve` calls the masters.
+    #[must_use]
+    pub fn client_flags(&self) -> Vec<String> {
+        let files = [("cacert", &self.ca), ("cert", &self.cert), ("key", &self.key)];
+        let files = files.map(|(name, path)| format!("--{name}={}", path.display()));
+        files
+            .into_iter()
+            .chain(self.name.iter().map(|name| format!("--tls-name={name}")))
+            .collect()
+    }
+
     /// Flags with which an S3 gateway wants mutual TLS. `prefix` is `-` for `weed s3`, and `-s3.` for `weed filer`.
     #[must_use]
     pub fn gateway_flags(&self, prefix: &str) -> Vec<String> {

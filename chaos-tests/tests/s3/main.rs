@@ -5,6 +5,7 @@
 //!   libraries  client libraries of four languages
 //!   during     an upload in parts, a load of a model and a change of policy meet a loss
 //!   failover   writers and readers while servers are killed and frozen: nothing confirmed is lost, nothing fails
+//!   hung       a server hangs with its parent, for longer than clients wait
 //!   lost       all copies of a volume are gone
 //!   slow       uploads and copies that take long, or are overtaken
 //!   absence    nothing is called missing that only cannot be looked up
@@ -19,6 +20,7 @@ mod cases;
 mod completion;
 mod during;
 mod failover;
+mod hung;
 mod kept;
 mod libraries;
 mod load;
@@ -51,6 +53,7 @@ fn main() -> ExitCode {
         failover::CASES,
         absence::CASES,
         strangers::CASES,
+        hung::CASES,
         lost::CASES,
     ]
     .into_iter()

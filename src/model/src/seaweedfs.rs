@@ -4,6 +4,7 @@
 
 mod busy;
 mod master;
+mod member;
 mod objects;
 mod path;
 mod placement;
@@ -13,6 +14,7 @@ mod topology;
 
 pub use busy::Busy;
 pub use master::MasterRole;
+pub use member::{Member, MemberKind};
 pub use objects::{Access, Copies, Missing, ObjectId, Objects, Spare, Stored, missing, spare, undeleted};
 pub use path::{collection_of, label, path_of};
 pub use placement::{Place, Placement};

@@ -28,7 +28,7 @@ mod withheld;
 
 pub use compared::{Compared, differ};
 pub use coverage::growth;
-pub use failover::abandoned;
+pub use failover::{FailureDetector, abandoned};
 pub use grace::{Grace, Limits};
 use irregular::Irregular;
 pub use lost::{Memory, safe_id};

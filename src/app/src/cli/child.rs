@@ -1,5 +1,6 @@
 //! A server that is run as a child: it ends with its parent, and tells how it ended.
 
+mod idle;
 mod relay;
 mod timeouts;
 
@@ -19,6 +20,7 @@ use tokio::time::timeout;
 use crate::lab::process::is_stopped;
 use crate::output::{Console, Exit, Problem};
 
+pub(super) use idle::idle_peers;
 pub(super) use relay::{Relay, front};
 pub(super) use timeouts::{can_borrow, keep as keep_timeouts};
 
@@ -32,6 +34,30 @@ const INIT: u32 = 1;
 
 /// Peers that hang while their kernel answers. No time-out ends a connection to them, so the parent does.
 pub(super) type Blocklist = watch::Receiver<BTreeSet<SocketAddr>>;
+
+/// The entries of a [`Blocklist`] that one monitor keeps.
+#[derive(Debug)]
+pub(super) struct Blocker {
+    list: watch::Sender<BTreeSet<SocketAddr>>,
+    own: BTreeSet<SocketAddr>,
+}
+
+impl Blocker {
+    pub(super) fn new(list: &watch::Sender<BTreeSet<SocketAddr>>) -> Self {
+        Self {
+            list: list.clone(),
+            own: BTreeSet::new(),
+        }
+    }
+
+    /// Replaces them.
+    pub(super) fn set(&mut self, peers: BTreeSet<SocketAddr>) {
+        if peers != self.own {
+            self.list.send_modify(|list| *list = &(&*list - &self.own) | &peers);
+            self.own = peers;
+        }
+    }
+}
 
 /// Starts a server. It ends with this process, however that ends.
 pub(super) fn start(command: &[String], environment: &[(&str, String)]) -> anyhow::Result<Child> {

@@ -1,6 +1,7 @@
 //! `storage`: SeaweedFS.
 
 mod masters;
+mod members;
 mod policy;
 mod repair;
 mod security;

@@ -227,13 +227,17 @@ pub(super) fn command(dir: &LabDir, role: WeedRole, id: &str) -> anyhow::Result<
             "-port.iceberg=0".to_owned(),
         ],
     };
-    let tls = (spec.encrypt_content && role != WeedRole::Master).then(|| Tls::from(tls(dir, id)));
+    let own_files = spec.seaweedfs_tls.then(|| Tls::from(tls(dir, id)));
+    let tls = own_files
+        .clone()
+        .filter(|_| spec.encrypt_content && role != WeedRole::Master);
     let gateway = tls.iter().filter(|_| role == WeedRole::Gateway);
     let mut command = Command::new("setpriv");
     command
         .args(["--pdeathsig", "KILL"])
         .arg(env::current_exe().context("finding this program's own file")?)
-        .args(["storage", "serve"])
+        .args(["storage", "serve", "--master", &masters])
+        .args(own_files.iter().flat_map(Tls::client_flags))
         .args(tls.iter().flat_map(Tls::restart_flags))
         .args(tls.as_ref().map(|_| "--restart-within=1"))
         .arg("--")

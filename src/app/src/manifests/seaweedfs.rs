@@ -257,7 +257,9 @@ fn pod(answers: &Answers, config: &Seaweedfs, kind: Kind, verb: &str, further: V
     } else {
         "0.0.0.0"
     };
-    let tls = (config.encrypt_content && kind.set != MASTER.set).then(|| Tls::from(tls(TLS_FOLDER, CERTIFICATE)));
+    let tls = config.tls.then(|| Tls::from(tls(TLS_FOLDER, CERTIFICATE)));
+    command.extend(tls.iter().flat_map(Tls::client_flags));
+    let tls = tls.filter(|_| config.encrypt_content && kind.set != MASTER.set);
     command.extend(tls.iter().flat_map(Tls::restart_flags));
     command.extend(["--", "weed", "-logtostderr=true", verb].map(str::to_owned));
     command.push(format!("-ip={}", pod_host(answers, "$(POD_NAME)", kind.set)));

@@ -1,8 +1,13 @@
-//! When a server stops waiting for a master.
+//! When a server stops waiting for another one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_model::seaweedfs::MasterRole;
+use quorate_model::seaweedfs::{MasterRole, Member};
+
+/// Probes in a row without an answer, after which a member hangs.
+const MISSES_MAX: u32 = 3;
+/// After so many, one that the masters do not list is forgotten: a day, as a rule.
+const MISSES_KEPT: u32 = 43_200;
 
 /// The masters to which a server's connections are ended: silent ones, once another master leads. Without another leader a slow master
 /// is still the best that there is, and leaving it would cost the server its place in the master's list.
@@ -15,11 +20,87 @@ pub fn abandoned(masters: &BTreeMap<String, MasterRole>) -> BTreeSet<String> {
     silent.map(|(master, _)| master.clone()).collect()
 }
 
+/// Finds the volume servers and filers that hang, probe after probe.
+#[derive(Debug, Clone, Default)]
+pub struct FailureDetector {
+    /// Probes in a row that each has missed.
+    misses: BTreeMap<Member, u32>,
+}
+
+impl FailureDetector {
+    /// Whom to probe. Servers go on calling one that the masters have dropped, so it is watched for as long as it is silent.
+    #[must_use]
+    pub fn targets(&self, listed: &BTreeSet<Member>) -> BTreeSet<Member> {
+        let silent = self.misses.iter().filter(|(_, misses)| **misses < MISSES_KEPT);
+        listed.iter().chain(silent.map(|(member, _)| member)).cloned().collect()
+    }
+
+    /// Takes in a round of probes, and returns the members that hang. If more than half of a kind are silent none of it does: they are
+    /// rather slow together, and the rest could not do their work.
+    pub fn probed(&mut self, targets: &BTreeSet<Member>, is_silent: impl Fn(&Member) -> bool) -> BTreeSet<Member> {
+        let count = |member: &Member| {
+            (
+                member.clone(),
+                self.misses.get(member).map_or(1, |it| it.saturating_add(1)),
+            )
+        };
+        self.misses = targets.iter().filter(|member| is_silent(member)).map(count).collect();
+        let is_one_of_few = |member: &Member| {
+            let is_alike = |other: &&Member| other.kind == member.kind;
+            self.misses.keys().filter(is_alike).count() * 2 <= targets.iter().filter(is_alike).count()
+        };
+        let hung = self
+            .misses
+            .iter()
+            .filter(|(member, misses)| **misses >= MISSES_MAX && is_one_of_few(member));
+        hung.map(|(member, _)| member.clone()).collect()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use MasterRole::{Down, Follower, Leader, Silent};
 
+    use quorate_model::seaweedfs::MemberKind;
+
     use super::*;
+
+    /// Who hangs after each round. A round: who is listed, and who is silent. Filers are capitals.
+    fn hung(rounds: &[(&str, &str)]) -> Vec<String> {
+        let member = |name: char| Member {
+            kind: if name.is_uppercase() {
+                MemberKind::Filer
+            } else {
+                MemberKind::VolumeServer
+            },
+            address: name.to_string(),
+        };
+        let mut detector = FailureDetector::default();
+        let round = |(listed, silent): &(&str, &str)| {
+            let targets = detector.targets(&listed.chars().map(member).collect());
+            let hung = detector.probed(&targets, |it| silent.contains(&it.address));
+            hung.into_iter().map(|it| it.address).collect()
+        };
+        rounds.iter().map(round).collect()
+    }
+
+    #[test]
+    fn a_member_hangs_from_its_third_miss_until_it_answers_listed_or_not() {
+        let rounds = [
+            ("ab", "a"),
+            ("ab", "a"),
+            ("ab", "a"),
+            ("b", "a"),
+            ("b", ""),
+            ("ab", "a"),
+        ];
+        assert_eq!(hung(&rounds), ["", "", "a", "a", "", ""]);
+    }
+
+    #[test]
+    fn most_of_a_kind_are_not_given_up() {
+        assert_eq!(hung(&[("abcdFG", "aFG"); 3]), ["", "", "a"]);
+    }
 
     fn of(roles: [MasterRole; 3]) -> Vec<String> {
         let masters = ["a", "b", "c"].map(str::to_owned).into_iter().zip(roles);

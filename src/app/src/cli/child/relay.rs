@@ -51,17 +51,24 @@ impl Relay {
     }
 }
 
-/// Takes connections at `address` for a server that has the same port on loopback, with the same time-out.
+/// Takes connections at `address` for a server that has the same port on loopback, with the same time-out and blocklist.
 ///
 /// # Errors
 /// The address is taken, or not this machine's.
-pub(in crate::cli) async fn front(address: SocketAddr, limit: Duration) -> io::Result<Infallible> {
+pub(in crate::cli) async fn front(
+    address: SocketAddr,
+    limit: Duration,
+    blocklist: &Blocklist,
+) -> io::Result<Infallible> {
     let server = (Ipv4Addr::LOCALHOST, address.port());
     // An open port says that the server is ready.
     while TcpStream::connect(server).await.is_err() {
         sleep(PAUSE).await;
     }
-    let pass = move |far| async move { join(BufReader::new(TcpStream::connect(server).await?), far, limit).await };
+    let pass = |far| {
+        let blocklist = blocklist.clone();
+        async move { join(BufReader::new(TcpStream::connect(server).await?), far, limit, blocklist).await }
+    };
     Ok(accept(&TcpListener::bind(address).await?, pass).await)
 }
 
@@ -82,7 +89,7 @@ where
     }
 }
 
-async fn carry(near: TcpStream, limit: Duration, mut blocklist: Blocklist) -> io::Result<()> {
+async fn carry(near: TcpStream, limit: Duration, blocklist: Blocklist) -> io::Result<()> {
     let mut near = BufReader::new(near);
     let target = timeout(limit, target(&mut near)).await??;
     let far = match async { timeout(limit, TcpStream::connect(target)).await? }.await {
@@ -94,24 +101,27 @@ async fn carry(near: TcpStream, limit: Duration, mut blocklist: Blocklist) -> io
         }
     };
     near.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?;
-    let peer = far.peer_addr()?;
-    let blocked = async { blocklist.wait_for(|peers| peers.contains(&peer)).await.is_ok() };
-    tokio::select! {
-        ended = join(near, far, limit) => ended,
-        true = blocked => Ok(()),
-    }
+    join(near, far, limit, blocklist).await
 }
 
 /// `near` is the server, `far` another machine.
-async fn join(mut near: BufReader<TcpStream>, mut far: TcpStream, limit: Duration) -> io::Result<()> {
+async fn join(
+    mut near: BufReader<TcpStream>,
+    mut far: TcpStream,
+    limit: Duration,
+    mut blocklist: Blocklist,
+) -> io::Result<()> {
     near.get_ref().set_nodelay(true)?;
     far.set_nodelay(true)?;
     if !limit.is_zero() {
         set_timeout(far.as_fd(), limit)?;
     }
-    copy_bidirectional_with_sizes(&mut near, &mut far, BUFFER, BUFFER)
-        .await
-        .map(drop)
+    let peer = far.peer_addr()?;
+    let blocked = async { blocklist.wait_for(|peers| peers.contains(&peer)).await.is_ok() };
+    tokio::select! {
+        ended = copy_bidirectional_with_sizes(&mut near, &mut far, BUFFER, BUFFER) => ended.map(drop),
+        true = blocked => Ok(()),
+    }
 }
 
 /// `host:port` of `CONNECT host:port HTTP/1.1`.

@@ -4,14 +4,13 @@
 //! seconds while another master leads, and no upload succeeds (decision 0062).
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use quorate_planner::seaweedfs::abandoned;
 use quorate_seaweedfs::{StatusClient, named_masters};
-use tokio::sync::watch;
 use tokio::time::sleep;
 
+use crate::cli::child::Blocker;
 use crate::output::Console;
 
 /// Between questions to the masters.
@@ -22,7 +21,7 @@ pub(super) async fn monitor(
     console: Console,
     command: &[String],
     limit: Duration,
-    blocklist: watch::Sender<BTreeSet<SocketAddr>>,
+    mut blocker: Blocker,
 ) -> anyhow::Result<()> {
     let masters = named_masters(command);
     if masters.len() < 2 || limit.is_zero() {
@@ -41,7 +40,7 @@ pub(super) async fn monitor(
         for master in &left {
             peers.extend(client.resolve(master).await);
         }
-        blocklist.send_replace(peers);
+        blocker.set(peers);
         before = left;
         sleep(ASK_EVERY).await;
     }

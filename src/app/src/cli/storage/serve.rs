@@ -2,8 +2,8 @@
 //!
 //! A volume server that is frozen keeps its connections: whoever writes through it waits for up to two minutes, and the master takes it
 //! for healthy for 80 seconds. Once it is killed, they are broken at once and everybody goes elsewhere. It starts again with all its
-//! data: a killed process loses nothing that it had given to the kernel. For machines that are lost altogether see [`keep_timeouts`], for masters
-//! that hang [`masters`].
+//! data: a killed process loses nothing that it had given to the kernel. For machines that are lost altogether see [`keep_timeouts`], for other
+//! servers that hang [`masters`] and [`members`].
 
 use std::collections::BTreeSet;
 use std::future::pending;
@@ -14,12 +14,14 @@ use std::time::Duration;
 use anyhow::Context as _;
 use clap::Args;
 use futures_util::future::try_join_all;
+use quorate_seaweedfs::{named_masters, named_peers};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use super::masters;
-use crate::cli::child::{Blocklist, Relay, Stillness, can_borrow, ended, front, keep_timeouts, start, stop};
+use super::target::Target;
+use super::{masters, members};
+use crate::cli::child::{Blocker, Blocklist, Relay, Stillness, can_borrow, ended, front, keep_timeouts, start, stop};
 use crate::output::{Console, Exit};
 
 /// Between looks at the server.
@@ -45,12 +47,19 @@ pub(super) struct ServeOptions {
     /// That restart comes at a random time within so many seconds, so that servers do not restart together
     #[arg(long, value_name = "SECONDS", default_value_t = 3600, requires = "restart_for")]
     restart_within: u32,
-    /// The server's own command line, for example `weed volume -dir=/srv/volumes`
+    #[command(flatten)]
+    target: Target,
+    /// The server's own command line, for example `weed volume -dir=/srv/volumes`. The masters that it names are the default of --master
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<String>,
 }
 
 impl ServeOptions {
+    /// Whether the command has one of these verbs of `weed`.
+    fn runs(&self, verbs: &[&str]) -> bool {
+        self.command.iter().any(|word| verbs.contains(&word.as_str()))
+    }
+
     /// The contents of the files of `--restart-for`.
     async fn watched(&self) -> anyhow::Result<Vec<Vec<u8>>> {
         try_join_all(self.restart_for.iter().map(async |file| {
@@ -84,15 +93,25 @@ impl ServeOptions {
 }
 
 /// Runs the server until it ends or is told to.
-pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Result<Exit> {
+pub(super) async fn serve(console: Console, mut options: ServeOptions) -> anyhow::Result<Exit> {
     let limit = Duration::from_secs(options.peer_timeout.into());
+    options
+        .target
+        .default_to([named_masters(&options.command), named_peers(&options.command)].concat());
+    let members = members::Monitor {
+        console,
+        client: options.target.client(),
+        limit,
+        is_master: options.runs(&["master", "server"]),
+    };
+    let (block, blocklist) = watch::channel(BTreeSet::new());
     let fronts = options
         .ports
         .iter()
-        .filter_map(|port| Some(front((options.front?, *port).into(), limit)));
-    let (block, blocklist) = watch::channel(BTreeSet::new());
+        .filter_map(|port| Some(front((options.front?, *port).into(), limit, &blocklist)));
     tokio::select! {
-        Err(error) = masters::monitor(console, &options.command, limit, block) => Err(error),
+        Err(error) = masters::monitor(console, &options.command, limit, Blocker::new(&block)) => Err(error),
+        never = Box::pin(members.run(Blocker::new(&block))) => match never {},
         Err(error) = try_join_all(fronts) => Err(error).context("listening at --front; the server needs `-ip.bind=localhost`"),
         exit = relayed(console, &options, limit, &blocklist) => exit,
     }

@@ -54,6 +54,13 @@ impl Target {
         Ok(())
     }
 
+    /// Without a master it is these.
+    pub(super) fn default_to(&mut self, masters: Vec<String>) {
+        if self.masters.is_empty() {
+            self.masters = masters;
+        }
+    }
+
     /// Speaks to it.
     pub(super) fn client(&self) -> Client {
         let files = self.cacert.clone().zip(self.cert.clone()).zip(self.key.clone());

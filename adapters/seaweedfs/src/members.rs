@@ -1,0 +1,69 @@
+//! Who belongs to the cluster, and whether its process runs.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use quorate_model::seaweedfs::{Member, MemberKind};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpStream, lookup_host};
+use tokio::time::timeout;
+
+use crate::address::{grpc_address, http_address, port, with_grpc};
+use crate::messages::master::{ClusterNodes, ListNodes};
+use crate::{Client, Error};
+
+/// For what takes milliseconds.
+const LIMIT: Duration = Duration::from_secs(5);
+
+impl Client {
+    /// The volume servers and filers that the masters' leader lists.
+    ///
+    /// # Errors
+    /// No master leads or answers.
+    pub async fn members(&self) -> Result<BTreeSet<Member>, Error> {
+        let (seen, filers) = (self.look().await?, self.listed("filer").await?);
+        let volumes = seen
+            .servers
+            .keys()
+            .map(|it| (MemberKind::VolumeServer, with_grpc(&seen, it)));
+        let all = volumes.chain(filers.into_iter().map(|it| (MemberKind::Filer, it)));
+        Ok(all.map(|(kind, address)| Member { kind, address }).collect())
+    }
+
+    /// The ports at which members report to the masters.
+    #[must_use]
+    pub fn master_ports(&self) -> BTreeSet<u16> {
+        self.masters
+            .iter()
+            .filter_map(|it| port(&grpc_address(it).ok()?))
+            .collect()
+    }
+
+    /// The addresses of the servers of a kind that have a connection to the masters.
+    pub(crate) async fn listed(&self, kind: &str) -> Result<Vec<String>, Error> {
+        let asked = ListNodes { kind: kind.to_owned() };
+        let call = "/master_pb.Seaweed/ListClusterNodes";
+        let known: ClusterNodes = self.leader().await?.ask(call, asked, LIMIT).await?;
+        Ok(known.nodes.into_iter().map(|node| node.address).collect())
+    }
+}
+
+/// A member's addresses for gRPC and HTTP, if its kernel takes a connection and its process does nothing with it within `limit`.
+///
+/// The probe closes its half of the connection. A server of gRPC greets or closes then, with or without TLS, and logs nothing.
+/// One that `has_hung` until now need not take the connection: earlier probes fill its backlog.
+pub async fn probe_silence(member: &Member, limit: Duration, has_hung: bool) -> Option<[SocketAddr; 2]> {
+    let found = timeout(limit, lookup_host(grpc_address(&member.address).ok()?)).await;
+    let found: Vec<SocketAddr> = found.ok()?.ok()?.collect();
+    let grpc = match timeout(limit, TcpStream::connect(found.as_slice())).await {
+        Ok(stream) => {
+            let mut stream = stream.ok()?;
+            stream.shutdown().await.ok()?;
+            timeout(limit, stream.read_u8()).await.err()?;
+            stream.peer_addr().ok()?
+        }
+        Err(_) => *found.first().filter(|_| has_hung)?,
+    };
+    Some([grpc, (grpc.ip(), port(http_address(&member.address))?).into()])
+}

@@ -1,0 +1,56 @@
+//! A server hangs together with its parent, for longer than clients wait. Each test has a lab of its own, since repairs begin.
+
+use anyhow::{Result, ensure};
+use futures_util::future::try_join_all;
+
+use crate::Case;
+use crate::load::Load;
+use crate::world::{World, hang, until};
+
+pub(crate) const CASES: &[Case] = &[
+    ("no_request_fails_while_a_filer_hangs", filer),
+    ("volumes_are_made_while_a_volume_server_hangs", growth),
+];
+
+/// The other filer passed locks on to it for 80 s.
+///
+/// Scenario: A SeaweedFS filer hangs with its parent while applications write and read, with mutual TLS: no request fails, nor when it wakes.
+fn filer(_: &World) -> Result<()> {
+    let world = World::up_with(&["--seaweedfs-tls"])?;
+    world.run(async {
+        let load = Load::start(&world.plain()?);
+        load.goes_on().await?;
+        let hanging = hang(&world.servers()?.filers[1..]);
+        load.goes_on().await?;
+        drop(hanging);
+        until("both filers", async || Ok(world.troubles()?.is_empty())).await?;
+        load.goes_on().await?;
+        load.end().await
+    })
+}
+
+/// The master tried to make three of four volumes there, one after the other, for 20 s each.
+///
+/// Scenario: Buckets with three copies get their first objects while one of four SeaweedFS volume servers hangs: no upload fails.
+fn growth(_: &World) -> Result<()> {
+    let world = World::up()?;
+    world.run(async {
+        let mut buckets = Vec::new();
+        for name in ["one", "two", "three", "four"] {
+            let bucket = world.through_router(name)?;
+            bucket.create_bucket().await?;
+            world.must(&["storage", "policy", name, "--copies", "3", "--minimum", "3"])?;
+            buckets.push(bucket);
+        }
+        let write = |key| try_join_all(buckets.iter().map(move |bucket| bucket.put(key, vec![5; 9000])));
+        let hanging = hang(&world.servers()?.volumes[..1]);
+        write("during").await?;
+        drop(hanging);
+        until("its return", async || Ok(world.volumes()?[0] == 4)).await?;
+        write("after").await?;
+        for bucket in &buckets {
+            ensure!(bucket.get("during").await? == [5; 9000]);
+        }
+        Ok(())
+    })
+}

@@ -1,0 +1,118 @@
+//! Makes a volume server or filer that hangs look dead to a server: connections to it are ended, and a master drops it (decision 0071).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::future::pending;
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use quorate_api::chain;
+use quorate_model::seaweedfs::Member;
+use quorate_planner::seaweedfs::FailureDetector;
+use quorate_seaweedfs::{Client, probe_silence};
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use crate::cli::child::{Blocker, idle_peers};
+use crate::output::Console;
+
+/// Between questions for the list of members. Each parent asks, and the answer names all volumes: so the more members, the rarer.
+const LIST_EVERY: Duration = Duration::from_secs(5);
+const LIST_EVERY_PER_MEMBER: Duration = Duration::from_millis(500);
+/// Questions in a row without an answer, after which that is said. An election costs fewer.
+const FAILURES_TOLD: u32 = 12;
+/// A volume server that runs sends a heartbeat every five seconds, so its connection is never idle for so long.
+const IDLE_MIN: Duration = Duration::from_secs(7);
+
+/// Watches the members for one server.
+#[derive(Debug)]
+pub(super) struct Monitor {
+    pub(super) console: Console,
+    pub(super) client: Client,
+    /// For each probe, and from one to the next.
+    pub(super) limit: Duration,
+    pub(super) is_master: bool,
+}
+
+impl Monitor {
+    /// Keeps its part of the blocklist. Does nothing without masters, or if the limit is zero.
+    pub(super) async fn run(self, blocker: Blocker) -> Infallible {
+        if self.client.masters() == 0 || self.limit.is_zero() {
+            return pending().await;
+        }
+        let listed = watch::Sender::default();
+        tokio::select! {
+            never = self.list(&listed) => never,
+            never = self.probe(&listed, blocker) => never,
+        }
+    }
+
+    async fn list(&self, listed: &watch::Sender<BTreeSet<Member>>) -> Infallible {
+        let mut failures = 0_u32;
+        loop {
+            let members = self.client.members().await;
+            failures = if members.is_ok() { 0 } else { failures.saturating_add(1) };
+            match members {
+                Ok(members) => drop(listed.send_replace(members)),
+                Err(error) if failures == FAILURES_TOLD => self.console.remark(format_args!(
+                    "the masters do not list the servers, so one that hangs may hold this one up; with a security.toml give --cacert, \
+                     --cert, --key and --tls-name: {}",
+                    chain(&error)
+                )),
+                Err(_) => {}
+            }
+            let count = u32::try_from(listed.borrow().len()).unwrap_or(u32::MAX);
+            sleep(LIST_EVERY.max(LIST_EVERY_PER_MEMBER * count)).await;
+        }
+    }
+
+    async fn probe(&self, listed: &watch::Sender<BTreeSet<Member>>, mut blocker: Blocker) -> Infallible {
+        let (mut detector, mut before) = (FailureDetector::default(), BTreeSet::<Member>::new());
+        loop {
+            let (beat, targets) = (sleep(self.limit), detector.targets(&listed.borrow()));
+            let probe = async |member| {
+                Some((
+                    member,
+                    probe_silence(member, self.limit, before.contains(member)).await?,
+                ))
+            };
+            let mut silent: BTreeMap<_, _> = join_all(targets.iter().map(probe))
+                .await
+                .into_iter()
+                .flatten()
+                .collect();
+            let hung = detector.probed(&targets, |member| silent.contains_key(member));
+            for member in hung.symmetric_difference(&before) {
+                let news = if hung.contains(member) {
+                    "hangs: the server's connections to it are ended"
+                } else {
+                    "is no longer blocked"
+                };
+                self.console.remark(format_args!("{} {news}", member.address));
+            }
+            silent.retain(|member, _| hung.contains(member));
+            let to_drop = silent.iter().filter(|(member, _)| listed.borrow().contains(member));
+            let sessions = self.sessions(&to_drop.map(|(_, [grpc, _])| grpc.ip()).collect());
+            blocker.set(silent.into_values().flatten().chain(sessions).collect());
+            before = hung;
+            beat.await;
+        }
+    }
+
+    /// The connections that keep hung members of these hosts in a master's list. Nothing tells them from other idle ones of the same
+    /// host, whose owners connect again.
+    fn sessions(&self, hosts: &BTreeSet<IpAddr>) -> Vec<SocketAddr> {
+        if !self.is_master || hosts.is_empty() {
+            return Vec::new();
+        }
+        let mut idle = idle_peers(&self.client.master_ports(), IDLE_MIN).unwrap_or_else(|error| {
+            self.console.remark(format_args!(
+                "the master keeps a server that hangs for 80 s; load the kernel's module tcp_diag, and allow AF_NETLINK: {error}"
+            ));
+            Vec::new()
+        });
+        idle.retain(|peer| hosts.contains(&peer.ip().to_canonical()));
+        idle
+    }
+}
