@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::Tls;
+use crate::{Conflicts, Tls};
 
 /// For a connection, and for the login on it.
 pub(crate) const CONNECT_MAX: Duration = Duration::from_millis(500);
@@ -61,6 +61,7 @@ pub struct Client {
     kept: Option<Arc<Mutex<BTreeMap<String, Watched>>>>,
     /// Addresses at which the last look of a persistent client timed out.
     unreachable: Arc<Mutex<BTreeSet<String>>>,
+    pub(crate) conflicts: Arc<Mutex<Conflicts>>,
 }
 
 impl Client {

@@ -159,7 +159,9 @@ impl Mover<'_> {
 
     async fn keys_of(&mut self, slot: u16, database: u32, winner: Winner) -> Result<usize, StepError> {
         if self.databases.len() > 1 {
-            self.source.tell(cmd("SELECT").arg(database), "SELECT").await?;
+            for line in [&mut self.source, &mut self.target] {
+                line.tell(cmd("SELECT").arg(database), "SELECT").await?;
+            }
         }
         let (mut before, mut moved) = (Vec::new(), 0);
         loop {
@@ -211,13 +213,16 @@ impl Mover<'_> {
         self.backups.unwrap_or_default()
     }
 
-    /// The receiver has some of them: those are older here.
+    /// The receiver has some of them, and its values count.
     async fn drop_or_move(&mut self, database: u32, keys: &[Vec<u8>]) -> Result<(), StepError> {
         for key in keys {
             let one = std::slice::from_ref(key);
             let migrate = self.migrate(database, one, Winner::Receiver);
             match self.source.tell(&migrate, "MIGRATE").await {
                 Err(StepError::Refused { source, .. }) if has_key(&source) => {
+                    self.client
+                        .keep_conflict(&mut self.source, &mut self.target, key)
+                        .await?;
                     self.source.tell(&cmd("ASKING"), "ASKING").await?;
                     self.source.tell(cmd("DEL").arg(key), "DEL").await?;
                 }

@@ -9,7 +9,7 @@ use quorate_redis::Client;
 use rustix::process::Signal;
 
 use crate::slots::half_moved_in;
-use crate::{TAG, promoted};
+use crate::{SLOT, TAG, promoted};
 
 /// `many0` is 1, and has gone from server 0 to server 1. No supervisor runs.
 fn half_moved_unattended() -> Result<Cluster> {
@@ -79,4 +79,30 @@ fn wait_counts_the_replica_of_a_receiver() -> Result<()> {
         client.must(&format!("SET {TAG}many0 after"), "OK")?;
         Ok(client.ask("WAIT 1 0")? == "1")
     })
+}
+
+/// The repair deleted one of the two values, and said nothing.
+///
+/// Scenario: The owner of a half moved Redis slot forgets the move, and a client writes a moved key anew. Both values outlast the repair, which says so.
+#[test]
+fn s20_a_repair_keeps_the_value_that_does_not_count() -> Result<()> {
+    let cluster = half_moved_unattended()?;
+    let (owner, receiver) = (&cluster.servers[0], &cluster.servers[1]);
+    // As a successor that Redis 7 has elected.
+    owner.ask(&format!("CLUSTER SETSLOT {SLOT} STABLE"))?;
+    owner.ask(&format!("MSET {TAG}many0 anew {TAG}many1 1"))?;
+    let mut said = String::new();
+    until("the repair", || {
+        said += &cluster.control.says(&format!("redis fix {}", owner.address()))?;
+        Ok(receiver.ask(&format!("CLUSTER COUNTKEYSINSLOT {SLOT}"))? == "0")
+    })?;
+    ensure!(said.contains("may lack writes now: 1;"), "{said}");
+    let kept = owner.ask("KEYS quorate:conflict:*")?;
+    ensure!(
+        kept.ends_with("many0") && owner.ask(&format!("GET {kept}"))? == "1",
+        "{kept}"
+    );
+    ensure!(owner.ask(&format!("TTL {kept}"))? != "-1");
+    ensure!(owner.ask(&format!("GET {TAG}many0"))? == "anew");
+    Ok(())
 }

@@ -266,6 +266,7 @@ async fn mend(
                 }
             }
         }
+        warn_of_conflicts(client, &tell);
         // After this a node may be known only to those that were met.
         seeds.extend(sights.into_keys());
         seeds.sort();
@@ -273,6 +274,12 @@ async fn mend(
         tokio::time::sleep(SETTLING).await;
     }
     Ok((look(client, &seeds).await?.1, false))
+}
+
+fn warn_of_conflicts(client: &Client, tell: impl Fn(String)) {
+    if let Some(conflicts) = client.take_conflicts() {
+        tell(format!("warning: {conflicts}"));
+    }
 }
 
 /// Makes a cluster of empty servers, the first `masters` of which get the slots. Servers that are one already are left alone.

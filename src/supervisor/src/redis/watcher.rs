@@ -330,6 +330,10 @@ impl Watcher {
                 }
             }
         }
+        if let Some(conflicts) = client.take_conflicts() {
+            warn!(cluster = self.name, %conflicts, "a repair had to choose between values");
+            repair.problem = format!("{}; {conflicts}", repair.problem);
+        }
         repair
     }
 }

@@ -178,7 +178,9 @@ pub(super) async fn remove(console: Console, options: RemoveOptions) -> anyhow::
         tell(console, &steps)?;
         return Ok(Exit::Ok);
     }
-    carry_out(console, &client, &steps, &sights).await?;
+    let dismissed = carry_out(console, &client, &steps, &sights).await;
+    super::warn_of_conflicts(&client, |line| console.remark(line));
+    dismissed?;
     let left = |address: &String| sights.get(address).is_none_or(|sight| !answers(sight));
     seeds.retain(left);
     console.remark(format_args!("{} is out of the cluster: stop its server", options.node));
