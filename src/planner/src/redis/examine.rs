@@ -20,11 +20,16 @@ pub fn examine_declared(sights: &Sights, declared: usize, policy: Policy) -> Exa
     let mut shards = picture.shards();
     shards.sort_by(|one, other| one.slots.cmp(&other.slots));
     let serving = shards.iter().filter(|shard| shard.serves);
+    let held = migrations::held(&picture);
     // Others may send clients there for slots that it refuses.
     let refused = |shard: &&Shard| {
         let own = picture.views.get(&shard.master).and_then(|view| view.own());
         own.map_or(0, |own| {
-            shard.slots.iter().filter(|slot| !own.slots.contains(*slot)).count()
+            shard
+                .slots
+                .iter()
+                .filter(|slot| !own.slots.contains(*slot) || held.contains(slot))
+                .count()
         })
     };
     let served = serving.map(|shard| shard.slots.len() - refused(&shard)).sum();

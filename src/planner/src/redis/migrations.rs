@@ -29,6 +29,14 @@ pub(super) fn examine(picture: &Picture<'_>, troubles: &mut Vec<Trouble>) {
     troubles.extend(found);
 }
 
+/// The slots that routers hold, since their owner would call moved keys absent.
+pub(super) fn held(picture: &Picture<'_>) -> BTreeSet<u16> {
+    let unaware = torn(picture)
+        .into_iter()
+        .filter(|(.., winner)| *winner == Winner::Receiver);
+    unaware.map(|(slot, ..)| slot).collect()
+}
+
 /// A slot, its sender, its receiver, and whose keys count.
 type Torn<'a> = (u16, &'a NodeId, &'a NodeId, Winner);
 

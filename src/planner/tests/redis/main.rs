@@ -725,6 +725,7 @@ fn who_takes_over_amid_a_move_learns_of_it() {
         Some(Winner::Receiver),
         "keys that had left may have begun anew"
     );
+    assert_eq!(quorate_planner::redis::examine(&scene.sights).served, 16_383);
     // As a supervisor has it take over.
     scene.view(4, |view| {
         let own = view.nodes.get_mut(&view.id).unwrap();
