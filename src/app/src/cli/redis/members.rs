@@ -167,13 +167,23 @@ pub(super) async fn remove(console: Console, options: RemoveOptions) -> anyhow::
         carry(console, &client, &seeds, false, |sights| vacate(sights, &node)).await?;
     }
     let before = sights;
-    let (sights, _) = look(&client, &seeds).await?;
+    let (sights, found) = look(&client, &seeds).await?;
     if let Some(successor) = replaced_by(&before, &sights, &node).filter(|_| has_slots) {
         let what = format!("{successor} has taken over from {node} meanwhile, and has the rest of its slots");
         let remedy = format!("`quorate redis remove {successor}`, and then this command again");
         return Err(Problem::new(what, remedy).exiting(Exit::Refused).into());
     }
     let steps = dismiss(&sights, &node).map_err(refused)?;
+    if let Some(shard) = found
+        .shards
+        .iter()
+        .find(|shard| matches!(&shard.replicas[..], [(only, _)] if *only == node))
+    {
+        console.remark(format_args!(
+            "warning: it is the only replica of slots {}; `quorate redis add` gives them another",
+            shard.slots
+        ));
+    }
     if options.dry_run {
         tell(console, &steps)?;
         return Ok(Exit::Ok);

@@ -71,7 +71,14 @@ pub(super) fn show(console: Console, found: &Examination) -> anyhow::Result<()> 
     let troubles = found.troubles.iter().map(row).collect();
     console.line(table(console, &["severity", "problem", "repair"], troubles));
     if found.steps().next().is_some() {
-        console.line("`quorate redis fix` carries out the steps above, and looks again after them");
+        let policy = if found.steps().any(super::loses_data) {
+            " --policy cache"
+        } else {
+            ""
+        };
+        console.line(format_args!(
+            "`quorate redis fix{policy}` carries out the steps above, and looks again after them"
+        ));
     }
     Ok(())
 }

@@ -114,7 +114,7 @@ async fn rounds(
     dry_run: bool,
     plan: impl Fn(&Sights) -> Result<Vec<Shift>, String>,
 ) -> anyhow::Result<Exit> {
-    let mut mended = true;
+    let (mut mended, mut has_begun) = (true, false);
     for _ in 0..ROUNDS_MAX {
         let (sights, found) = unless_interrupted(look(client, seeds)).await??;
         let shifts = match plan(&sights) {
@@ -141,6 +141,10 @@ async fn rounds(
         seeds.extend(sights.keys().cloned());
         seeds.sort();
         seeds.dedup();
+        if has_begun {
+            console.remark("going on with the slots that are left; the numbers count from here");
+        }
+        has_begun = true;
         move_all(console, client, &shifts, &sights, at_risk).await?;
         mended = false;
         // For the replicas to hear of it too.
