@@ -166,7 +166,8 @@ fn late(world: &World) -> Result<()> {
             ensure!(found.first() == Some(&b'n'), "{key} has its old content again");
         }
         Ok(())
-    })
+    })?;
+    whole(world)
 }
 
 /// Scenario: A SeaweedFS volume server is away for longer than a restart takes, and comes back with old copies.

@@ -1,14 +1,19 @@
 //! A server hangs together with its parent, for longer than clients wait. Each test has a lab of its own, since repairs begin.
 
+use std::time::Duration;
+
 use anyhow::{Result, ensure};
 use futures_util::future::try_join_all;
+use reqwest::Method;
+use tokio::time::sleep;
 
 use crate::Case;
 use crate::load::Load;
-use crate::world::{World, hang, until};
+use crate::world::{World, hang, hang_parent, until, whole};
 
 pub(crate) const CASES: &[Case] = &[
     ("no_request_fails_while_a_filer_hangs", filer),
+    ("a_gateway_that_wakes_deletes_no_newer_object", late_delete),
     ("volumes_are_made_while_a_volume_server_hangs", growth),
 ];
 
@@ -53,4 +58,36 @@ fn growth(_: &World) -> Result<()> {
         }
         Ok(())
     })
+}
+
+/// The parent wakes first here. Who wins when both wake at once is a matter of timing, which no test asserts.
+///
+/// Scenario: A SeaweedFS gateway is paused with a `DELETE` in its socket, and the object is written again meanwhile: the new one stays.
+fn late_delete(_: &World) -> Result<()> {
+    let world = World::up()?;
+    let (direct, client, gateway) = (
+        world.direct()?,
+        world.plain()?,
+        world.servers()?.gateways.swap_remove(0),
+    );
+    world.run(async {
+        let hanging = hang(std::slice::from_ref(&gateway));
+        let (deleted, written) = tokio::join!(direct.ask(Method::DELETE, "first"), async {
+            sleep(Duration::from_secs(6)).await;
+            client.put("first", vec![2; 9000]).await?;
+            drop(hang_parent(&gateway)?);
+            let log = world.dir().join(format!("log/{}.log", gateway.id));
+            until("the restart", async || {
+                Ok(std::fs::read_to_string(&log)?.contains("stood still"))
+            })
+            .await?;
+            drop(hanging);
+            anyhow::Ok(())
+        });
+        ensure!(deleted.is_err(), "it was carried out: {deleted:?}");
+        written
+    })?;
+    whole(&world)?;
+    ensure!(world.run(client.get("first"))? == [2; 9000]);
+    Ok(())
 }

@@ -7,7 +7,7 @@ use quorate_router::S3Cache;
 use reqwest::{Method, StatusCode};
 
 use crate::Case;
-use crate::world::{VERSIONED, World, hang, until};
+use crate::world::{VERSIONED, World, hang, until, whole};
 
 pub(crate) const CASES: &[Case] = &[
     ("s39_models_are_read_while_the_store_is_away", away),
@@ -51,7 +51,8 @@ fn away(world: &World) -> Result<()> {
         .await?;
         ensure!(client.get("m/config").await? == b"new", "a copy outlived a write");
         Ok(())
-    })
+    })?;
+    whole(world)
 }
 
 /// Scenario: A model is rolled back past the router, another one appears, and the cache's files are deleted. The router answers what is true.
@@ -91,5 +92,6 @@ fn changed_elsewhere(world: &World) -> Result<()> {
         let _hanging = hang(&world.servers()?.gateways);
         ensure!(client.ask(Method::HEAD, "added").await?.status() == StatusCode::OK);
         Ok(())
-    })
+    })?;
+    whole(world)
 }

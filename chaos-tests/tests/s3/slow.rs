@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::Case;
-use crate::world::{WAIT_MAX, World, hang, until};
+use crate::world::{WAIT_MAX, World, hang, until, whole};
 
 pub(crate) const CASES: &[Case] = &[
     ("an_overtaken_upload_is_never_stored_in_part", overtaken),
@@ -64,13 +64,14 @@ fn slow_copy(world: &World) -> Result<()> {
         copied?.error_for_status()?;
         ensure!(plain.get("slow/to").await? == vec![3; MIB]);
         Ok(())
-    })
+    })?;
+    whole(world)
 }
 
 /// Scenario: All S3 gateways hang while an upload passes that is too large for the router's spool. It fails, and does not hang.
 fn unspooled(world: &World) -> Result<()> {
     let (_router, client) = world.own_router("plain", |side| (side.spool_mb, side.wait_ms) = (1, 500))?;
-    let _hanging = hang(&world.servers()?.gateways);
+    let hanging = hang(&world.servers()?.gateways);
     world.run(async {
         ensure!(
             timeout(WAIT_MAX, client.put("unspooled", vec![4; 64 * MIB]))
@@ -78,7 +79,9 @@ fn unspooled(world: &World) -> Result<()> {
                 .is_err()
         );
         Ok(())
-    })
+    })?;
+    drop(hanging);
+    whole(world)
 }
 
 /// The first gateway hangs with `request`, whose client gives up. The object gets newer content, and the gateway goes on.
@@ -99,7 +102,8 @@ fn comes_late(world: &World, key: &str, request: impl FnOnce(&Client) -> Request
         sleep(LATER).await;
         ensure!(other.get(key).await? == b"newer", "the older write came last");
         Ok(())
-    })
+    })?;
+    whole(world)
 }
 
 /// Scenario: A client gives up a copy at an S3 gateway that hangs, and writes something newer. That stays.

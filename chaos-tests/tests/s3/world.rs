@@ -12,7 +12,7 @@ use quorate_chaos::standalone::Router;
 use quorate_model::seaweedfs::Topology;
 use quorate_router::S3Side;
 use reqwest::StatusCode;
-use rustix::process::{Pid, Signal};
+use rustix::process::{Pid, Signal, test_kill_process};
 use rusty_s3::Credentials;
 use tokio::runtime::Runtime;
 use tokio::time::{sleep, timeout};
@@ -264,14 +264,24 @@ pub(crate) fn hang(servers: &[Server]) -> Hanging {
     Hanging(hanging)
 }
 
-/// Everybody runs again.
+/// Everybody runs again, and the masters know it.
 pub(crate) fn whole(world: &World) -> Result<()> {
     world.run(until("all servers", async || {
         let all = world.servers()?;
+        for door in all.filers.iter().chain(&all.gateways) {
+            reqwest::get(format!("http://{}/healthz", door.address)).await?;
+        }
+        let listed = quorate_seaweedfs::Client::new(world.masters()?, None).members().await?;
+        ensure!(listed.len() == all.volumes.len() + all.filers.len(), "only {listed:?}");
         let mut all = [all.masters, all.volumes, all.filers, all.gateways]
             .into_iter()
             .flatten();
-        Ok(all.all(|server| server.pid.is_some()))
+        Ok(all.all(|server| {
+            server
+                .pid
+                .and_then(Pid::from_raw)
+                .is_some_and(|pid| test_kill_process(pid).is_ok())
+        }))
     }))
 }
 

@@ -14,6 +14,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use clap::Args;
 use futures_util::future::try_join_all;
+use quorate_api::clock::Clock;
 use quorate_seaweedfs::{named_masters, named_peers};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
@@ -26,6 +27,8 @@ use crate::output::{Console, Exit};
 
 /// Between looks at the server.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// After a standstill of so long other servers may have taken over the work of this one.
+const SUSPENDED_MIN: Duration = Duration::from_secs(5);
 /// Between looks at the files of `--restart-for`.
 const FILE_EVERY: Duration = Duration::from_secs(2);
 
@@ -171,6 +174,12 @@ async fn attend(
                 stop(console, &mut server).await?;
                 continue;
             }
+            () = resumed(), if options.runs(&["filer", "s3"]) => {
+                // First of all: it is a race with the server.
+                server.kill().await?;
+                console.remark("this process stood still: the server is started again, or it would carry out old requests over newer ones");
+                continue;
+            }
             () = frozen(pid) => {
                 console.remark("the server is frozen: it is killed and started again");
                 server.kill().await?;
@@ -186,5 +195,18 @@ async fn frozen(pid: Option<u32>) {
     let mut stillness = Stillness::of(pid);
     while !stillness.lasts() {
         sleep(LOOK_EVERY).await;
+    }
+}
+
+/// Returns once this process goes on after a standstill, as in a container that was paused.
+async fn resumed() {
+    let mut before = Clock.now();
+    loop {
+        sleep(LOOK_EVERY).await;
+        let now = Clock.now();
+        if now.since(before) >= SUSPENDED_MIN {
+            return;
+        }
+        before = now;
     }
 }
