@@ -59,5 +59,5 @@ fn main() -> ExitCode {
     ]
     .into_iter()
     .flatten();
-    cases::run(cases.copied(), World::up)
+    cases::run(cases.copied(), &[], World::up)
 }

@@ -29,5 +29,5 @@ fn main() -> ExitCode {
         .iter()
         .chain(&[differ::CASES, clients::CASES])
         .chain(scenarios::KILLING);
-    cases::run(cases.copied().flatten().copied(), World::up)
+    cases::run(cases.copied().flatten().copied(), &[], World::up)
 }

@@ -6,20 +6,24 @@ use reqwest::Method;
 use rustix::process::Signal;
 
 use crate::Case;
+use crate::cases::Alone;
 use crate::load::Load;
 use crate::world::{World, hang, hang_parent, signal, until, whole};
 
 pub(crate) const CASES: &[Case] = &[
     ("s38_an_upload_in_parts_outlives_a_volume_server", parts),
     ("s39_a_model_is_loaded_while_a_volume_server_hangs", model),
+    ("s34_no_upload_fails_during_a_rolling_restart", rolling),
+    ("s29_a_filer_that_was_away_follows_a_new_policy", policy),
+    ("s38_uploads_in_parts_are_completed_as_a_filer_dies", completions),
+];
+
+pub(crate) const ALONE: &[Alone] = &[
     (
         "s39_no_read_of_a_thousand_fails_while_a_volume_server_hangs",
         many_reads,
     ),
     ("s39_a_large_model_is_loaded_while_a_volume_server_hangs", large_model),
-    ("s34_no_upload_fails_during_a_rolling_restart", rolling),
-    ("s29_a_filer_that_was_away_follows_a_new_policy", policy),
-    ("s38_uploads_in_parts_are_completed_as_a_filer_dies", completions),
 ];
 
 /// The least that S3 allows for a part, in bytes.
@@ -90,7 +94,7 @@ fn model(world: &World) -> Result<()> {
 /// A read had eight tries, and each went to that server by the toss of a coin. So long a hang starts repairs: hence a lab of its own.
 ///
 /// Scenario: An object is read a thousand times while one of its two SeaweedFS volume servers hangs: no read fails.
-fn many_reads(_: &World) -> Result<()> {
+fn many_reads() -> Result<()> {
     let world = World::up()?;
     let client = world.plain()?;
     world.run(async {
@@ -109,7 +113,7 @@ fn many_reads(_: &World) -> Result<()> {
 /// The ninth chunk that hung ended the download.
 ///
 /// Scenario: An object of eighty chunks is read while a SeaweedFS volume server with many of them hangs: it arrives whole.
-fn large_model(_: &World) -> Result<()> {
+fn large_model() -> Result<()> {
     let world = World::up()?;
     let (client, filer) = (world.plain()?, world.servers()?.filers.swap_remove(0));
     let content: Vec<u8> = (0..80_u8).flat_map(|nth| vec![nth; 1 << 20]).collect();

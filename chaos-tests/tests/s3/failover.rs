@@ -12,6 +12,7 @@ use rustix::process::Signal;
 use tokio::time::{sleep, timeout};
 
 use crate::Case;
+use crate::cases::Alone;
 use crate::load::Load;
 use crate::masters;
 use crate::world::{World, hang, hang_parent, signal, until, whole};
@@ -45,8 +46,9 @@ pub(crate) const CASES: &[Case] = &[
     ("s08_a_volume_server_is_lost_and_comes_back", lost_and_back),
     ("an_upload_that_was_given_up_comes_late", late),
     ("s08_a_server_is_back_with_old_copies_when_another_is_lost", old_copies),
-    ("s08_an_object_is_read_after_all_its_copies_have_moved", moved),
 ];
+
+pub(crate) const ALONE: &[Alone] = &[("s08_an_object_is_read_after_all_its_copies_have_moved", moved)];
 
 /// A client's patience.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -209,7 +211,7 @@ fn lost_and_back(world: &World) -> Result<()> {
 /// Gateways remember where a volume is, and some versions never ask again. This has its own lab, with little to copy.
 ///
 /// Scenario: Both SeaweedFS volume servers of an object are lost, one after the other, and their volumes are copied elsewhere: it can be read.
-fn moved(_: &World) -> Result<()> {
+fn moved() -> Result<()> {
     let world = World::up()?;
     world.run(async {
         for gateway in world.at_gateways("plain")? {

@@ -7,11 +7,11 @@ use futures_util::future::try_join_all;
 use reqwest::Method;
 use tokio::time::sleep;
 
-use crate::Case;
+use crate::cases::Alone;
 use crate::load::Load;
 use crate::world::{World, hang, hang_parent, until, whole};
 
-pub(crate) const CASES: &[Case] = &[
+pub(crate) const ALONE: &[Alone] = &[
     ("no_request_fails_while_a_filer_hangs", filer),
     ("a_gateway_that_wakes_deletes_no_newer_object", late_delete),
     ("volumes_are_made_while_a_volume_server_hangs", growth),
@@ -20,7 +20,7 @@ pub(crate) const CASES: &[Case] = &[
 /// The other filer passed locks on to it for 80 s.
 ///
 /// Scenario: A SeaweedFS filer hangs with its parent while applications write and read, with mutual TLS: no request fails, nor when it wakes.
-fn filer(_: &World) -> Result<()> {
+fn filer() -> Result<()> {
     let world = World::up_with(&["--seaweedfs-tls"])?;
     world.run(async {
         let load = Load::start(&world.plain()?);
@@ -37,7 +37,7 @@ fn filer(_: &World) -> Result<()> {
 /// The master tried to make three of four volumes there, one after the other, for 20 s each.
 ///
 /// Scenario: Buckets with three copies get their first objects while one of four SeaweedFS volume servers hangs: no upload fails.
-fn growth(_: &World) -> Result<()> {
+fn growth() -> Result<()> {
     let world = World::up()?;
     world.run(async {
         let mut buckets = Vec::new();
@@ -63,7 +63,7 @@ fn growth(_: &World) -> Result<()> {
 /// The parent wakes first here. Who wins when both wake at once is a matter of timing, which no test asserts.
 ///
 /// Scenario: A SeaweedFS gateway is paused with a `DELETE` in its socket, and the object is written again meanwhile: the new one stays.
-fn late_delete(_: &World) -> Result<()> {
+fn late_delete() -> Result<()> {
     let world = World::up()?;
     let (direct, client, gateway) = (
         world.direct()?,

@@ -3,15 +3,15 @@
 use anyhow::Result;
 use rustix::process::Signal;
 
-use crate::Case;
+use crate::cases::Alone;
 use crate::world::{World, hang_parent, signal, until};
 
-pub(crate) const CASES: &[Case] = &[("lost_volumes_outlast_a_restart_of_all_supervisors", remembered)];
+pub(crate) const ALONE: &[Alone] = &[("lost_volumes_outlast_a_restart_of_all_supervisors", remembered)];
 
 /// `doctor` said that every guarantee holds, while objects could not be read.
 ///
 /// Scenario: Both SeaweedFS servers of a volume are lost, and all supervisors restart: they report the volume until a copy is back.
-fn remembered(_: &World) -> Result<()> {
+fn remembered() -> Result<()> {
     let world = World::up()?;
     let is_told = || Ok(world.troubles()?.iter().any(|code| code == "volumes.lost"));
     world.run(async {

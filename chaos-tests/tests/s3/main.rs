@@ -12,7 +12,7 @@
 //!   strangers  with mutual TLS the HTTP ports neither tell nor delete anything
 //!   kept       a bucket that can be read while the store is away
 //! ```
-//! One lab serves all tests, one after the other. Nothing here asserts a time.
+//! One lab serves most tests, one after the other. Nothing here asserts a time.
 
 mod absence;
 #[path = "../shared/cases.rs"]
@@ -52,11 +52,19 @@ fn main() -> ExitCode {
         during::CASES,
         failover::CASES,
         absence::CASES,
-        strangers::CASES,
-        hung::CASES,
-        lost::CASES,
     ]
     .into_iter()
     .flatten();
-    cases::run(cases.copied(), World::up)
+    cases::run(
+        cases.copied(),
+        &[
+            during::ALONE,
+            hung::ALONE,
+            lost::ALONE,
+            failover::ALONE,
+            strangers::ALONE,
+        ]
+        .concat(),
+        World::up,
+    )
 }

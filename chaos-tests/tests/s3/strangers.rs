@@ -3,11 +3,11 @@
 use anyhow::{Result, ensure};
 use reqwest::Method;
 
-use crate::Case;
 use crate::absence::filers_away;
+use crate::cases::Alone;
 use crate::world::{World, until};
 
-pub(crate) const CASES: &[Case] = &[
+pub(crate) const ALONE: &[Alone] = &[
     ("strangers_can_neither_read_nor_delete_over_http", strangers),
     ("content_is_encrypted_and_outlasts_a_new_certificate", content),
 ];
@@ -15,7 +15,7 @@ pub(crate) const CASES: &[Case] = &[
 /// Any pod could read every object at a filer, and delete a bucket's volumes at a master.
 ///
 /// Scenario: SeaweedFS has mutual TLS. A caller without a certificate gets nothing at filers and masters; the router still asks the filers.
-fn strangers(_without_tls: &World) -> Result<()> {
+fn strangers() -> Result<()> {
     let world = World::up_with(&["--seaweedfs-tls"])?;
     let servers = world.servers()?;
     let http = stranger()?;
@@ -52,7 +52,7 @@ fn stranger() -> Result<reqwest::Client> {
 }
 
 /// Scenario: SeaweedFS encrypts content. Gateways and volume servers answer no stranger; uploads, parts and copies work, also after new certificates.
-fn content(_without_tls: &World) -> Result<()> {
+fn content() -> Result<()> {
     let world = World::up_with(&["--seaweedfs-tls", "--encrypt-content"])?;
     let (before, client, http) = (world.servers()?, world.plain()?, stranger()?);
     let works = async |key: &str| {

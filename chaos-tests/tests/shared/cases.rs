@@ -8,10 +8,14 @@ use anyhow::Result;
 use libtest_mimic::{Arguments, Failed, Trial};
 use quorate_api::clock::Clock;
 
+/// A test that starts a lab of its own.
+pub(crate) type Alone = (&'static str, fn() -> Result<()>);
+
 /// Runs them; `up` makes what they share, when the first one needs it. It is made anew after a failure: in what that leaves, each
-/// further test would fail too, and only after minutes.
+/// further test would fail too, and only after minutes. It is ended before those that run `alone`: two labs starve each other.
 pub(crate) fn run<W: Send + 'static>(
     cases: impl Iterator<Item = (&'static str, fn(&W) -> Result<()>)>,
+    alone: &[Alone],
     up: fn() -> Result<W>,
 ) -> ExitCode {
     let mut arguments = Arguments::from_args();
@@ -38,5 +42,12 @@ pub(crate) fn run<W: Send + 'static>(
             result.map_err(Failed::from)
         })
     });
-    libtest_mimic::run(&arguments, trials.collect()).exit_code()
+    let alone = alone.iter().map(|&(name, run)| {
+        let shared = shared.clone();
+        Trial::test(name, move || {
+            shared.lock().unwrap_or_else(PoisonError::into_inner).take();
+            run().map_err(|error| format!("{error:#}").into())
+        })
+    });
+    libtest_mimic::run(&arguments, trials.chain(alone).collect()).exit_code()
 }
