@@ -4,6 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use futures_util::future::try_join_all;
 use futures_util::{StreamExt as _, stream};
 use quorate_chaos::s3::Client;
 use reqwest::{Body, Method, RequestBuilder};
@@ -20,6 +21,7 @@ pub(crate) const CASES: &[Case] = &[
     ("an_overtaken_upload_is_never_stored_in_part", overtaken),
     ("a_copy_may_take_longer_than_other_requests", slow_copy),
     ("an_upload_that_is_not_spooled_does_not_wait_for_ever", unspooled),
+    ("a_spare_attempt_brings_back_no_deleted_object", spare_attempt),
     ("a_late_copy_fails", late_copy),
     ("a_delete_is_not_sent_to_a_gateway_that_hangs", late_delete),
     ("a_late_upload_fails_although_a_gateway_has_never_answered", late_upload),
@@ -170,4 +172,33 @@ fn late_delete(world: &World) -> Result<()> {
     comes_late(world, "late/delete", |client| {
         client.request(Method::DELETE, "late/delete")
     })
+}
+
+/// Scenario: Uploads succeed at the second S3 gateway while the first hangs with them, and the objects are deleted. They stay deleted when it wakes.
+fn spare_attempt(world: &World) -> Result<()> {
+    let (_router, client) = world.own_router("plain", |_| {})?;
+    let keys: Vec<String> = (0..8).map(|nth| format!("spare/{nth}")).collect();
+    let ask = |method: Method| {
+        try_join_all(
+            keys.iter()
+                .map(|key| client.ask(method.clone(), key))
+                .collect::<Vec<_>>(),
+        )
+    };
+    world.run(async {
+        let hanging = hang(&world.servers()?.gateways[..1]);
+        try_join_all(keys.iter().map(|key| client.put(key, vec![7; 9000]))).await?;
+        let (deleted, ()) = tokio::join!(ask(Method::DELETE), async {
+            sleep(Duration::from_millis(700)).await;
+            drop(hanging);
+        });
+        ensure!(deleted?.iter().all(|answer| answer.status().is_success()));
+        // What was left behind is carried out now, or never.
+        sleep(LATER).await;
+        for answer in ask(Method::HEAD).await? {
+            ensure!(answer.status() == 404, "{} is back", answer.url().path());
+        }
+        Ok(())
+    })?;
+    whole(world)
 }

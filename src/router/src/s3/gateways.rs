@@ -18,6 +18,7 @@ use super::connections::{Connections, Failure};
 use super::filers::{Filers, HEALTH_PATH};
 use super::late::Late;
 use super::payload::Payload;
+use super::stragglers::Stragglers;
 
 /// After a failure a gateway is asked only if the others fail as well, for so long; twice as long after each further one. One whose
 /// filer is lost goes on reading and cannot write any more.
@@ -109,6 +110,7 @@ pub(super) struct Gateways {
     all: Vec<Arc<Gateway>>,
     turn: AtomicUsize,
     pub(super) late: Late,
+    pub(super) stragglers: Stragglers,
     /// Behind the gateways.
     pub(super) filers: Arc<Filers>,
     reads: Successes,
@@ -132,6 +134,7 @@ impl Gateways {
             all: all.collect(),
             turn: AtomicUsize::new(0),
             late: Late::default(),
+            stragglers: Stragglers::default(),
             filers: Arc::new(filers),
             reads: Successes::default(),
             writes: Successes::default(),

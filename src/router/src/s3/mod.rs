@@ -27,6 +27,7 @@ mod race;
 mod reading;
 mod request;
 mod settings;
+mod stragglers;
 mod upload;
 
 use std::convert::Infallible;

@@ -1,10 +1,8 @@
 //! Sends a request until a gateway has answered it.
 //!
-//! A gateway that fails or says nothing is left behind, and the next one is asked. **One that was left behind may still carry the
-//! request out, minutes later**: gateways finish uploads whose client is gone. It would put the old content over a newer one that was
-//! confirmed meanwhile. So each upload of a whole object carries the condition that the object has not changed since it was sent
-//! (`If-Unmodified-Since`), and if anybody was left behind, the client gets its answer only when every gateway's clock is past that
-//! time: whatever is written after the answer makes the late one fail.
+//! A gateway that fails or says nothing is left behind, and the next one is asked. What keeps it from doing harm later is in [`order`].
+
+mod order;
 
 use std::future::Future;
 use std::sync::Arc;
@@ -34,15 +32,11 @@ use super::upload::Upload;
 const READ_SILENCE: Duration = Duration::from_millis(400);
 /// The same for uploads, from the end of the body.
 const WRITE_SILENCE: Duration = Duration::from_secs(1);
-/// Between looks whether another upload of the same object has ended.
-const GIVE_WAY: Duration = Duration::from_millis(5);
 /// So many failures of a read are final if others succeed meanwhile: then it is this one that cannot be carried out.
 const ALONE_MAX: u32 = 4;
 /// SeaweedFS answers 400 also when a call of its own was cancelled, as at a change of the masters' leader. So many are not believed of an
 /// upload.
 const REJECTED_MAX: u32 = 2;
-/// An object that others change all the time: after so many tries the upload goes without its condition.
-const CHANGED_MAX: u32 = 3;
 /// For a copy within the store. The largest, of 5 GiB, takes so long at 6 MiB a second.
 const COPY_MAX: Duration = Duration::from_mins(15);
 
@@ -127,7 +121,7 @@ impl Race<'_> {
             tokio::select! {
                 Some(attempt) = running.next() => {
                     if let Some(end) = self.judge(attempt, &mut past) {
-                        self.outlast(&past).await;
+                        self.outlast(&past, running).await;
                         return end;
                     }
                     // Some requests fail at every gateway while all is well, such as for the ACL of a folder.
@@ -151,7 +145,7 @@ impl Race<'_> {
                         over.set(self.time_limit());
                         continue;
                     }
-                    self.outlast(&past).await;
+                    self.outlast(&past, running).await;
                     return End::Nobody(past.last);
                 }
             }
@@ -262,26 +256,6 @@ impl Race<'_> {
         Some(sending.map(move |result| Attempt { nth, begun, result }))
     }
 
-    /// Gives the condition up if it is what makes the upload fail.
-    async fn review_condition(&self, past: &mut Past<'_>) {
-        let last = past.last.as_ref().map(Response::status);
-        if last == Some(StatusCode::INTERNAL_SERVER_ERROR)
-            && self.condition(past).is_some()
-            && self.gateways.filers.lack_latest_version(self.ask).await
-        {
-            past.changed = CHANGED_MAX;
-        }
-    }
-
-    /// The second since which the object must not have changed.
-    fn condition(&self, past: &Past<'_>) -> Option<u64> {
-        if !self.ask.overwrites() || self.ask.has_condition() || past.changed >= CHANGED_MAX {
-            return None;
-        }
-        let clocks = self.gateways.clocks()?;
-        Some(clocks.latest(Clock.unix()))
-    }
-
     fn further(&self, headers: &mut HeaderMap, condition: Option<u64>) {
         if let Some(second) = condition
             && let Ok(date) = HeaderValue::from_str(&http_date(second))
@@ -354,28 +328,6 @@ impl Race<'_> {
     /// Whether this is a read, and others have succeeded since then. For a write that proves nothing: its filer or its bucket may be the one in trouble.
     fn others_succeed(&self, then: Moment) -> bool {
         self.upload.is_none() && self.gateways.succeeded_since(false, then)
-    }
-
-    /// Waits until nothing that was left behind can undo what the client will do next.
-    async fn outlast(&self, past: &Past<'_>) {
-        if let (Some(latest), Some(clocks)) = (past.open.latest(), self.gateways.clocks()) {
-            sleep(clocks.until_after(latest, Clock.unix())).await;
-        }
-    }
-
-    /// Waits until no other upload of the same object can undo this one: it has ended, or would fail.
-    async fn give_way(&self) {
-        let path = self.ask.head.uri.path();
-        while matches!(self.ask.kind, Kind::Put | Kind::Copy | Kind::Change)
-            && let (Some(late), Some(clocks)) = (self.gateways.late.of(path), self.gateways.clocks())
-        {
-            let wait = clocks.until_after(late, Clock.unix());
-            if wait.is_zero() {
-                self.gateways.late.forget_before(late + 1);
-                return;
-            }
-            sleep(wait.min(GIVE_WAY)).await;
-        }
     }
 }
 

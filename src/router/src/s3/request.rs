@@ -69,6 +69,12 @@ impl Ask {
         matches!(self.kind, Kind::Put | Kind::Copy)
     }
 
+    /// Whether it deletes something: `DELETE`, or `DeleteObjects`.
+    pub(super) fn deletes(&self) -> bool {
+        let mut names = parameters(self.head.uri.query());
+        self.head.method == Method::DELETE || (self.head.method == Method::POST && names.any(|name| name == "delete"))
+    }
+
     /// Whether it gives an object another name. The former one is in a header.
     pub(super) fn renames(&self) -> bool {
         parameters(self.head.uri.query()).any(|name| name == RENAME)

@@ -1,0 +1,79 @@
+//! Keeps the writes of one object in the order in which they were confirmed.
+//!
+//! **A gateway that was left behind may still carry the
+//! request out, minutes later**: gateways finish uploads whose client is gone. It would put the old content over a newer one that was
+//! confirmed meanwhile. So each upload of a whole object carries the condition that the object has not changed since it was sent
+//! (`If-Unmodified-Since`), and if anybody was left behind, the client gets its answer only when every gateway's clock is past that
+//! time: whatever is written after the answer makes the late one fail.
+
+use std::time::Duration;
+
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
+use http::{Response, StatusCode};
+use quorate_api::clock::Clock;
+use tokio::time::sleep;
+
+use super::{Attempt, Past, Race};
+use crate::s3::request::Kind;
+
+/// Between looks whether another upload of the same object has ended.
+const GIVE_WAY: Duration = Duration::from_millis(5);
+/// An object that others change all the time: after so many tries the upload goes without its condition.
+const CHANGED_MAX: u32 = 3;
+
+impl Race<'_> {
+    /// Gives the condition up if it is what makes the upload fail.
+    pub(super) async fn review_condition(&self, past: &mut Past<'_>) {
+        let last = past.last.as_ref().map(Response::status);
+        if last == Some(StatusCode::INTERNAL_SERVER_ERROR)
+            && self.condition(past).is_some()
+            && self.gateways.filers.lack_latest_version(self.ask).await
+        {
+            past.changed = CHANGED_MAX;
+        }
+    }
+
+    /// The second since which the object must not have changed.
+    pub(super) fn condition(&self, past: &Past<'_>) -> Option<u64> {
+        if !self.ask.overwrites() || self.ask.has_condition() || past.changed >= CHANGED_MAX {
+            return None;
+        }
+        let clocks = self.gateways.clocks()?;
+        Some(clocks.latest(Clock.unix()))
+    }
+
+    /// Waits until nothing that was left behind can undo what the client will do next.
+    pub(super) async fn outlast(
+        &self,
+        past: &Past<'_>,
+        running: FuturesUnordered<impl Future<Output = Attempt> + Send + 'static>,
+    ) {
+        if self.ask.overwrites() && !running.is_empty() {
+            self.gateways
+                .stragglers
+                .follow(self.ask, running.count().map(drop), past.open.all_have_conditions());
+            // One without a condition could undo a write through another router too.
+            self.gateways.stragglers.outlast(self.ask).await;
+        }
+        if let (Some(latest), Some(clocks)) = (past.open.latest(), self.gateways.clocks()) {
+            sleep(clocks.until_after(latest, Clock.unix())).await;
+        }
+    }
+
+    /// Waits until no other upload of the same object can undo this one: it has ended, or would fail.
+    pub(super) async fn give_way(&self) {
+        self.gateways.stragglers.outlast(self.ask).await;
+        let path = self.ask.head.uri.path();
+        while matches!(self.ask.kind, Kind::Put | Kind::Copy | Kind::Change)
+            && let (Some(late), Some(clocks)) = (self.gateways.late.of(path), self.gateways.clocks())
+        {
+            let wait = clocks.until_after(late, Clock.unix());
+            if wait.is_zero() {
+                self.gateways.late.forget_before(late + 1);
+                return;
+            }
+            sleep(wait.min(GIVE_WAY)).await;
+        }
+    }
+}
