@@ -5,15 +5,17 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use futures_util::future::try_join_all;
 use reqwest::Method;
+use rustix::process::Signal;
 use tokio::time::sleep;
 
 use crate::cases::Alone;
 use crate::load::Load;
-use crate::world::{World, hang, hang_parent, until, whole};
+use crate::world::{World, hang, hang_parent, signal, until, whole};
 
 pub(crate) const ALONE: &[Alone] = &[
     ("no_request_fails_while_a_filer_hangs", filer),
     ("a_gateway_that_wakes_deletes_no_newer_object", late_delete),
+    ("new_objects_are_written_when_the_filers_die_in_turn", filers_in_turn),
     ("volumes_are_made_while_a_volume_server_hangs", growth),
 ];
 
@@ -90,4 +92,29 @@ fn late_delete() -> Result<()> {
     whole(&world)?;
     ensure!(world.run(client.get("first"))? == [2; 9000]);
     Ok(())
+}
+
+/// Both gateways stayed with the dead one for as long as only new objects were written.
+///
+/// Scenario: A SeaweedFS filer dies and returns, then the other one dies for good: uploads of new objects succeed.
+fn filers_in_turn() -> Result<()> {
+    let world = World::up()?;
+    let (client, filers, gateways) = (world.plain()?, world.servers()?.filers, world.at_gateways("plain")?);
+    let write = async |round: &str| {
+        let put = async |nth| client.put(&format!("{round}/{nth}"), vec![4; 9000]).await;
+        try_join_all((0..8).map(put)).await
+    };
+    let down = hang_parent(&filers[1])?;
+    signal(&filers[1], Signal::KILL)?;
+    world.run(until("both at the first filer", async || {
+        try_join_all(gateways.iter().map(|it| it.get("first")))
+            .await
+            .map(|_| true)
+    }))?;
+    drop(down);
+    whole(&world)?;
+    world.run(write("before"))?;
+    let _down = hang_parent(&filers[0])?;
+    signal(&filers[0], Signal::KILL)?;
+    world.run(write("after")).map(drop)
 }

@@ -210,6 +210,7 @@ pub(super) fn router(answers: &Answers, cluster: &str, beside: bool) -> quorate_
             let [gateways, filers] = seaweedfs::gateways(answers);
             quorate_router::S3Side {
                 filers,
+                filers_paired: true,
                 filers_tls: store.tls,
                 gateways_tls: store.encrypt_content,
                 cache: routers::cache(answers, beside),

@@ -99,6 +99,14 @@ impl Filers {
         is_over || !join_all(self.all.iter().map(is_healthy)).await.contains(&false)
     }
 
+    /// Whether one filer fails, and another says that this object does not exist.
+    pub(super) async fn one_fails_and_lack(&self, ask: &Ask) -> bool {
+        let path = ask.filer_path();
+        let looks = self.all.iter().map(|filer| timeout(VERSIONS_MAX, entry(filer, &path)));
+        let said: Vec<_> = join_all(looks).await.into_iter().map(|it| it.ok().flatten()).collect();
+        said.contains(&None) && said.contains(&Some(Value::Null))
+    }
+
     /// Whether the object has a folder for versions that names no newest one, or one that is not there.
     ///
     /// An upload that failed half-way leaves it so. Gateways then refuse every upload with a condition; one without mends it (decision 0068).

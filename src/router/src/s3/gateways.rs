@@ -38,6 +38,8 @@ const LOOK_PATH: &str = "/status";
 const VERSION_PATH: &str = "/";
 /// From this version on a gateway looks at a request's conditions once more when it writes the object, not only when the request comes.
 const CONDITIONS_HOLD: (u32, u32) = (4, 18);
+/// Before this version a gateway counts each name that a filer does not find as a failure of that filer.
+const ABSENCE_IS_NO_FAILURE: (u32, u32) = (4, 20);
 /// Before this version a gateway asks only its first filer for the lock on an object, and waits for it without a limit.
 const LOCKS_FAIL_OVER: (u32, u32) = (4, 44);
 
@@ -218,6 +220,12 @@ impl Gateways {
     /// Whether reading failed at all of them, a moment ago.
     pub(super) fn fail_to_read(&self) -> bool {
         self.all.iter().all(|gateway| gateway.fails_to_read())
+    }
+
+    /// Whether lookups of new names can keep them from changing to a filer that works, and it is known which of them can take locks.
+    pub(super) fn shun_filers(&self) -> bool {
+        let is_old = |gateway: &Gateway| gateway.known().is_some_and(|it| !it.is_at_least(ABSENCE_IS_NO_FAILURE));
+        self.filers.was_reached() && self.all.iter().any(|it| it.first_filer.is_some() && is_old(it))
     }
 
     pub(super) const fn count(&self) -> usize {

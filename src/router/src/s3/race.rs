@@ -225,7 +225,7 @@ impl Race<'_> {
         past.open.add(nth, condition);
         let (writes, begun) = (self.upload.is_some(), Clock.now());
         let (completion, filers) = (Completion::of(self.ask), self.gateways.filers.clone());
-        let is_sole = matches!(self.ask.kind, Kind::Copy | Kind::Change);
+        let is_sole = matches!(self.ask.kind, Kind::Copy | Kind::Change) || past.changed >= order::CHANGED_MAX;
         let was_sent = past.unclear || past.last.is_some();
         let reads = matches!(self.ask.kind, Kind::Read | Kind::HeadBucket);
         let limit = backoff::read_limit(running, self.silence(READ_SILENCE), self.wait).filter(|_| reads);

@@ -20,7 +20,9 @@ use crate::s3::request::Kind;
 /// Between looks whether another upload of the same object has ended.
 const GIVE_WAY: Duration = Duration::from_millis(5);
 /// An object that others change all the time: after so many tries the upload goes without its condition.
-const CHANGED_MAX: u32 = 3;
+pub(super) const CHANGED_MAX: u32 = 3;
+/// So many errors take some seconds: longer than a gateway needs to change its filer, if it can.
+const ERRORS_MAX: u32 = 8;
 
 impl Race<'_> {
     /// Gives the condition up if it is what makes the upload fail.
@@ -28,10 +30,18 @@ impl Race<'_> {
         let last = past.last.as_ref().map(Response::status);
         if last == Some(StatusCode::INTERNAL_SERVER_ERROR)
             && self.condition(past).is_some()
-            && self.gateways.filers.lack_latest_version(self.ask).await
+            && (self.gateways.filers.lack_latest_version(self.ask).await || self.shuns_last_filer(past).await)
         {
             past.changed = CHANGED_MAX;
         }
+    }
+
+    /// A gateway whose filer is lost tries one that has "failed" only once in 30 s. If that try is the lookup of a new name, for our
+    /// condition, it fails again, and so for ever. An upload without a condition begins with a call that succeeds.
+    async fn shuns_last_filer(&self, past: &Past<'_>) -> bool {
+        past.errors >= ERRORS_MAX
+            && self.gateways.shun_filers()
+            && self.gateways.filers.one_fails_and_lack(self.ask).await
     }
 
     /// The second since which the object must not have changed.
