@@ -5,7 +5,7 @@ use std::fmt;
 use std::hash::{DefaultHasher, Hasher as _};
 use std::sync::{MutexGuard, PoisonError};
 
-use quorate_model::redis::key_slot;
+use quorate_model::redis::{Winner, key_slot};
 use redis::{FromRedisValue, cmd};
 
 use crate::line::Line;
@@ -14,6 +14,8 @@ use crate::{Client, StepError};
 const PREFIX: &str = "quorate:conflict:";
 /// For how long such a value is kept, unless it would have expired sooner: a week.
 const KEPT_MS: i64 = 7 * 24 * 3600 * 1000;
+/// Of a value, in bytes of its server's memory: both pass through this process.
+const VALUE_MAX: usize = 32 << 20;
 /// Hash tags that are tried; every slot is among the first 200,000.
 const TAGS_MAX: u32 = 200_000;
 
@@ -41,7 +43,7 @@ impl fmt::Display for Conflicts {
         if *dropped > 0 {
             write!(
                 formatter,
-                "; {dropped} could not be kept: that needs free memory, and the right to DUMP and PTTL"
+                "; {dropped} could not be kept: that needs values of at most 32 MiB, free memory, and the right to DUMP and PTTL"
             )?;
         }
         Ok(())
@@ -55,14 +57,24 @@ impl Client {
         Some(std::mem::take(&mut *self.conflicts())).filter(|met| *met != Conflicts::default())
     }
 
-    /// Before `key` is deleted at `source`: copies its value to `target` under another name, if it differs from the one there.
+    /// Copies the value of `key` that does not count to the receiver, under another name, if the two differ. `masters`: sender and receiver.
     pub(crate) async fn keep_conflict(
         &self,
-        source: &mut Line,
-        target: &mut Line,
+        mut masters: [&mut Line; 2],
         key: &[u8],
+        winner: Winner,
     ) -> Result<(), StepError> {
-        match copy(source, target, key).await {
+        for line in &mut masters {
+            line.tell(&cmd("ASKING"), "ASKING").await?;
+            let size = line
+                .ask_each(cmd("MEMORY").arg("USAGE"), &[key.to_vec()], "MEMORY USAGE")
+                .await?;
+            if size.iter().any(|size| *size > Some(VALUE_MAX)) {
+                self.conflicts().dropped += 1;
+                return Ok(());
+            }
+        }
+        match copy(masters, key, winner).await {
             Ok(differs) => self.conflicts().kept += usize::from(differs),
             // The server would refuse again, and the whole slot is out of use until the repair ends.
             Err(StepError::Refused { source, .. }) if matches!(source.code(), Some("NOPERM" | "OOM" | "ERR")) => {
@@ -78,10 +90,14 @@ impl Client {
     }
 }
 
-async fn copy(source: &mut Line, target: &mut Line, key: &[u8]) -> Result<bool, StepError> {
-    let ttl_ms: Option<i64> = read(source, "PTTL", key).await?;
-    let value: Option<Vec<u8>> = read(source, "DUMP", key).await?;
-    let other: Option<Vec<u8>> = read(target, "DUMP", key).await?;
+async fn copy([source, target]: [&mut Line; 2], key: &[u8], winner: Winner) -> Result<bool, StepError> {
+    let (winning, losing) = match winner {
+        Winner::Sender => (&mut *source, &mut *target),
+        Winner::Receiver => (&mut *target, &mut *source),
+    };
+    let ttl_ms: Option<i64> = read(losing, "PTTL", key).await?;
+    let value: Option<Vec<u8>> = read(losing, "DUMP", key).await?;
+    let other: Option<Vec<u8>> = read(winning, "DUMP", key).await?;
     let Some(value) = value.filter(|value| Some(value) != other.as_ref()) else {
         return Ok(false);
     };

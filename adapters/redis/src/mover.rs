@@ -179,13 +179,14 @@ impl Mover<'_> {
                 backups.extend(self.source.back_up(&keys).await?);
             }
             self.uncopied += keys.len();
+            // Never with `REPLACE` at first: the receiver may have keys of an earlier move that nobody knows of any more.
             match self
                 .source
-                .tell(&self.migrate(database, &keys, winner), "MIGRATE")
+                .tell(&self.migrate(database, &keys, Winner::Receiver), "MIGRATE")
                 .await
             {
                 Err(StepError::Refused { source, .. }) if has_key(&source) => {
-                    self.drop_or_move(database, &keys).await?;
+                    self.one_by_one(database, &keys, winner).await?;
                 }
                 told => drop(told?),
             }
@@ -213,20 +214,28 @@ impl Mover<'_> {
         self.backups.unwrap_or_default()
     }
 
-    /// The receiver has some of them, and its values count.
-    async fn drop_or_move(&mut self, database: u32, keys: &[Vec<u8>]) -> Result<(), StepError> {
+    /// The receiver has some of them.
+    async fn one_by_one(&mut self, database: u32, keys: &[Vec<u8>], winner: Winner) -> Result<(), StepError> {
         for key in keys {
             let one = std::slice::from_ref(key);
             let migrate = self.migrate(database, one, Winner::Receiver);
             match self.source.tell(&migrate, "MIGRATE").await {
-                Err(StepError::Refused { source, .. }) if has_key(&source) => {
-                    self.client
-                        .keep_conflict(&mut self.source, &mut self.target, key)
-                        .await?;
-                    self.source.tell(&cmd("ASKING"), "ASKING").await?;
-                    self.source.tell(cmd("DEL").arg(key), "DEL").await?;
+                Err(StepError::Refused { source, .. }) if has_key(&source) => {}
+                told => {
+                    told?;
+                    continue;
                 }
-                told => drop(told?),
+            }
+            self.client
+                .keep_conflict([&mut self.source, &mut self.target], key, winner)
+                .await?;
+            if winner == Winner::Sender {
+                self.source
+                    .tell(&self.migrate(database, one, winner), "MIGRATE")
+                    .await?;
+            } else {
+                self.source.tell(&cmd("ASKING"), "ASKING").await?;
+                self.source.tell(cmd("DEL").arg(key), "DEL").await?;
             }
         }
         Ok(())

@@ -106,3 +106,29 @@ fn s20_a_repair_keeps_the_value_that_does_not_count() -> Result<()> {
     ensure!(owner.ask(&format!("GET {TAG}many0"))? == "anew");
     Ok(())
 }
+
+/// The move went on with `MIGRATE … REPLACE`, over the keys that had arrived before.
+///
+/// Scenario: Both masters of a half moved Redis slot forget the move, a client writes a moved key anew, and the slot is moved again. Both values outlast that.
+#[test]
+fn s20_a_move_keeps_the_value_that_it_replaces() -> Result<()> {
+    let cluster = half_moved_unattended()?;
+    let (owner, receiver) = (&cluster.servers[0], &cluster.servers[1]);
+    for master in [owner, receiver] {
+        master.ask(&format!("CLUSTER SETSLOT {SLOT} STABLE"))?;
+    }
+    owner.ask(&format!("SET {TAG}many0 anew"))?;
+    let mut said = String::new();
+    until("the move", || {
+        said += &cluster.control.says(&format!(
+            "redis reshard --range {SLOT} --to {} {}",
+            receiver.id,
+            owner.address()
+        ))?;
+        Ok(receiver.ask(&format!("GET {TAG}many0"))? == "anew")
+    })?;
+    ensure!(said.contains("may lack writes now: 1;"), "{said}");
+    let kept = receiver.ask("KEYS quorate:conflict:*")?;
+    ensure!(receiver.ask(&format!("GET {kept}"))? == "1", "{kept}");
+    Ok(())
+}

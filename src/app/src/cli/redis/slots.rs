@@ -102,6 +102,7 @@ pub(super) async fn carry(
 ) -> anyhow::Result<Exit> {
     let (mut seeds, mut at_risk) = (nodes.to_vec(), AtRisk::default());
     let ended = rounds(console, client, (&mut seeds, &mut at_risk), dry_run, plan).await;
+    super::warn_of_conflicts(client, |line| console.remark(line));
     let accounted = rescue::account_for(console, client, &seeds, &at_risk).await;
     ended.and_then(|exit| accounted.map(|()| exit))
 }
