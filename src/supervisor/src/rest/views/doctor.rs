@@ -148,6 +148,8 @@ pub(in crate::rest) fn add_seaweedfs(doctor: &mut DoctorView, clusters: &[Seawee
     for cluster in clusters {
         let lost = if cluster.volumes.is_none() {
             "availability: nothing can be written"
+        } else if cluster.troubles.iter().any(|trouble| trouble.code == "volumes.lost") {
+            "durability: some objects cannot be read"
         } else {
             "availability: the next failure may cost objects, or stop writes"
         };
