@@ -9,6 +9,9 @@ use crate::client::ANSWER_MAX;
 use crate::line::{Line, views};
 use crate::{Client, StepError};
 
+/// In one pipeline, which has the time of one answer.
+const SLOTS_AT_ONCE: usize = 1024;
+
 impl Client {
     /// Adds to each master's `orphans` the slots of [broken moves](broken) that it has keys of. One that does not tell has none.
     pub(crate) async fn find_orphans(&self, sights: &mut Sights) {
@@ -33,6 +36,14 @@ impl Client {
                 }
             }
         }
+    }
+
+    /// Has a master that owns `slots` mark the others that it has keys of as arriving, so that the next look finds them.
+    ///
+    /// # Errors
+    /// It refuses, or is gone.
+    pub async fn mark_orphans(&self, master: &NodeId, slots: &SlotSet, sights: &Sights) -> Result<(), StepError> {
+        self.line(master, sights, ANSWER_MAX).await?.mark_orphans(slots).await
     }
 
     /// Those `slots` of the dead master `from` that were on their way to one that is gone too, each with that one or its successor.
@@ -91,7 +102,10 @@ impl Line {
     /// If both masters of a move are replaced, these keys are all that is left of it.
     pub(crate) async fn mark_orphans(&mut self, slots: &SlotSet) -> Result<(), StepError> {
         let others: Vec<u16> = (0..SLOTS).filter(|slot| !slots.contains(*slot)).collect();
-        let found = self.filled(&others).await?;
+        let mut found = SlotSet::default();
+        for some in others.chunks(SLOTS_AT_ONCE) {
+            self.filled(some).await?.ranges().for_each(|range| found.insert(range));
+        }
         if found.is_empty() {
             return Ok(());
         }

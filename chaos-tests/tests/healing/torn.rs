@@ -132,3 +132,15 @@ fn s20_a_move_keeps_the_value_that_it_replaces() -> Result<()> {
     ensure!(receiver.ask(&format!("GET {kept}"))? == "1", "{kept}");
     Ok(())
 }
+
+/// Scenario: No Redis node knows of a move any more, and Redis itself replaces its receiver. The supervisors find the moved keys, and bring them back.
+#[test]
+fn s20_keys_are_found_at_a_successor_that_redis_has_elected() -> Result<()> {
+    let (cluster, count) = half_moved_in(&Layout::of(6))?;
+    Cluster::replicated(&cluster.servers[1])?;
+    for master in &cluster.servers[..2] {
+        master.ask(&format!("CLUSTER SETSLOT {SLOT} STABLE"))?;
+    }
+    cluster.servers[4].ask("CLUSTER FAILOVER TAKEOVER")?;
+    until("all keys", || Ok(cluster.ask(&count)? == "1000"))
+}

@@ -1,6 +1,6 @@
 //! Looks at one Redis Cluster again and again, and mends it if this supervisor leads.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -44,6 +44,8 @@ const RETRY_AFTER: Duration = Duration::from_secs(5);
 const NO_QUORUM: &str = "no quorum has confirmed that this supervisor still leads";
 /// How often it is logged that there is no password.
 const TOLD_EVERY: Duration = Duration::from_secs(60);
+/// For the search of a new master for keys of others' slots.
+const SEARCH_TRIES: u8 = 20;
 /// Steps of one opinion: it fits into a frame. What is left out is agreed on once the first ones are done.
 const STEPS_MAX: usize = 1024;
 
@@ -73,6 +75,8 @@ struct Memory {
     history: History,
     offsets: Offsets,
     stalls: Stalls,
+    /// Masters that were replicas, and have not been searched for keys of others' slots; with the tries that are left.
+    unsearched: BTreeMap<NodeId, u8>,
     /// Since when a takeover has not been noted, because the successor is silent.
     unnoted_since: Option<Moment>,
 }
@@ -154,6 +158,12 @@ impl Watcher {
             info!(cluster = self.name, %former, %new, %gap, "a Redis master was replaced");
             Some(gap)
         };
+        let masters = || found.shards.iter().map(|shard| &shard.master);
+        memory
+            .unsearched
+            .retain(|id, tries| *tries > 0 && masters().any(|master| master == id));
+        let promoted = masters().filter(|id| memory.history.was_replica(id));
+        memory.unsearched.extend(promoted.map(|id| (id.clone(), SEARCH_TRIES)));
         // The gap is noted once, and only the successor can tell it.
         let is_early = found.shards.iter().any(|shard| {
             let sight = shard.address.as_ref().and_then(|address| sights.get(address));
@@ -241,8 +251,24 @@ impl Watcher {
                 memory.necessary.postpone(trouble.steps(), Clock.now().after(pause));
                 memory.history.push(repair);
             }
+            self.search_new_master(client, found, sights, memory).await;
         }
         !lasting.is_empty()
+    }
+
+    /// If Redis itself has replaced both masters of a move, nothing but the keys at the receiver's successor tells of it.
+    async fn search_new_master(&self, client: &Client, found: &Examination, sights: &Sights, memory: &mut Memory) {
+        // It must hold up no failover, and not get into the way of a move.
+        let is_calm = found.shards.iter().all(|shard| shard.serves) && answering(sights).all(|(_, view)| !view.moving);
+        let mut shards = found.shards.iter().filter(|_| is_calm);
+        let Some(shard) = shards.find(|shard| memory.unsearched.contains_key(&shard.master)) else {
+            return;
+        };
+        let tries = memory.unsearched.remove(&shard.master).unwrap_or_default();
+        if let Err(error) = client.mark_orphans(&shard.master, &shard.slots, sights).await {
+            warn!(cluster = self.name, error = %chain(&error), "a new master was not searched for stranded keys");
+            memory.unsearched.insert(shard.master.clone(), tries.saturating_sub(1));
+        }
     }
 
     fn leads(&self) -> bool {
