@@ -90,7 +90,7 @@ fn s34_a_restart_during_a_repair_has_its_own_grace() {
     put(&mut topology, 1, 10, &["1"]);
     assert!(due(&topology, 0).is_empty());
     put(&mut topology, 2, 10, &["2"]);
-    copy(&mut topology, 2, "2").size = 1;
+    copy(&mut topology, 2, "2").size = 100;
     assert_eq!(due(&topology, 100), [1]);
     assert_eq!(due(&topology, 160), [2, 1], "the smaller one first");
     assert!(due(&servers(&[1, 2, 3], 5), 161).is_empty());
