@@ -6,7 +6,6 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail, ensure};
 use quorate_chaos::lab::{Seaweedfs, Server};
 use quorate_model::seaweedfs::Topology;
-use quorate_seaweedfs::Client;
 use reqwest::Method;
 use rustix::process::Signal;
 use tokio::time::{sleep, timeout};
@@ -77,7 +76,7 @@ fn under_load(world: &World, fault: impl Fn(&Seaweedfs) -> Result<()>) -> Result
 fn killed_is_silent(world: &World) -> Result<()> {
     let servers = world.servers()?;
     let lost = &servers.volumes[3];
-    let client = Client::new(world.masters()?, None);
+    let client = world.admin()?;
     world.run(async {
         let mut topology = Topology::default();
         until("an answer of each", async || {

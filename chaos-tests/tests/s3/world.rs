@@ -90,16 +90,27 @@ impl World {
         self.lab.dir()
     }
 
+    fn supervisor_config(&self) -> Result<quorate_supervisor::Config> {
+        let config = std::fs::read_to_string(self.lab.dir().join("conf/s1.yaml"))?;
+        Ok(serde_saphyr::from_str(&config)?)
+    }
+
     /// The masters, as the supervisors dial them.
     pub(crate) fn masters(&self) -> Result<Vec<String>> {
-        let config = std::fs::read_to_string(self.lab.dir().join("conf/s1.yaml"))?;
-        let config: quorate_supervisor::Config = serde_saphyr::from_str(&config)?;
-        Ok(config.seaweedfs.into_values().flat_map(|store| store.masters).collect())
+        let stores = self.supervisor_config()?.seaweedfs.into_values();
+        Ok(stores.flat_map(|store| store.masters).collect())
+    }
+
+    /// Speaks to the masters as the supervisors do, with their certificate if there is one.
+    pub(crate) fn admin(&self) -> Result<quorate_seaweedfs::Client> {
+        let mut stores = self.supervisor_config()?.seaweedfs.into_values();
+        let store = stores.next().context("no SeaweedFS in the lab")?;
+        Ok(quorate_seaweedfs::Client::new(store.masters, store.tls.map(Into::into)))
     }
 
     /// What the masters' leader knows.
     pub(crate) async fn topology(&self) -> Result<Topology> {
-        Ok(quorate_seaweedfs::Client::new(self.masters()?, None).look().await?)
+        Ok(self.admin()?.look().await?)
     }
 
     /// The volume servers with the first chunk of an object of [`Self::plain`].
@@ -271,7 +282,7 @@ pub(crate) fn whole(world: &World) -> Result<()> {
         for door in all.filers.iter().chain(&all.gateways) {
             reqwest::get(format!("http://{}/healthz", door.address)).await?;
         }
-        let listed = quorate_seaweedfs::Client::new(world.masters()?, None).members().await?;
+        let listed = world.admin()?.members().await?;
         ensure!(listed.len() == all.volumes.len() + all.filers.len(), "only {listed:?}");
         let mut all = [all.masters, all.volumes, all.filers, all.gateways]
             .into_iter()
