@@ -145,6 +145,8 @@ impl Race<'_> {
                         over.set(self.time_limit());
                         continue;
                     }
+                    // Nothing is confirmed, so the answer need not wait for them.
+                    running.clear();
                     self.outlast(&past, running).await;
                     return End::Nobody(past.last);
                 }

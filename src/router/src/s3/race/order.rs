@@ -1,8 +1,8 @@
 //! Keeps the writes of one object in the order in which they were confirmed.
 //!
-//! **A gateway that was left behind may still carry the
-//! request out, minutes later**: gateways finish uploads whose client is gone. It would put the old content over a newer one that was
-//! confirmed meanwhile. So each upload of a whole object carries the condition that the object has not changed since it was sent
+//! **A gateway that was left behind may still carry the request out, minutes later**: gateways finish uploads whose client is gone.
+//! It would put the old content over a newer one that was confirmed meanwhile.
+//! So each upload of a whole object carries the condition that the object has not changed since it was sent
 //! (`If-Unmodified-Since`), and if anybody was left behind, the client gets its answer only when every gateway's clock is past that
 //! time: whatever is written after the answer makes the late one fail.
 
