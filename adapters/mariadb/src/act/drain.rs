@@ -26,7 +26,11 @@ pub async fn drain(session: &mut Session, until: &GtidSet, limit: Duration) -> R
         if applied.covers(until) {
             return Ok(applied);
         }
-        require_applier(&facts, until)?;
+        if let Err(stopped) = require_applier(&facts, until) {
+            // The position is read before the threads. In between the applier may have done the rest, and stopped at a torn end.
+            let applied = observe(session, deadline.left().max(ANSWER_SLACK)).await?.applied();
+            return applied.covers(until).then_some(applied).ok_or(stopped);
+        }
         if deadline.passed() {
             return Err(ActError::NotDrained {
                 until: until.clone(),
