@@ -44,6 +44,7 @@ pub(crate) struct Door {
     sockets: Arc<Mutex<Vec<StdStream>>>,
     stop: CancellationToken,
     listening: CancellationToken,
+    shaking_hands: CancellationToken,
 }
 
 #[derive(Clone)]
@@ -79,10 +80,14 @@ impl Door {
         };
         let (tasks, ended, kept) = (TaskTracker::new(), stop.clone(), sockets.clone());
         let inner = tasks.clone();
-        let listening = stop.child_token();
+        let (listening, shaking_hands) = (stop.child_token(), stop.child_token());
+        let handshakes = shaking_hands.clone();
         tasks.spawn(listening.clone().run_until_cancelled_owned(async move {
             loop {
                 let (stream, _) = listener.accept().await.unwrap();
+                if handshakes.is_cancelled() {
+                    continue;
+                }
                 stream.set_nodelay(true).unwrap();
                 let stream = stream.into_std().unwrap();
                 kept.lock().unwrap().push(stream.try_clone().unwrap());
@@ -104,6 +109,7 @@ impl Door {
             sockets,
             stop,
             listening,
+            shaking_hands,
         }
     }
 
@@ -118,6 +124,11 @@ impl Door {
     /// Refuses new connections and closes none, as a firewall does that rejects.
     pub(crate) fn stop_listening(&self) {
         self.listening.cancel();
+    }
+
+    /// Ends new connections before the handshake and closes no old one, as if somebody else had the address now.
+    pub(crate) fn fail_handshakes(&self) {
+        self.shaking_hands.cancel();
     }
 
     /// Waits until so many have knocked.

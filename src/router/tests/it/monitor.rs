@@ -45,6 +45,17 @@ async fn replicas_are_still_watched_after_the_primary_was_given_up() {
 /// long as TCP tried.
 #[tokio::test]
 async fn connections_to_a_node_that_refuses_new_ones_are_given_up() {
+    connections_are_given_up(Door::stop_listening).await;
+}
+
+/// One failed handshake ended the watch.
+#[tokio::test]
+async fn connections_to_a_former_replica_whose_address_is_reused_are_given_up() {
+    connections_are_given_up(Door::fail_handshakes).await;
+}
+
+/// The primary and a replica refuse connections. `lose` happens to another replica, which leaves the table.
+async fn connections_are_given_up(lose: fn(&Door)) {
     let world = World::new();
     let supervisor = Supervisor::start(&world, "s1").await;
     let primary = Door::echo(&world, "m1", Admits::Everyone(1)).await;
@@ -73,9 +84,9 @@ async fn connections_to_a_node_that_refuses_new_ones_are_given_up() {
         };
         clients.push((&door.node, soon(&door.node, reader).await));
     }
-    [&primary, &listed, &unlisted]
-        .into_iter()
-        .for_each(Door::stop_listening);
+    primary.stop_listening();
+    listed.stop_listening();
+    lose(&unlisted);
     supervisor.push(table(1, 8, Some(&primary), &[&listed]));
     for (node, mut client) in clients {
         let _closed_or_reset = soon(node, client.read_to_end(&mut Vec::new())).await;

@@ -130,6 +130,17 @@ impl ServiceError {
         )
     }
 
+    /// Whether the TLS handshake failed, as it does when another pod has the address of a lost one.
+    pub(crate) const fn is_unidentified(&self) -> bool {
+        matches!(
+            self,
+            Self::Door {
+                source: DoorError::Tls(_),
+                ..
+            }
+        )
+    }
+
     pub(crate) fn door(endpoint: &Endpoint, source: DoorError) -> Self {
         let node = endpoint.node.to_string();
         Self::Door { node, source }

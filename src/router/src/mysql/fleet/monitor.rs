@@ -233,19 +233,19 @@ impl Shared {
             };
             let login = Service::connect(&monitor.visitor, &endpoint, epoch, Access::Read, &account, ANSWER_MAX);
             was_silent = match login.await.map(drop) {
-                Err(error) if !error.is_silence() && !error.is_unreachable() => return,
-                Err(_) if was_silent => {
-                    tracing::warn!(%node, "a replica does not answer: its connections are closed");
-                    return monitor.connections.end_at(epoch, node);
-                }
-                Err(error) => {
+                Err(error) if error.is_silence() || error.is_unreachable() || error.is_unidentified() => {
+                    if was_silent {
+                        tracing::warn!(%node, "a replica does not answer: its connections are closed");
+                        return monitor.connections.end_at(epoch, node);
+                    }
                     // A dial that fails at once says too little when it is repeated at once.
-                    if error.is_unreachable() {
+                    if !error.is_silence() {
                         sleep(ANSWER_MAX).await;
                     }
                     true
                 }
-                Ok(()) => {
+                // One that refuses the login lives, and may still hang later.
+                Ok(()) | Err(_) => {
                     sleep(UNLISTED_EVERY).await;
                     false
                 }
