@@ -61,8 +61,9 @@ const fn usual_listen() -> SocketAddr {
     SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 8333)
 }
 
+/// Longer than the 30 s for which a gateway of 4.18 shuns a filer, and shorter than the 60 s after which boto3 gives up.
 const fn usual_wait_ms() -> u64 {
-    30_000
+    50_000
 }
 
 const fn usual_spool_mb() -> u64 {
