@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_model::redis::{NodeId, Sights, Winner};
-use redis::Cmd;
+use redis::{Cmd, cmd};
+use tokio::time::{Instant, timeout_at};
 
 use crate::line::Line;
 use crate::mover::UNCOPIED_MAX;
@@ -17,6 +18,8 @@ const LISTED_MAX: usize = 10_000;
 const SLOTS_MAX: usize = 4;
 /// For how long a new master may stand still for the receiver, which has just answered.
 const PATIENCE_MAX: Duration = Duration::from_millis(500);
+/// For the comparison of values. The takeover waits for it too.
+const COMPARISON_MAX: Duration = Duration::from_secs(2);
 /// For an answer of the other side of a move, during a takeover. Without it keys seem to be gone, so it is worth some delay.
 pub(crate) const PARTNER_MAX: Duration = Duration::from_secs(2);
 
@@ -41,14 +44,14 @@ impl Client {
 
     /// The commands with which `sender`, once it leads, sends again what both it and the receivers of its `open` slots have.
     ///
-    /// They move keys and delete none, so they do no harm however late they come.
+    /// They move keys and delete none, so they do no harm however late they come. What they would overwrite is kept now, if it differs.
     pub(crate) async fn resends(
         &self,
         sender: &mut Line,
         open: &BTreeMap<u16, NodeId>,
         sights: &Sights,
     ) -> Result<Vec<Cmd>, StepError> {
-        let mut commands = Vec::new();
+        let (mut commands, deadline) = (Vec::new(), Instant::now() + COMPARISON_MAX);
         for to in open.values().collect::<BTreeSet<_>>() {
             let slots = open.iter().filter_map(|(slot, other)| (other == to).then_some(*slot));
             let left: Vec<u16> = sender.filled(&slots.collect::<Vec<_>>()).await?.iter().collect();
@@ -58,6 +61,7 @@ impl Client {
                 let mut both = sender.keys(slot, LISTED_MAX).await?;
                 both.retain(|key| arrived.contains(key));
                 both.truncate(UNCOPIED_MAX);
+                both.truncate(self.keep_conflicts([sender, &mut receiver], &both, deadline).await);
                 if !both.is_empty() {
                     let patience = sender.patience().await.min(PATIENCE_MAX);
                     commands.push(self.migrate(receiver.address(), (0, &both), Winner::Sender, patience));
@@ -65,5 +69,20 @@ impl Client {
             }
         }
         Ok(commands)
+    }
+
+    /// Keeps the receiver's value of each of `keys` where the sender has another one. Says for how many of the first it is done; the rest
+    /// is compared when the move is finished.
+    async fn keep_conflicts(&self, [sender, receiver]: [&mut Line; 2], keys: &[Vec<u8>], deadline: Instant) -> usize {
+        if !keys.is_empty() {
+            let _only_a_replica_needs_it = sender.tell(&cmd("READONLY"), "READONLY").await;
+        }
+        for (done, key) in keys.iter().enumerate() {
+            let kept = self.keep_conflict([sender, receiver], key, Winner::Sender);
+            if !matches!(timeout_at(deadline, kept).await, Ok(Ok(()))) {
+                return done;
+            }
+        }
+        keys.len()
     }
 }

@@ -173,20 +173,8 @@ fn s20_a_key_that_was_on_its_way_to_a_dead_receiver_is_at_one_master() -> Result
     Cluster::replicated(to)?;
     cluster.servers[0].ask(&format!("SET {key} newer"))?;
     cluster.servers[1].kill()?;
+    crate::torn::replace_dead(&cluster, 1)?;
     let (sender, successor) = (&cluster.servers[0], &cluster.servers[4]);
-    until("the stream's end", || {
-        Ok(successor.info("master_link_status")? == "down")
-    })?;
-    let step = Step::TakeOver {
-        node: NodeId::new(&successor.id),
-        from: NodeId::new(&cluster.servers[1].id),
-    };
-    tokio::runtime::Runtime::new()?.block_on(async {
-        let client = Client::default();
-        client
-            .carry_out(&step, &client.look_patiently(&[sender.address()]).await)
-            .await
-    })?;
     ensure!(Cluster::asking(successor, &format!("GET {key}"))? == "newer");
     ensure!(
         sender

@@ -1,6 +1,6 @@
 //! Clients write to keys that have moved ahead of their slot. A master that calls such a key absent makes a second one of it.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use quorate_chaos::redis::{Cluster, Layout};
 use quorate_chaos::standalone::Connection;
 use quorate_chaos::wait::until;
@@ -17,6 +17,22 @@ fn half_moved_unattended() -> Result<Cluster> {
     (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
     cluster.servers[..2].iter().try_for_each(Cluster::replicated)?;
     Ok(cluster)
+}
+
+/// Promotes the replica of the `dead` one of three masters. Returns what is said of conflicts.
+pub(crate) fn replace_dead(cluster: &Cluster, dead: usize) -> Result<Option<String>> {
+    let successor = &cluster.servers[dead + 3];
+    until("the stream's end", || {
+        Ok(successor.info("master_link_status")? == "down")
+    })?;
+    let step = Step::TakeOver {
+        node: NodeId::new(&successor.id),
+        from: NodeId::new(&cluster.servers[dead].id),
+    };
+    let (client, runtime) = (Client::default(), tokio::runtime::Runtime::new()?);
+    let sights = runtime.block_on(client.look_patiently(&[successor.address()]));
+    runtime.block_on(client.carry_out(&step, &sights))?;
+    Ok(client.take_conflicts().map(|conflicts| conflicts.to_string()))
 }
 
 /// An increment may be refused. If it is confirmed, it has counted on from the old value, and outlasts the repair.
@@ -47,18 +63,32 @@ fn s20_a_successor_learns_of_a_move_whose_receiver_is_dead_too() -> Result<()> {
     let mut cluster = half_moved_unattended()?;
     cluster.servers[0].kill()?;
     cluster.servers[1].kill()?;
-    let successor = &cluster.servers[3];
-    until("the stream's end", || {
-        Ok(successor.info("master_link_status")? == "down")
-    })?;
-    let step = Step::TakeOver {
-        node: NodeId::new(&successor.id),
-        from: NodeId::new(&cluster.servers[0].id),
-    };
-    let (client, runtime) = (Client::default(), tokio::runtime::Runtime::new()?);
-    let sights = runtime.block_on(client.look_patiently(&[successor.address()]));
-    runtime.block_on(client.carry_out(&step, &sights))?;
+    replace_dead(&cluster, 0)?;
     increments_the_moved_key(&cluster)
+}
+
+/// The promotion took the key for one in flight, and overwrote the receiver's value.
+///
+/// Scenario: Sender or receiver of a half moved Redis slot dies while they have different values of a key. Both values outlast the takeover.
+#[test]
+fn s20_a_takeover_keeps_the_value_that_it_replaces() -> Result<()> {
+    for (dead, receiver) in [(0, 1), (1, 4)] {
+        let mut cluster = half_moved_unattended()?;
+        let (key, to) = (format!("{TAG}many999"), &cluster.servers[1]);
+        let equal = format!("MIGRATE {} {} {TAG}many998 0 30000 COPY", to.host, to.port);
+        cluster.servers[0].ask(&equal)?;
+        Cluster::asking(to, &format!("SET {key} other"))?;
+        cluster.servers[..2].iter().try_for_each(Cluster::replicated)?;
+        cluster.servers[dead].kill()?;
+        let said = replace_dead(&cluster, dead)?.context("no conflict is reported")?;
+        ensure!(said.contains("may lack writes now: 1;"), "{said}");
+        let receiver = &cluster.servers[receiver];
+        let keys = receiver.ask(&format!("CLUSTER GETKEYSINSLOT {SLOT} 2000"))?;
+        let kept = keys.split_whitespace().find(|it| it.starts_with("quorate:conflict:"));
+        ensure!(Cluster::asking(receiver, &format!("GET {}", kept.context("no copy")?))? == "other");
+        ensure!(Cluster::asking(receiver, &format!("GET {key}"))? == "1");
+    }
+    Ok(())
 }
 
 /// It said 0 once the receiver had raised its epoch, as it does for the first slots of a move.

@@ -276,6 +276,18 @@ async fn mend(
     Ok((look(client, &seeds).await?.1, false))
 }
 
+/// Carries out a takeover or a handover, and says for a parent's log what came of it.
+async fn promote(client: &Client, step: &Step, sights: &Sights) -> String {
+    let outcome = match client.carry_out(step, sights).await {
+        Ok(()) => step.to_string(),
+        Err(error) => format!("failed: {step}: {}", quorate_api::chain(&error)),
+    };
+    match client.take_conflicts() {
+        Some(conflicts) => format!("{outcome}; warning: {conflicts}"),
+        None => outcome,
+    }
+}
+
 fn warn_of_conflicts(client: &Client, tell: impl Fn(String)) {
     if let Some(conflicts) = client.take_conflicts() {
         tell(format!("warning: {conflicts}"));

@@ -3,7 +3,6 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use quorate_api::chain;
 use quorate_api::files::disk_space;
 use quorate_model::redis::{Sight, Step};
 use quorate_planner::redis::{has_room, is_nearly_full, successor};
@@ -65,10 +64,8 @@ async fn hand_over(console: Console, client: &Client, home: &Home, percent: u64)
     if !client.parent(address).await.is_some_and(|it| has_room(it.disk_percent)) {
         return;
     }
-    match client.carry_out(&step, &sights).await {
-        Ok(()) => console.remark(format_args!("the disk is {percent} % full: {step}")),
-        Err(error) => console.remark(format_args!("the disk is {percent} % full; {step}: {}", chain(&error))),
-    }
+    let outcome = super::promote(client, &step, &sights).await;
+    console.remark(format_args!("the disk is {percent} % full: {outcome}"));
 }
 
 /// Has the append-only log written anew once it can be written again. Valkey 9.1 can leave half a command in it, and then cannot load it.

@@ -67,7 +67,9 @@ async fn settle(console: Console, client: &Client, home: &Home) -> Result<Settle
         match gate(master, false, &sights) {
             Gate::Open { .. } => {}
             Gate::After(step) => {
-                return Ok(match client.carry_out(&step, &sights).await {
+                let done = client.carry_out(&step, &sights).await;
+                super::warn_of_conflicts(client, |warning| console.remark(warning));
+                return Ok(match done {
                     Ok(()) => {
                         console.remark(format_args!("{} has lost what {master} had: {step}", home.address));
                         Settled::Alone

@@ -20,7 +20,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{sleep, timeout};
 
 use super::newcomer::{self, LOOK_EVERY, SAY_EVERY};
-use super::{Login, addresses, damage, disk, fence};
+use super::{Login, addresses, damage, disk, fence, promote};
 use crate::cli::child::{self, Stillness, ended, start};
 use crate::output::{Console, Exit};
 
@@ -187,10 +187,7 @@ async fn wait(console: Console, client: &Client, home: &Home, names: &[String], 
                 return;
             }
             Gate::After(step) if now.since(begun) < SUPERVISORS_MAX => format!("until {step}"),
-            Gate::After(step) => match client.carry_out(&step, &sights).await {
-                Ok(()) => step.to_string(),
-                Err(error) => format!("{step}: {}", chain(&error)),
-            },
+            Gate::After(step) => promote(client, &step, &sights).await,
             Gate::Closed { why } => format!(
                 "{}, and {why}. Start the replicas; or let the best of them lead (`redis-cli -h HOST -p PORT cluster failover takeover` there); \
                  `--start-empty` would delete what they have",
@@ -289,10 +286,10 @@ async fn replace(console: Console, client: &Client, home: &Home, offsets: &Mutex
     }
     compare(offsets, &mut sights);
     match gate(&own.id, false, &sights) {
-        Gate::After(step) => match client.carry_out(&step, &sights).await {
-            Ok(()) => console.remark(format_args!("{} has died: {step}", own.id)),
-            Err(error) => console.remark(format_args!("{step}: {}", chain(&error))),
-        },
+        Gate::After(step) => {
+            let outcome = promote(client, &step, &sights).await;
+            console.remark(format_args!("{} has died: {outcome}", own.id));
+        }
         Gate::Closed { why } => {
             console.remark(format_args!(
                 "{} has died, and no replica can lead in its place, so it goes on when it is back; from now on it starts only with its data ({why})",
@@ -338,10 +335,10 @@ async fn replaced_while_frozen(
                 ));
                 return;
             }
-            Standstill::Replace(step) => match client.carry_out(&step, &sights).await {
-                Ok(()) => console.remark(format_args!("{} is frozen: {step}", own.id)),
-                Err(error) => console.remark(format_args!("{step}: {}", chain(&error))),
-            },
+            Standstill::Replace(step) => {
+                let outcome = promote(client, &step, &sights).await;
+                console.remark(format_args!("{} is frozen: {outcome}", own.id));
+            }
             Standstill::Wait => {}
         }
     }
@@ -358,10 +355,7 @@ async fn stop(console: Console, client: &Client, home: &Home, server: &mut Child
 async fn hand_over(console: Console, client: &Client, home: &Home, own: &NodeId) {
     let sights = client.look(std::slice::from_ref(&home.address)).await;
     let Some(step) = successor(own, &sights) else { return };
-    match client.carry_out(&step, &sights).await {
-        Ok(()) => console.remark(&step),
-        Err(error) => console.remark(format_args!("{step}: {}", chain(&error))),
-    }
+    console.remark(promote(client, &step, &sights).await);
 }
 
 /// A replica that was just restarted writes its first log. If it led and died before that ends, neither server could start without a person.
