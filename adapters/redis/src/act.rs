@@ -85,7 +85,6 @@ impl Client {
         }
     }
 
-    /// Redis would promote an empty replica as well, and then delete what the others have: so it is looked at once more.
     async fn take_over(
         &self,
         node: &NodeId,
@@ -94,20 +93,10 @@ impl Client {
         sights: &Sights,
     ) -> Result<(), StepError> {
         let mut line = self.line(node, sights, STEP_MAX).await?;
-        let text = line.replication().await?;
-        let info = Info::of(&text);
-        let now = replication(&info);
-        let (_, planned) = find(node, sights)?;
-        if now.link_up && !planned.replication.link_up {
-            return Err(StepError::Changed(format!("{node} receives again: {from} is back")));
-        }
-        let lacks = now.syncing || (!now.link_up && now.down_ms.is_none());
-        if info.text("role") != Some("slave") || (lacks && lacking == Lacking::Refused) {
-            return Err(StepError::Changed(format!(
-                "{node} is no replica with a whole copy of {from} any more"
-            )));
-        }
+        check_candidate(&mut line, node, from, lacking, sights).await?;
         let promotion = self.prepare_promotion(&mut line, node, from, sights).await?;
+        // That may have taken seconds.
+        check_candidate(&mut line, node, from, lacking, sights).await?;
         self.promote(&mut line, promotion, sights).await
     }
 
@@ -228,4 +217,28 @@ async fn resolve(host: &str) -> Result<IpAddr, StepError> {
     found
         .map(|address| address.ip())
         .ok_or_else(|| StepError::Host { host: host.to_owned() })
+}
+
+/// Redis would promote an empty replica as well, and then delete what the others have: so it is looked at once more.
+async fn check_candidate(
+    line: &mut Line,
+    node: &NodeId,
+    from: &NodeId,
+    lacking: Lacking,
+    sights: &Sights,
+) -> Result<(), StepError> {
+    let text = line.replication().await?;
+    let info = Info::of(&text);
+    let now = replication(&info);
+    let (_, planned) = find(node, sights)?;
+    if now.link_up && !planned.replication.link_up {
+        return Err(StepError::Changed(format!("{node} receives again: {from} is back")));
+    }
+    let lacks = now.syncing || (!now.link_up && now.down_ms.is_none());
+    if info.text("role") != Some("slave") || (lacks && lacking == Lacking::Refused) {
+        return Err(StepError::Changed(format!(
+            "{node} is no replica with a whole copy of {from} any more"
+        )));
+    }
+    Ok(())
 }
