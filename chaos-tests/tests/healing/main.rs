@@ -24,6 +24,7 @@ mod masters;
 mod members;
 mod moves;
 mod policies;
+mod reads;
 mod slots;
 mod starts;
 mod torn;

@@ -26,8 +26,8 @@ mod s3;
 mod sockets;
 
 pub use self::config::{
-    CausalLevel, ClientTls, Config, Limits, Listen, Pooling, ProxyProtocol, ReadPrimary, Reads, RedisSide, S3Cache,
-    S3Side, ServerSide, ServiceAccount,
+    CausalLevel, ClientTls, Config, Limits, Listen, Pooling, ProxyProtocol, ReadPrimary, Reads, RedisSide,
+    ReplicaReads, S3Cache, S3Side, ServerSide, ServiceAccount,
 };
 pub use self::core::machine;
 pub use self::error::Error;

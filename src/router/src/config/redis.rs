@@ -42,6 +42,37 @@ pub struct RedisSide {
     /// What is stored through `cache` without an end of its own ends after so many seconds; 0: never.
     #[serde(default)]
     pub cache_keep_s: u64,
+    /// Whose reads at `listen` replicas may answer.
+    #[serde(default, skip_serializing_if = "ReplicaReads::is_default")]
+    pub replica_reads: ReplicaReads,
+    /// The same at `cache`.
+    #[serde(default, skip_serializing_if = "ReplicaReads::is_default")]
+    pub cache_replica_reads: ReplicaReads,
+}
+
+/// Whose reads replicas may answer. They may miss the writes of the last half second, the client's own too.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum ReplicaReads {
+    /// Nobody's.
+    Never,
+    /// Those of clients that have said `READONLY`. The default.
+    #[default]
+    OptIn,
+    /// Those of all clients that have not said `READWRITE`.
+    OptOut,
+}
+
+impl ReplicaReads {
+    #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+    fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// For a client whose last word was `READONLY` (true), `READWRITE` (false), or neither.
+    pub(crate) fn allows(self, read_only: Option<bool>) -> bool {
+        self != Self::Never && read_only.unwrap_or(self == Self::OptOut)
+    }
 }
 
 const fn usual_listen() -> SocketAddr {
@@ -71,6 +102,8 @@ impl RedisSide {
             wait_ms: usual_wait_ms(),
             cache_wait_ms: usual_cache_wait_ms(),
             cache_keep_s: 0,
+            replica_reads: ReplicaReads::OptIn,
+            cache_replica_reads: ReplicaReads::OptIn,
         }
     }
 

@@ -1,6 +1,6 @@
 //! Replicas that may answer reads: those that have all that their master had a moment ago.
 //!
-//! They are looked at only while some client has said `READONLY`.
+//! They are looked at only while some client may read from them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -38,7 +38,7 @@ impl Session {
                 self.forget_transaction();
                 self.subscriptions = None;
                 self.name = Bytes::new();
-                self.near = false;
+                self.read_only = None;
                 self.hub = self.hubs.of(&Login::default());
                 Bytes::from_static(b"+RESET\r\n")
             }

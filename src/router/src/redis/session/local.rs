@@ -38,7 +38,7 @@ impl Session {
             }
             Special::Fine => OK,
             Special::ReadOnly | Special::ReadWrite => {
-                self.near = matches!(special, Special::ReadOnly);
+                self.read_only = Some(matches!(special, Special::ReadOnly));
                 OK
             }
             Special::Client => self.client(&request),

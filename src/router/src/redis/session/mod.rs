@@ -39,6 +39,7 @@ use super::wire::compose::{Protocol, error};
 use super::wire::outgoing::Outgoing;
 use super::wire::request::{Reader, Request};
 use super::wire::socket::Socket;
+use crate::config::ReplicaReads;
 use cork::Cork;
 use patience::Patience;
 use subscribe::Subscriptions;
@@ -72,8 +73,9 @@ pub(crate) struct Session {
     map: Option<Arc<Map>>,
     /// Its requests go over the lines for large values.
     large: bool,
-    /// Replicas may answer its reads.
-    near: bool,
+    /// Which of `READONLY` (true) and `READWRITE` it said last.
+    read_only: Option<bool>,
+    replica_reads: ReplicaReads,
     keys: Vec<usize>,
     transaction: Transaction,
     subscriptions: Option<Subscriptions>,
@@ -115,7 +117,8 @@ impl Session {
             next: None,
             map: None,
             large: false,
-            near: false,
+            read_only: None,
+            replica_reads: ReplicaReads::default(),
             keys: Vec::new(),
             transaction: Transaction::default(),
             subscriptions: None,
@@ -162,11 +165,11 @@ impl Session {
         let config = self.hub.cluster.config.load();
         let Some(side) = &config.redis else { return };
         let (store, cache) = super::manners(side);
-        self.manner = match &mut self.patience {
-            None => store,
+        (self.manner, self.replica_reads) = match &mut self.patience {
+            None => (store, side.replica_reads),
             Some(patience) => {
                 patience.wait = side.cache_wait();
-                cache
+                (cache, side.cache_replica_reads)
             }
         };
     }

@@ -107,8 +107,9 @@ impl Session {
         self.keys = keys;
     }
 
-    const fn place(&self, command: &Command, slot: u16) -> Place {
-        if self.near && command.reads {
+    fn place(&self, command: &Command, slot: u16) -> Place {
+        // `WATCH` does not see a write from before it, which a replica may still lack.
+        if command.reads && self.replica_reads.allows(self.read_only) && !self.transaction.is_watching() {
             Place::Near(slot)
         } else {
             Place::Slot(slot)

@@ -1,0 +1,79 @@
+//! Who answers the reads of a router's clients.
+
+use anyhow::{Result, ensure};
+use quorate_chaos::lab::binary;
+use quorate_chaos::redis::{Cluster, Layout};
+use quorate_chaos::standalone::{Connection, Router};
+use quorate_chaos::wait::until;
+use quorate_router::{RedisSide, ReplicaReads};
+use rustix::process::Signal;
+
+use crate::{TAG, up};
+
+fn with_router(adjust: impl FnOnce(&mut RedisSide)) -> Result<(Cluster, Router)> {
+    let cluster = up(&Layout::of(6))?;
+    cluster.ask(&format!("SET {TAG}read 1"))?;
+    Cluster::replicated(&cluster.servers[0])?;
+    let router = Router::start(&binary()?, &[cluster.servers[1].address()], adjust)?;
+    Ok((cluster, router))
+}
+
+/// Whether the replica has answered any of some reads.
+fn reads_replica(cluster: &Cluster, client: &mut Connection) -> Result<bool> {
+    let hits = || cluster.servers[3].info("keyspace_hits");
+    let before = hits()?;
+    (0..20).try_for_each(|_| client.must(&format!("GET {TAG}read"), "1"))?;
+    Ok(hits()? != before)
+}
+
+/// Scenario: One Redis listener never reads from replicas, the other one unless a client objects. A change counts for open connections; a frozen replica is left.
+#[test]
+fn s58_each_listener_has_its_policy_for_replicas() -> Result<()> {
+    let (cluster, mut router) = with_router(|side| {
+        (side.replica_reads, side.cache_replica_reads) = (ReplicaReads::Never, ReplicaReads::OptOut);
+        side.cache_wait_ms = 30_000;
+    })?;
+    let (mut store, mut cache) = (router.open()?, Connection::open(&router.cache)?);
+    store.must("READONLY", "OK")?;
+    // The cache misses until the router knows the cluster, and when a replica is slow.
+    until("a read at the replica", || reads_replica(&cluster, &mut cache))?;
+    ensure!(!reads_replica(&cluster, &mut store)?, "in spite of `never`");
+    cache.must("READWRITE", "OK")?;
+    ensure!(!reads_replica(&cluster, &mut cache)?, "in spite of READWRITE");
+    router.change(|side| (side.replica_reads, side.cache_wait_ms) = (ReplicaReads::OptIn, 50))?;
+    until("the new policy", || reads_replica(&cluster, &mut store))?;
+    cache.must("RESET", "RESET")?;
+    cluster.servers[3].signal(Signal::STOP)?;
+    until("a hit at the master", || {
+        Ok(cache.ask(&format!("GET {TAG}read"))? == "1")
+    })
+}
+
+/// Scenario: A Redis client that reads from replicas watches a key. The master answers until the transaction ends, so that no update is lost.
+#[test]
+fn s58_reads_after_watch_go_to_the_master() -> Result<()> {
+    let (cluster, router) = with_router(|_| {})?;
+    let mut client = router.open()?;
+    client.must("READONLY", "OK")?;
+    until("a read at the replica", || reads_replica(&cluster, &mut client))?;
+    client.must(&format!("WATCH {TAG}read"), "OK")?;
+    ensure!(
+        !reads_replica(&cluster, &mut client)?,
+        "a watched key was read at the replica"
+    );
+    client.must("UNWATCH", "OK")?;
+    until("the replica again", || reads_replica(&cluster, &mut client))
+}
+
+/// Scenario: A Redis command names keys of several shards, one of which is gone. The store says so, and the other shards go on.
+#[test]
+fn s48_keys_of_many_slots_while_a_shard_is_away() -> Result<()> {
+    let (mut cluster, router) = with_router(|_| {})?;
+    let mut client = router.open()?;
+    client.must("MSET a 1 c 3", "OK")?;
+    for nth in [3, 0] {
+        cluster.servers[nth].kill()?;
+    }
+    client.must_fail(&format!("MGET a {TAG}read c"), "CLUSTERDOWN")?;
+    client.must("MGET a c", "1 3")
+}
