@@ -88,6 +88,7 @@ impl Answers {
             refuses: refuses_writes(&info),
             disk_fails: disk_fails(&info),
             unattended: false,
+            requires_coverage: false,
             users: None,
             disk_percent: None,
             orphans: SlotSet::default(),

@@ -39,6 +39,15 @@ impl Client {
         }
     }
 
+    /// Whether the server at `address` has `cluster-require-full-coverage yes`; none if it does not tell.
+    pub async fn requires_coverage(&self, address: &str) -> Option<bool> {
+        let mut connection = self.open(address, ANSWER_MAX).await.ok()?;
+        let mut question = cmd("CONFIG");
+        question.arg(&["GET", "cluster-require-full-coverage"]);
+        let (_, value): (String, String) = question.query_async(&mut connection).await.ok()?;
+        Some(value == "yes")
+    }
+
     /// What the connections of the server at `address` tell of its parent; none if it does not list them.
     pub async fn parent(&self, address: &str) -> Option<Parent> {
         let mut connection = self.open(address, ANSWER_MAX).await.ok()?;

@@ -38,6 +38,20 @@ fn s01_a_killed_master_is_replaced_before_redis_notices() -> Result<()> {
     Ok(())
 }
 
+/// Scenario: A Redis server has `cluster-require-full-coverage yes`, as by default. The supervisors name it, and change nothing.
+#[test]
+fn a_server_that_requires_full_coverage_is_reported() -> Result<()> {
+    let cluster = up(&Layout::of(6))?;
+    let strict = &cluster.servers[4];
+    strict.ask("CONFIG SET cluster-require-full-coverage yes")?;
+    // A new leader asks at once, the old one within a minute.
+    cluster.control.signal(cluster.control.leader()?.0, Signal::KILL)?;
+    let said = cluster.finds("node.coverage")?;
+    ensure!(said.contains(&format!("`yes` at {}:", strict.address())), "{said}");
+    ensure!(strict.ask("CONFIG GET cluster-require-full-coverage")?.ends_with("yes"));
+    Ok(())
+}
+
 /// Scenario: A Redis master takes no new connections, so that the supervisors lose it while the cluster does not. Nothing is done.
 #[test]
 fn s32_a_master_that_only_supervisors_miss_is_left_alone() -> Result<()> {

@@ -85,6 +85,9 @@ pub struct View {
     /// Whether it is known to run without `quorate redis serve` as its parent.
     #[serde(default)]
     pub unattended: bool,
+    /// Whether it is known to have `cluster-require-full-coverage yes`.
+    #[serde(default)]
+    pub requires_coverage: bool,
     /// How full its disk is, in percent, if its parent says that it is filling.
     #[serde(default)]
     pub disk_percent: Option<u64>,

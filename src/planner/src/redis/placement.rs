@@ -1,4 +1,4 @@
-//! Where servers run, and under whom.
+//! Where servers run, under whom, and with which settings.
 
 use quorate_model::Severity;
 use quorate_model::redis::{NodeId, Repair, Shard, Step, Trouble};
@@ -28,6 +28,7 @@ pub(super) fn examine(picture: &Picture<'_>, shards: &[Shard], troubles: &mut Ve
         troubles.push(trouble("shard.one_host", Severity::Warning, problem, repair));
     }
     troubles.extend(unattended(picture));
+    troubles.extend(requiring_coverage(picture));
 }
 
 /// Master and replicas all on one machine, while there are others.
@@ -66,4 +67,16 @@ fn unattended(picture: &Picture<'_>) -> Option<Trouble> {
         "start each server with `quorate redis serve --fence-writes -- redis-server …`, and let clients use a router"
             .to_owned();
     (!all.is_empty()).then(|| trouble("node.unattended", Severity::Notice, problem, Repair::Person { remedy }))
+}
+
+/// Servers with Redis's default, by which one shard takes all others with it.
+fn requiring_coverage(picture: &Picture<'_>) -> Option<Trouble> {
+    let servers = picture.views.iter().filter(|(_, view)| view.requires_coverage);
+    let all: Vec<&str> = servers.map(|(id, _)| picture.places[id]).collect();
+    let problem = format!(
+        "`cluster-require-full-coverage` is `yes` at {}: while any shard has no master, they refuse the keys of their own too",
+        few(&all)
+    );
+    let remedy = "set it to `no` with `CONFIG SET`, and in each server's configuration".to_owned();
+    (!all.is_empty()).then(|| trouble("node.coverage", Severity::Notice, problem, Repair::Person { remedy }))
 }

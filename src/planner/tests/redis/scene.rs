@@ -74,6 +74,7 @@ impl Scene {
             brief: false,
             disk_fails: false,
             unattended: false,
+            requires_coverage: false,
             users: None,
             disk_percent: None,
             orphans: SlotSet::default(),

@@ -1,4 +1,4 @@
-//! Test writes, and what the servers' parents tell. They run beside the looks, which a paused master must not slow down.
+//! Test writes, settings, and what the servers' parents tell. They run beside the looks, which a paused master must not slow down.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -31,6 +31,8 @@ pub(super) struct Probes {
     unattended: BTreeSet<String>,
     /// How full disks are that are filling, in percent, by address. That is believed at once.
     disks: BTreeMap<String, u64>,
+    /// Addresses of servers with `cluster-require-full-coverage yes`. So is that.
+    requiring_coverage: BTreeSet<String>,
 }
 
 impl Probes {
@@ -62,7 +64,9 @@ impl Probes {
                 let unattended = unattended.map(|(address, _)| address.clone()).collect();
                 let disk = |(address, parent): (String, Parent)| Some((address, parent.disk_percent?));
                 last.disks = parents.into_iter().filter_map(disk).collect();
+                let requiring_coverage = requiring_coverage(&client, &shards).await;
                 found.send_modify(|found| {
+                    found.requiring_coverage = requiring_coverage;
                     found.unattended = &unattended & &last.unattended;
                     found.disks.clone_from(&last.disks);
                 });
@@ -77,6 +81,7 @@ impl Probes {
         for (address, sight) in sights {
             if let Sight::Answers(view) = sight {
                 view.unattended = self.unattended.contains(address);
+                view.requires_coverage = self.requiring_coverage.contains(address);
                 view.disk_percent = self.disks.get(address).copied();
                 view.refuses = view.refuses.take().or_else(|| self.refusals.get(address).cloned());
             }
@@ -96,13 +101,29 @@ async fn refusals(client: &Client, shards: &[Shard]) -> BTreeMap<String, String>
 }
 
 async fn parents(client: &Client, shards: &[Shard]) -> BTreeMap<String, Parent> {
+    let ask = |address: String| async move { client.parent(&address).await.map(|parent| (address, parent)) };
+    ask_all(addresses(shards).into_iter().map(ask).collect())
+        .await
+        .collect()
+}
+
+async fn requiring_coverage(client: &Client, shards: &[Shard]) -> BTreeSet<String> {
+    let ask = |address: String| async move { client.requires_coverage(&address).await?.then_some(address) };
+    ask_all(addresses(shards).into_iter().map(ask).collect())
+        .await
+        .collect()
+}
+
+fn addresses(shards: &[Shard]) -> Vec<String> {
     let replicas = shards
         .iter()
         .flat_map(|shard| &shard.replicas)
         .map(|(_, address)| address.clone());
-    let all = shards.iter().filter_map(|shard| shard.address.clone()).chain(replicas);
-    let ask = |address: String| async move { client.parent(&address).await.map(|parent| (address, parent)) };
-    ask_all(all.map(ask).collect()).await.collect()
+    shards
+        .iter()
+        .filter_map(|shard| shard.address.clone())
+        .chain(replicas)
+        .collect()
 }
 
 async fn ask_all<T>(questions: Vec<impl Future<Output = Option<T>>>) -> impl Iterator<Item = T> {

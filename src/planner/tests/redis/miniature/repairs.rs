@@ -93,6 +93,7 @@ impl Cluster {
             brief: false,
             disk_fails: false,
             unattended: false,
+            requires_coverage: false,
             users: None,
             disk_percent: None,
             orphans: SlotSet::default(),
