@@ -174,9 +174,11 @@ impl Hub {
         replies.give(number, Reply::Large(reply));
     }
 
-    /// The master of a slot did not answer a cache in time.
-    pub(crate) fn miss(&self, slot: u16) {
-        if let Some(node) = self.node(&Place::Slot(slot)) {
+    /// A cache was not answered in time. A replica that is late says nothing of its master, whose writes would be dropped.
+    pub(crate) fn miss(&self, place: &Place) {
+        if let Some(node) = self.node(place)
+            && self.readers(place, &node).is_empty()
+        {
             locked(&self.absent).note(&node.id, self.clock.now());
         }
     }
@@ -187,10 +189,24 @@ impl Hub {
         node.is_some_and(|node| locked(&self.absent).is(&node.id, || self.last(&node, Line::heard), now))
     }
 
-    /// When bytes last went to or came from the master of a slot.
-    pub(crate) fn moved(&self, slot: u16) -> Moment {
-        let node = self.node(&Place::Slot(slot));
-        node.map_or(Moment::ZERO, |node| self.last(&node, Line::moved))
+    /// When bytes last went to or came from any node that may answer there.
+    pub(crate) fn moved(&self, place: &Place) -> Moment {
+        let Some(master) = self.node(place) else {
+            return Moment::ZERO;
+        };
+        let nodes = self.readers(place, &master).into_iter().chain([master]);
+        nodes
+            .map(|node| self.last(&node, Line::moved))
+            .max()
+            .unwrap_or_default()
+    }
+
+    /// The replicas that may answer there for `master`.
+    fn readers(&self, place: &Place, master: &Node) -> Vec<Arc<Node>> {
+        match place {
+            Place::Near(_) => self.replicas.all_of(master),
+            Place::Slot(_) | Place::Anybody(_) | Place::Node(_) => Vec::new(),
+        }
     }
 
     fn last(&self, node: &Node, at: impl Fn(&Line) -> Moment) -> Moment {

@@ -52,6 +52,11 @@ impl Replicas {
             .cloned()
     }
 
+    /// All that may answer for a master.
+    pub(crate) fn all_of(&self, master: &Node) -> Vec<Arc<Node>> {
+        self.near.load().get(&master.id).cloned().unwrap_or_default()
+    }
+
     /// One does not answer: it is asked again once it has been looked at.
     pub(crate) fn avoid(&self, node: &Node) {
         self.near.rcu(|near| {

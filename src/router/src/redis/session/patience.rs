@@ -11,6 +11,7 @@ use tokio::time::{Instant, Sleep, sleep_until};
 use super::Session;
 use crate::redis::miss::Miss;
 use crate::redis::replies::Standing;
+use crate::redis::ticket::Place;
 
 /// Bytes that a server stores in a microsecond, log and replica included, if it is slow.
 const STORED_PER_US: u64 = 50;
@@ -25,13 +26,13 @@ pub(super) struct Patience {
 }
 
 /// A request that is not answered.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 struct Asked {
     number: u64,
     until: Moment,
     miss: Miss,
     /// Where its answer comes from, if that is one place.
-    slot: Option<u16>,
+    place: Option<Place>,
 }
 
 impl Patience {
@@ -45,14 +46,14 @@ impl Patience {
     }
 
     /// A request was sent.
-    pub(super) fn asked(&mut self, number: u64, now: Moment, miss: Miss, slot: Option<u16>, bytes: usize) {
+    pub(super) fn asked(&mut self, number: u64, now: Moment, miss: Miss, place: Option<Place>, bytes: usize) {
         let storing = Duration::from_micros(u64::try_from(bytes).unwrap_or_default() / STORED_PER_US);
         let until = now.after(self.wait + storing);
         self.asked.push_back(Asked {
             number,
             until,
             miss,
-            slot,
+            place,
         });
     }
 }
@@ -73,11 +74,15 @@ impl Session {
             };
             let now = self.hub.clock.now();
             // A large value is on its way.
-            let moved = first.slot.map(|slot| self.hub.moved(slot)).unwrap_or_default();
+            let moved = first
+                .place
+                .as_ref()
+                .map(|place| self.hub.moved(place))
+                .unwrap_or_default();
             if now >= first.until && now.since(moved) < patience.wait {
                 first.until = moved.after(patience.wait);
             }
-            let (number, until, miss, slot) = (first.number, first.until, first.miss, first.slot);
+            let (number, until, miss) = (first.number, first.until, first.miss);
             if now < until {
                 if !patience.set {
                     patience.set = true;
@@ -90,9 +95,8 @@ impl Session {
                 patience.set = false;
                 continue;
             }
-            patience.asked.pop_front();
-            if let Some(slot) = slot {
-                self.hub.miss(slot);
+            if let Some(place) = patience.asked.pop_front().and_then(|asked| asked.place) {
+                self.hub.miss(&place);
             }
             self.hub.have_nothing(&self.replies, number, miss);
         }

@@ -138,15 +138,15 @@ impl Session {
         if self.patience.is_some() && slot.is_some_and(|slot| self.hub.is_absent(slot, now)) {
             return self.hub.have_nothing(&self.replies, number, Miss::of(request));
         }
-        ticket.miss = self.expect(number, request, slot, now);
+        ticket.miss = self.expect(number, request, slot.and(Some(&way.place)), now);
         self.send(ticket);
     }
 
     /// In a cache: notes until when an answer is worth something, and says what is answered else.
-    fn expect(&mut self, number: u64, request: &Request, slot: Option<u16>, now: Moment) -> Option<Miss> {
+    fn expect(&mut self, number: u64, request: &Request, place: Option<&Place>, now: Moment) -> Option<Miss> {
         let patience = self.patience.as_mut()?;
         let miss = Miss::of(request);
-        patience.asked(number, now, miss, slot, request.bytes.len());
+        patience.asked(number, now, miss, place.cloned(), request.bytes.len());
         Some(miss)
     }
 
