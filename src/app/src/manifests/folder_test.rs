@@ -155,6 +155,8 @@ fn of_a_seaweedfs_only_gateways_and_filers_are_open_to_other_pods() {
         }
     }
     assert_eq!(open, ["seaweedfs-filer http", "seaweedfs-filer s3"]);
+    let has_ping = |it: &Value| it["spec"]["ingress"][0]["ports"][1]["port"] == 18_334;
+    assert!(objects.iter().any(has_ping), "supervisors cannot ping the gateways");
     let config: quorate_router::Config = read_checked(&home.path().join("sidecar-mariadb/router.yaml")).unwrap();
     assert!(config.s3.unwrap().filers_tls);
 }

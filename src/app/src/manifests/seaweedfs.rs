@@ -225,6 +225,10 @@ fn ingress(kind: Kind) -> Value {
     let callers = [MASTER.set, VOLUME.set, FILER.set, supervisors::SET];
     let mut own = policy["spec"]["ingress"][0].take();
     own["from"] = json!(callers.map(|set| json!({"podSelector": {"matchLabels": selector(set)}})));
+    if let Some(ports) = own["ports"].as_array_mut().filter(|_| is_filer) {
+        // Supervisors ping a gateway at its gRPC.
+        ports.push(json!({"protocol": "TCP", "port": S3 + 10_000}));
+    }
     let open = json!({"ports": [{"protocol": "TCP", "port": "http"}, {"protocol": "TCP", "port": "s3"}]});
     policy["spec"]["ingress"] = [own].into_iter().chain(is_filer.then_some(open)).collect();
     policy
