@@ -52,10 +52,13 @@ impl Client {
 /// A member's addresses for gRPC and HTTP, if its kernel takes a connection and its process does nothing with it within `limit`.
 ///
 /// The probe closes its half of the connection. A server of gRPC greets or closes then, with or without TLS, and logs nothing.
-/// One that `has_hung` until now need not take the connection: earlier probes fill its backlog.
-pub async fn probe_silence(member: &Member, limit: Duration, has_hung: bool) -> Option<[SocketAddr; 2]> {
+/// One that has hung until now, at `hung_at`, need not take the connection: earlier probes fill its backlog. Nor need its name resolve.
+pub async fn probe_silence(member: &Member, limit: Duration, hung_at: Option<SocketAddr>) -> Option<[SocketAddr; 2]> {
     let found = timeout(limit, lookup_host(grpc_address(&member.address).ok()?)).await;
-    let found: Vec<SocketAddr> = found.ok()?.ok()?.collect();
+    let found: Vec<SocketAddr> = match found {
+        Ok(Ok(found)) => found.collect(),
+        _ => vec![hung_at?],
+    };
     let grpc = match timeout(limit, TcpStream::connect(found.as_slice())).await {
         Ok(stream) => {
             let mut stream = stream.ok()?;
@@ -63,7 +66,25 @@ pub async fn probe_silence(member: &Member, limit: Duration, has_hung: bool) -> 
             timeout(limit, stream.read_u8()).await.err()?;
             stream.peer_addr().ok()?
         }
-        Err(_) => *found.first().filter(|_| has_hung)?,
+        Err(_) => *found.first().filter(|_| hung_at.is_some())?,
     };
     Some([grpc, (grpc.ip(), port(http_address(&member.address))?).into()])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The name server may be on the machine that hangs.
+    #[tokio::test]
+    async fn a_member_that_hangs_is_probed_without_its_name() {
+        let silent = std::net::TcpListener::bind(("127.0.0.1", 0)).unwrap();
+        let (at, limit) = (silent.local_addr().unwrap(), Duration::from_millis(100));
+        let member = Member {
+            kind: MemberKind::Filer,
+            address: format!("no..name:1.{}", at.port()),
+        };
+        assert_eq!(probe_silence(&member, limit, None).await, None);
+        assert_eq!(probe_silence(&member, limit, Some(at)).await.unwrap()[0], at);
+    }
 }

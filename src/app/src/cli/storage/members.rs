@@ -68,13 +68,13 @@ impl Monitor {
     }
 
     async fn probe(&self, listed: &watch::Sender<BTreeSet<Member>>, mut blocker: Blocker) -> Infallible {
-        let (mut detector, mut before) = (FailureDetector::default(), BTreeSet::<Member>::new());
+        let (mut detector, mut before) = (FailureDetector::default(), BTreeMap::<Member, SocketAddr>::new());
         loop {
             let (beat, targets) = (sleep(self.limit), detector.targets(&listed.borrow()));
             let probe = async |member| {
                 Some((
                     member,
-                    probe_silence(member, self.limit, before.contains(member)).await?,
+                    probe_silence(member, self.limit, before.get(member).copied()).await?,
                 ))
             };
             let mut silent: BTreeMap<_, _> = join_all(targets.iter().map(probe))
@@ -83,7 +83,7 @@ impl Monitor {
                 .flatten()
                 .collect();
             let hung = detector.probed(&targets, |member| silent.contains_key(member));
-            for member in hung.symmetric_difference(&before) {
+            for member in hung.symmetric_difference(&before.into_keys().collect()) {
                 let news = if hung.contains(member) {
                     "hangs: the server's connections to it are ended"
                 } else {
@@ -94,8 +94,11 @@ impl Monitor {
             silent.retain(|member, _| hung.contains(member));
             let to_drop = silent.iter().filter(|(member, _)| listed.borrow().contains(member));
             let sessions = self.sessions(&to_drop.map(|(_, [grpc, _])| grpc.ip()).collect());
+            before = silent
+                .iter()
+                .map(|(member, [grpc, _])| ((*member).clone(), *grpc))
+                .collect();
             blocker.set(silent.into_values().flatten().chain(sessions).collect());
-            before = hung;
             beat.await;
         }
     }
