@@ -85,6 +85,12 @@ pub fn named_peers(command: &[String]) -> Vec<String> {
         .collect()
 }
 
+/// The folders with data and indexes in the command line of a volume server.
+#[must_use]
+pub fn named_folders(command: &[String]) -> Vec<String> {
+    [named(command, &["dir"]), named(command, &["dir.idx", "volume.dir.idx"])].concat()
+}
+
 fn named(command: &[String], options: &[&str]) -> Vec<String> {
     let value = |(nth, argument): (usize, &String)| {
         let option = argument.strip_prefix('-')?.trim_start_matches('-');

@@ -317,3 +317,39 @@ fn s25_a_copy_that_an_operator_has_marked_is_left_alone() -> Result<()> {
     ensure!(!store.is_writable(volume)? && fs::read(store.servers[a].file(volume, "dat"))? == marked);
     Ok(())
 }
+
+/// Scenario: Objects are written to a volume server. Its parent syncs data and index again each time, and leaves files alone that have not changed.
+#[test]
+fn a_parent_syncs_what_its_volume_server_has_written() -> Result<()> {
+    let (mut store, volume, [a, b]) = with_a_volume()?;
+    store.kill(a)?;
+    let trace = store.servers[a].dir.with_extension("trace");
+    let (file, parent) = (trace.display().to_string(), binary()?.display().to_string());
+    // The trace ends where the server begins.
+    let strace = [
+        "strace",
+        "-D",
+        "-f",
+        "-b",
+        "execve",
+        "-y",
+        "-e",
+        "trace=fdatasync",
+        "-o",
+        &file,
+    ];
+    let wrapper = strace.into_iter().chain([&parent, "storage", "serve", "--"]);
+    store.servers[a].wrapper = wrapper.map(str::to_owned).collect();
+    store.start(a)?;
+    let syncs = |extension: &str| {
+        let calls = fs::read_to_string(&trace)?;
+        anyhow::Ok(calls.matches(&format!("/b_{volume}.{extension}>")).count())
+    };
+    until("the first sync", || Ok(syncs("vif")? > 0))?;
+    let (data, index) = (syncs("dat")?, syncs("idx")?);
+    store.put(volume, &[4], SMALL, &[a, b])?;
+    until("the next one", || Ok(syncs("dat")? > data && syncs("idx")? > index))?;
+    let index = syncs("idx")?;
+    // Size and time of one write may be seen in two rounds.
+    stays("no further sync", WATCHED, || Ok(syncs("idx")? <= index + 1))
+}

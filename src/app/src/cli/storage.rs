@@ -1,5 +1,6 @@
 //! `storage`: SeaweedFS.
 
+mod fsync;
 mod masters;
 mod members;
 mod policy;

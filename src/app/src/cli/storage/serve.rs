@@ -15,13 +15,13 @@ use anyhow::Context as _;
 use clap::Args;
 use futures_util::future::try_join_all;
 use quorate_api::clock::Clock;
-use quorate_seaweedfs::{named_masters, named_peers};
+use quorate_seaweedfs::{named_folders, named_masters, named_peers};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::target::Target;
-use super::{masters, members};
+use super::{fsync, masters, members};
 use crate::cli::child::{Blocker, Blocklist, Relay, Stillness, can_borrow, ended, front, keep_timeouts, start, stop};
 use crate::output::{Console, Exit};
 
@@ -38,6 +38,9 @@ pub(super) struct ServeOptions {
     /// A machine that acknowledges nothing for so long is taken for lost, in seconds: connections to it are ended; 0: never
     #[arg(long, value_name = "SECONDS", default_value_t = 2)]
     peer_timeout: u32,
+    /// Sync the changed files in a volume server's `-dir` so often, in seconds: a power cut of all copies costs what came after; 0: never
+    #[arg(long, value_name = "SECONDS", default_value_t = 1)]
+    fsync_interval: u32,
     /// In a container: take connections at this address for a master with `-ip.bind=localhost`, so that it notices lost machines too
     #[arg(long, value_name = "IP", requires = "ports")]
     front: Option<IpAddr>,
@@ -107,6 +110,8 @@ pub(super) async fn serve(console: Console, mut options: ServeOptions) -> anyhow
         limit,
         is_master: options.runs(&["master", "server"]),
     };
+    let mut folders = named_folders(&options.command);
+    folders.retain(|_| options.runs(&["volume", "server"]));
     let (block, blocklist) = watch::channel(BTreeSet::new());
     let fronts = options
         .ports
@@ -115,6 +120,7 @@ pub(super) async fn serve(console: Console, mut options: ServeOptions) -> anyhow
     tokio::select! {
         Err(error) = masters::monitor(console, &options.command, limit, Blocker::new(&block)) => Err(error),
         never = Box::pin(members.run(Blocker::new(&block))) => match never {},
+        never = fsync::run(console, folders, Duration::from_secs(options.fsync_interval.into())) => match never {},
         Err(error) = try_join_all(fronts) => Err(error).context("listening at --front; the server needs `-ip.bind=localhost`"),
         exit = relayed(console, &options, limit, &blocklist) => exit,
     }

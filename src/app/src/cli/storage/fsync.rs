@@ -1,0 +1,94 @@
+//! Brings a volume server's files to the disk. SeaweedFS leaves uploads over S3 to the kernel, which takes half a minute (decision 0074).
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::fs::{self, File};
+use std::future::pending;
+use std::io;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use futures_util::future::join_all;
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+
+use crate::output::Console;
+
+/// Data, index and settings of a volume. By name the data come before the index, which points into them.
+const EXTENSIONS: [&str; 3] = ["dat", "idx", "vif"];
+
+/// Each file as it was just before its last sync.
+type Synced = BTreeMap<PathBuf, Version>;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Version {
+    inode: u64,
+    bytes: u64,
+    modified: SystemTime,
+}
+
+/// Syncs what has changed in `folders`, with a pause of `interval`; never if that is zero. A disk that hangs holds up only its own folder.
+pub(super) async fn run(console: Console, folders: Vec<String>, interval: Duration) -> Infallible {
+    if !interval.is_zero() {
+        join_all(folders.iter().map(|folder| keep_synced(console, folder, interval))).await;
+    }
+    pending().await
+}
+
+async fn keep_synced(console: Console, folder: &str, interval: Duration) {
+    let (mut synced, mut has_failed) = (Synced::new(), false);
+    loop {
+        sleep(interval).await;
+        let path = PathBuf::from(folder);
+        let round = spawn_blocking(move || (sync_changed(&path, &mut synced), synced));
+        let result;
+        (result, synced) = round.await.unwrap_or_else(|error| (Err(error.into()), Synced::new()));
+        if let (Err(error), false) = (&result, has_failed) {
+            console.remark(format_args!(
+                "`{folder}` cannot be synced, so a power cut may cost more of its objects; check that disk: {error}"
+            ));
+        }
+        has_failed = result.is_err();
+    }
+}
+
+/// A file that fails does not keep the others from the disk, and is tried again in the next round.
+fn sync_changed(folder: &Path, synced: &mut Synced) -> io::Result<()> {
+    let (present, mut result) = (list(folder)?, Ok(()));
+    synced.retain(|file, old| present.get(file).is_some_and(|new| new.inode == old.inode));
+    if synced.len() < present.len() {
+        result = File::open(folder).and_then(|folder| folder.sync_all());
+    }
+    for (file, version) in present {
+        if synced.get(&file) == Some(&version) {
+            continue;
+        }
+        match File::open(&file).and_then(|file| file.sync_data()) {
+            Ok(()) => drop(synced.insert(file, version)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(error) => result = Err(error),
+        }
+    }
+    result
+}
+
+fn list(folder: &Path) -> io::Result<Synced> {
+    let mut found = Synced::new();
+    for entry in fs::read_dir(folder)? {
+        let file = entry?.path();
+        let is_volume = file
+            .extension()
+            .is_some_and(|it| EXTENSIONS.iter().any(|known| it == *known));
+        // It may have been deleted just now.
+        if is_volume && let Ok(metadata) = fs::metadata(&file) {
+            let version = Version {
+                inode: metadata.ino(),
+                bytes: metadata.len(),
+                modified: metadata.modified()?,
+            };
+            found.insert(file, version);
+        }
+    }
+    Ok(found)
+}
