@@ -73,7 +73,7 @@ soak: ## Whatever is too long for CI, for some hours; the dated results go into 
 	@scripts/setup.sh --dev
 	@OUTAGE_S=4000 $(MAKE) --keep-going test-kubernetes test-upgrade test-valkey debian13 compat compat-redis chaos fuzz SUITES="tier engines gitops" ROUNDS=$(ROUNDS) SEED=$(or $(SEED),$$RANDOM); \
 		status=$$?; $(MAKE) verify ARGS="--only long-tests" || status=$$?; $(MAKE) bench-redis ARGS="--only stalls" || status=$$?; \
-		$(MAKE) bench-s3 ARGS="--only elections" || status=$$?; $(CARGO) xtask scenarios; exit $$status
+		$(MAKE) bench-s3 ARGS="--only elections --only triton" || status=$$?; $(CARGO) xtask scenarios; exit $$status
 
 bench: setup ## Measure write gaps and overheads on real servers; table, and JSON in target/bench (ARGS=...)
 	@$(CARGO) build --locked --release --package quorate

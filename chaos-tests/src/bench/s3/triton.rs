@@ -41,7 +41,7 @@ struct Triton {
     python: String,
 }
 
-/// Inferences through an outage of the whole store, and a start in its midst.
+/// Inferences through an outage of the whole store, and the start of a second server in its midst.
 ///
 /// # Errors
 /// If Triton cannot be had, or does not serve before the outage.
@@ -50,26 +50,26 @@ pub async fn triton(lab: &Lab, client: &Client, say: impl Fn(&str)) -> Result<Ve
     let triton = install().context("installing Triton")?;
     client.put("repository/echo/config.pbtxt", CONFIG.into()).await?;
     client.put("repository/echo/1/model.py", MODEL.into()).await?;
-    let (mut running, mut url) = triton.start(lab)?;
+    let (_first, url) = triton.start(lab)?;
     ensure!(serves(&url).await, "Triton does not serve while the store is there");
 
     let away = Away::begin(lab)?;
-    let (begun, mut failed, mut asked, mut started) = (Clock.now(), 0, 0, None);
-    while Clock.now().since(begun) < AWAY {
-        asked += 1;
-        failed += i32::from(!infers(&url).await);
-        if started.is_none() && Clock.now().since(begun) > AWAY / 2 {
-            drop(running);
-            (running, url) = triton.start(lab)?;
-            let restarted = Clock.now();
-            ensure!(serves(&url).await, "Triton does not start while the store is away");
-            started = Some(Clock.now().since(restarted));
+    let (begun, mut failed, mut asked) = (Clock.now(), 0, 0);
+    let inferring = async {
+        while Clock.now().since(begun) < AWAY {
+            asked += 1;
+            failed += i32::from(!infers(&url).await);
+            sleep(INFER_EVERY).await;
         }
-        sleep(INFER_EVERY).await;
-    }
+    };
+    let starting = async {
+        sleep(AWAY / 2).await;
+        let ((_second, url), begun) = (triton.start(lab)?, Clock.now());
+        ensure!(serves(&url).await, "Triton does not start while the store is away");
+        Ok(Clock.now().since(begun))
+    };
+    let started = tokio::join!(inferring, starting).1?;
     drop(away);
-    drop(running);
-    let started = started.context("no start was tried")?;
     say(&format!(
         "  {asked} inferences while the store was away for {AWAY:?}, {failed} failed; a start took {started:.1?}"
     ));
