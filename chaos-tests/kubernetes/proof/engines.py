@@ -31,24 +31,32 @@ def machine_of_leading_master():
     return quorate.machine(http(f"http://{quorate.addresses('seaweedfs-master-')[0]}:9333/cluster/status")["Leader"].split(".")[0])
 
 
-def power_cut(node):
-    with ledger.watched(hit=[node]), faults.without(node, "kill"):
+def machine_of_a_filer():
+    return min({quorate.machine(f"seaweedfs-filer-{nth}") for nth in range(2)} - {machine_of_leading_master()})
+
+
+def lose(node, fault):
+    with ledger.watched(hit=[node]), faults.without(node, fault):
         time.sleep(10)
         ledger.flowing([it for it in NODES if it != node])
     copies_are_complete()
 
 
 def a_machine_with_a_part_of_everything_loses_power():
-    node = min({quorate.machine(f"seaweedfs-filer-{nth}") for nth in range(2)} - {machine_of_leading_master()})
+    node = machine_of_a_filer()
     faults.move_primary(node)
     quorate.healthy()
     assert redis_roles(node) == {"master": 1, "slave": 1}, redis_roles(node)
     say(f"{node} has the primary, a Redis master, another's replica, a filer, a volume server and a master")
-    power_cut(node)
+    lose(node, "kill")
 
 
 def the_machine_of_the_leading_master_loses_power():
-    power_cut(machine_of_leading_master())
+    lose(machine_of_leading_master(), "kill")
+
+
+def a_machine_with_a_filer_freezes():
+    lose(machine_of_a_filer(), "freeze")
 
 
 def quorate_and_mariadb_are_upgraded_part_by_part():
@@ -87,5 +95,6 @@ SCENARIOS = [
     the_machine_of_the_leading_master_loses_power,
     quorate_and_mariadb_are_upgraded_part_by_part,
     a_machine_that_never_returns_is_replaced,
+    a_machine_with_a_filer_freezes,
     ledger.nothing_was_lost_in_the_whole_run,
 ]
