@@ -42,10 +42,9 @@ impl History {
         self.is_complete
     }
 
-    pub(super) fn was_replica(&self, node: &NodeId) -> bool {
-        self.members
-            .get(node)
-            .is_some_and(|it| matches!(it.role, Role::Replica { .. }))
+    /// Whether it was known, and had no slots. Its role tells less: a promoted replica calls itself a master before others give it the slots.
+    pub(super) fn had_no_slots(&self, node: &NodeId) -> bool {
+        self.members.get(node).is_some_and(|it| it.slots.is_empty())
     }
 
     /// Goes on from the newest committed map, so that takeovers since then are noted, also those that no supervisor saw.
@@ -194,6 +193,19 @@ mod tests {
         let incidents = shown(&history, None);
         assert!(incidents[1].steps[1].starts_with("offset gap: 30 bytes"));
         assert_eq!(incidents.len(), 2, "it was told already");
+    }
+
+    /// A look in the midst of a takeover kept the successor from being searched for stranded keys.
+    #[test]
+    fn a_master_is_new_until_it_was_seen_with_slots() {
+        let (mut history, new) = (History::default(), NodeId::new("c"));
+        let mut amid = led_by([("a", "0-5"), ("c", "0-5")]);
+        amid.get_mut(&new).unwrap().slots = quorate_model::redis::SlotSet::default();
+        assert!(!history.had_no_slots(&new), "an adopted cluster is left alone");
+        history.note(&amid, |_, _| None);
+        assert!(history.had_no_slots(&new));
+        sees(&mut history, "c");
+        assert!(!history.had_no_slots(&new));
     }
 
     #[test]

@@ -75,7 +75,7 @@ struct Memory {
     history: History,
     offsets: Offsets,
     stalls: Stalls,
-    /// Masters that were replicas, and have not been searched for keys of others' slots; with the tries that are left.
+    /// New masters that have not been searched for keys of others' slots; with the tries that are left.
     unsearched: BTreeMap<NodeId, u8>,
     /// Since when a takeover has not been noted, because the successor is silent.
     unnoted_since: Option<Moment>,
@@ -158,16 +158,16 @@ impl Watcher {
             info!(cluster = self.name, %former, %new, %gap, "a Redis master was replaced");
             Some(gap)
         };
-        let masters = || found.shards.iter().map(|shard| &shard.master);
-        memory
-            .unsearched
-            .retain(|id, tries| *tries > 0 && masters().any(|master| master == id));
-        let promoted = masters().filter(|id| memory.history.was_replica(id));
+        // Half a view says nothing of who has left.
+        let is_member = |id: &NodeId| found.members.as_ref().is_none_or(|all| all.contains_key(id));
+        memory.unsearched.retain(|id, tries| *tries > 0 && is_member(id));
+        let masters = found.shards.iter().map(|shard| &shard.master);
+        let promoted = masters.filter(|id| memory.history.had_no_slots(id));
         memory.unsearched.extend(promoted.map(|id| (id.clone(), SEARCH_TRIES)));
         // The gap is noted once, and only the successor can tell it.
         let is_early = found.shards.iter().any(|shard| {
             let sight = shard.address.as_ref().and_then(|address| sights.get(address));
-            sight == Some(&Sight::Silent) && memory.history.was_replica(&shard.master)
+            sight == Some(&Sight::Silent) && memory.history.had_no_slots(&shard.master)
         });
         memory.unnoted_since = is_early.then(|| memory.unnoted_since.unwrap_or(now));
         let waits = memory
