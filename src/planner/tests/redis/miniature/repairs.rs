@@ -16,6 +16,17 @@ use super::{
 };
 use crate::scene::address;
 
+/// How a node flags another that it has not heard for `silent_ms`.
+fn failing_after(silent_ms: u64) -> Failing {
+    if silent_ms <= TIMEOUT_MS {
+        Failing::No
+    } else if silent_ms < AGREED_MS {
+        Failing::Suspected
+    } else {
+        Failing::Agreed
+    }
+}
+
 impl Cluster {
     pub(super) fn sights(&self) -> Sights {
         let sight = |(id, it): (&NodeId, &Server)| match it.life {
@@ -49,13 +60,7 @@ impl Cluster {
                 } else {
                     known.role.clone()
                 },
-                failing: if myself || silent <= TIMEOUT_MS {
-                    Failing::No
-                } else if silent < AGREED_MS {
-                    Failing::Suspected
-                } else {
-                    Failing::Agreed
-                },
+                failing: if myself { Failing::No } else { failing_after(silent) },
                 handshake: false,
                 pinged_unix_ms: 0,
                 heard_unix_ms: if myself { 0 } else { known.heard_ms },
