@@ -4,7 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use futures_util::future::try_join_all;
+use futures_util::future::{join_all, try_join_all};
 use futures_util::{StreamExt as _, stream};
 use quorate_chaos::s3::Client;
 use reqwest::{Body, Method, RequestBuilder};
@@ -15,13 +15,14 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::Case;
-use crate::world::{WAIT_MAX, World, hang, until, whole};
+use crate::world::{Hanging, WAIT_MAX, World, hang, until, whole};
 
 pub(crate) const CASES: &[Case] = &[
     ("an_overtaken_upload_is_never_stored_in_part", overtaken),
     ("a_copy_may_take_longer_than_other_requests", slow_copy),
     ("an_upload_that_is_not_spooled_does_not_wait_for_ever", unspooled),
     ("a_spare_attempt_brings_back_no_deleted_object", spare_attempt),
+    ("a_failed_upload_brings_back_no_deleted_object", failed_upload),
     ("a_late_copy_fails", late_copy),
     ("a_delete_is_not_sent_to_a_gateway_that_hangs", late_delete),
     ("a_late_upload_fails_although_a_gateway_has_never_answered", late_upload),
@@ -178,27 +179,41 @@ fn late_delete(world: &World) -> Result<()> {
 fn spare_attempt(world: &World) -> Result<()> {
     let (_router, client) = world.own_router("plain", |_| {})?;
     let keys: Vec<String> = (0..8).map(|nth| format!("spare/{nth}")).collect();
-    let ask = |method: Method| {
-        try_join_all(
-            keys.iter()
-                .map(|key| client.ask(method.clone(), key))
-                .collect::<Vec<_>>(),
-        )
-    };
     world.run(async {
         let hanging = hang(&world.servers()?.gateways[..1]);
         try_join_all(keys.iter().map(|key| client.put(key, vec![7; 9000]))).await?;
-        let (deleted, ()) = tokio::join!(ask(Method::DELETE), async {
-            sleep(Duration::from_millis(700)).await;
-            drop(hanging);
-        });
-        ensure!(deleted?.iter().all(|answer| answer.status().is_success()));
-        // What was left behind is carried out now, or never.
-        sleep(LATER).await;
-        for answer in ask(Method::HEAD).await? {
-            ensure!(answer.status() == 404, "{} is back", answer.url().path());
-        }
-        Ok(())
+        stay_deleted(&client, &keys, hanging).await
     })?;
     whole(world)
+}
+
+/// Scenario: Uploads fail because both S3 gateways hang. One wakes, and the objects are deleted. They stay deleted when the other wakes.
+fn failed_upload(world: &World) -> Result<()> {
+    let (_router, client) = world.own_router("plain", |side| side.wait_ms = 2000)?;
+    let keys: Vec<String> = (0..8).map(|nth| format!("failed/{nth}")).collect();
+    let gateways = world.servers()?.gateways;
+    world.run(async {
+        let (first, second) = (hang(&gateways[..1]), hang(&gateways[1..]));
+        let uploads = join_all(keys.iter().map(|key| client.put(key, vec![7; 9000]))).await;
+        ensure!(uploads.iter().all(Result::is_err));
+        drop(second);
+        stay_deleted(&client, &keys, first).await
+    })?;
+    whole(world)
+}
+
+/// Deletes `keys`, and wakes a gateway that has uploads of them in its sockets.
+async fn stay_deleted(client: &Client, keys: &[String], hanging: Hanging) -> Result<()> {
+    let ask = |method: Method| try_join_all(keys.iter().map(move |key| client.ask(method.clone(), key)));
+    let (deleted, ()) = tokio::join!(ask(Method::DELETE), async {
+        sleep(Duration::from_millis(700)).await;
+        drop(hanging);
+    });
+    ensure!(deleted?.iter().all(|answer| answer.status().is_success()));
+    // What was left behind is carried out now, or never.
+    sleep(LATER).await;
+    for answer in ask(Method::HEAD).await? {
+        ensure!(answer.status() == 404, "{} is back", answer.url().path());
+    }
+    Ok(())
 }

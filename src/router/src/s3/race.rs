@@ -145,9 +145,9 @@ impl Race<'_> {
                         over.set(self.time_limit());
                         continue;
                     }
-                    // Nothing is confirmed, so the answer need not wait for them.
-                    running.clear();
-                    self.outlast(&past, running).await;
+                    // Nothing is confirmed, so this answer need not wait for them. The next write of the object does.
+                    self.follow(&past, running);
+                    self.outlast_conditions(&past).await;
                     return End::Nobody(past.last);
                 }
             }

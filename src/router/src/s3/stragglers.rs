@@ -1,4 +1,4 @@
-//! Attempts of an upload that are still under way when another one has succeeded.
+//! Attempts of an upload that are still under way when its client is answered.
 //!
 //! Their condition holds for an object that does not exist, so they would bring back one that is deleted meanwhile. A delete therefore
 //! waits until they have ended. For one without a condition every write does.

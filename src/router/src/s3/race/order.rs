@@ -59,13 +59,30 @@ impl Race<'_> {
         past: &Past<'_>,
         running: FuturesUnordered<impl Future<Output = Attempt> + Send + 'static>,
     ) {
-        if self.ask.overwrites() && !running.is_empty() {
-            self.gateways
-                .stragglers
-                .follow(self.ask, running.count().map(drop), past.open.all_have_conditions());
+        if self.follow(past, running) {
             // One without a condition could undo a write through another router too.
             self.gateways.stragglers.outlast(self.ask).await;
         }
+        self.outlast_conditions(past).await;
+    }
+
+    /// Lets later writes of the object wait for the attempts that could undo them. Says whether there are any.
+    pub(super) fn follow(
+        &self,
+        past: &Past<'_>,
+        running: FuturesUnordered<impl Future<Output = Attempt> + Send + 'static>,
+    ) -> bool {
+        let any = self.ask.overwrites() && !running.is_empty();
+        if any {
+            self.gateways
+                .stragglers
+                .follow(self.ask, running.count().map(drop), past.open.all_have_conditions());
+        }
+        any
+    }
+
+    /// Waits until a new write would make the conditions of all open attempts fail.
+    pub(super) async fn outlast_conditions(&self, past: &Past<'_>) {
         if let (Some(latest), Some(clocks)) = (past.open.latest(), self.gateways.clocks()) {
             sleep(clocks.until_after(latest, Clock.unix())).await;
         }
