@@ -1,10 +1,11 @@
 //! One node, over a connection that stays.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
 use quorate_model::redis::{Command, NodeId, NodeLine, Replication};
 use redis::aio::MultiplexedConnection;
-use redis::{Value, cmd};
+use redis::{RedisError, Value, cmd};
 
 use crate::client::ANSWER_MAX;
 use crate::parse::{Info, acknowledged, commands, followers, has_timely_replica, nodes, replication};
@@ -19,6 +20,7 @@ pub(crate) const DISK: &str = "-disk-";
 #[derive(Debug, Clone)]
 pub struct Peer {
     address: String,
+    resolved: SocketAddr,
     connection: MultiplexedConnection,
 }
 
@@ -28,14 +30,22 @@ impl Client {
     /// # Errors
     /// If it does not answer, or refuses the account.
     pub async fn peer(&self, address: &str) -> Result<Peer, AskError> {
+        let stream = self.dial(address).await.map_err(RedisError::from)?;
         Ok(Peer {
             address: address.to_owned(),
-            connection: self.open(address, ANSWER_MAX).await?,
+            resolved: stream.peer_addr().map_err(RedisError::from)?,
+            connection: self.open_on(stream, address, ANSWER_MAX).await?.connection,
         })
     }
 }
 
 impl Peer {
+    /// `ip:port` at the other end, written as in `CLUSTER NODES`.
+    #[must_use]
+    pub fn resolved_address(&self) -> String {
+        format!("{}:{}", self.resolved.ip(), self.resolved.port())
+    }
+
     /// What it says of all nodes, itself included.
     ///
     /// # Errors

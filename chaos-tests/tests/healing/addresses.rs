@@ -1,13 +1,16 @@
 //! Servers start under their parents, and all others have new addresses: Kubernetes after a power cut.
 
 use std::fs;
+use std::net::Ipv4Addr;
 
 use anyhow::Result;
-use quorate_chaos::redis::Server;
+use quorate_chaos::lab::binary;
+use quorate_chaos::redis::{Layout, Server};
+use quorate_chaos::standalone::Router;
 use quorate_chaos::wait::until;
 use rustix::process::Signal;
 
-use crate::{promoted, with_parents};
+use crate::{TAG, promoted, up, with_parents};
 
 /// Scenario: All six Redis servers come back on other ports while no supervisor runs. Their parents rewrite `nodes.conf`.
 #[test]
@@ -40,4 +43,23 @@ fn s14_a_master_that_waits_finds_its_successor_at_a_new_address() -> Result<()> 
     cluster.servers[1..].iter_mut().try_for_each(Server::start)?;
     until("a replica", || cluster.servers[0].follows(&cluster.servers[3]))?;
     cluster.heals()
+}
+
+/// The node seemed to move between name and IP, whichever answered first. That ended its connections, and aborted transactions.
+///
+/// Scenario: A Redis router knows the nodes by names, as on Kubernetes. No transaction is aborted while nothing changes.
+#[test]
+fn a_node_with_a_name_and_an_ip_is_one_node() -> Result<()> {
+    let cluster = up(&Layout::of(6))?;
+    // The resolver takes an IP as one number, which needs no entry in `/etc/hosts`.
+    let name = |it: &Server| Ok(format!("{}:{}", it.host.parse::<Ipv4Addr>()?.to_bits(), it.port));
+    let names: Vec<String> = cluster.servers.iter().map(name).collect::<Result<_>>()?;
+    let router = Router::start(&binary()?, &names, |_| {})?;
+    let mut client = router.open()?;
+    (1..=200).try_for_each(|count| {
+        client.must(&format!("WATCH {TAG}count"), "OK")?;
+        client.must("MULTI", "OK")?;
+        client.must(&format!("INCR {TAG}count"), "QUEUED")?;
+        client.must("EXEC", &count.to_string())
+    })
 }

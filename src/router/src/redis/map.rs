@@ -13,6 +13,11 @@ pub(crate) struct Said {
     pub(crate) nodes: BTreeMap<NodeId, NodeLine>,
 }
 
+/// How many processes have spoken. One may have been asked at two addresses.
+pub(crate) fn speakers<'a>(said: impl IntoIterator<Item = &'a Said>) -> usize {
+    said.into_iter().map(|said| &said.run).collect::<BTreeSet<_>>().len()
+}
+
 /// A node that may be asked.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Node {
@@ -130,7 +135,7 @@ impl Map {
             }
         }
         let known = self.everybody().count();
-        let most = said.len() * 2 > known;
+        let most = speakers(said.iter().copied()) * 2 > known;
         let mut masters: BTreeMap<&NodeId, Node> = BTreeMap::new();
         for (slot, place) in best.iter_mut().enumerate() {
             let before = u16::try_from(slot).ok().and_then(|slot| self.owner(slot));
@@ -189,7 +194,7 @@ impl Map {
         };
         let related: Vec<&Said> = said.iter().filter(belongs).collect();
         // If most answer and none of them belongs to it, the cluster was made anew.
-        if related.is_empty() && said.len() * 2 > known {
+        if related.is_empty() && speakers(said) * 2 > known {
             return said.iter().collect();
         }
         related
@@ -197,17 +202,20 @@ impl Map {
 
     /// A node by what it says itself, by what was known of it, or by what others say.
     fn described(&self, claim: &Claim<'_>, said: &[&Said]) -> Node {
+        let looked_for = said.iter().find_map(|said| said.nodes.get(claim.of)?.address.clone());
+        // A seed may be a second way to it, such as a load balancer. The address that it announces counts.
+        let is_announced = |address: &String| looked_for.as_ref().is_none_or(|place| place == address);
         let own = said
             .iter()
-            .find(|said| said.nodes.get(claim.of).is_some_and(|line| line.myself));
-        let looked_for = said.iter().find_map(|said| said.nodes.get(claim.of)?.address.clone());
+            .filter(|said| said.nodes.get(claim.of).is_some_and(|line| line.myself))
+            .min_by_key(|said| !is_announced(&said.address));
         let before = self.everybody().find(|node| node.id == *claim.of);
         // Not everybody is asked each time, and not everybody answers in time.
         let (address, run) = match (own, before) {
-            (Some(own), _) => (own.address.clone(), own.run.clone()),
-            (None, Some(before)) if looked_for.as_ref().is_none_or(|place| *place == before.address) => {
+            (_, Some(before)) if is_announced(&before.address) && own.is_none_or(|own| own.run == before.run) => {
                 (before.address.clone(), before.run.clone())
             }
+            (Some(own), _) => (own.address.clone(), own.run.clone()),
             _ => (looked_for.unwrap_or_default(), String::new()),
         };
         Node {

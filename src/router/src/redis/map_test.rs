@@ -147,3 +147,35 @@ fn commands_for_all_masters_do_not_wait_for_a_torn_slot() {
     let map = example(&["a", "b"]).with_torn([0, 1].into());
     assert_eq!(map.one_slot_each(), [2, 8192]);
 }
+
+fn three() -> BTreeMap<NodeId, NodeLine> {
+    of(&[
+        line("node0", 1, 0..=5460),
+        line("node1", 2, 5461..=10921),
+        line("node2", 3, 10922..=16383),
+    ])
+}
+
+fn through_balancer(run: &str) -> Said {
+    Said {
+        address: "balancer:6379".to_owned(),
+        ..said(0, run, &three())
+    }
+}
+
+#[test]
+fn a_node_that_answers_at_a_second_address_has_not_moved() {
+    let before = example(&["a", "b", "c"]);
+    assert!(before.merge(&[through_balancer("a")]).is_like(&before));
+    let restarted = before.merge(&[through_balancer("again"), said(0, "again", &three())]);
+    assert_eq!(restarted.owner(0).unwrap().address, "node0:6379");
+}
+
+#[test]
+fn a_node_that_answers_twice_is_no_majority() {
+    let mut taken = three();
+    taken.extend(of(&[line("node1", 9, 0..=10921)]));
+    let before = example(&["a", "b", "c"]).merge(&[said(1, "b", &taken)]);
+    let after = before.merge(&[through_balancer("a"), said(0, "a", &three())]);
+    assert_eq!(after.owner(0).unwrap().id, NodeId::new("node1"));
+}

@@ -14,9 +14,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::Cluster;
 use super::moves::Moves;
+use crate::config::RedisSide;
 use crate::redis::access::Access;
 use crate::redis::commands::Commands;
-use crate::redis::map::{Map, Said};
+use crate::redis::map::{Map, Said, speakers};
 
 /// Between looks when nothing is the matter.
 const CALM: Duration = Duration::from_secs(1);
@@ -131,8 +132,7 @@ impl Watcher {
         });
         // Of a master and one replica, the master must be able to go on alone.
         let is_pair = self.cluster.map().everybody().count() <= 2;
-        let processes: BTreeSet<&str> = said.iter().map(|said| said.run.as_str()).collect();
-        let is_witnessed = processes.len() > 1 || is_complete || is_pair;
+        let is_witnessed = speakers(&said) > 1 || is_complete || is_pair;
         if said.is_empty() {
             if !std::mem::replace(&mut self.silent, true) {
                 tracing::warn!("no node of the Redis Cluster answers");
@@ -241,7 +241,7 @@ impl Watcher {
             let is_current = next.round == self.round;
             answered += usize::from(is_current);
             said.extend(self.take_back(next).filter(|_| is_current));
-            if said.len() * 2 > asked {
+            if speakers(&said) * 2 > asked {
                 until = until.min(Instant::now() + REST_MAX);
             }
         }
@@ -255,8 +255,15 @@ async fn ask(address: &str, known: Option<Known>, cluster: &Cluster) -> Result<(
         None => connect(address, cluster).await?,
     };
     let nodes = known.peer.nodes().await?;
+    // Nodes call each other by IP. A seed's name in the map would make its node seem to move, which ends all connections to it.
+    let is_seed = |side: &RedisSide| side.nodes.iter().any(|seed| seed == address);
+    let address = if cluster.config.load().redis.as_ref().is_some_and(is_seed) {
+        known.peer.resolved_address()
+    } else {
+        address.to_owned()
+    };
     let said = Said {
-        address: address.to_owned(),
+        address,
         run: known.run.clone(),
         nodes,
     };
