@@ -47,6 +47,8 @@ impl fmt::Debug for Account {
 #[derive(Debug)]
 pub(crate) struct Watched {
     pub(crate) connection: MultiplexedConnection,
+    /// How long the last look over it took.
+    pub(crate) took: Duration,
     closed: CancellationToken,
 }
 
@@ -166,7 +168,11 @@ impl Client {
         let closed = CancellationToken::new();
         let tell = closed.clone();
         self.drivers.spawn(driver.map(move |()| tell.cancel()));
-        Ok(Watched { connection, closed })
+        Ok(Watched {
+            connection,
+            took: Duration::ZERO,
+            closed,
+        })
     }
 
     fn login(&self) -> RedisConnectionInfo {

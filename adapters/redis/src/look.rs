@@ -8,9 +8,9 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use quorate_model::redis::{NodeId, NodeLine, SLOTS, Sight, Sights, SlotSet, View};
 use redis::aio::MultiplexedConnection;
-use redis::{RedisError, RedisResult, cmd};
+use redis::{FromRedisValue, RedisError, RedisResult, cmd};
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::client::{ANSWER_MAX, Watched};
 use crate::line::{filled, movers};
@@ -24,7 +24,9 @@ const INFO: [&str; 4] = ["server", "replication", "memory", "persistence"];
 /// Looked at together.
 const AT_ONCE: usize = 64;
 /// For a whole look over a kept connection; by so much a silent node is noticed later.
-const KEPT_MAX: Duration = Duration::from_millis(100);
+const KEPT_MIN: Duration = Duration::from_millis(100);
+/// A slow node gets so many times what its last look took: a TLS handshake for each look would slow it down further.
+const KEPT_FACTOR: u32 = 4;
 /// Looks in a row at a node that says nothing: three seconds.
 const SILENT_LOOKS_MAX: usize = 5;
 
@@ -102,7 +104,8 @@ impl Client {
         // Only good news count from a kept connection. A new one tells a dead machine from a dead or a frozen server.
         let kept = self.kept().and_then(|mut kept| kept.remove(address));
         if let Some(connection) = kept
-            && let Ok(Ok(sight)) = timeout(KEPT_MAX, self.ask(connection, address, witnesses)).await
+            && let limit = (connection.took * KEPT_FACTOR).clamp(KEPT_MIN, ANSWER_MAX)
+            && let Ok(Ok(sight)) = timeout(limit, self.ask(connection, address, witnesses)).await
         {
             return sight;
         }
@@ -129,14 +132,19 @@ impl Client {
     }
 
     async fn ask(&self, mut watched: Watched, address: &str, witnesses: &[View]) -> RedisResult<Sight> {
-        let connection = &mut watched.connection;
-        let id = NodeId::new(ask(connection, "CLUSTER", &["MYID"]).await?);
-        let cluster = ask(connection, "CLUSTER", &["INFO"]).await?;
-        let info = ask(connection, "INFO", &INFO).await?;
-        let keys = cmd("DBSIZE").query_async(connection).await?;
-        let (seconds, micros): (u64, u64) = cmd("TIME").query_async(connection).await?;
+        let (connection, begun) = (&mut watched.connection, Instant::now());
+        // One round trip. Unlike in a pipeline, each keeps its own error.
+        let (id, cluster, info, keys, (seconds, micros), users) = tokio::try_join!(
+            biased;
+            ask::<String>(connection, "CLUSTER", &["MYID"]),
+            ask(connection, "CLUSTER", &["INFO"]),
+            ask(connection, "INFO", &INFO),
+            ask(connection, "DBSIZE", &[]),
+            ask::<(u64, u64)>(connection, "TIME", &[]),
+            users(connection),
+        )?;
         let answers = Answers {
-            id,
+            id: NodeId::new(id),
             cluster,
             info,
             keys,
@@ -144,7 +152,7 @@ impl Client {
         };
         let mut view = match answers.brief(witnesses, address) {
             Some(view) => view,
-            None => match answers.whole(&ask(connection, "CLUSTER", &["NODES"]).await?, address) {
+            None => match answers.whole(&ask::<String>(connection, "CLUSTER", &["NODES"]).await?, address) {
                 Ok(view) => view,
                 Err(error) => return Ok(Sight::Denies { why: error.to_string() }),
             },
@@ -153,11 +161,12 @@ impl Client {
             .own()
             .is_some_and(|own| !own.migrating.is_empty() || !own.importing.is_empty());
         view.moving = open && !movers(connection).await?.is_empty();
-        view.users = users(connection).await?;
+        view.users = users;
         let assigned = Info::of(&answers.cluster).number("cluster_slots_assigned");
         if keys > 0 && !view.brief && assigned != Some(SLOTS.into()) {
             view.orphans = orphans(connection, &view.nodes).await?;
         }
+        watched.took = begun.elapsed();
         if let Some(mut kept) = self.kept() {
             kept.insert(address.to_owned(), watched);
         }
@@ -166,8 +175,8 @@ impl Client {
 }
 
 /// The names of its ACL users; none if it refuses to tell them.
-async fn users(connection: &mut MultiplexedConnection) -> RedisResult<Option<BTreeSet<String>>> {
-    match cmd("ACL").arg("USERS").query_async::<Vec<Vec<u8>>>(connection).await {
+async fn users(connection: &MultiplexedConnection) -> RedisResult<Option<BTreeSet<String>>> {
+    match ask::<Vec<Vec<u8>>>(connection, "ACL", &["USERS"]).await {
         Ok(names) => Ok(Some(
             names
                 .iter()
@@ -186,8 +195,8 @@ async fn orphans(connection: &mut MultiplexedConnection, nodes: &BTreeMap<NodeId
     filled(connection, &unowned).await
 }
 
-async fn ask(connection: &mut MultiplexedConnection, command: &str, words: &[&str]) -> RedisResult<String> {
-    cmd(command).arg(words).query_async(connection).await
+async fn ask<T: FromRedisValue>(connection: &MultiplexedConnection, command: &str, words: &[&str]) -> RedisResult<T> {
+    Box::pin(cmd(command).arg(words).query_async(&mut connection.clone())).await
 }
 
 fn judged(error: &RedisError) -> Sight {
