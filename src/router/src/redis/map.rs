@@ -1,5 +1,6 @@
 //! Who owns which slot, as the cluster's nodes say.
 
+use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -14,8 +15,11 @@ pub(crate) struct Said {
 }
 
 /// How many processes have spoken. One may have been asked at two addresses.
-pub(crate) fn speakers<'a>(said: impl IntoIterator<Item = &'a Said>) -> usize {
-    said.into_iter().map(|said| &said.run).collect::<BTreeSet<_>>().len()
+pub(crate) fn speakers(said: &[impl Borrow<Said>]) -> usize {
+    said.iter()
+        .map(|said| &said.borrow().run)
+        .collect::<BTreeSet<_>>()
+        .len()
 }
 
 /// A node that may be asked.
@@ -135,7 +139,7 @@ impl Map {
             }
         }
         let known = self.everybody().count();
-        let most = speakers(said.iter().copied()) * 2 > known;
+        let most = speakers(said) * 2 > known;
         let mut masters: BTreeMap<&NodeId, Node> = BTreeMap::new();
         for (slot, place) in best.iter_mut().enumerate() {
             let before = u16::try_from(slot).ok().and_then(|slot| self.owner(slot));

@@ -241,7 +241,7 @@ impl Watcher {
             let is_current = next.round == self.round;
             answered += usize::from(is_current);
             said.extend(self.take_back(next).filter(|_| is_current));
-            if speakers(&said) * 2 > asked {
+            if said.len() * 2 > asked {
                 until = until.min(Instant::now() + REST_MAX);
             }
         }
