@@ -209,3 +209,16 @@ fn a_lost_machine_fails_no_write() -> Result<()> {
     lost.iter().try_for_each(|nth| cluster.servers[*nth].kill())?;
     cluster.heals()
 }
+
+/// Scenario: A Redis master is told to stop while its replica refuses the takeover for a moment. It tries again, and hands over.
+#[test]
+fn a_handover_before_a_stop_is_tried_again() -> Result<()> {
+    let cluster = crate::with_parents()?;
+    (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
+    let (master, replica) = (&cluster.servers[0], &cluster.servers[3]);
+    replica.ask("ACL SETUSER default -cluster|failover")?;
+    master.terminate()?;
+    until("a refusal", || Ok(replica.ask("ACL LOG")?.contains("failover")))?;
+    replica.ask("ACL SETUSER default +@all")?;
+    promoted(replica)
+}

@@ -10,6 +10,7 @@ mod rescue;
 mod serve;
 mod show;
 mod slots;
+mod stop;
 mod target;
 
 use std::collections::BTreeSet;

@@ -2,7 +2,6 @@
 
 use std::convert::Infallible;
 use std::future::pending;
-use std::process::ExitStatus;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -10,18 +9,16 @@ use clap::Args;
 use futures_util::FutureExt as _;
 use quorate_api::chain;
 use quorate_api::clock::Clock;
-use quorate_model::redis::{NodeId, Role, Sight, Sights, Step};
-use quorate_planner::redis::{
-    Gate, Offsets, Standstill, believe, gate, is_still_there, standstill, successor, successor_of,
-};
+use quorate_model::redis::{Role, Sight, Sights};
+use quorate_planner::redis::{Gate, Offsets, Standstill, believe, gate, standstill, successor_of};
 use quorate_redis::{Client, Home};
-use tokio::process::Child;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::newcomer::{self, LOOK_EVERY, SAY_EVERY};
+use super::stop::{stop, wait_for_successors_log};
 use super::{Login, addresses, damage, disk, fence, promote};
-use crate::cli::child::{self, Stillness, ended, start};
+use crate::cli::child::{Stillness, ended, start};
 use crate::output::{Console, Exit};
 
 /// Supervisors replace a dead master within this time. Who has none does it here.
@@ -35,9 +32,6 @@ const BELIEVED_WITHIN: Duration = Duration::from_secs(15);
 const NOTE_EVERY: Duration = Duration::from_secs(1);
 /// How often the file of its certificate is looked at.
 const CERTIFICATE_EVERY: Duration = Duration::from_secs(5);
-
-/// How long a stop waits for the successor's log: Docker kills after 10 s, and the handover is still to come.
-const SUCCESSORS_LOG_MAX: Duration = Duration::from_secs(7);
 
 /// Which server, and who looks at the cluster.
 #[derive(Debug, Args)]
@@ -341,48 +335,5 @@ async fn replaced_while_frozen(
             }
             Standstill::Wait => {}
         }
-    }
-}
-
-/// Lets a replica take over, and then ends the server.
-async fn stop(console: Console, client: &Client, home: &Home, server: &mut Child) -> anyhow::Result<ExitStatus> {
-    if let Some((own, _)) = home.cluster() {
-        hand_over(console, client, home, &own.id).await;
-    }
-    child::stop(console, server).await
-}
-
-async fn hand_over(console: Console, client: &Client, home: &Home, own: &NodeId) {
-    let sights = client.look(std::slice::from_ref(&home.address)).await;
-    let Some(step) = successor(own, &sights) else { return };
-    console.remark(promote(client, &step, &sights).await);
-}
-
-/// A replica that was just restarted writes its first log. If it led and died before that ends, neither server could start without a person.
-async fn wait_for_successors_log(console: Console, client: &Client, home: &Home) {
-    let sights = client.look(std::slice::from_ref(&home.address)).await;
-    let Some(Step::HandOver { node, .. }) = home.cluster().and_then(|(own, _)| successor(&own.id, &sights)) else {
-        return;
-    };
-    let Some((address, _)) = sights.iter().find(|(_, sight)| is_still_there(&node, sight)) else {
-        return;
-    };
-    let is_rewriting = async || {
-        let asked = async { client.peer(address).await?.is_rewriting_log().await };
-        asked.await.unwrap_or_else(|error| error.is_timeout())
-    };
-    if !is_rewriting().await {
-        return;
-    }
-    console.remark(format_args!("the handover waits until {node} has written its log"));
-    let written = async {
-        while is_rewriting().await {
-            sleep(LOOK_EVERY).await;
-        }
-    };
-    if timeout(SUCCESSORS_LOG_MAX, written).await.is_err() {
-        console.remark(format_args!(
-            "{node} still writes its log after {SUCCESSORS_LOG_MAX:?}, and takes over all the same"
-        ));
     }
 }
