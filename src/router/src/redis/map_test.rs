@@ -112,7 +112,11 @@ fn a_node_of_another_cluster_is_never_believed() {
         "it alone answers"
     );
     // A cluster that was made anew at the same addresses.
-    assert_eq!(owners(&next.merge(&[foreign.clone(), foreign])), ["foreign"]);
+    let second = Said {
+        run: "g".to_owned(),
+        ..foreign.clone()
+    };
+    assert_eq!(owners(&next.merge(&[foreign, second])), ["foreign"]);
 }
 
 #[test]
