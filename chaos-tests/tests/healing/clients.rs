@@ -288,3 +288,20 @@ fn waits_share_a_connection() -> Result<()> {
     client.must(&format!("SET {TAG} alone"), "OK")?;
     client.must("WAIT 1 100", "0")
 }
+
+/// Scenario: Redis clients subscribe to a busy channel. Each gets its confirmation before any message.
+#[test]
+fn a_subscription_is_confirmed_before_its_messages() -> Result<()> {
+    let cluster = up(&Layout::of(6))?;
+    let mut publisher = Connection::open(&cluster.servers[0].address())?;
+    let (publish, done) = (format!("SPUBLISH {TAG} news"), AtomicBool::new(false));
+    std::thread::scope(|scope| {
+        scope.spawn(|| while !done.load(Ordering::Relaxed) && publisher.ask(&publish).is_ok() {});
+        let confirmed = (0..100).try_for_each(|_| {
+            Connection::open(&cluster.control.router)?
+                .must(&format!("SSUBSCRIBE {TAG}"), &format!("ssubscribe {TAG} 1"))
+        });
+        done.store(true, Ordering::Relaxed);
+        confirmed
+    })
+}

@@ -178,8 +178,9 @@ impl Session {
     fn turn(&mut self, cx: &mut Context<'_>) -> Poll<Pause> {
         self.reload();
         loop {
-            self.hear(cx);
+            // In this order, or messages would overtake the confirmation of their subscription.
             let standing = self.replies.collect(&mut self.out, cx.waker());
+            self.hear(cx);
             let Ok(wrote) = self.write(standing, cx) else {
                 return Poll::Ready(Pause::Over);
             };
