@@ -97,7 +97,9 @@ impl Client {
         let promotion = self.prepare_promotion(&mut line, node, from, sights).await?;
         // That may have taken seconds.
         check_candidate(&mut line, node, from, lacking, sights).await?;
-        self.promote(&mut line, promotion, sights).await
+        promotion.send(&mut line).await?;
+        self.finish_promotion(&mut line, promotion, sights).await;
+        Ok(())
     }
 
     /// As Redis's own manual failover, but without its election: masters vote once in a while only, and refuse for up to twice the node
@@ -105,19 +107,22 @@ impl Client {
     async fn hand_over(&self, node: &NodeId, from: &NodeId, sights: &Sights) -> Result<(), StepError> {
         let mut master = self.line(from, sights, STEP_MAX).await?;
         let mut replica = self.line(node, sights, STEP_MAX).await?;
-        let done = async {
+        let promoted = async {
             pause_writes(&mut master, &mut replica).await?;
             let promotion = self.prepare_promotion(&mut replica, node, from, sights).await?;
             // Other nodes may have been so slow that the pause is over.
             pause_writes(&mut master, &mut replica).await?;
-            self.promote(&mut replica, promotion, sights).await?;
-            follows(&mut master).await
+            promotion.send(&mut replica).await.map(|()| promotion)
         };
-        let done = done.await;
-        // Whoever waits is told where to go now, or goes on here.
-        let resumed = master.tell(cmd("CLIENT").arg("UNPAUSE"), "CLIENT UNPAUSE").await;
-        done?;
-        resumed.map(drop)
+        let promotion = match promoted.await {
+            Ok(promotion) => promotion,
+            Err(error) => {
+                let _the_pause_ends_by_itself = resume_writes(&mut master).await;
+                return Err(error);
+            }
+        };
+        let resumed = async { follows(&mut master).await.and(resume_writes(&mut master).await) };
+        tokio::join!(resumed, self.finish_promotion(&mut replica, promotion, sights)).0
     }
 
     async fn bar(&self, node: &NodeId, barred: bool, sights: &Sights) -> Result<(), StepError> {
@@ -182,6 +187,14 @@ async fn pause_writes(master: &mut Line, replica: &mut Line) -> Result<(), StepE
         sleep(LOOK_EVERY).await;
     }
     Err(behind(master, replica))
+}
+
+/// Whoever waits is told where to go now, or goes on here.
+async fn resume_writes(master: &mut Line) -> Result<(), StepError> {
+    master
+        .tell(cmd("CLIENT").arg("UNPAUSE"), "CLIENT UNPAUSE")
+        .await
+        .map(drop)
 }
 
 pub(crate) fn behind(master: &Line, replica: &Line) -> StepError {

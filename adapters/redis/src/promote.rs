@@ -28,6 +28,13 @@ pub(crate) struct Promotion<'a> {
     _lock: Vec<Line>,
 }
 
+impl Promotion<'_> {
+    /// `replica` leads.
+    pub(crate) async fn send(&self, replica: &mut Line) -> Result<(), StepError> {
+        replica.together(&self.takeover, "CLUSTER FAILOVER TAKEOVER").await
+    }
+}
+
 impl Client {
     /// Finds out all that `replica` needs to lead in the place of `from`. It can be given up at any time.
     pub(crate) async fn prepare_promotion<'a>(
@@ -65,16 +72,8 @@ impl Client {
         })
     }
 
-    /// `replica` leads.
-    pub(crate) async fn promote(
-        &self,
-        replica: &mut Line,
-        promotion: Promotion<'_>,
-        sights: &Sights,
-    ) -> Result<(), StepError> {
-        replica
-            .together(&promotion.takeover, "CLUSTER FAILOVER TAKEOVER")
-            .await?;
+    /// Sees to half-moved keys once `replica` leads. That may take a second.
+    pub(crate) async fn finish_promotion(&self, replica: &mut Line, promotion: Promotion<'_>, sights: &Sights) {
         // What fails here is sent when the move is finished.
         for resend in &promotion.resends {
             let _ = replica.tell(resend, "MIGRATE").await;
@@ -86,7 +85,6 @@ impl Client {
         if !promotion.is_valkey {
             let _ = replica.mark_orphans(&promotion.inheritance.slots).await;
         }
-        Ok(())
     }
 
     /// Makes sure that no other replica of `from` is promoted until the result is dropped, and that none was.
