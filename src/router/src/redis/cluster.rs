@@ -14,7 +14,7 @@ use std::time::Duration;
 use arc_swap::{ArcSwap, ArcSwapOption, Guard};
 use quorate_redis::{AskError, Peer, Tls};
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::access::Access;
 use super::commands::Commands;
@@ -29,6 +29,10 @@ pub(crate) use watcher::Watcher;
 const WAITING: Duration = Duration::from_millis(100);
 /// For a look that somebody waits for.
 const WAIT_MAX: Duration = Duration::from_secs(1);
+/// A node that has answered a look within this time is awake. No frozen master is replaced sooner.
+const AWAKE: Duration = Duration::from_secs(1);
+/// The longest that a handover pauses writes.
+const PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// Shared by everybody who serves Redis.
 #[derive(Debug)]
@@ -43,6 +47,8 @@ pub(crate) struct Cluster {
     done: watch::Sender<u64>,
     /// The last look that did not rest on one node's word alone while others were silent.
     witnessed: AtomicU64,
+    /// When nodes that are awake last answered a look, by address.
+    answered: Mutex<BTreeMap<String, Instant>>,
     /// How its nodes are spoken to.
     access: ArcSwap<Access>,
     /// Connections with the router's own login for questions beside the looks, by address.
@@ -57,6 +63,7 @@ impl Cluster {
         Arc::new(Self {
             config,
             access: ArcSwap::from_pointee(access),
+            answered: Mutex::default(),
             peers: Mutex::default(),
             map: ArcSwap::default(),
             commands: ArcSwapOption::empty(),
@@ -119,6 +126,19 @@ impl Cluster {
         own.is_some_and(|own| {
             own.master().is_none() && (own.slots.is_empty() || self.map().masters().iter().any(|it| it.id == own.id))
         })
+    }
+
+    fn note_answer(&self, address: &str) {
+        let mut answered = self.answered.lock().unwrap_or_else(PoisonError::into_inner);
+        answered.retain(|_, at| at.elapsed() < AWAKE);
+        answered.insert(address.to_owned(), Instant::now());
+    }
+
+    /// Whether a master that was replaced so long `ago` may still refuse what it was sent, which spares the client an `UNCERTAIN`.
+    /// After a handover it does, once its pause ends.
+    pub(crate) fn may_yet_refuse(&self, node: &Node, ago: Duration) -> bool {
+        let answered = self.answered.lock().unwrap_or_else(PoisonError::into_inner);
+        ago < PAUSE_MAX && answered.get(&node.address).is_some_and(|at| at.elapsed() < AWAKE)
     }
 
     /// Who owns what.

@@ -14,6 +14,7 @@ use super::scan;
 use super::scripts::is_own_error;
 use super::wire::compose::error;
 use super::wire::frame::is_elsewhere;
+use super::wire::request::Request;
 
 /// Masters that one request may outlive.
 const RENEWALS: u8 = 3;
@@ -128,6 +129,11 @@ impl Ticket {
     /// Whether it may change a key: `WAIT` asks who did it.
     pub(crate) const fn writes(&self) -> bool {
         matches!((&self.place, self.again), (Place::Slot(_), Again::Same | Again::Never))
+    }
+
+    /// Whether it only sends a message, which a replica does as well as a master.
+    pub(crate) fn publishes(&self) -> bool {
+        Request::read(&self.request).is_some_and(|request| request.says(0, "publish") || request.says(0, "spublish"))
     }
 
     /// The slot of its keys.

@@ -219,6 +219,7 @@ impl Watcher {
             .inspect_err(|error| tracing::debug!(address, %error, "a Redis node does not tell"))
             .ok()?;
         self.idle.insert(address, known);
+        self.cluster.note_answer(&said.address);
         self.moves.note(&said, Instant::now());
         // However late it is. Writes that are noted under a former process would make `WAIT` say 0.
         if let Some(map) = self.cluster.map().after_restart(&said) {

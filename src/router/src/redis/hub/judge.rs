@@ -16,7 +16,7 @@ impl Hub {
     /// only what it did *not* do is believed.
     pub(crate) fn judge(self: &Arc<Self>, mut ticket: Ticket, reply: Reply<'_>, by: &Arc<Node>, replaced: bool) {
         if reply.bytes().first() != Some(&b'-') {
-            if replaced {
+            if replaced && !ticket.publishes() {
                 return self.lost(ticket, true, &Lost::Replaced);
             }
             self.note_writer(&ticket, by);

@@ -248,7 +248,8 @@ impl Line {
             carrier.look_at_map(&self.node, &hub.cluster.map(), hub.clock.now());
         }
         if let Some(since) = carrier.replaced
-            && (carrier.asked.is_empty() || now.since(since) > LAST_WORDS)
+            && let ago = now.since(since)
+            && (carrier.asked.is_empty() || (ago > LAST_WORDS && !hub.cluster.may_yet_refuse(&self.node, ago)))
         {
             return Some(Lost::Replaced);
         }

@@ -52,7 +52,7 @@ impl Session {
         }
     }
 
-    /// As [`Alone::ask`], but a master that is replaced meanwhile is not waited for, and not believed.
+    /// As [`Alone::ask`], but a master that is replaced meanwhile is believed only if it refuses.
     pub(super) async fn ask_master(&self, alone: &mut Alone, request: &[u8], max: Duration) -> Result<Bytes, Lost> {
         let node = alone.node.clone();
         let asking = alone.ask(request);
@@ -60,15 +60,21 @@ impl Session {
         if let Ok(reply) = timeout(TRUSTED, &mut asking).await {
             return reply;
         }
-        let until = self.hub.clock.now().after(max);
+        let mut led = self.hub.clock.now();
+        let until = led.after(max);
         loop {
-            let reply = timeout(CHECK, &mut asking).await;
+            let reply = match timeout(CHECK, &mut asking).await {
+                Ok(Ok(reply)) if is_elsewhere(&reply) || reply.starts_with(b"-EXECABORT") => return Ok(reply),
+                reply => reply.ok(),
+            };
             // A look that begins after the reply: it may have slept.
-            self.confirm(&node).await?;
-            match reply {
-                Ok(reply) => return reply,
-                Err(_) if self.hub.clock.now() >= until => return Err(Lost::Silent),
-                Err(_) => {}
+            let (leads, now) = (self.confirm(&node).await, self.hub.clock.now());
+            match (leads, reply) {
+                (Ok(()), Some(reply)) => return reply,
+                (Ok(()), None) if now >= until => return Err(Lost::Silent),
+                (Ok(()), None) => led = now,
+                (Err(Lost::Replaced), None) if self.hub.cluster.may_yet_refuse(&node, now.since(led)) => {}
+                (Err(why), _) => return Err(why),
             }
         }
     }

@@ -202,8 +202,8 @@ impl Session {
             let (watching, reply) = match before {
                 Watching::Lost => (Watching::Lost, OK),
                 Watching::On(mut alone) => match self.ask_master(&mut alone, &request.bytes, SILENCE_MAX).await {
-                    Ok(reply) => (Watching::On(alone), reply),
-                    Err(_) => (Watching::Lost, OK),
+                    Ok(reply) if !is_elsewhere(&reply) => (Watching::On(alone), reply),
+                    Ok(_) | Err(_) => (Watching::Lost, OK),
                 },
             };
             self.transaction.watching = Some(watching);
