@@ -3,7 +3,7 @@
 use std::fs;
 use std::net::Ipv4Addr;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use quorate_chaos::lab::binary;
 use quorate_chaos::redis::{Layout, Server};
 use quorate_chaos::standalone::Router;
@@ -47,13 +47,18 @@ fn s14_a_master_that_waits_finds_its_successor_at_a_new_address() -> Result<()> 
 
 /// The node seemed to move between name and IP, whichever answered first. That ended its connections, and aborted transactions.
 ///
-/// Scenario: A Redis router knows the nodes by names, as on Kubernetes. No transaction is aborted while nothing changes.
+/// Scenario: Redis nodes are called by host names, as on Kubernetes. Commands find them, and no transaction is aborted while nothing changes.
 #[test]
 fn a_node_with_a_name_and_an_ip_is_one_node() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
     // The resolver takes an IP as one number, which needs no entry in `/etc/hosts`.
     let name = |it: &Server| Ok(format!("{}:{}", it.host.parse::<Ipv4Addr>()?.to_bits(), it.port));
     let names: Vec<String> = cluster.servers.iter().map(name).collect::<Result<_>>()?;
+    let (to, seed) = (&names[0], &names[1]);
+    let plan = cluster
+        .control
+        .says(&format!("redis reshard --dry-run --range 7777 --to {to} {seed}"))?;
+    ensure!(plan.contains("7777"), "{plan}");
     let router = Router::start(&binary()?, &names, |_| {})?;
     let mut client = router.open()?;
     (1..=200).try_for_each(|count| {

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 use quorate_model::redis::{NodeId, Policy, Sight, Sights, Step, View};
-use quorate_planner::redis::{dismiss, emptied, find, follow, invite, outsider, rebalance, replaced_by, vacate};
+use quorate_planner::redis::{dismiss, emptied, follow, invite, outsider, rebalance, replaced_by, vacate};
 use quorate_redis::{AskError, Client};
 use tokio::time::sleep;
 
 use super::slots::carry;
+use super::target::{find_node, known_address};
 use super::{SETTLING, START_PAUSE, STARTS_MAX, Target, done, look, mend, show};
 use crate::output::{Console, Exit, Problem};
 
@@ -57,11 +58,12 @@ fn refused(why: String) -> anyhow::Error {
 }
 
 /// Takes an empty server in.
-pub(super) async fn add(console: Console, options: AddOptions) -> anyhow::Result<Exit> {
+pub(super) async fn add(console: Console, mut options: AddOptions) -> anyhow::Result<Exit> {
     let client = options.target.client()?;
     let mut seeds = options.target.nodes.clone();
     seeds.push(options.new.clone());
     let (mut sights, _) = look(&client, &seeds).await?;
+    options.new = known_address(&sights, &options.new);
     if options.delete_its_data {
         let keys = outsider(&sights, &options.new).map_err(refused)?;
         admission(&emptied(&sights, &options.new), &options).map_err(refused)?;
@@ -107,8 +109,8 @@ pub(super) async fn add(console: Console, options: AddOptions) -> anyhow::Result
 /// The new server's name, the steps by which it joins, and the one by which it then follows a master.
 fn admission(sights: &Sights, options: &AddOptions) -> Result<(NodeId, Vec<Step>, Step), String> {
     let steps = invite(sights, &options.new)?;
-    let node = find(sights, &options.new)?;
-    let master = options.replica_of.as_ref().map(|name| find(sights, name));
+    let node = find_node(sights, &options.new)?;
+    let master = options.replica_of.as_ref().map(|name| find_node(sights, name));
     let follows = follow(sights, &node, master.transpose()?.as_ref())?;
     Ok((node, steps, follows))
 }
@@ -147,7 +149,7 @@ async fn copy_users(console: Console, client: &Client, new: &str, sights: &Sight
 pub(super) async fn remove(console: Console, options: RemoveOptions) -> anyhow::Result<Exit> {
     let client = options.target.client()?;
     let (sights, _) = look(&client, &options.target.nodes).await?;
-    let node = find(&sights, &options.node).map_err(refused)?;
+    let node = find_node(&sights, &options.node).map_err(refused)?;
     let shifts = vacate(&sights, &node);
     // A node that is dead has nothing that could move, and its slots are somebody else's by now.
     let answers = |sight: &Sight| matches!(sight, Sight::Answers(view) if view.id == node);

@@ -6,13 +6,14 @@ use std::pin::pin;
 
 use clap::Args;
 use quorate_model::redis::{NodeId, Policy, Shift, Sight, Sights, SlotSet};
-use quorate_planner::redis::{Wanted, find, rebalance, reshard, resume};
+use quorate_planner::redis::{Wanted, rebalance, reshard, resume};
 use quorate_redis::{Client, StepError};
 use tokio::signal::ctrl_c;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
 use super::rescue::{self, AtRisk};
+use super::target::find_node;
 use super::{ROUNDS_MAX, SETTLING, Target, done, look, mend, show, undone};
 use crate::output::{Console, Exit, Problem, Progress};
 
@@ -70,12 +71,12 @@ pub(super) async fn bring(console: Console, options: ReshardOptions) -> anyhow::
         if let Some((before, shifts)) = begun.get() {
             return resume(sights, before, shifts);
         }
-        let from: Result<Vec<NodeId>, String> = options.from.iter().map(|name| find(sights, name)).collect();
+        let from: Result<Vec<NodeId>, String> = options.from.iter().map(|name| find_node(sights, name)).collect();
         let wanted = match &options.range {
             Some(slots) => Wanted::Slots(slots.clone()),
             None => Wanted::Number(options.slots.unwrap_or_default(), from?),
         };
-        let shifts = reshard(sights, &find(sights, &options.to)?, &wanted)?;
+        let shifts = reshard(sights, &find_node(sights, &options.to)?, &wanted)?;
         Ok(begun.get_or_init(|| (sights.clone(), shifts)).1.clone())
     };
     carry(console, &client, &options.target.nodes, options.dry_run, plan).await
@@ -87,7 +88,7 @@ fn weights(given: &[String], sights: &Sights) -> Result<BTreeMap<NodeId, u32>, S
             .rsplit_once('=')
             .ok_or_else(|| format!("`{text}` is no weight: write NODE=N"))?;
         let weight = weight.parse().map_err(|_| format!("`{weight}` is no whole number"))?;
-        Ok((find(sights, node)?, weight))
+        Ok((find_node(sights, node)?, weight))
     };
     given.iter().map(weight).collect()
 }

@@ -1,9 +1,12 @@
 //! Which cluster is meant, and how one logs in there.
 
+use std::net::ToSocketAddrs as _;
 use std::path::PathBuf;
 
 use anyhow::Context as _;
 use clap::Args;
+use quorate_model::redis::{NodeId, Sights};
+use quorate_planner::redis::find;
 use quorate_redis::{Account, Client, Tls};
 
 use crate::cli::global::Global;
@@ -99,4 +102,18 @@ impl Login {
             Problem::usage("the nodes cannot be spoken to by TLS", "check the files").because(error)
         })?))
     }
+}
+
+/// The node that a person means: by address, by `hostname:port`, or by the beginning of its name.
+pub(super) fn find_node(sights: &Sights, name: &str) -> Result<NodeId, String> {
+    find(sights, &known_address(sights, name))
+}
+
+/// For `hostname:port` the address by which the cluster knows that node; anything else as it is.
+pub(super) fn known_address(sights: &Sights, name: &str) -> String {
+    let resolved = name.to_socket_addrs().into_iter().flatten();
+    let mut addresses = resolved.map(|address| format!("{}:{}", address.ip(), address.port()));
+    addresses
+        .find(|address| find(sights, address).is_ok())
+        .unwrap_or_else(|| name.to_owned())
 }
