@@ -305,36 +305,3 @@ fn a_subscription_is_confirmed_before_its_messages() -> Result<()> {
         confirmed
     })
 }
-
-/// All of them were told `UNCERTAIN`, and a second `WATCH` was told `MOVED`.
-///
-/// Scenario: A Redis master hands over slowly, while a message, a counter and transactions wait in its pause. No client gets an error.
-#[test]
-fn a_slow_handover_leaves_nothing_uncertain() -> Result<()> {
-    let cluster = up(&Layout::of(6))?;
-    let (master, replica, incr) = (&cluster.servers[0], &cluster.servers[3], format!("INCR {TAG}"));
-    let open = || Connection::open(&cluster.control.router);
-    let (mut plain, mut watching, mut idle) = (open()?, open()?, open()?);
-    for client in [&mut watching, &mut idle] {
-        client.must(&format!("WATCH {TAG}"), "OK")?;
-    }
-    master.ask("CLIENT PAUSE 60000 WRITE")?;
-    plain.send(&[&format!("SPUBLISH {TAG} news"), &incr, "MULTI", &incr, "EXEC"])?;
-    watching.send(&["MULTI", &incr, "EXEC"])?;
-    until("both in the pause", || {
-        let clients = master.ask("CLIENT LIST")?;
-        Ok(clients.contains("cmd=spublish") && clients.contains("multi=0"))
-    })?;
-    replica.ask("CLUSTER FAILOVER TAKEOVER")?;
-    until("a replica", || Ok(!master.leads()?))?;
-    // Longer than the router waits for a former master that is silent.
-    std::thread::sleep(WATCHED / 2);
-    master.ask("CLIENT UNPAUSE")?;
-    let replies = |client: &mut Connection, count| (0..count).map(|_| client.reply()).collect::<Result<Vec<_>>>();
-    let said = (replies(&mut plain, 5)?, replies(&mut watching, 3)?);
-    ensure!(
-        said.0 == ["0", "1", "OK", "QUEUED", "2"] && said.1 == ["OK", "QUEUED", "nil"],
-        "{said:?}"
-    );
-    idle.must(&format!("WATCH {TAG}other"), "OK")
-}

@@ -12,6 +12,8 @@
 //!   torn        clients write to keys that have moved ahead of their slot
 //!   fencing     masters that must take no writes, and those that take none
 //!   clients     what the router confirms meanwhile, and in which order
+//!   handovers   what its clients see when a living master is replaced
+//!   reads       who answers their reads
 //! ```
 //! Unless a test says otherwise, servers have no parent and Redis's own timeout is longer than any wait: only supervisors can mend. Nothing here
 //! asserts a time.
@@ -20,6 +22,7 @@ mod addresses;
 mod candidates;
 mod clients;
 mod fencing;
+mod handovers;
 mod masters;
 mod members;
 mod moves;

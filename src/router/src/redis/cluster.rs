@@ -31,6 +31,8 @@ const WAITING: Duration = Duration::from_millis(100);
 const WAIT_MAX: Duration = Duration::from_secs(1);
 /// A node that has answered a look within this time is awake. No frozen master is replaced sooner.
 const AWAKE: Duration = Duration::from_secs(1);
+/// One that has not for this time is asleep. Calm looks are a second apart.
+const ASLEEP: Duration = Duration::from_secs(2);
 /// The longest that a handover pauses writes.
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
@@ -47,7 +49,7 @@ pub(crate) struct Cluster {
     done: watch::Sender<u64>,
     /// The last look that did not rest on one node's word alone while others were silent.
     witnessed: AtomicU64,
-    /// When nodes that are awake last answered a look, by address.
+    /// When nodes that are not asleep last answered a look, by address.
     answered: Mutex<BTreeMap<String, Instant>>,
     /// How its nodes are spoken to.
     access: ArcSwap<Access>,
@@ -130,15 +132,24 @@ impl Cluster {
 
     fn note_answer(&self, address: &str) {
         let mut answered = self.answered.lock().unwrap_or_else(PoisonError::into_inner);
-        answered.retain(|_, at| at.elapsed() < AWAKE);
+        answered.retain(|_, at| at.elapsed() < ASLEEP);
         answered.insert(address.to_owned(), Instant::now());
     }
 
     /// Whether a master that was replaced so long `ago` may still refuse what it was sent, which spares the client an `UNCERTAIN`.
     /// After a handover it does, once its pause ends.
     pub(crate) fn may_yet_refuse(&self, node: &Node, ago: Duration) -> bool {
+        ago < PAUSE_MAX && self.has_answered(node, AWAKE)
+    }
+
+    /// Whether a node has missed the last looks.
+    pub(crate) fn is_asleep(&self, node: &Node) -> bool {
+        !self.has_answered(node, ASLEEP)
+    }
+
+    fn has_answered(&self, node: &Node, within: Duration) -> bool {
         let answered = self.answered.lock().unwrap_or_else(PoisonError::into_inner);
-        ago < PAUSE_MAX && answered.get(&node.address).is_some_and(|at| at.elapsed() < AWAKE)
+        answered.get(&node.address).is_some_and(|at| at.elapsed() < within)
     }
 
     /// Who owns what.

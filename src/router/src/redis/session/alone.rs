@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::FutureExt as _;
 use tokio::io::Interest;
 use tokio::time::{sleep, timeout};
 
@@ -25,6 +26,14 @@ pub(super) const TRUSTED: Duration = Duration::from_millis(250);
 const CHECK: Duration = Duration::from_secs(1);
 /// The end of a wait for a stream that its server has no more.
 const STREAM_GONE: &[u8] = b"-UNBLOCKED the stream key no longer exists";
+
+/// A master's reply.
+enum Answer {
+    /// It still leads, or has refused.
+    Current(Bytes),
+    /// It was awake, and is replaced now. Most likely it answered before that.
+    Overtaken(Bytes),
+}
 
 impl Session {
     /// Asks whoever is the master of a place now, over a new connection. An error is a whole reply.
@@ -54,27 +63,42 @@ impl Session {
 
     /// As [`Alone::ask`], but a master that is replaced meanwhile is believed only if it refuses.
     pub(super) async fn ask_master(&self, alone: &mut Alone, request: &[u8], max: Duration) -> Result<Bytes, Lost> {
-        let node = alone.node.clone();
+        match self.await_master(alone, request, max).await? {
+            Answer::Current(reply) => Ok(reply),
+            Answer::Overtaken(_) => Err(Lost::Replaced),
+        }
+    }
+
+    async fn await_master(&self, alone: &mut Alone, request: &[u8], max: Duration) -> Result<Answer, Lost> {
+        let (node, cluster) = (alone.node.clone(), &self.hub.cluster);
         let asking = alone.ask(request);
         tokio::pin!(asking);
         if let Ok(reply) = timeout(TRUSTED, &mut asking).await {
-            return reply;
+            return reply.map(Answer::Current);
         }
-        let mut led = self.hub.clock.now();
+        let (mut led, mut has_slept) = (self.hub.clock.now(), false);
         let until = led.after(max);
         loop {
-            let reply = match timeout(CHECK, &mut asking).await {
-                Ok(Ok(reply)) if is_elsewhere(&reply) || reply.starts_with(b"-EXECABORT") => return Ok(reply),
-                reply => reply.ok(),
-            };
+            let reply = timeout(CHECK, &mut asking).await.ok();
             // A look that begins after the reply: it may have slept.
             let (leads, now) = (self.confirm(&node).await, self.hub.clock.now());
-            match (leads, reply) {
-                (Ok(()), Some(reply)) => return reply,
-                (Ok(()), None) if now >= until => return Err(Lost::Silent),
-                (Ok(()), None) => led = now,
-                (Err(Lost::Replaced), None) if self.hub.cluster.may_yet_refuse(&node, now.since(led)) => {}
+            let reply = match (leads, reply) {
+                (Err(Lost::Replaced), reply) => reply,
                 (Err(why), _) => return Err(why),
+                (Ok(()), Some(reply)) => return reply.map(Answer::Current),
+                (Ok(()), None) if now >= until => return Err(Lost::Silent),
+                (Ok(()), None) => {
+                    (led, has_slept) = (now, cluster.is_asleep(&node));
+                    continue;
+                }
+            };
+            match reply.or_else(|| asking.as_mut().now_or_never()) {
+                Some(Ok(reply)) if is_elsewhere(&reply) || reply.starts_with(b"-EXECABORT") => {
+                    return Ok(Answer::Current(reply));
+                }
+                Some(Ok(reply)) if !has_slept => return Ok(Answer::Overtaken(reply)),
+                None if cluster.may_yet_refuse(&node, now.since(led)) => {}
+                _ => return Err(Lost::Replaced),
             }
         }
     }
@@ -126,7 +150,10 @@ impl Session {
                 self.pin_stream_ends(&mut alone, &mut pinned).await?;
                 let rest = limit.zip(waited).map(|(limit, waited)| limit.rest(&pinned, waited));
                 let bytes = rest.unwrap_or_else(|| pinned.bytes.clone());
-                self.ask_master(&mut alone, &bytes, Duration::MAX).await
+                // What it has taken out of a queue is gone at its successor too (decision 0076).
+                let (Answer::Current(reply) | Answer::Overtaken(reply)) =
+                    self.await_master(&mut alone, &bytes, Duration::MAX).await?;
+                Ok(reply)
             };
             let reply = tokio::select! {
                 reply = waiting => reply,
