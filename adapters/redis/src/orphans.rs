@@ -9,8 +9,8 @@ use crate::client::ANSWER_MAX;
 use crate::line::{Line, views};
 use crate::{Client, StepError};
 
-/// In one pipeline, which has the time of one answer.
-const SLOTS_AT_ONCE: usize = 1024;
+/// In one pipeline, which has the time of one answer. A thousand took longer on a busy machine.
+const SLOTS_AT_ONCE: usize = 256;
 
 impl Client {
     /// Adds to each master's `orphans` the slots of [broken moves](broken) that it has keys of. One that does not tell has none.
