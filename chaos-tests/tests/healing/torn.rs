@@ -163,7 +163,7 @@ fn s20_a_move_keeps_the_value_that_it_replaces() -> Result<()> {
     Ok(())
 }
 
-/// Scenario: No Redis node knows of a move any more, and Redis itself replaces its receiver. The supervisors find the moved keys, and bring them back.
+/// Scenario: No Redis node knows of a move any more, and Redis itself replaces its receiver. The supervisors find the moved keys, and bring them back; Valkey has deleted them.
 #[test]
 fn s20_keys_are_found_at_a_successor_that_redis_has_elected() -> Result<()> {
     let (cluster, count) = half_moved_in(&Layout::of(6))?;
@@ -172,5 +172,12 @@ fn s20_keys_are_found_at_a_successor_that_redis_has_elected() -> Result<()> {
         master.ask(&format!("CLUSTER SETSLOT {SLOT} STABLE"))?;
     }
     cluster.servers[4].ask("CLUSTER FAILOVER TAKEOVER")?;
+    if cluster.servers[4].info("valkey_version").is_ok() {
+        // Nothing is left to find. This keeps the warning in `docs/redis.md` true.
+        let log = cluster.servers[4].folder.with_extension("log");
+        return until("Valkey's word", || {
+            Ok(std::fs::read_to_string(&log)?.contains("Deleting keys in the slot"))
+        });
+    }
     until("all keys", || Ok(cluster.ask(&count)? == "1000"))
 }
