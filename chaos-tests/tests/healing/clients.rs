@@ -296,7 +296,11 @@ fn a_subscription_is_confirmed_before_its_messages() -> Result<()> {
     let mut publisher = Connection::open(&cluster.servers[0].address())?;
     let (publish, done) = (format!("SPUBLISH {TAG} news"), AtomicBool::new(false));
     std::thread::scope(|scope| {
-        scope.spawn(|| while !done.load(Ordering::Relaxed) && publisher.ask(&publish).is_ok() {});
+        scope.spawn(|| {
+            while !done.load(Ordering::Relaxed) && publisher.ask(&publish).is_ok() {
+                std::thread::yield_now();
+            }
+        });
         let confirmed = (0..100).try_for_each(|_| {
             Connection::open(&cluster.control.router)?
                 .must(&format!("SSUBSCRIBE {TAG}"), &format!("ssubscribe {TAG} 1"))
