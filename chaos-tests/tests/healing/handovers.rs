@@ -68,3 +68,23 @@ fn an_element_that_was_popped_before_a_handover_arrives() -> Result<()> {
     ensure!(job.ends_with("first"), "{job}");
     Ok(())
 }
+
+/// Both were told `CLUSTERDOWN` just when the successor was there.
+///
+/// Scenario: A Redis master hangs with a `WATCH` and a `BLPOP` for longer than `wait_ms`. Its successor answers them.
+#[test]
+fn a_successor_is_asked_however_long_the_master_hung() -> Result<()> {
+    let cluster = up(&Layout::of(6))?;
+    let router = Router::start(&binary()?, &[cluster.servers[1].address()], |side| side.wait_ms = 2000)?;
+    let (mut watching, mut worker) = (router.open()?, router.open()?);
+    worker.must(&format!("RPUSH {TAG} job"), "1")?;
+    Cluster::replicated(&cluster.servers[0])?;
+    cluster.servers[0].signal(Signal::STOP)?;
+    watching.send(&[&format!("WATCH {TAG}")])?;
+    worker.send(&[&format!("BLPOP {TAG} 0.1")])?;
+    sleep(WATCHED);
+    cluster.servers[3].ask("CLUSTER FAILOVER TAKEOVER")?;
+    let said = [watching.reply()?, worker.reply()?];
+    ensure!(said == ["OK", &format!("{TAG} job")], "{said:?}");
+    Ok(())
+}

@@ -38,7 +38,7 @@ enum Answer {
 impl Session {
     /// Asks whoever is the master of a place now, over a new connection. An error is a whole reply.
     pub(super) async fn ask_alone(&self, place: &Place, request: &[u8]) -> Result<(Alone, Bytes), Bytes> {
-        let until = self.until(self.hub.clock.now());
+        let (mut until, mut is_renewed) = (self.until(self.hub.clock.now()), false);
         loop {
             let mut said = None;
             if let Some(node) = self.hub.node(place) {
@@ -49,6 +49,10 @@ impl Session {
                     }
                     Ok(_) => {}
                     Err(Lost::Refused(text)) => return Err(error(&text)),
+                    // The wait for a master that hung does not count against its successor.
+                    Err(Lost::Replaced) if !is_renewed => {
+                        (until, is_renewed) = (self.until(self.hub.clock.now()), true);
+                    }
                     Err(why) => said = Some(why.to_string()),
                 }
             }
@@ -139,7 +143,7 @@ impl Session {
         let slot = self.first_key(request).map(slot);
         let place = slot.map_or_else(|| self.anybody(), Place::Slot);
         let (began, limit) = (self.hub.clock.now(), Timeout::of(request));
-        let (mut pinned, mut waited, mut refused_until) = (request.clone(), None, None);
+        let (mut pinned, mut waited, mut refused_until, mut first_lost) = (request.clone(), None, None, None);
         loop {
             let node = self.hub.node(&place);
             let waiting = async {
@@ -184,7 +188,7 @@ impl Session {
             sleep(RETRY).await;
             if let Some(limit) = limit {
                 let now = self.hub.clock.now();
-                if now >= self.until(began.after(limit.length)) {
+                if now >= self.until(began.after(limit.length).max(*first_lost.get_or_insert(now))) {
                     return Ok(error(
                         "CLUSTERDOWN no master serves this key; `quorate status` says more",
                     ));
