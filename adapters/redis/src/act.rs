@@ -98,7 +98,7 @@ impl Client {
         // That may have taken seconds.
         check_candidate(&mut line, node, from, lacking, sights).await?;
         promotion.send(&mut line).await?;
-        self.finish_promotion(&mut line, promotion, sights).await;
+        Box::pin(self.finish_promotion(&mut line, promotion, sights)).await;
         Ok(())
     }
 
@@ -122,7 +122,11 @@ impl Client {
             }
         };
         let resumed = async { follows(&mut master).await.and(resume_writes(&mut master).await) };
-        tokio::join!(resumed, self.finish_promotion(&mut replica, promotion, sights)).0
+        tokio::join!(
+            resumed,
+            Box::pin(self.finish_promotion(&mut replica, promotion, sights))
+        )
+        .0
     }
 
     async fn bar(&self, node: &NodeId, barred: bool, sights: &Sights) -> Result<(), StepError> {
