@@ -2,7 +2,6 @@
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -17,8 +16,8 @@ use super::wire::{HEADER_CLUSTER, HEADER_PROTOCOL, HEADER_TARGET, PROTOCOL, Wire
 use crate::config::{ConfigError, split_addr};
 use crate::types::RaftId;
 
-/// A connection that let so many calls in a row run out of time is replaced.
-const TIMEOUTS_MAX: u32 = 2;
+/// For a new connection, and for an answer that its caller no longer waits for. Then the connection is replaced.
+const SILENCE_MAX: Duration = Duration::from_secs(1);
 /// Answers are small, all of them.
 const ANSWER_BYTES_MAX: usize = 1024 * 1024;
 
@@ -64,7 +63,7 @@ pub(crate) struct Target {
 pub(crate) struct Peers {
     tls: ArcSwap<rustls::ClientConfig>,
     server_name: String,
-    connect_timeout: Duration,
+    rpc_timeout: Duration,
     open: Mutex<HashMap<(String, Purpose), Arc<Peer>>>,
 }
 
@@ -74,7 +73,6 @@ pub(crate) struct Peer {
     addr: String,
     base: String,
     client: ArcSwap<Client>,
-    timeouts: AtomicU32,
     build: Build,
 }
 
@@ -83,15 +81,15 @@ struct Build {
     tls: Arc<rustls::ClientConfig>,
     host: Arc<str>,
     port: u16,
-    connect_timeout: Duration,
+    rpc_timeout: Duration,
 }
 
 impl Peers {
-    pub(crate) fn new(tls: &Tls, server_name: String, connect_timeout: Duration) -> Self {
+    pub(crate) fn new(tls: &Tls, server_name: String, rpc_timeout: Duration) -> Self {
         Self {
             tls: ArcSwap::new(Arc::clone(&tls.client)),
             server_name,
-            connect_timeout,
+            rpc_timeout,
             open: Mutex::default(),
         }
     }
@@ -118,14 +116,13 @@ impl Peers {
             tls: self.tls.load_full(),
             host: host.into(),
             port,
-            connect_timeout: self.connect_timeout,
+            rpc_timeout: self.rpc_timeout,
         };
         let client = build.client().map_err(|e| unreachable(e.to_string()))?;
         let peer = Arc::new(Peer {
             addr: addr.to_owned(),
             base: format!("https://{}:{port}", self.server_name),
             client: ArcSwap::from_pointee(client),
-            timeouts: AtomicU32::new(0),
             build,
         });
         open.insert(key, Arc::clone(&peer));
@@ -151,9 +148,9 @@ impl Build {
             .no_proxy()
             .redirect(redirect::Policy::none())
             .dns_resolver(Arc::new(self.clone()))
-            .connect_timeout(self.connect_timeout)
+            .connect_timeout(SILENCE_MAX)
             .tcp_nodelay(true)
-            .tcp_user_timeout(self.connect_timeout * 2)
+            .tcp_user_timeout(self.rpc_timeout * 2)
             .pool_max_idle_per_host(1)
             .build()
     }
@@ -172,18 +169,27 @@ impl Resolve for Build {
 
 impl Peer {
     /// Calls with a JSON body.
+    ///
+    /// The request outlives a caller that gives up, for [`SILENCE_MAX`] at most: a late heartbeat still prevents an election, and a
+    /// handshake that ended with each call would never be completed on a busy machine (decision 0077).
     pub(crate) async fn call<Q: Serialize, A: DeserializeOwned>(
-        &self,
+        self: &Arc<Self>,
         path: &str,
         target: Option<&Target>,
         request: &Q,
         timeout: Duration,
     ) -> Result<A, CallError> {
         let body = serde_json::to_vec(request).map_err(|error| self.garbled(error))?;
-        self.send(path, target, body.into(), timeout).await
+        let (peer, path, target) = (Arc::clone(self), path.to_owned(), target.cloned());
+        let limit = timeout.max(SILENCE_MAX);
+        let sent = tokio::spawn(async move { peer.exchange(&path, target.as_ref(), body.into(), limit).await });
+        match tokio::time::timeout(timeout, sent).await {
+            Ok(Ok(answer)) => answer.and_then(|(accepted, bytes)| self.parse(accepted, &bytes)),
+            Ok(Err(_)) | Err(_) => Err(self.timed_out(timeout)),
+        }
     }
 
-    /// Calls with any body.
+    /// Calls with any body. The request ends with its caller.
     pub(crate) async fn send<A: DeserializeOwned>(
         &self,
         path: &str,
@@ -191,6 +197,17 @@ impl Peer {
         body: Body,
         timeout: Duration,
     ) -> Result<A, CallError> {
+        let (accepted, bytes) = self.exchange(path, target, body, timeout).await?;
+        self.parse(accepted, &bytes)
+    }
+
+    async fn exchange(
+        &self,
+        path: &str,
+        target: Option<&Target>,
+        body: Body,
+        timeout: Duration,
+    ) -> Result<(bool, Vec<u8>), CallError> {
         let client = self.client.load_full();
         let mut request = client
             .post(format!("{}{path}", self.base))
@@ -203,14 +220,11 @@ impl Peer {
                 .header(HEADER_TARGET, target.node_id);
         }
         match tokio::time::timeout(timeout, receive(request)).await {
-            Ok(Ok((accepted, bytes))) => {
-                self.timeouts.store(0, Ordering::Relaxed);
-                self.parse(accepted, &bytes)
-            }
+            Ok(Ok(answer)) => Ok(answer),
             Ok(Err(error)) => {
                 // A broken connection may linger in the pool; the next call shall not find it.
                 if !error.is_connect() {
-                    self.replace();
+                    self.replace(&client);
                 }
                 Err(CallError::Unreachable {
                     addr: self.addr.clone(),
@@ -218,11 +232,8 @@ impl Peer {
                 })
             }
             Err(_) => {
-                if self.timeouts.fetch_add(1, Ordering::Relaxed) + 1 >= TIMEOUTS_MAX {
-                    self.replace();
-                }
-                let addr = self.addr.clone();
-                Err(CallError::Timeout { addr, timeout })
+                self.replace(&client);
+                Err(self.timed_out(timeout))
             }
         }
     }
@@ -240,11 +251,18 @@ impl Peer {
         }
     }
 
-    fn replace(&self) {
-        self.timeouts.store(0, Ordering::Relaxed);
-        if let Ok(client) = self.build.client() {
-            self.client.store(Arc::new(client));
+    /// Many calls fail with one connection, and only the first replaces it.
+    fn replace(&self, failed: &Arc<Client>) {
+        if Arc::ptr_eq(&self.client.load(), failed)
+            && let Ok(client) = self.build.client()
+        {
+            self.client.compare_and_swap(failed, Arc::new(client));
         }
+    }
+
+    fn timed_out(&self, timeout: Duration) -> CallError {
+        let addr = self.addr.clone();
+        CallError::Timeout { addr, timeout }
     }
 
     fn garbled(&self, error: impl std::fmt::Display) -> CallError {

@@ -1,5 +1,6 @@
 //! Faults while others write: what was acknowledged is there, once, in the same order everywhere.
 
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -105,16 +106,39 @@ fn acknowledged_writes_survive_crashes_and_lost_disks() {
     }
 }
 
+/// Lets peers reach a host through a relay, and says where the host has to listen.
+fn behind_a_relay(lab: &mut Lab, host: usize, delay: Duration) -> (Proxy, SocketAddr) {
+    let (relay, target) = (reserve(), reserve().local_addr().unwrap());
+    lab.peers[host].raft_addr = relay.local_addr().unwrap().to_string();
+    (Proxy::start(relay, target, delay), target)
+}
+
+/// Each call that ran out of time took its handshake with it, so that no connection was ever made.
+///
+/// Scenario: A TLS handshake between supervisors takes longer than a heartbeat, as on a busy machine: they have a leader that can prove it.
+#[test]
+fn a_slow_handshake_is_completed() {
+    let mut lab = Lab::new();
+    let relays = [0, 1, 2].map(|host| behind_a_relay(&mut lab, host, 2 * Profile::Balanced.heartbeat()));
+    let tls = lab.authority.tls(SUPERVISOR);
+    for (host, (_, target)) in relays.iter().enumerate() {
+        let mut config = lab.config(host);
+        config.listen = *target;
+        lab.start_with(host, &config, &tls).unwrap();
+    }
+    lab.write("one");
+    // Only heartbeats prove it, and they have connections of their own.
+    lab.until("the leader proves that it leads", |lab| {
+        let leader = lab.leader();
+        (0..10).all(|_| lab.on(leader, lab.node(leader).read_index()).is_ok())
+    });
+}
+
 #[test]
 fn a_follower_that_hears_nothing_disturbs_nobody() {
     let mut lab = Lab::new();
     // Peers reach s3 through a relay; s3 reaches them directly.
-    let relay = reserve();
-    let own = reserve();
-    let target = own.local_addr().unwrap();
-    drop(own);
-    lab.peers[2].raft_addr = relay.local_addr().unwrap().to_string();
-    let proxy = Proxy::start(relay, target);
+    let (proxy, target) = behind_a_relay(&mut lab, 2, Duration::ZERO);
     let tls = lab.authority.tls(SUPERVISOR);
     for host in 0..3 {
         let mut config = lab.config(host);

@@ -15,14 +15,15 @@ pub(crate) struct Proxy {
 }
 
 impl Proxy {
-    /// Relays what arrives at `listener` to `target`.
-    pub(crate) fn start(listener: TcpListener, target: SocketAddr) -> Self {
+    /// Relays what arrives at `listener` to `target`. Each new connection waits for `delay` first.
+    pub(crate) fn start(listener: TcpListener, target: SocketAddr, delay: Duration) -> Self {
         let stalled = Arc::new(AtomicBool::new(false));
         let gate = Arc::clone(&stalled);
         std::thread::spawn(move || {
             for client in listener.incoming().flatten() {
                 let gate = Arc::clone(&gate);
                 std::thread::spawn(move || {
+                    std::thread::sleep(delay);
                     wait(&gate);
                     if let Ok(server) = TcpStream::connect(target) {
                         let (from, to) = (client.try_clone().unwrap(), server.try_clone().unwrap());
