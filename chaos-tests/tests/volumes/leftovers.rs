@@ -44,3 +44,17 @@ fn the_mark_of_a_repair_that_died_is_lifted() -> Result<()> {
     until("the object", || store.has(volume, &[4], &[a]))?;
     store.settles(volume, &[a, b])
 }
+
+/// It was critical for the whole grace period, though no server was away.
+///
+/// Scenario: A volume server dies while a SeaweedFS volume is made, and returns with its only copy: it is completed without a grace period.
+#[test]
+fn a_volume_that_was_half_made_is_completed() -> Result<()> {
+    let mut store = up(&Layout::of(&[1, 2]))?;
+    let (volume, [a, b]) = store.volume("010")?;
+    store.kill(b)?;
+    unlink(&store, volume, b)?;
+    store.start(b)?;
+    store.supervise(&json!({"grace_s": 3600}))?;
+    store.settles(volume, &[a, b])
+}

@@ -1,5 +1,7 @@
 //! Buckets and folders with a policy, through a filer.
 
+use std::fs;
+
 use anyhow::Context as _;
 use quorate_chaos::seaweedfs::content;
 use reqwest::Method;
@@ -59,8 +61,13 @@ fn have_two_copies(store: &Store, volumes: &[u32]) -> Result<()> {
     ensure!(!volumes.is_empty());
     until("two copies of everything", || {
         let topology = store.topology()?;
-        Ok(volumes.iter().all(|id| topology.copies(*id).count() == 2))
+        for id in volumes {
+            let copies: Vec<_> = topology.copies(*id).map(|(at, _, copy)| (at, copy)).collect();
+            ensure!(copies.len() == 2, "volume {id} of {volumes:?}: {copies:?}");
+        }
+        Ok(true)
     })
+    .with_context(|| format!("{:#?}", store.status()))
 }
 
 /// Fewer servers are left than the minimum: objects are read, the rule is not lowered, and no place is given out.
@@ -122,6 +129,24 @@ fn s05_data_that_was_written_with_one_copy_is_completed() -> Result<()> {
     have_two_copies(&store, &all)?;
     store.kill(2)?;
     until("the object from its second copy", || is_read(&store, 2))
+}
+
+/// It was taken for a volume whose server may only be restarting, and took no writes for the whole grace period.
+///
+/// Scenario: A SeaweedFS volume is raised to two copies, and the copy fails: it is tried again without a grace period.
+#[test]
+fn a_raise_that_was_broken_off_goes_on() -> Result<()> {
+    let store = with_policy(&[1, 2], "--copies 1 --minimum 1")?;
+    let all = volumes(&store, "data")?;
+    let other = 1 - store.holders(all[0])?[0];
+    let obstacle = store.servers[other].dir.join(format!("data_{}.dat", all[0]));
+    fs::create_dir_all(obstacle.join("not-empty"))?;
+    store.storage("policy data --copies 2 --minimum 1")?;
+    until("a failed copy", || {
+        Ok(!store.group()?.logged("a repair of SeaweedFS failed")?.is_empty())
+    })?;
+    fs::remove_dir_all(obstacle)?;
+    have_two_copies(&store, &all)
 }
 
 /// Scenario: Two of three SeaweedFS volume servers die, and a bucket needs two copies: it is read, and not written.

@@ -6,6 +6,10 @@ use std::time::Duration;
 use quorate_model::Moment;
 use quorate_model::seaweedfs::{Examination, Policies, Step, Topology, VolumeId};
 
+use super::coverage::EMPTY;
+
+/// Whoever makes a volume has made all its copies by then, or has given up.
+const FINISHED_WITHIN: Duration = Duration::from_secs(10);
 /// A volume without a plan is forgotten after so long: it may have been deleted.
 const REMEMBERED: Duration = Duration::from_hours(24);
 
@@ -44,26 +48,41 @@ impl Limits {
 
 /// Since when volumes have been in need. Each has its own time, or a restart during a long repair would get none.
 #[derive(Debug, Clone, Default)]
-pub struct Grace(BTreeMap<VolumeId, Moment>);
+pub struct Grace {
+    since: BTreeMap<VolumeId, Moment>,
+    /// How many copies each volume had when it last had all, and when that was.
+    whole: BTreeMap<VolumeId, (usize, Moment)>,
+    /// Since when volumes have lacked only copies that never existed.
+    unfinished: BTreeMap<VolumeId, Moment>,
+}
 
 impl Grace {
     /// Takes in a look. A volume keeps its time until it has all its copies: while its source hangs for a moment, no copy is planned.
     pub fn note(&mut self, found: &Examination, living: &Topology, now: Moment) {
         let steps = found.troubles.iter().flat_map(|trouble| &trouble.steps);
         let waiting = steps.filter(|step| waits(step)).map(Step::volume);
-        let lacks = |id: VolumeId| {
-            living
-                .volume(id)
-                .is_none_or(|volume| living.copies(id).count() < volume.placement.copies())
-        };
         let lacking = self
-            .0
+            .since
             .iter()
-            .filter(|(id, since)| now.since(**since) < REMEMBERED && lacks(**id));
-        self.0 = waiting
-            .chain(lacking.map(|(id, _)| *id))
-            .map(|id| (id, self.0.get(&id).copied().unwrap_or(now)))
-            .collect();
+            .filter(|(id, since)| now.since(**since) < REMEMBERED && lacks(living, **id));
+        self.since = timed(waiting.chain(lacking.map(|(id, _)| *id)), &self.since, now);
+        self.note_unfinished(living, now);
+    }
+
+    /// A volume whose making or raising was broken off lacks a copy that no server will bring back.
+    fn note_unfinished(&mut self, living: &Topology, now: Moment) {
+        let copies = |id: VolumeId| living.copies(id).count();
+        let (lacking, whole): (Vec<_>, Vec<_>) = living.volumes().into_iter().partition(|id| lacks(living, *id));
+        self.whole.retain(|_, (_, seen)| now.since(*seen) < REMEMBERED);
+        self.whole.extend(whole.into_iter().map(|id| (id, (copies(id), now))));
+        let has_lost = |id: VolumeId| self.whole.get(&id).map(|(had, _)| copies(id) < *had);
+        let is_anybody_away = lacking.iter().any(|id| has_lost(*id) == Some(true));
+        let is_unfinished = |id: &VolumeId| match has_lost(*id) {
+            Some(has_lost) => !has_lost,
+            // Only a whole volume takes writes, so one with data was whole before the first look.
+            None => !is_anybody_away && living.copies(*id).all(|(_, _, copy)| copy.size <= EMPTY),
+        };
+        self.unfinished = timed(lacking.into_iter().filter(is_unfinished), &self.unfinished, now);
     }
 
     /// How much of `length` a step still has to wait.
@@ -72,9 +91,30 @@ impl Grace {
         if !waits(step) {
             return Duration::ZERO;
         }
-        let since = self.0.get(&step.volume()).copied().unwrap_or(now);
-        length.saturating_sub(now.since(since))
+        let since = self.since.get(&step.volume()).copied().unwrap_or(now);
+        let left = length.saturating_sub(now.since(since));
+        match (step, self.unfinished.get(&step.volume())) {
+            (Step::Copy { .. }, Some(since)) => left.min(FINISHED_WITHIN.saturating_sub(now.since(*since))),
+            _ => left,
+        }
     }
+}
+
+fn lacks(living: &Topology, id: VolumeId) -> bool {
+    living
+        .volume(id)
+        .is_none_or(|volume| living.copies(id).count() < volume.placement.copies())
+}
+
+/// Each with the time that it had `before`, or `now`.
+fn timed(
+    volumes: impl Iterator<Item = VolumeId>,
+    before: &BTreeMap<VolumeId, Moment>,
+    now: Moment,
+) -> BTreeMap<VolumeId, Moment> {
+    volumes
+        .map(|id| (id, before.get(&id).copied().unwrap_or(now)))
+        .collect()
 }
 
 fn waits(step: &Step) -> bool {

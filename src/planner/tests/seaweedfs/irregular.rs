@@ -72,21 +72,47 @@ fn s12_of_two_copies_in_one_rack_one_goes_after_a_third_is_there() {
     assert!(matches!(&found.troubles[0].steps[..], [Step::PutAside { any_of, .. }] if *any_of == ["1", "2"]));
 }
 
-#[test]
-fn s34_a_restart_during_a_repair_has_its_own_grace() {
-    let (mut topology, mut grace, length) = (servers(&[1, 2, 3], 5), Grace::default(), Duration::from_secs(60));
-    let mut due = |topology: &Topology, seconds| -> Vec<VolumeId> {
-        let (found, now) = (
-            look(topology, &Policies::new()),
-            Moment::ZERO.after(Duration::from_secs(seconds)),
-        );
+/// Takes in a look at some second, and says which volumes have had their grace of a minute.
+fn looks() -> impl FnMut(&Topology, u64) -> Vec<VolumeId> {
+    let (mut grace, length) = (Grace::default(), Duration::from_secs(60));
+    move |topology, seconds| {
+        let found = look(topology, &Policies::new());
+        let now = Moment::ZERO.after(Duration::from_secs(seconds));
         grace.note(&found, topology, now);
         let steps = found.troubles.iter().flat_map(|trouble| &trouble.steps);
         steps
             .filter(|step| grace.left(step, length, now).is_zero())
             .map(Step::volume)
             .collect()
-    };
+    }
+}
+
+#[test]
+fn a_copy_that_never_existed_is_not_waited_for() {
+    let (mut topology, mut due) = (servers(&[1, 2, 3], 5), looks());
+    let (raised, half_made, old, sound) = (1, 2, 3, 4);
+    put(&mut topology, raised, 0, &["1"]);
+    put(&mut topology, old, 10, &["1"]);
+    put(&mut topology, sound, 10, &["1", "3"]);
+    assert!(due(&topology, 0).is_empty());
+    put(&mut topology, raised, 10, &["1"]);
+    put(&mut topology, half_made, 10, &["1"]);
+    copy(&mut topology, half_made, "1").size = 0;
+    let mut without = topology.clone();
+    without.servers.remove("3");
+    assert!(due(&without, 1).is_empty());
+    assert_eq!(
+        due(&without, 20),
+        [raised],
+        "the server that is away may have the new one"
+    );
+    assert_eq!(due(&topology, 21), [raised]);
+    assert_eq!(due(&topology, 31), [raised, half_made]);
+}
+
+#[test]
+fn s34_a_restart_during_a_repair_has_its_own_grace() {
+    let (mut topology, mut due) = (servers(&[1, 2, 3], 5), looks());
     put(&mut topology, 1, 10, &["1"]);
     assert!(due(&topology, 0).is_empty());
     put(&mut topology, 2, 10, &["2"]);
