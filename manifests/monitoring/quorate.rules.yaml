@@ -37,6 +37,13 @@ groups:
         annotations:
           summary: A supervisor is missing
           description: "With the next one that is lost, no failover is possible. `quorate status` names it."
+      - alert: QuorateFrequentElections
+        # `min`: a supervisor with a new disk jumps from 0 to the present term.
+        expr: min(delta(quorate_raft_term[15m])) > 10
+        labels: { severity: warning }
+        annotations:
+          summary: The supervisors keep electing new leaders; failovers wait meanwhile
+          description: "They are short of CPU, or their disks or network stall. Give them a guaranteed share, or set `raft_profile: tolerant`."
       - alert: QuorateAckSetSmall
         expr: max by (cluster) (quorate_ack_set) < max by (cluster) (quorate_replicas)
         for: 1m

@@ -159,3 +159,15 @@ tests:
       - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
         eval_time: 8m
         exp_samples: [{ labels: '{alertname="QuorateNoSuccessor",cluster="three"}', value: 1 }]
+  - name: a rolling restart with a new disk is no storm of elections
+    interval: 1m
+    input_series:
+      - { series: 'quorate_raft_term{instance="s1"}', values: "50x5 53x14 53+2x15" }
+      - { series: 'quorate_raft_term{instance="s2"}', values: "0x5 53x14 53+2x15" }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="QuorateFrequentElections"})
+        eval_time: 15m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="QuorateFrequentElections"})
+        eval_time: 35m
+        exp_samples: [{ labels: "{}", value: 1 }]

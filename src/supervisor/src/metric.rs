@@ -87,6 +87,7 @@ fn describe() {
         "1 while the epoch is open and its primary takes writes; NaN where that cannot be known here"
     );
     describe_gauge!("quorate_successor", "1 if a node could take over from the primary now");
+    describe_gauge!("quorate_raft_term", "Rises with each election among the supervisors");
     describe_gauge!("quorate_voters", "Supervisors that vote");
     describe_gauge!(
         "quorate_voters_reachable",
@@ -178,6 +179,8 @@ pub(crate) fn observe(machine: &mut Machine, group: Group, now: Moment) {
     let (group, voters, plan) = group.look(machine, now);
     let (machine, state) = (&*machine, machine.state());
     let cluster = machine.settings().spec.name.as_str();
+    #[expect(clippy::cast_precision_loss, reason = "terms stay far below 2^52")]
+    gauge!("quorate_raft_term").set(group.view.term as f64);
     gauge!("quorate_voters").set(count(voters.all));
     gauge!("quorate_voters_reachable").set(count(voters.reachable));
     gauge!("quorate_quorum").set(flag(group.view.quorum));

@@ -25,6 +25,7 @@ fn promtool_finds_nothing_to_say_of_any_parts_metrics() {
             first("supervisors", "api") + "/metrics",
             vec![
                 "quorate_voters_reachable 3",
+                "quorate_raft_term ",
                 "quorate_successor{cluster=\"lab\"} 1",
                 "quorate_routers_silence_seconds{cluster=\"lab\"} ",
                 "quorate_writes_blocked{cluster=\"lab\"} 0",
@@ -94,7 +95,8 @@ fn a_router_without_supervisors_is_not_ready(lab: &Lab, url: &str, ca: &[u8]) {
         })
     };
     says("no router was heard");
-    assert_eq!(crate::run(&["--lab", crate::text(&dir), "switchover"]).0, 0);
+    let switchover = crate::run(&["--lab", crate::text(&dir), "switchover"]);
+    assert_eq!(switchover.0, 0, "{switchover:?}");
     says("router r1 keeps dialling and is refused");
     let metrics = format!("{}/metrics", lab.inventory()["supervisors"][0]["api"].as_str().unwrap());
     lab.wait("a metric that tells of it", |_| {
