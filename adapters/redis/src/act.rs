@@ -15,6 +15,8 @@ use crate::{Client, StepError};
 
 /// A replica that is told to take over, or a node that must ask others, may need longer than for a mere answer.
 pub(crate) const STEP_MAX: Duration = Duration::from_secs(5);
+/// The longest that a handover pauses writes at a time. It must outlast the takeover.
+pub const PAUSE_MAX: Duration = STEP_MAX;
 /// While a replica is on its way to lead.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_millis(10);
 /// Half of the time for which writes wait.
@@ -177,7 +179,7 @@ impl Client {
 
 /// Makes writes wait at the master, and returns when the replica has got the rest.
 async fn pause_writes(master: &mut Line, replica: &mut Line) -> Result<(), StepError> {
-    let pause = STEP_MAX.as_millis().to_string();
+    let pause = PAUSE_MAX.as_millis().to_string();
     master
         .tell(cmd("CLIENT").arg(&["PAUSE", &pause, "WRITE"]), "CLIENT PAUSE")
         .await?;

@@ -25,6 +25,7 @@ mod probe;
 mod promote;
 mod tls;
 
+pub use act::PAUSE_MAX;
 pub use answers::{Answers, witnesses};
 pub use application::Application;
 pub use backup::Backup;

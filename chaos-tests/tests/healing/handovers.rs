@@ -4,7 +4,7 @@ use std::thread::sleep;
 
 use anyhow::{Context as _, Result, ensure};
 use quorate_chaos::lab::binary;
-use quorate_chaos::redis::{Cluster, Layout};
+use quorate_chaos::redis::{Cluster, Layout, Server};
 use quorate_chaos::standalone::{Connection, Router};
 use quorate_chaos::wait::until;
 use rustix::process::{Pid, Signal, kill_process};
@@ -17,7 +17,26 @@ use crate::{TAG, WATCHED, up};
 #[test]
 fn a_slow_handover_leaves_nothing_uncertain() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
-    let (master, replica, incr) = (&cluster.servers[0], &cluster.servers[3], format!("INCR {TAG}"));
+    hands_over_slowly(&cluster, &cluster.servers[0], &cluster.servers[3])
+}
+
+/// A look asks seven nodes. A former master that was not among them was taken for frozen.
+///
+/// Scenario: Redis masters hand over slowly in a cluster of twelve nodes. No client gets an error.
+#[test]
+fn slow_handovers_among_many_nodes_leave_nothing_uncertain() -> Result<()> {
+    let cluster = up(&Layout::of(12))?;
+    for (from, to) in [(0, 3), (3, 6), (6, 9)] {
+        hands_over_slowly(&cluster, &cluster.servers[from], &cluster.servers[to])?;
+        cluster.heals()?;
+        cluster.ask(&format!("DEL {TAG}"))?;
+        Cluster::replicated(&cluster.servers[to])?;
+    }
+    Ok(())
+}
+
+fn hands_over_slowly(cluster: &Cluster, master: &Server, replica: &Server) -> Result<()> {
+    let incr = format!("INCR {TAG}");
     let open = || Connection::open(&cluster.control.router);
     let (mut plain, mut watching, mut idle) = (open()?, open()?, open()?);
     for client in [&mut watching, &mut idle] {

@@ -6,13 +6,13 @@
 mod moves;
 mod watcher;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption, Guard};
-use quorate_redis::{AskError, Peer, Tls};
+use quorate_redis::{AskError, PAUSE_MAX, Peer, Tls};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -33,8 +33,6 @@ const WAIT_MAX: Duration = Duration::from_secs(1);
 const AWAKE: Duration = Duration::from_secs(1);
 /// One that has not for this time is asleep. Calm looks are a second apart.
 const ASLEEP: Duration = Duration::from_secs(2);
-/// The longest that a handover pauses writes.
-const PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// Shared by everybody who serves Redis.
 #[derive(Debug)]
@@ -51,6 +49,8 @@ pub(crate) struct Cluster {
     witnessed: AtomicU64,
     /// When nodes that are not asleep last answered a look, by address.
     answered: Mutex<BTreeMap<String, Instant>>,
+    /// Addresses of nodes that owe a client a reply, for the next look.
+    awaited: Mutex<BTreeSet<String>>,
     /// How its nodes are spoken to.
     access: ArcSwap<Access>,
     /// Connections with the router's own login for questions beside the looks, by address.
@@ -66,6 +66,7 @@ impl Cluster {
             config,
             access: ArcSwap::from_pointee(access),
             answered: Mutex::default(),
+            awaited: Mutex::default(),
             peers: Mutex::default(),
             map: ArcSwap::default(),
             commands: ArcSwapOption::empty(),
@@ -140,6 +141,15 @@ impl Cluster {
     /// After a handover it does, once its pause ends.
     pub(crate) fn may_yet_refuse(&self, node: &Node, ago: Duration) -> bool {
         ago < PAUSE_MAX && self.has_answered(node, AWAKE)
+    }
+
+    /// A node owes a reply, so the next look asks it. Of many nodes only some are asked otherwise, and the rest would seem asleep.
+    pub(crate) fn wait_for(&self, node: &Node) {
+        self.awaited().insert(node.address.clone());
+    }
+
+    fn awaited(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.awaited.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether a node has missed the last looks.

@@ -177,16 +177,19 @@ impl Watcher {
         }
     }
 
-    /// Masters first; of many each time others, and always those amid a move. While none of them answers, all of `redis.nodes` are asked too.
+    /// Masters first; of many each time others, and always those that are amid a move or owe a reply. While none of them answers,
+    /// all of `redis.nodes` are asked too.
     fn targets(&self) -> Vec<String> {
         let map = self.cluster.map();
         let masters = map.masters().len().max(1);
         let first = usize::try_from(self.round).unwrap_or_default() % masters;
         let nodes = map.masters().iter().cycle().skip(first).take(map.masters().len());
         let rest = map.everybody().skip(map.masters().len());
-        let known = nodes
-            .chain(rest)
-            .map(|node| (node.address.clone(), self.moves.involve(&node.id)));
+        let awaited = std::mem::take(&mut *self.cluster.awaited());
+        let known = nodes.chain(rest).map(|node| {
+            let is_needed = self.moves.involve(&node.id) || awaited.contains(&node.address);
+            (node.address.clone(), is_needed)
+        });
         let mut found: Vec<String> = Vec::new();
         let config = self.cluster.config.load();
         let seeds = config.redis.iter().flat_map(|side| &side.nodes);

@@ -247,6 +247,9 @@ impl Line {
         if self.lane.role == Role::Master {
             carrier.look_at_map(&self.node, &hub.cluster.map(), hub.clock.now());
         }
+        if self.is_silent() {
+            hub.cluster.wait_for(&self.node);
+        }
         if let Some(since) = carrier.replaced
             && let ago = now.since(since)
             && (carrier.asked.is_empty() || (ago > LAST_WORDS && !hub.cluster.may_yet_refuse(&self.node, ago)))

@@ -84,6 +84,7 @@ impl Session {
         let until = led.after(max);
         loop {
             let reply = timeout(CHECK, &mut asking).await.ok();
+            cluster.wait_for(&node);
             // A look that begins after the reply: it may have slept.
             let (leads, now) = (self.confirm(&node).await, self.hub.clock.now());
             let reply = match (leads, reply) {
