@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use quorate_chaos::redis::{Cluster, Layout, Writer, ask};
+use quorate_chaos::standalone::Connection;
 use quorate_chaos::wait::until;
 use rustix::process::Signal;
 
-use crate::{TAG, WATCHED, explains, promoted, stays, takeovers, up};
+use crate::{TAG, WATCHED, explains, promoted, stays, takeovers, up, with_parents};
 
 /// Scenario: A Redis master without a parent is killed. The supervisors replace it before Redis notices, and report the offset gap.
 #[test]
@@ -197,7 +198,7 @@ fn s01_a_killed_server_is_noticed_without_a_look() -> Result<()> {
 /// Scenario: A machine with a Redis master and another shard's replica says nothing any more. A writer sees no error, and both shards go on.
 #[test]
 fn a_lost_machine_fails_no_write() -> Result<()> {
-    let mut cluster = crate::with_parents()?;
+    let mut cluster = with_parents()?;
     let writer = Writer::start(&cluster.control.router)?;
     let lost = [0, 5];
     lost.iter().try_for_each(|nth| cluster.servers[*nth].cut_power())?;
@@ -213,7 +214,7 @@ fn a_lost_machine_fails_no_write() -> Result<()> {
 /// Scenario: A Redis master is told to stop while its replica refuses the takeover for a moment. It tries again, and hands over.
 #[test]
 fn a_handover_before_a_stop_is_tried_again() -> Result<()> {
-    let cluster = crate::with_parents()?;
+    let cluster = with_parents()?;
     (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
     let (master, replica) = (&cluster.servers[0], &cluster.servers[3]);
     replica.ask("ACL SETUSER default -cluster|failover")?;
@@ -221,4 +222,54 @@ fn a_handover_before_a_stop_is_tried_again() -> Result<()> {
     until("a refusal", || Ok(replica.ask("ACL LOG")?.contains("failover")))?;
     replica.ask("ACL SETUSER default +@all")?;
     promoted(replica)
+}
+
+/// Scenario: A Redis master runs a script of five seconds, sleeps, forks and deletes a million members. Nobody replaces it.
+#[test]
+fn s30_no_kind_of_work_causes_a_failover() -> Result<()> {
+    let cluster = with_parents()?;
+    let master = &cluster.servers[0];
+    // Blanks would end the word.
+    let eval = |script: &str| format!("EVAL {} 1 {TAG}", script.replace(' ', "\t"));
+    for command in [
+        &eval("local b=redis.call('TIME')[1] while redis.call('TIME')[1]-b<6 do end return 1"),
+        "DEBUG SLEEP 1",
+        &eval("for n=1,1000000 do redis.call('SADD',KEYS[1],n) end return 1"),
+        "BGSAVE SCHEDULE",
+        &format!("DEL {TAG}"),
+    ] {
+        master.ask(command)?;
+    }
+    stays("the master", WATCHED, || {
+        Ok(master.leads()? && takeovers(&cluster)? == 0)
+    })
+}
+
+/// Without `WAIT` Redis may confirm a write just before it sends it to the replica, so the last one of each client may be lost.
+///
+/// Scenario: A Redis master is killed while 200 clients write. None sees an error, or loses more than its last write.
+#[test]
+fn s55_a_master_dies_under_two_hundred_clients() -> Result<()> {
+    let cluster = with_parents()?;
+    let open = |_| Connection::open(&cluster.control.router);
+    let mut clients: Vec<Connection> = (0..200).map(open).collect::<Result<_>>()?;
+    let (rounds, fatal) = (20, 10);
+    for round in 0..rounds {
+        for (nth, client) in clients.iter_mut().enumerate() {
+            client.send(&[&format!("SET {TAG}{round}:{nth} 1")])?;
+        }
+        if round == fatal {
+            cluster.servers[0].signal(Signal::KILL)?;
+        }
+        for client in &mut clients {
+            let reply = client.reply()?;
+            ensure!(reply == "OK", "round {round}: {reply}");
+        }
+    }
+    for nth in 0..clients.len() {
+        let keys: Vec<String> = (0..rounds).map(|round| format!("{TAG}{round}:{nth}")).collect();
+        let found: usize = cluster.ask(&format!("EXISTS {}", keys.join(" ")))?.parse()?;
+        ensure!(found + 1 >= rounds, "client {nth} has {found} of {rounds} keys");
+    }
+    Ok(())
 }

@@ -26,8 +26,18 @@ fn s13_one_node_comes_back_on_a_new_port() -> Result<()> {
 /// Scenario: All six Redis servers come back on other ports, three times. They find each other, and every replica its master.
 #[test]
 fn s14_all_nodes_come_back_on_new_ports() -> Result<()> {
+    come_back_on_new_ports(3)
+}
+
+/// Scenario: All six Redis servers come back on other ports, twenty times.
+#[test]
+fn s14_all_nodes_come_back_twenty_times() -> Result<()> {
+    come_back_on_new_ports(20)
+}
+
+fn come_back_on_new_ports(times: usize) -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;
-    for _ in 0..3 {
+    for _ in 0..times {
         cluster.move_all()?;
         cluster.heals()?;
     }

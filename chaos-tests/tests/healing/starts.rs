@@ -8,7 +8,7 @@ use quorate_chaos::redis::{Cluster, Layout, Server, persisted};
 use quorate_chaos::wait::until;
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::{up, with_parents, write_many};
+use crate::{promoted, up, with_parents, write_many};
 
 const LOG: &str = "appendonlydir/appendonly.aof.1.incr.aof";
 
@@ -192,4 +192,50 @@ fn s40_a_sound_log_is_not_blamed_for_another_error() -> Result<()> {
     until("the parent's end", || Ok(said()?.contains("exit status: 1")))?;
     ensure!(!said()?.contains("damaged"), "{}", said()?);
     Ok(())
+}
+
+/// Scenario: A Redis master without a parent comes back empty under a new name at its old address. Its replica leads before it has copied that.
+#[test]
+fn s11_an_impostor_does_not_wipe_the_replica() -> Result<()> {
+    let mut cluster = up(&Layout::of(6))?;
+    let count = write_many(&cluster)?;
+    Cluster::replicated(&cluster.servers[0])?;
+    // Nobody sees that it was gone, and its replica asks only once a copy is slow.
+    let signal_others = |cluster: &Cluster, signal| {
+        cluster.servers[3].signal(signal)?;
+        (0..3).try_for_each(|nth| cluster.control.signal(nth, signal))
+    };
+    signal_others(&cluster, Signal::STOP)?;
+    let impostor = &mut cluster.servers[0];
+    impostor.kill()?;
+    fs::remove_file(impostor.folder.join("nodes.conf"))?;
+    fs::remove_dir_all(impostor.folder.join("appendonlydir"))?;
+    impostor.start()?;
+    impostor.ask("CONFIG SET repl-diskless-sync yes repl-diskless-sync-delay 600")?;
+    signal_others(&cluster, Signal::CONT)?;
+    promoted(&cluster.servers[3])?;
+    until("all keys", || Ok(cluster.ask(&count)? == "1000"))
+}
+
+/// Scenario: A Redis master comes back with garbage in the middle of its log. Its replica leads, and it follows with the log kept aside.
+#[test]
+fn s40_a_master_with_a_corrupt_log_is_rebuilt_as_a_replica() -> Result<()> {
+    let mut cluster = with_parents()?;
+    let master = &mut cluster.servers[0];
+    persisted(&master.address())?;
+    master.kill()?;
+    let mut log = fs::read(master.folder.join(LOG))?;
+    let middle = log.len() / 2;
+    log[middle..middle + 100].fill(b'?');
+    fs::write(master.folder.join(LOG), log)?;
+    master.launch()?;
+    until("the log to be put aside", || {
+        let mut files = fs::read_dir(&master.folder)?.flatten();
+        Ok(files.any(|it| it.file_name().to_string_lossy().contains(".damaged-")))
+    })?;
+    // As its service manager would.
+    master.kill()?;
+    master.start()?;
+    until("a replica", || cluster.servers[0].follows(&cluster.servers[3]))?;
+    cluster.heals()
 }

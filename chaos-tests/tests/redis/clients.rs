@@ -165,7 +165,7 @@ fn channels(world: &World) -> Result<()> {
     )
 }
 
-/// Scenario: A Redis client asks for 300 MB at once and reads slowly: others are served meanwhile.
+/// Scenario: A Redis client asks for 1 GB at once and reads slowly: others are served meanwhile.
 fn slow_reader(world: &World) -> Result<()> {
     const SIZE: usize = 1_000_000;
     let mut slow = Wire::open(&world.router()?)?;
@@ -173,9 +173,9 @@ fn slow_reader(world: &World) -> Result<()> {
     set.push(vec![b'x'; SIZE]);
     slow.send(&[set])?;
     ensure!(slow.next()? == Value::Okay);
-    slow.send(&vec![words("GET large"); 300])?;
+    slow.send(&vec![words("GET large"); 1000])?;
     let mut other = Wire::open(&world.router()?)?;
-    for nth in 0..300 {
+    for nth in 0..1000 {
         other.must("SET small 1", &Value::Okay)?;
         ensure!(
             matches!(slow.next()?, Value::BulkString(value) if value.len() == SIZE),
