@@ -34,12 +34,16 @@ fn wait(_: &World) -> Result<()> {
     let library = "#!lua\tname=l\nredis.register_function('count',function(k)return(redis.call('incr',k[1]))end)";
     client.must(&format!("FUNCTION LOAD {library}"), "l")?;
     client.must("RPUSH queue job", "1")?;
+    // As ioredis does it: the router sees no `SCRIPT LOAD`.
+    let evaluated = master.ask(&format!("SCRIPT LOAD {COUNT};"))?;
+    client.must(&format!("EVAL {COUNT}; 1 m"), "1")?;
     let scripts = [
         format!("EVAL {COUNT} 1 n"),
         format!("EVALSHA {digest} 1 n"),
         format!("EVAL #!lua\nredis.call('publish','c','m');{COUNT} 1 n"),
+        format!("EVALSHA {evaluated} 1 m"),
     ];
-    let rounds: [(&[&str], &[&str]); 9] = [
+    let rounds: [(&[&str], &[&str]); 10] = [
         (&["INCR n"], &["1"]),
         (&["INCR n", "GET n", "INCR n", "GET n"], &["2", "2", "3", "3"]),
         (
@@ -49,6 +53,7 @@ fn wait(_: &World) -> Result<()> {
         (&[&scripts[0]], &["5"]),
         (&[&scripts[1]], &["6"]),
         (&[&scripts[2]], &["7"]),
+        (&[&scripts[3]], &["2"]),
         (&["FCALL count 1 n"], &["8"]),
         (&["BLPOP queue 0"], &["queue job"]),
         // The master has forgotten the watched key: the client tries again.

@@ -1,4 +1,4 @@
-//! Scripts that were loaded through this router.
+//! Scripts that were loaded or run through this router.
 //!
 //! A server forgets its scripts when it restarts, and a new master never had them. A client that called one by its digest is not bothered
 //! with that: the call is sent once more with the script itself.
@@ -24,15 +24,30 @@ const REFUSED_AT_ONCE: &[u8] = b"-NOREPLICAS Not enough good replicas to write.\
 pub(crate) struct Scripts(Mutex<BTreeMap<Vec<u8>, Bytes>>);
 
 impl Scripts {
-    /// Keeps a script, unless there are too many.
+    /// Keeps the script of a `SCRIPT LOAD`, unless there are too many.
     pub(crate) fn keep(&self, script: &[u8]) {
+        self.keep_within(script, SCRIPTS_MAX, BYTES_MAX);
+    }
+
+    /// Keeps the script of an `EVAL`: ioredis loads its scripts so. Others make up a new one for each call, so these get half the room.
+    pub(crate) fn note_call(&self, request: &Request) {
+        if request.says(0, "eval")
+            && let Some(script) = request.get(1)
+        {
+            self.keep_within(script, SCRIPTS_MAX / 2, BYTES_MAX / 2);
+        }
+    }
+
+    fn keep_within(&self, script: &[u8], scripts_max: usize, bytes_max: usize) {
+        let digest: Vec<u8> = Sha1::digest(script)
+            .iter()
+            .flat_map(|byte| format!("{byte:02x}").into_bytes())
+            .collect();
         let mut scripts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let bytes: usize = scripts.values().map(Bytes::len).sum();
-        if scripts.len() < SCRIPTS_MAX && bytes + script.len() <= BYTES_MAX {
-            let digest = Sha1::digest(script)
-                .iter()
-                .flat_map(|byte| format!("{byte:02x}").into_bytes())
-                .collect();
+        if scripts.len() < scripts_max
+            && !scripts.contains_key(&digest)
+            && scripts.values().map(Bytes::len).sum::<usize>() + script.len() <= bytes_max
+        {
             scripts.insert(digest, Bytes::copy_from_slice(script));
         }
     }

@@ -80,6 +80,7 @@ impl Session {
                 Asked::Later(request)
             };
         }
+        self.hub.scripts.note_call(&request);
         self.route(command, &request, now);
         Asked::Done(request)
     }
