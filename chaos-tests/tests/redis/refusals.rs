@@ -10,6 +10,7 @@ use crate::world::World;
 pub(crate) const CASES: &[Case] = &[
     ("s55_writes_wait_for_a_replica", wait),
     ("s65_no_replica_comes_in_time", give_up),
+    ("s52_a_worker_outlasts_an_outage", worker),
 ];
 
 const REFUSE: &str = "CONFIG SET min-replicas-to-write 1";
@@ -118,4 +119,24 @@ fn give_up(_: &World) -> Result<()> {
         store.must_fail("EXEC", "NOREPLICAS")?;
     }
     store.must("GET a", "1")
+}
+
+/// It was told `CLUSTERDOWN`, at which a Celery worker ends.
+///
+/// Scenario: A worker polls a Redis queue whose slot is not served for longer than `wait_ms`. It gets its job afterwards, and no error.
+fn worker(_: &World) -> Result<()> {
+    let masters = Masters::start(1, &[])?;
+    let router = Router::start(&binary()?, &masters.addresses, |side| side.wait_ms = 500)?;
+    let (mut master, mut worker, mut other) = (masters.open(0)?, router.open()?, router.open()?);
+    master.must("RPUSH queue job", "1")?;
+    until("the queue", || Ok(worker.ask("LLEN queue")? == "1"))?;
+    let slot = master.ask("CLUSTER KEYSLOT queue")?;
+    master.must(&format!("CLUSTER DELSLOTS {slot}"), "OK")?;
+    worker.send(&["BRPOP queue 0.1"])?;
+    // Each takes `wait_ms`.
+    (0..4).try_for_each(|_| other.must_fail("LLEN queue", "CLUSTERDOWN"))?;
+    master.must(&format!("CLUSTER ADDSLOTS {slot}"), "OK")?;
+    let reply = worker.reply()?;
+    ensure!(reply == "queue job", "{reply}");
+    Ok(())
 }

@@ -189,9 +189,11 @@ impl Session {
             sleep(RETRY).await;
             if let Some(limit) = limit {
                 let now = self.hub.clock.now();
-                if now >= self.until(began.after(limit.length).max(*first_lost.get_or_insert(now))) {
+                let due = began.after(limit.length).max(*first_lost.get_or_insert(now));
+                // Longer than other commands: an idle worker loses nothing by waiting, and Celery's ends at an error.
+                if now >= self.until(due).max(due.after(SILENCE_MAX)) {
                     return Ok(error(
-                        "CLUSTERDOWN no master serves this key; `quorate status` says more",
+                        "CLUSTERDOWN no master serves this key, or its slot is half moved; `quorate status` says more",
                     ));
                 }
                 waited = Some(now.since(began));
