@@ -24,7 +24,7 @@ pub(crate) struct LogOptions {
     #[arg(
         long,
         env = "QUORATE_LOG",
-        default_value = "info,openraft=warn",
+        default_value = "info,openraft=warn,openraft::core::heartbeat=error",
         value_name = "FILTER",
         hide_env_values = true
     )]
