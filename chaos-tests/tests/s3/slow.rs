@@ -24,6 +24,7 @@ pub(crate) const CASES: &[Case] = &[
     ("a_spare_attempt_brings_back_no_deleted_object", spare_attempt),
     ("a_failed_upload_brings_back_no_deleted_object", failed_upload),
     ("a_late_copy_fails", late_copy),
+    ("an_upload_does_not_fail_the_condition_of_its_repetition", own_object),
     ("a_delete_is_not_sent_to_a_gateway_that_hangs", late_delete),
     ("a_late_upload_fails_although_a_gateway_has_never_answered", late_upload),
 ];
@@ -216,4 +217,44 @@ async fn stay_deleted(client: &Client, keys: &[String], hanging: Hanging) -> Res
         ensure!(answer.status() == 404, "{} is back", answer.url().path());
     }
     Ok(())
+}
+
+/// Whoever had got a lock so was told that somebody else had it.
+///
+/// Scenario: An upload with `If-None-Match: *` is stored, and its gateway answers 500. The client is told that the outcome is unknown, not 412.
+fn own_object(world: &World) -> Result<()> {
+    let gateway = world.servers()?.gateways.swap_remove(0).address;
+    let relay = world.run(async { Ok(TcpListener::bind("127.0.0.1:0").await?) })?;
+    let (address, mut tasks) = (relay.local_addr()?.to_string(), JoinSet::new());
+    world.run(async { Ok(tasks.spawn(deny_success(relay, gateway))) })?;
+    let (_router, client) = world.own_router("plain", |side| side.gateways = vec![address])?;
+    world.run(async {
+        let only_new = client.upload("own/lock", vec![8]).header("if-none-match", "*");
+        let said = only_new.send().await?.text().await?;
+        ensure!(said.contains("is unknown"), "{said}");
+        ensure!(world.direct()?.get("own/lock").await? == [8]);
+        Ok(())
+    })
+}
+
+/// Relays to a gateway, and makes a 500 of each 200 about an object: as if its filer had died before it could confirm.
+async fn deny_success(relay: TcpListener, gateway: String) -> Result<()> {
+    let mut connections: JoinSet<Result<()>> = JoinSet::new();
+    loop {
+        let (mut from_router, mut to_router) = relay.accept().await?.0.into_split();
+        let (mut from_gateway, mut to_gateway) = TcpStream::connect(&gateway).await?.into_split();
+        connections.spawn(async move { Ok(tokio::io::copy(&mut from_router, &mut to_gateway).await.map(drop)?) });
+        connections.spawn(async move {
+            let mut answer = Vec::with_capacity(MIB);
+            while from_gateway.read_buf(&mut answer).await? > 0 {
+                let has_etag = answer.windows(5).any(|it| it.eq_ignore_ascii_case(b"etag:"));
+                if has_etag && answer.starts_with(b"HTTP/1.1 200") {
+                    answer["HTTP/1.1 ".len()] = b'5';
+                }
+                to_router.write_all(&answer).await?;
+                answer.clear();
+            }
+            Ok(())
+        });
+    }
 }

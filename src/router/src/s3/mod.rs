@@ -219,7 +219,7 @@ impl S3 {
                 return error(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", text);
             }
             End::Unknown => {
-                let text = "a gateway was lost before it answered: whether the condition held, and the object was written, is unknown";
+                let text = "a gateway or filer was lost before it answered: whether the condition held, and the object was written, is unknown";
                 return error(StatusCode::INTERNAL_SERVER_ERROR, "InternalError", text);
             }
             End::Hidden => {

@@ -291,7 +291,8 @@ impl Race<'_> {
                 past.changed += 1;
                 return None;
             }
-            if past.unclear && self.ask.has_condition() && self.upload.is_some() {
+            // A gateway whose filer dies answers an error, though the object may be stored.
+            if (past.unclear || past.errors > 0) && self.ask.has_condition() && self.upload.is_some() {
                 return Some(End::Unknown);
             }
         }
