@@ -10,6 +10,7 @@ use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::{Body, Client, redirect};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio_util::task::TaskTracker;
 
 use super::tls::Tls;
 use super::wire::{HEADER_CLUSTER, HEADER_PROTOCOL, HEADER_TARGET, PROTOCOL, WireError};
@@ -64,6 +65,7 @@ pub(crate) struct Peers {
     tls: ArcSwap<rustls::ClientConfig>,
     server_name: String,
     rpc_timeout: Duration,
+    tracker: TaskTracker,
     open: Mutex<HashMap<(String, Purpose), Arc<Peer>>>,
 }
 
@@ -74,6 +76,8 @@ pub(crate) struct Peer {
     base: String,
     client: ArcSwap<Client>,
     build: Build,
+    /// Of requests, which may outlive their callers.
+    tracker: TaskTracker,
 }
 
 #[derive(Debug, Clone)]
@@ -85,11 +89,12 @@ struct Build {
 }
 
 impl Peers {
-    pub(crate) fn new(tls: &Tls, server_name: String, rpc_timeout: Duration) -> Self {
+    pub(crate) fn new(tls: &Tls, server_name: String, rpc_timeout: Duration, tracker: TaskTracker) -> Self {
         Self {
             tls: ArcSwap::new(Arc::clone(&tls.client)),
             server_name,
             rpc_timeout,
+            tracker,
             open: Mutex::default(),
         }
     }
@@ -124,6 +129,7 @@ impl Peers {
             base: format!("https://{}:{port}", self.server_name),
             client: ArcSwap::from_pointee(client),
             build,
+            tracker: self.tracker.clone(),
         });
         open.insert(key, Arc::clone(&peer));
         Ok(peer)
@@ -170,7 +176,7 @@ impl Resolve for Build {
 impl Peer {
     /// Calls with a JSON body.
     ///
-    /// The request outlives a caller that gives up, for [`SILENCE_MAX`] at most: a late heartbeat still prevents an election, and a
+    /// A short request outlives a caller that gives up, for [`SILENCE_MAX`] at most: a late heartbeat still prevents an election, and a
     /// handshake that ended with each call would never be completed on a busy machine (decision 0077).
     pub(crate) async fn call<Q: Serialize, A: DeserializeOwned>(
         self: &Arc<Self>,
@@ -180,9 +186,13 @@ impl Peer {
         timeout: Duration,
     ) -> Result<A, CallError> {
         let body = serde_json::to_vec(request).map_err(|error| self.garbled(error))?;
+        if timeout >= SILENCE_MAX {
+            return self.send(path, target, body.into(), timeout).await;
+        }
         let (peer, path, target) = (Arc::clone(self), path.to_owned(), target.cloned());
-        let limit = timeout.max(SILENCE_MAX);
-        let sent = tokio::spawn(async move { peer.exchange(&path, target.as_ref(), body.into(), limit).await });
+        let sent = self
+            .tracker
+            .spawn(async move { peer.exchange(&path, target.as_ref(), body.into(), SILENCE_MAX).await });
         match tokio::time::timeout(timeout, sent).await {
             Ok(Ok(answer)) => answer.and_then(|(accepted, bytes)| self.parse(accepted, &bytes)),
             Ok(Err(_)) | Err(_) => Err(self.timed_out(timeout)),

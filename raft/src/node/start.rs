@@ -39,14 +39,15 @@ pub(super) async fn start(config: Config, tls: &Tls) -> Result<(Arc<Inner>, Serv
     let listener = TcpListener::bind(config.listen).map_err(listen)?;
     let (asks, wishes) = mpsc::channel(ASKS_MAX);
     let rpc_timeout = config.profile.rpc_timeout();
-    let cancel = CancellationToken::new();
+    let (cancel, tracker) = (CancellationToken::new(), TaskTracker::new());
+    let peers = Peers::new(tls, config.tls_server_name.clone(), rpc_timeout, tracker.clone());
     let inner = Arc::new(Inner {
         raft_config,
-        peers: Arc::new(Peers::new(tls, config.tls_server_name.clone(), rpc_timeout)),
+        peers: Arc::new(peers),
         formation: watch::channel(Formation::Starting).0,
         understanding: Understanding::new(config.understands, cancel.clone()),
         cancel,
-        tracker: TaskTracker::new(),
+        tracker,
         identity: Arc::new(ArcSwapOption::from_pointee(identity)),
         slot: OnceLock::new(),
         applied: watch::channel(Applied::default()).0,
