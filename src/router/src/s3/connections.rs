@@ -1,4 +1,6 @@
 //! Connections to one gateway or filer, kept open between requests.
+//!
+//! A connection is used only on the thread that dialled it. Its task runs there, and every request from elsewhere would wake that thread.
 
 use std::io;
 use std::pin::Pin;
@@ -18,6 +20,7 @@ use quorate_model::Moment;
 use rustls::ClientConfig;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
+use tokio::runtime::{self, Handle};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_util::sync::CancellationToken;
@@ -60,9 +63,17 @@ pub(super) struct Connections {
     address: String,
     /// None: plain HTTP.
     tls: Option<Arc<ClientConfig>>,
-    idle: Mutex<Vec<(Moment, SendRequest<Payload>)>>,
+    /// The oldest first, each with the time when it was given back.
+    idle: Mutex<Vec<(Moment, Connection)>>,
     tasks: TaskTracker,
     stop: CancellationToken,
+}
+
+/// One of them.
+#[derive(Debug)]
+struct Connection {
+    sender: SendRequest<Payload>,
+    thread: runtime::Id,
 }
 
 impl Connections {
@@ -100,14 +111,14 @@ impl Connections {
         loop {
             let (mut connection, kept) = match self.take() {
                 Some(mut connection) => {
-                    if connection.ready().await.is_err() {
+                    if connection.sender.ready().await.is_err() {
                         continue;
                     }
                     (connection, true)
                 }
                 None => (self.dial().await.map_err(Failure::NotSent)?, false),
             };
-            match connection.try_send_request(request).await {
+            match connection.sender.try_send_request(request).await {
                 Ok(answer) => return Ok(answer.map(|body| Answered::new(body, self.clone(), connection))),
                 Err(mut failed) => match failed.take_message() {
                     Some(unsent) if kept => request = unsent,
@@ -118,7 +129,7 @@ impl Connections {
         }
     }
 
-    async fn dial(&self) -> io::Result<SendRequest<Payload>> {
+    async fn dial(&self) -> io::Result<Connection> {
         let stream = timeout(DIAL_MAX, TcpStream::connect(&self.address)).await??;
         stream.set_nodelay(true)?;
         let Some(tls) = &self.tls else {
@@ -129,11 +140,8 @@ impl Connections {
         self.speak_http(Box::new(encrypted)).await
     }
 
-    async fn speak_http(
-        &self,
-        stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
-    ) -> io::Result<SendRequest<Payload>> {
-        let (connection, driver) = Builder::new()
+    async fn speak_http(&self, stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) -> io::Result<Connection> {
+        let (sender, driver) = Builder::new()
             .max_headers(HEADERS_MAX)
             .handshake(TokioIo::new(stream))
             .await
@@ -143,31 +151,33 @@ impl Connections {
             let _ = driver.await;
         });
         self.tasks.spawn(driving);
-        Ok(connection)
+        Ok(Connection {
+            sender,
+            thread: Handle::current().id(),
+        })
     }
 
-    fn take(&self) -> Option<SendRequest<Payload>> {
-        let now = Clock.now();
+    fn take(&self) -> Option<Connection> {
+        let (now, thread) = (Clock.now(), Handle::current().id());
         let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        let expired = idle.partition_point(|(since, _)| now.since(*since) > IDLE_MAX);
+        idle.drain(..expired);
         loop {
-            let (since, connection) = idle.pop()?;
-            if now.since(since) > IDLE_MAX {
-                // The others are older.
-                idle.clear();
-                return None;
-            }
-            if !connection.is_closed() {
+            let newest = idle.iter().rposition(|(_, connection)| connection.thread == thread)?;
+            let (_, connection) = idle.remove(newest);
+            if !connection.sender.is_closed() {
                 return Some(connection);
             }
         }
     }
 
     /// Its answer was read to the end.
-    pub(super) fn give_back(&self, connection: SendRequest<Payload>) {
+    fn give_back(&self, connection: Connection) {
         let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
-        if idle.len() < KEPT_MAX && !connection.is_closed() {
-            idle.push((Clock.now(), connection));
+        if idle.len() == KEPT_MAX {
+            idle.remove(0);
         }
+        idle.push((Clock.now(), connection));
     }
 }
 
@@ -175,11 +185,11 @@ impl Connections {
 #[derive(Debug)]
 pub(super) struct Answered {
     body: Incoming,
-    connection: Option<(Arc<Connections>, SendRequest<Payload>)>,
+    connection: Option<(Arc<Connections>, Connection)>,
 }
 
 impl Answered {
-    pub(super) fn new(body: Incoming, home: Arc<Connections>, connection: SendRequest<Payload>) -> Self {
+    fn new(body: Incoming, home: Arc<Connections>, connection: Connection) -> Self {
         let mut answered = Self {
             body,
             connection: Some((home, connection)),
