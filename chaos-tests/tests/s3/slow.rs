@@ -24,6 +24,8 @@ pub(crate) const CASES: &[Case] = &[
     ("a_spare_attempt_brings_back_no_deleted_object", spare_attempt),
     ("a_failed_upload_brings_back_no_deleted_object", failed_upload),
     ("a_late_copy_fails", late_copy),
+    ("a_late_upload_fails_after_any_other_write", same_second),
+    ("an_object_is_written_through_several_routers_at_once", hot_object),
     ("an_upload_does_not_fail_the_condition_of_its_repetition", own_object),
     ("a_delete_is_not_sent_to_a_gateway_that_hangs", late_delete),
     ("a_late_upload_fails_although_a_gateway_has_never_answered", late_upload),
@@ -136,6 +138,53 @@ fn late_copy(world: &World) -> Result<()> {
         late.read_exact(&mut status).await?;
         ensure!(&status == b"HTTP/1.1 412", "{}", status.escape_ascii());
         ensure!(direct.get("late/copy").await? == b"newer");
+        Ok(())
+    })
+}
+
+/// Its condition named the second in which it was sent, so it overwrote what another router confirmed in that second.
+///
+/// Scenario: A small upload hangs at an S3 gateway, and somebody else writes the object at once. That stays.
+fn same_second(world: &World) -> Result<()> {
+    let gateway = world.servers()?.gateways.swap_remove(0).address;
+    let relay = world.run(async { Ok(TcpListener::bind("127.0.0.1:0").await?) })?;
+    let (address, mut tasks, (hold, mut held)) = (relay.local_addr()?.to_string(), JoinSet::new(), mpsc::channel(1));
+    world.run(async { Ok(tasks.spawn(hold_puts(relay, gateway.clone(), hold))) })?;
+    let (_router, client) = world.own_router("plain", |side| side.gateways = vec![address])?;
+    let direct = world.direct()?;
+    world.run(async {
+        for key in (0..3).map(|nth| format!("late/second{nth}")) {
+            let request = tokio::select! {
+                answer = client.put(&key, Vec::new()) => bail!("not held: {answer:?}"),
+                request = async {
+                    // A busy machine lets the router repeat the upload before.
+                    while let Some(request) = held.recv().await {
+                        if String::from_utf8_lossy(&request).contains(&key) {
+                            return Some(request);
+                        }
+                    }
+                    None
+                } => request.context("no relay")?,
+            };
+            direct.put(&key, b"newer".to_vec()).await?;
+            let (mut late, mut status) = (TcpStream::connect(&gateway).await?, [0; 12]);
+            late.write_all(&request).await?;
+            late.read_exact(&mut status).await?;
+            ensure!(direct.get(&key).await? == b"newer", "{}", status.escape_ascii());
+        }
+        Ok(())
+    })
+}
+
+/// Scenario: Clients of two routers overwrite one object in turn, as fast as they can. Each upload succeeds, and is what is read next.
+fn hot_object(world: &World) -> Result<()> {
+    let (_router, own) = world.own_router("plain", |_| {})?;
+    let clients = [own, world.plain()?];
+    world.run(async {
+        for (turn, client) in (0..40).zip(clients.iter().cycle()) {
+            client.put("hot", vec![turn; 9000]).await?;
+            ensure!(client.get("hot").await? == [turn; 9000]);
+        }
         Ok(())
     })
 }

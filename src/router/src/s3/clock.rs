@@ -59,6 +59,11 @@ impl Offset {
         now.0.saturating_add_signed(self.most) / 1000
     }
 
+    /// The last second that every gateway's clock is beyond.
+    pub(super) fn passed(self, now: UnixMillis) -> u64 {
+        (now.0.saturating_add_signed(self.least) / 1000).saturating_sub(1)
+    }
+
     /// How long until every gateway's clock is beyond a second.
     pub(super) fn until_after(self, second: u64, now: UnixMillis) -> Duration {
         let slowest = now.0.saturating_add_signed(self.least);
@@ -120,5 +125,7 @@ mod tests {
         let wait = u64::try_from(both.until_after(latest, now).as_millis()).unwrap();
         let slow_clock = (now.0 + wait - 2010) / 1000;
         assert_eq!(slow_clock, latest + 1);
+        let passed = both.passed(now);
+        assert!(both.until_after(passed, now).is_zero() && !both.until_after(passed + 1, now).is_zero());
     }
 }

@@ -3,7 +3,7 @@
 //! Each has a condition: the object must not have changed since the second in which it was sent. Whatever is written in a later second
 //! is safe from it. So whoever writes the same object next waits until the upload has ended, or that second has passed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Uploads that are remembered.
@@ -19,6 +19,24 @@ pub(super) struct Late(Mutex<Uploads>);
 struct Uploads {
     all: BTreeMap<(String, u64), u64>,
     next: u64,
+    /// The present second, and the objects whose upload began in it.
+    recent: (u64, BTreeSet<String>),
+}
+
+/// The `If-Unmodified-Since` of one attempt.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Condition {
+    /// The second in which it was sent, by the fastest gateway's clock.
+    pub(super) sent: u64,
+    /// An earlier second that it names instead. That has passed at every gateway, so any write from now on makes the attempt fail.
+    pub(super) backdated: Option<u64>,
+}
+
+impl Condition {
+    /// The second that it names.
+    pub(super) fn second(self) -> u64 {
+        self.backdated.unwrap_or(self.sent)
+    }
 }
 
 /// The uploads of one request. Those that have not ended when this is dropped stay remembered.
@@ -27,7 +45,7 @@ pub(super) struct Open<'a> {
     late: &'a Late,
     path: &'a str,
     /// By attempt: the upload's number and its condition.
-    attempts: BTreeMap<usize, Option<(u64, u64)>>,
+    attempts: BTreeMap<usize, Option<(u64, Condition)>>,
 }
 
 impl Late {
@@ -40,6 +58,15 @@ impl Late {
         let uploads = self.uploads();
         let own = uploads.all.range((path.to_owned(), 0)..=(path.to_owned(), u64::MAX));
         own.map(|(_, second)| *second).max()
+    }
+
+    /// Notes an upload, and says whether it is the first of its object in this second.
+    pub(super) fn is_first(&self, path: &str, second: u64) -> bool {
+        let (present, paths) = &mut self.uploads().recent;
+        if std::mem::replace(present, second) != second {
+            paths.clear();
+        }
+        paths.len() < MAX && paths.insert(path.to_owned())
     }
 
     /// These seconds have passed everywhere.
@@ -72,18 +99,16 @@ impl<'a> Open<'a> {
         }
     }
 
-    pub(super) fn add(&mut self, attempt: usize, condition: Option<u64>) {
-        let upload = condition.map(|second| (self.late.add(self.path, second), second));
+    pub(super) fn add(&mut self, attempt: usize, condition: Option<Condition>) {
+        let upload = condition.map(|condition| (self.late.add(self.path, condition.sent), condition));
         self.attempts.insert(attempt, upload);
     }
 
-    /// The attempt has ended. Says whether it had a condition.
-    pub(super) fn end(&mut self, attempt: usize) -> bool {
-        let ended = self.attempts.remove(&attempt).flatten();
-        if let Some((number, _)) = ended {
-            self.late.remove(self.path, number);
-        }
-        ended.is_some()
+    /// The attempt has ended. Returns its condition.
+    pub(super) fn end(&mut self, attempt: usize) -> Option<Condition> {
+        let (number, condition) = self.attempts.remove(&attempt).flatten()?;
+        self.late.remove(self.path, number);
+        Some(condition)
     }
 
     /// Whether none can do harm.
@@ -93,7 +118,7 @@ impl<'a> Open<'a> {
 
     /// The latest second in a condition.
     pub(super) fn latest(&self) -> Option<u64> {
-        self.attempts.values().flatten().map(|(_, second)| *second).max()
+        self.attempts.values().flatten().map(|(_, it)| it.second()).max()
     }
 }
 
@@ -101,25 +126,36 @@ impl<'a> Open<'a> {
 mod tests {
     use super::*;
 
+    const fn sent(sent: u64) -> Condition {
+        Condition { sent, backdated: None }
+    }
+
+    #[test]
+    fn an_object_is_recent_until_the_next_second() {
+        let late = Late::default();
+        let firsts = [("/b/k", 5), ("/b/l", 5), ("/b/k", 5), ("/b/k", 6)].map(|(path, at)| late.is_first(path, at));
+        assert_eq!(firsts, [true, true, false, true]);
+    }
+
     #[test]
     fn only_what_has_not_ended_is_remembered() {
         let late = Late::default();
         let mut open = Open::new(&late, "/b/k");
-        open.add(0, Some(5));
-        open.add(1, Some(7));
+        open.add(0, Some(sent(5)));
+        open.add(1, Some(sent(7)));
         assert_eq!(
             (late.of("/b/k"), late.of("/b/kk"), late.of("/b")),
             (Some(7), None, None)
         );
-        assert!(open.end(1));
+        assert_eq!(open.end(1), Some(sent(7)));
         assert_eq!(open.latest(), Some(5));
         drop(open);
         assert_eq!(late.of("/b/k"), Some(5));
         let mut answered = Open::new(&late, "/b/other");
-        answered.add(0, Some(9));
+        answered.add(0, Some(sent(9)));
         answered.add(1, None);
         assert!(!answered.all_have_conditions());
-        assert!(answered.end(0) && !answered.end(1));
+        assert_eq!((answered.end(0), answered.end(1)), (Some(sent(9)), None));
         assert_eq!(late.of("/b/other"), None);
         late.forget_before(6);
         assert_eq!(late.of("/b/k"), None);

@@ -22,7 +22,7 @@ use super::clock::http_date;
 use super::completion::Completion;
 use super::connections::{Answered, Failure};
 use super::gateways::{Gateway, Gateways};
-use super::late::Open;
+use super::late::{Condition, Open};
 use super::metrics::S3Metrics;
 use super::payload::empty;
 use super::request::{Ask, Kind};
@@ -32,6 +32,8 @@ use super::upload::Upload;
 const READ_SILENCE: Duration = Duration::from_millis(400);
 /// The same for uploads, from the end of the body.
 const WRITE_SILENCE: Duration = Duration::from_secs(1);
+/// The same for the first attempt of an upload with a backdated condition. A gateway tries a dead volume server for 1.2 s.
+const BACKDATED_SILENCE: Duration = Duration::from_millis(500);
 /// So many failures of a read are final if others succeed meanwhile: then it is this one that cannot be carried out.
 const ALONE_MAX: u32 = 4;
 /// SeaweedFS answers 400 also when a call of its own was cancelled, as at a change of the masters' leader. So many are not believed of an
@@ -88,6 +90,8 @@ struct Past<'a> {
     others_since: Option<Moment>,
     alone: u32,
     changed: u32,
+    /// The next condition is [backdated](Condition::backdated).
+    backdates: bool,
     rejected: u32,
     /// An attempt ended without an answer.
     unclear: bool,
@@ -108,6 +112,7 @@ impl Race<'_> {
             others_since: None,
             alone: 0,
             changed: 0,
+            backdates: self.may_backdate(),
             rejected: 0,
             unclear: false,
             last: None,
@@ -175,7 +180,8 @@ impl Race<'_> {
     /// After what time to ask another gateway; none if not at all.
     fn pause(&self, past: &Past<'_>, running: usize) -> Option<Duration> {
         if running == 0 {
-            return Some(backoff::after_failures(past.failures));
+            // Without a failure it was only our own condition.
+            return Some(backoff::after_failures(past.failures) * u32::from(past.failures > 0));
         }
         if running >= backoff::AT_ONCE_MAX {
             return None;
@@ -183,9 +189,10 @@ impl Race<'_> {
         let upload = || backoff::before_upload(running, self.silence(WRITE_SILENCE));
         match self.ask.kind {
             Kind::Read | Kind::HeadBucket => Some(backoff::before_read(running, self.silence(READ_SILENCE), self.wait)),
-            Kind::Part => Some(upload()),
             // Only if the one that is left behind cannot do harm.
-            Kind::Put => past.open.all_have_conditions().then(upload),
+            Kind::Put if !past.open.all_have_conditions() => None,
+            Kind::Put if past.backdates && running == 1 => Some(self.silence(BACKDATED_SILENCE)),
+            Kind::Put | Kind::Part => Some(upload()),
             Kind::Copy | Kind::Change => None,
         }
     }
@@ -234,7 +241,7 @@ impl Race<'_> {
         tracing::debug!(
             path = self.ask.head.uri.path(),
             nth,
-            condition,
+            condition = condition.map(Condition::second),
             gateway = gateway.address(),
             "S3 request"
         );
@@ -258,9 +265,9 @@ impl Race<'_> {
         Some(sending.map(move |result| Attempt { nth, begun, result }))
     }
 
-    fn further(&self, headers: &mut HeaderMap, condition: Option<u64>) {
-        if let Some(second) = condition
-            && let Ok(date) = HeaderValue::from_str(&http_date(second))
+    fn further(&self, headers: &mut HeaderMap, condition: Option<Condition>) {
+        if let Some(condition) = condition
+            && let Ok(date) = HeaderValue::from_str(&http_date(condition.second()))
         {
             headers.insert(IF_UNMODIFIED_SINCE, date);
         }
@@ -286,9 +293,10 @@ impl Race<'_> {
         let condition = past.open.end(attempt.nth);
         let status = answer.status();
         if status == StatusCode::PRECONDITION_FAILED {
-            if condition {
-                // Somebody else has changed the object while the upload was under way: it comes after that.
-                past.changed += 1;
+            if let Some(condition) = condition {
+                // Somebody else has changed the object while the upload was under way, or just before: it comes after that.
+                past.changed += u32::from(condition.backdated.is_none());
+                past.backdates = false;
                 return None;
             }
             // A gateway whose filer dies answers an error, though the object may be stored.

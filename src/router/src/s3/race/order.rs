@@ -5,6 +5,9 @@
 //! So each upload of a whole object carries the condition that the object has not changed since it was sent
 //! (`If-Unmodified-Since`), and if anybody was left behind, the client gets its answer only when every gateway's clock is past that
 //! time: whatever is written after the answer makes the late one fail.
+//!
+//! A small upload names the second before, unless its object was just written. Then nobody need wait, so it can be sent again sooner
+//! (decision 0078).
 
 use std::time::Duration;
 
@@ -15,7 +18,9 @@ use quorate_api::clock::Clock;
 use tokio::time::sleep;
 
 use super::{Attempt, Past, Race};
+use crate::s3::late::Condition;
 use crate::s3::request::Kind;
+use crate::s3::upload::Upload;
 
 /// Between looks whether another upload of the same object has ended.
 const GIVE_WAY: Duration = Duration::from_millis(5);
@@ -44,13 +49,28 @@ impl Race<'_> {
             && self.gateways.filers.one_fails_and_lack(self.ask).await
     }
 
-    /// The second since which the object must not have changed.
-    pub(super) fn condition(&self, past: &Past<'_>) -> Option<u64> {
+    /// Whether to begin with a backdated condition. If that fails the body is sent once more, so it must be small.
+    pub(super) fn may_backdate(&self) -> bool {
+        let is_first = |second| self.gateways.late.is_first(self.ask.head.uri.path(), second);
+        self.ask.kind == Kind::Put
+            && !self.ask.has_condition()
+            && self
+                .gateways
+                .clocks()
+                .is_some_and(|clocks| is_first(clocks.latest(Clock.unix())))
+            && self.upload.and_then(Upload::small).is_some()
+    }
+
+    /// Since when the object must not have changed.
+    pub(super) fn condition(&self, past: &Past<'_>) -> Option<Condition> {
         if !self.ask.overwrites() || self.ask.has_condition() || past.changed >= CHANGED_MAX {
             return None;
         }
-        let clocks = self.gateways.clocks()?;
-        Some(clocks.latest(Clock.unix()))
+        let (clocks, now) = (self.gateways.clocks()?, Clock.unix());
+        Some(Condition {
+            sent: clocks.latest(now),
+            backdated: past.backdates.then(|| clocks.passed(now)),
+        })
     }
 
     /// Waits until nothing that was left behind can undo what the client will do next.
