@@ -8,7 +8,7 @@ use quorate_chaos::wait::until;
 use quorate_router::{RedisSide, ReplicaReads};
 use rustix::process::Signal;
 
-use crate::{TAG, up};
+use crate::{SLOT, TAG, up};
 
 fn with_router(adjust: impl FnOnce(&mut RedisSide)) -> Result<(Cluster, Router)> {
     let cluster = up(&Layout::of(6))?;
@@ -76,4 +76,53 @@ fn s48_keys_of_many_slots_while_a_shard_is_away() -> Result<()> {
     }
     client.must_fail(&format!("MGET a {TAG}read c"), "CLUSTERDOWN")?;
     client.must("MGET a c", "1 3")
+}
+
+/// Scenario: Keys have left a Redis master for another one, which its replica knows nothing of. A client that reads from replicas finds them.
+#[test]
+fn s58_a_reader_of_replicas_finds_keys_that_have_moved() -> Result<()> {
+    let (cluster, router) = with_router(|_| {})?;
+    let (from, to) = (&cluster.servers[0], &cluster.servers[1]);
+    cluster.ask(&format!("SET {TAG}text moved"))?;
+    cluster.ask(&format!("HSET {TAG}hash field 1"))?;
+    to.ask(&format!("CLUSTER SETSLOT {SLOT} IMPORTING {}", from.id))?;
+    from.ask(&format!("CLUSTER SETSLOT {SLOT} MIGRATING {}", to.id))?;
+    from.ask(&format!(
+        "MIGRATE {} {}  0 30000 KEYS {TAG}text {TAG}hash",
+        to.host, to.port
+    ))?;
+    Cluster::replicated(from)?;
+    let mut client = router.open()?;
+    client.must("READONLY", "OK")?;
+    until("a read at the replica", || reads_replica(&cluster, &mut client))?;
+    for (read, expected) in [
+        ("GET #text", "moved"),
+        ("MGET #text absent", "moved nil"),
+        ("EXISTS #text #hash", "2"),
+        ("STRLEN #text", "5"),
+        ("GETRANGE #text 0 1", "mo"),
+        ("TTL #text", "-1"),
+        ("TYPE #hash", "hash"),
+        ("HGETALL #hash", "field 1"),
+        ("HSCAN #hash 0", "0 field 1"),
+        ("EVAL_RO return\t7+redis.call('EXISTS',KEYS[1]) 1 #text", "8"),
+        ("GET #never", "nil"),
+    ] {
+        client.must(&read.replace('#', TAG), expected)?;
+    }
+    Ok(())
+}
+
+/// Scenario: A client that reads from Redis replicas pipelines a read of a new key and its first write. The read finds nothing.
+#[test]
+fn s58_a_read_that_the_master_confirms_sees_no_later_write() -> Result<()> {
+    let (cluster, router) = with_router(|_| {})?;
+    let mut client = router.open()?;
+    client.must("READONLY", "OK")?;
+    until("a read at the replica", || reads_replica(&cluster, &mut client))?;
+    for key in (0..100).map(|nth| format!("{TAG}new{nth}")) {
+        client.send(&[&format!("GET {key}"), &format!("SET {key} 1")])?;
+        ensure!([client.reply()?, client.reply()?] == ["nil", "OK"], "{key}");
+    }
+    Ok(())
 }

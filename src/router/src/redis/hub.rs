@@ -110,11 +110,12 @@ impl Hub {
         }
     }
 
-    fn try_send(self: &Arc<Self>, map: &Map, ticket: Ticket) -> Result<(), Ticket> {
-        if let Place::Near(slot) = ticket.place
-            && let Some(replica) = self.replica(map, slot)
-        {
-            return self.line(&replica, Role::Replica, ticket.large).send(ticket);
+    fn try_send(self: &Arc<Self>, map: &Map, mut ticket: Ticket) -> Result<(), Ticket> {
+        if let Place::Near(slot) = ticket.place {
+            if let Some(replica) = self.replica(map, slot) {
+                return self.line(&replica, Role::Replica, ticket.large).send(ticket);
+            }
+            ticket.place = Place::Slot(slot);
         }
         let Some(node) = self.node_by(map, &ticket.place) else {
             return Err(ticket);

@@ -10,11 +10,19 @@ use crate::redis::line::Role;
 use crate::redis::map::Node;
 use crate::redis::replies::Reply;
 use crate::redis::ticket::{Again, Cause, Place, Ticket};
+use crate::redis::wire::frame::may_mean_absent;
 
 impl Hub {
     /// A reply is there. Passes it on, or sends the request elsewhere if that is what it says. Of a master that was replaced meanwhile
     /// only what it did *not* do is believed.
     pub(crate) fn judge(self: &Arc<Self>, mut ticket: Ticket, reply: Reply<'_>, by: &Arc<Node>, replaced: bool) {
+        // A replica of Redis knows of no move, and calls keys absent that have left. To a cache that is a miss like any other.
+        if let (Place::Near(slot), None) = (&ticket.place, ticket.miss)
+            && may_mean_absent(reply.bytes())
+        {
+            ticket.place = Place::Slot(*slot);
+            return self.send(&self.cluster.map(), ticket);
+        }
         if reply.bytes().first() != Some(&b'-') {
             if replaced && !ticket.publishes() {
                 return self.lost(ticket, true, &Lost::Replaced);

@@ -14,6 +14,7 @@ mod aside;
 mod cork;
 mod feed;
 mod local;
+mod near;
 mod patience;
 mod route;
 mod subscribe;
@@ -41,6 +42,7 @@ use super::wire::request::{Reader, Request};
 use super::wire::socket::Socket;
 use crate::config::ReplicaReads;
 use cork::Cork;
+use near::NearReads;
 use patience::Patience;
 use subscribe::Subscriptions;
 use transaction::Transaction;
@@ -76,6 +78,7 @@ pub(crate) struct Session {
     /// Which of `READONLY` (true) and `READWRITE` it said last.
     read_only: Option<bool>,
     replica_reads: ReplicaReads,
+    near_reads: NearReads,
     keys: Vec<usize>,
     transaction: Transaction,
     subscriptions: Option<Subscriptions>,
@@ -119,6 +122,7 @@ impl Session {
             large: false,
             read_only: None,
             replica_reads: ReplicaReads::default(),
+            near_reads: NearReads::default(),
             keys: Vec::new(),
             transaction: Transaction::default(),
             subscriptions: None,
@@ -233,6 +237,7 @@ impl Session {
         if self.input.is_empty() && self.next.is_none() {
             return Ok(None);
         }
+        self.near_reads.forget_before(standing.next);
         let now = self.hub.clock.now();
         let is_outdated = self
             .map

@@ -1,5 +1,7 @@
 //! Where each request goes.
 
+use std::collections::HashMap;
+
 use quorate_model::Moment;
 use quorate_model::redis::{Asks, Command, Joins};
 
@@ -69,10 +71,13 @@ impl Session {
             self.queue(known, &request);
             return Asked::Done(request);
         }
+        let command = known.command(&request);
+        if self.overtakes_read(command, &request) {
+            return Asked::Later(request);
+        }
         if let Some(special) = known.special {
             return self.special(special, Some(known), request, idle, now);
         }
-        let command = known.command(&request);
         if command.blocks && may_block(&request) {
             return if idle {
                 Asked::Aside(request)
@@ -99,22 +104,14 @@ impl Session {
             }
             (None, _) => self.one(request, &Way::new(self.anybody(), again), now),
             (Some(slot), _) if together => {
-                self.one(request, &Way::new(self.place(command, slot), again), now);
+                let way = Way::new(self.place(command, slot, keys.len()), again);
+                self.one(request, &way, now);
                 self.limit(command, request, slot, &keys, now);
             }
             (Some(_), Asks::Owners) => self.split(command, request, &keys, again, now),
             (Some(_), _) => self.replies.say(error(CROSSSLOT)),
         }
         self.keys = keys;
-    }
-
-    fn place(&self, command: &Command, slot: u16) -> Place {
-        // `WATCH` does not see a write from before it, which a replica may still lack.
-        if command.reads && self.replica_reads.allows(self.read_only) && !self.transaction.is_watching() {
-            Place::Near(slot)
-        } else {
-            Place::Slot(slot)
-        }
     }
 
     /// The master for what any can answer: for one client always the same, so that what it publishes keeps its order.
@@ -165,12 +162,11 @@ impl Session {
             return self.replies.say(wrong_number(request));
         }
         let mut parts: Vec<(u16, Vec<&[u8]>)> = Vec::new();
-        let mut order = Vec::with_capacity(keys.len());
+        let (mut places, mut order) = (HashMap::new(), Vec::with_capacity(keys.len()));
         for at in keys {
             let Some(key) = request.get(*at) else { continue };
             let slot = slot(key);
-            // Few slots are usual; many are found from the end, where neighbours are.
-            let part = parts.iter().rposition(|(other, _)| *other == slot).unwrap_or_else(|| {
+            let part = *places.entry(slot).or_insert_with(|| {
                 parts.push((slot, vec![request.name()]));
                 parts.len() - 1
             });
@@ -179,13 +175,16 @@ impl Session {
                 words.extend((*at..at + step).filter_map(|at| request.get(at)));
             }
         }
+        let ways = parts
+            .iter()
+            .map(|(slot, words)| Way::new(self.place(rules, *slot, (words.len() - 1) / step), again));
+        let ways: Vec<Way> = ways.collect();
         let number = self.replies.ask();
         // Only lists of values have an order.
         let order = (rules.joins == Joins::List).then_some(order);
         let gather = Gather::new(parts.len(), rules.joins, order, self.replies.clone(), number);
         let miss = self.expect(number, request, None, now);
-        for (part, (slot, words)) in parts.iter().enumerate() {
-            let way = Way::new(self.place(rules, *slot), again);
+        for (part, ((_, words), way)) in parts.iter().zip(ways).enumerate() {
             let to = Recipient::Part {
                 gather: gather.clone(),
                 part,

@@ -133,6 +133,18 @@ pub(crate) fn lacks_replicas(reply: &[u8]) -> bool {
     reply.starts_with(b"-NOREPLICAS ") || reply.starts_with(b"-EXECABORT Transaction discarded because of: NOREPLICAS ")
 }
 
+/// Whether a whole reply is one that some read gives for a key that does not exist: an error, or nothing but empty values.
+pub(crate) fn may_mean_absent(reply: &[u8]) -> bool {
+    let is_empty = |line: &[u8]| {
+        matches!(
+            line.strip_suffix(b"\r").unwrap_or(line),
+            // `0` is the cursor at the end of a walk.
+            [] | b"$-1" | b"_" | b":0" | b":-1" | b":-2" | b"$0" | b"+none" | b"$1" | b"0" | [b'*' | b'%' | b'~', ..]
+        )
+    };
+    is_error(reply) || reply.split(|byte| *byte == b'\n').all(is_empty)
+}
+
 /// The number that a whole reply is.
 pub(crate) fn integer(reply: &[u8]) -> Option<i64> {
     number(reply.strip_prefix(b":")?.trim_ascii_end())
@@ -187,6 +199,14 @@ mod tests {
         assert_eq!(Framer::default().measure(b"$100\r\nab"), Ok(Extent::Missing(100)));
         assert!(Framer::default().measure(b"$600000000\r\n").is_err());
         assert!(Framer::default().measure(b"HTTP/1.1 400\r\n").is_err());
+    }
+
+    #[test]
+    fn replies_with_any_value_do_not_mean_absent() {
+        for reply in ["$1\r\n1\r\n", "*2\r\n$-1\r\n$2\r\n00\r\n", ":1\r\n", "+string\r\n"] {
+            assert!(!may_mean_absent(reply.as_bytes()), "{reply:?}");
+        }
+        assert!(may_mean_absent(b"%0\r\n") && may_mean_absent(b"*2\r\n_\r\n_\r\n"));
     }
 
     #[test]
