@@ -1,7 +1,8 @@
 //! How each command is routed: by what the servers say of it, and by name where they cannot know that a router is in between.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 
+use fnv::FnvHashMap;
 use quorate_model::redis::{Asks, Command, Joins};
 
 use super::wire::request::Request;
@@ -25,7 +26,8 @@ const UNTOLD: [(&[u8], &[u8], Asks, Joins); 9] = [
 /// All commands of the servers.
 #[derive(Debug)]
 pub(crate) struct Commands {
-    by_name: HashMap<Vec<u8>, Known>,
+    /// Looked up for each request. Only servers fill it, so the hash need not resist attacks.
+    by_name: FnvHashMap<Vec<u8>, Known>,
     /// `7.0.15`
     pub(crate) version: String,
 }

@@ -23,6 +23,7 @@ use quorate_model::Moment;
 
 use super::carrier::Asked;
 use super::map::Node;
+use super::replies::is_large;
 use super::ticket::Ticket;
 use super::wire::outgoing::Outgoing;
 
@@ -120,7 +121,11 @@ impl Line {
             bytes += command.len();
             before += 1;
         }
-        flow.out.push(ticket.request.clone());
+        if is_large(ticket.request.len()) {
+            flow.out.push(ticket.request.clone());
+        } else {
+            flow.out.copy(&ticket.request);
+        }
         // Whatever its client asks next comes behind it from here on.
         ticket.release();
         flow.tickets.push_back(Asked {

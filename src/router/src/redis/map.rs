@@ -2,6 +2,7 @@
 
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use quorate_model::redis::{NodeId, NodeLine, Role, SLOTS};
@@ -36,8 +37,8 @@ pub(crate) struct Node {
 /// A snapshot, replaced as a whole.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Map {
-    /// Of each slot the place of its owner in `masters`, and the epoch of the claim.
-    owners: Vec<Option<u16>>,
+    /// The ranges of slots in order, each with the place of its owner in `masters`. A table of all slots would miss the CPU's cache.
+    owners: Vec<(Range<u16>, u16)>,
     masters: Vec<Arc<Node>>,
     replicas: Vec<Arc<Node>>,
     torn: BTreeSet<u16>,
@@ -46,8 +47,9 @@ pub(crate) struct Map {
 impl Map {
     /// The owner of a slot.
     pub(crate) fn owner(&self, slot: u16) -> Option<&Arc<Node>> {
-        let nth = self.owners.get(usize::from(slot)).copied().flatten()?;
-        self.masters.get(usize::from(nth))
+        let at = self.owners.partition_point(|(slots, _)| slots.end <= slot);
+        let (_, nth) = self.owners.get(at).filter(|(slots, _)| slots.start <= slot)?;
+        self.masters.get(usize::from(*nth))
     }
 
     /// Whether keys have left a slot without its owner's knowledge. Its answers would be wrong, so commands wait for the repair.
@@ -93,11 +95,11 @@ impl Map {
     /// A slot of each master: whoever serves that, serves what the master has.
     pub(crate) fn one_slot_each(&self) -> Vec<u16> {
         let mut found: Vec<Option<u16>> = vec![None; self.masters.len()];
-        for (slot, owner) in (0..SLOTS).zip(&self.owners) {
-            if let Some(place) = owner.and_then(|owner| found.get_mut(usize::from(owner)))
+        for (slots, owner) in &self.owners {
+            if let Some(place) = found.get_mut(usize::from(*owner))
                 && place.is_none_or(|chosen| self.is_torn(chosen))
             {
-                *place = Some(slot);
+                *place = slots.clone().find(|slot| !self.is_torn(*slot)).or(Some(slots.start));
             }
         }
         found.into_iter().flatten().collect()
@@ -110,7 +112,7 @@ impl Map {
 
     /// Slots that have an owner.
     pub(crate) fn covered(&self) -> usize {
-        self.owners.iter().flatten().count()
+        self.owners.iter().map(|(slots, _)| slots.len()).sum()
     }
 
     /// What follows from what was said now, and from what was known before: of two claims on a slot the later one counts. An earlier
@@ -159,10 +161,7 @@ impl Map {
         let mut seen = BTreeSet::new();
         order.retain(|master| seen.insert(*master));
         let places: BTreeMap<&NodeId, u16> = order.iter().copied().zip(0..).collect();
-        let owners: Vec<Option<u16>> = best
-            .iter()
-            .map(|claim| places.get(claim.as_ref()?.of).copied())
-            .collect();
+        let owners = ranges(best.iter().map(|claim| places.get(claim.as_ref()?.of).copied()));
         let replicas = self.replicas_of(said, &masters);
         Self {
             owners,
@@ -251,6 +250,19 @@ impl Map {
             && self.replicas == other.replicas
             && self.torn == other.torn
     }
+}
+
+/// Joins neighbouring slots of one owner. `owners` has that of each slot, from 0 on.
+fn ranges(owners: impl Iterator<Item = Option<u16>>) -> Vec<(Range<u16>, u16)> {
+    let mut ranges: Vec<(Range<u16>, u16)> = Vec::new();
+    for (slot, owner) in (0..SLOTS).zip(owners) {
+        match (ranges.last_mut(), owner) {
+            (Some((slots, last)), Some(owner)) if slots.end == slot && *last == owner => slots.end += 1,
+            (_, Some(owner)) => ranges.push((slot..slot + 1, owner)),
+            (_, None) => {}
+        }
+    }
+    ranges
 }
 
 #[derive(Debug, Clone, Copy)]

@@ -183,3 +183,15 @@ fn a_node_that_answers_twice_is_no_majority() {
     let after = before.merge(&[through_balancer("a"), said(0, "a", &three())]);
     assert_eq!(after.owner(0).unwrap().id, NodeId::new("node1"));
 }
+
+#[test]
+fn each_slot_is_found_in_its_range() {
+    let owners = [None, Some(0), Some(0), Some(1), None, Some(1), Some(0), None];
+    let mut map = example(&["a", "b"]);
+    map.owners = ranges(owners.into_iter());
+    assert_eq!((map.owners.len(), map.covered()), (4, 5));
+    for (slot, owner) in (0..).zip(owners) {
+        assert_eq!(map.owner(slot), owner.map(|nth| &map.masters[usize::from(nth)]));
+    }
+    assert_eq!(map.with_torn([1, 3].into()).one_slot_each(), [2, 5]);
+}

@@ -7,6 +7,7 @@ use std::task::Waker;
 use bytes::Bytes;
 
 use super::map::Node;
+use super::wire::compose::OK;
 use super::wire::outgoing::{LARGE, Outgoing};
 
 /// Replies that may wait for a slow client. Beyond it nothing new is asked for.
@@ -75,6 +76,8 @@ impl Reply<'_> {
     /// Its bytes, to be kept.
     pub(crate) fn keep(self) -> Bytes {
         match self {
+            // Most replies to writes, and most come before their turn.
+            Self::Small(b"+OK\r\n") => OK,
             Self::Small(bytes) => Bytes::copy_from_slice(bytes),
             Self::Large(bytes) => bytes,
         }
@@ -155,8 +158,10 @@ impl Replies {
 
     /// Whether a master has carried out writes that no `WAIT` has covered.
     pub(crate) fn has_open_writes(&self, node: &Node) -> bool {
-        let is_open = |writer: &Writer| writer.vouched == Vouched::Open && writer.node.id == node.id;
-        self.lock().writers.iter().any(is_open)
+        let inner = self.lock();
+        let open = || inner.writers.iter().filter(|writer| writer.vouched == Vouched::Open);
+        // Asked at each write, and names are long.
+        open().any(|writer| std::ptr::eq(&*writer.node, node)) || open().any(|writer| writer.node.id == node.id)
     }
 
     /// A master has carried out a write.

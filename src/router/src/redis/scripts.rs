@@ -39,10 +39,7 @@ impl Scripts {
     }
 
     fn keep_within(&self, script: &[u8], scripts_max: usize, bytes_max: usize) {
-        let digest: Vec<u8> = Sha1::digest(script)
-            .iter()
-            .flat_map(|byte| format!("{byte:02x}").into_bytes())
-            .collect();
+        let digest = format!("{:x}", Sha1::digest(script)).into_bytes();
         let mut scripts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if scripts.len() < scripts_max
             && !scripts.contains_key(&digest)
