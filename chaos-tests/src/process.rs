@@ -37,6 +37,10 @@ impl Process {
         ))
     }
 
+    pub(crate) fn has_ended(&mut self) -> Result<bool> {
+        Ok(self.0.try_wait()?.is_some())
+    }
+
     pub(crate) fn signal(&self, signal: Signal) -> Result<()> {
         send_signal(Pid::from_child(&self.0), signal)
     }

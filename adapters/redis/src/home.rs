@@ -182,9 +182,15 @@ impl Home {
         fs::write(self.dir.join(AHEAD), "")
     }
 
-    /// Whether that was noted; it is forgotten then.
-    pub fn take_ahead(&self) -> bool {
-        fs::remove_file(self.dir.join(AHEAD)).is_ok()
+    /// Whether that was noted.
+    #[must_use]
+    pub fn is_ahead(&self) -> bool {
+        self.dir.join(AHEAD).exists()
+    }
+
+    /// Forgets it, once the server runs again.
+    pub fn forget_ahead(&self) {
+        let _there_is_rarely_one = fs::remove_file(self.dir.join(AHEAD));
     }
 
     /// Whether it would load any data. With a log it never loads its snapshot, which every former replica has.

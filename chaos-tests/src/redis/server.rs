@@ -175,6 +175,14 @@ impl Server {
         send_signal(self.parent_pid()?, Signal::TERM)
     }
 
+    /// Whether it has ended by itself; its parent, if it has one.
+    ///
+    /// # Errors
+    /// If it was not started.
+    pub fn has_ended(&mut self) -> Result<bool> {
+        self.process.as_mut().context("the server was not started")?.has_ended()
+    }
+
     /// Makes it look like a machine without power: it and its parent say nothing, and new connections get no answer.
     ///
     /// # Errors

@@ -5,6 +5,7 @@
 //!   candidates  which replica may take over
 //!   policies    store and cache, where data is lost
 //!   starts      a master comes back with less than it had
+//!   stops       a master is told to stop, and its replica is not ready
 //!   addresses   servers start under their parents, and all others are elsewhere
 //!   members     addresses, forgotten nodes, placement
 //!   slots       slots that are half moved, or claimed twice
@@ -30,6 +31,7 @@ mod policies;
 mod reads;
 mod slots;
 mod starts;
+mod stops;
 mod torn;
 
 use std::time::Duration;

@@ -64,7 +64,7 @@ pub(super) fn settings(redis: &Redis) -> String {
         "port 0\ntls-port {PORT}\ntls-cluster yes\ntls-replication yes\n\
          tls-ca-cert-file /etc/quorate/secrets/ca.crt\ncluster-port {BUS}\nbind * -::*\nprotected-mode no\ndir /data\n\
          appendonly yes\ncluster-enabled yes\ncluster-require-full-coverage no\ncluster-node-timeout 5000\n\
-         tcp-backlog 4096\nrepl-backlog-size {backlog}mb\nmaxmemory {memory}mb\nmaxmemory-policy {}\ninclude /etc/quorate/secrets/{LOGIN}\n",
+         tcp-backlog 4096\nrepl-diskless-sync-delay 0\nrepl-backlog-size {backlog}mb\nmaxmemory {memory}mb\nmaxmemory-policy {}\ninclude /etc/quorate/secrets/{LOGIN}\n",
         redis.maxmemory_policy
     )
 }

@@ -16,7 +16,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
 use super::newcomer::{self, LOOK_EVERY, SAY_EVERY};
-use super::stop::{stop, wait_for_successors_log};
+use super::stop::{stop, wait_for_successor};
 use super::{Login, addresses, damage, disk, fence, promote};
 use crate::cli::child::{Stillness, ended, start};
 use crate::output::{Console, Exit};
@@ -101,9 +101,7 @@ pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Re
     let status = tokio::select! {
         status = server.wait() => {
             let status = status?;
-            if !status.success() {
-                replace(console, &client, &home, &offsets).await;
-            }
+            replace(console, &client, &home, &offsets).await;
             if let (Some(1), Some(program)) = (status.code(), command.first()) {
                 tokio::select! {
                     () = damage::quarantine_log(console, &client, &home, program) => {}
@@ -113,7 +111,7 @@ pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Re
             Some(status)
         }
         // The other duties go on during this wait.
-        () = told().then(|()| wait_for_successors_log(console, &client, &home)) => None,
+        () = told().then(|()| wait_for_successor(console, &client, &home)) => None,
         never = attended => match never {},
         never = reload_certificate(console, &client, &home, certificate) => match never {},
         never = damage::back_up_state(console, &home) => match never {},
@@ -131,7 +129,12 @@ pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Re
     };
     ended(match status {
         Some(status) => status,
-        None => stop(console, &client, &home, &mut server).await?,
+        None => {
+            let status = stop(console, &client, &home, &mut server).await?;
+            // Without a handover its next start must know whether the replicas lack something.
+            replace(console, &client, &home, &offsets).await;
+            status
+        }
     })
 }
 
@@ -139,7 +142,7 @@ pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Re
 async fn prepare(console: Console, client: &Client, home: &Home, names: &[String]) -> anyhow::Result<bool> {
     damage::restore_state(console, home);
     addresses::refresh(console, client, home, names).await;
-    let was_ahead = home.take_ahead() && home.has_data();
+    let was_ahead = home.is_ahead() && home.has_data();
     damage::quarantine_unique_data(console, client, home, was_ahead).await?;
     Ok(was_ahead && has_all_data(home))
 }
@@ -227,11 +230,15 @@ async fn be_believed(console: Console, client: &Client, home: &Home) {
 
 /// Notes how far the server is: a replica that had stood still may not lead in its place.
 async fn note(client: &Client, home: &Home, offsets: &Mutex<Offsets>) -> Infallible {
+    let mut has_answered = false;
     loop {
-        sleep(NOTE_EVERY).await;
+        sleep(if has_answered { NOTE_EVERY } else { LOOK_EVERY }).await;
         let sight = client.look_at(&home.address).await;
         if matches!(sight, Sight::Answers(_)) {
             compare(offsets, &mut Sights::from([(home.address.clone(), sight)]));
+            if !std::mem::replace(&mut has_answered, true) {
+                home.forget_ahead();
+            }
         }
     }
 }
@@ -262,10 +269,11 @@ fn compare(offsets: &Mutex<Offsets>, sights: &mut Sights) {
     offsets.compare(sights, Clock.now());
 }
 
-/// The server has died. Nobody knows it sooner than its parent, so nobody else has to find out.
+/// The server has ended. Nobody knows it sooner than its parent, so nobody else has to find out.
 async fn replace(console: Console, client: &Client, home: &Home, offsets: &Mutex<Offsets>) {
     let Some((own, others)) = home.cluster() else { return };
-    if !matches!(own.role, Role::Master) || own.slots.is_empty() {
+    // One that is still ahead has failed to start, and nobody has seen how far it is.
+    if !matches!(own.role, Role::Master) || own.slots.is_empty() || (home.is_ahead() && has_all_data(home)) {
         return;
     }
     let mut sights = client.look(&others).await;
@@ -282,11 +290,11 @@ async fn replace(console: Console, client: &Client, home: &Home, offsets: &Mutex
     match gate(&own.id, false, &sights) {
         Gate::After(step) => {
             let outcome = promote(client, &step, &sights).await;
-            console.remark(format_args!("{} has died: {outcome}", own.id));
+            console.remark(format_args!("{} has ended: {outcome}", own.id));
         }
         Gate::Closed { why } => {
             console.remark(format_args!(
-                "{} has died, and no replica can lead in its place, so it goes on when it is back; from now on it starts only with its data ({why})",
+                "{} has ended, and no replica can lead in its place, so it goes on when it is back; from now on it starts only with its data ({why})",
                 own.id
             ));
             if let Err(error) = home.note_ahead() {

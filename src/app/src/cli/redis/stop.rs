@@ -14,8 +14,8 @@ use super::promote;
 use crate::cli::child;
 use crate::output::Console;
 
-/// How long a stop waits for the successor's log: Docker kills after 10 s, and the handover is still to come.
-const SUCCESSORS_LOG_MAX: Duration = Duration::from_secs(7);
+/// How long a stop waits for a replica that was just restarted: Docker kills after 10 s, and the handover is still to come.
+const SUCCESSOR_MAX: Duration = Duration::from_secs(7);
 /// For how long a handover is tried again. Either server may stall for a moment, as when it syncs a file.
 const RETRY_MAX: Duration = Duration::from_secs(3);
 
@@ -58,31 +58,34 @@ fn may_hand_over(home: &Home, sights: &Sights) -> bool {
     may_live(&home.address) && replicas.filter_map(|line| line.address.as_ref()).any(may_live)
 }
 
-/// A replica that was just restarted writes its first log. If it led and died before that ends, neither server could start without a person.
-pub(super) async fn wait_for_successors_log(console: Console, client: &Client, home: &Home) {
-    let sights = client.look(std::slice::from_ref(&home.address)).await;
-    let Some(Step::HandOver { node, .. }) = home.cluster().and_then(|(own, _)| successor(&own.id, &sights)) else {
-        return;
-    };
-    let Some((address, _)) = sights.iter().find(|(_, sight)| is_still_there(&node, sight)) else {
-        return;
-    };
-    let is_rewriting = async || {
-        let asked = async { client.peer(address).await?.is_rewriting_log().await };
-        asked.await.unwrap_or_else(|error| error.is_timeout())
-    };
-    if !is_rewriting().await {
-        return;
-    }
-    console.remark(format_args!("the handover waits until {node} has written its log"));
-    let written = async {
-        while is_rewriting().await {
+/// A replica that was just restarted gets a full copy, and then writes its first log. Without the copy the shard would stand still. If it
+/// led without the log and died, neither server could start without a person.
+pub(super) async fn wait_for_successor(console: Console, client: &Client, home: &Home) {
+    let Some(why) = unready(client, home).await else { return };
+    console.remark(format_args!("the handover waits until {why}"));
+    let ready = async {
+        while unready(client, home).await.is_some() {
             sleep(LOOK_EVERY).await;
         }
     };
-    if timeout(SUCCESSORS_LOG_MAX, written).await.is_err() {
-        console.remark(format_args!(
-            "{node} still writes its log after {SUCCESSORS_LOG_MAX:?}, and takes over all the same"
-        ));
+    if timeout(SUCCESSOR_MAX, ready).await.is_err() {
+        console.remark(format_args!("the handover waits no longer than {SUCCESSOR_MAX:?}"));
     }
+}
+
+/// What is worth waiting for.
+async fn unready(client: &Client, home: &Home) -> Option<String> {
+    let (own, _) = home.cluster()?;
+    let sights = client.look(std::slice::from_ref(&home.address)).await;
+    let Some(Step::HandOver { node, .. }) = successor(&own.id, &sights) else {
+        let runs = |address: &String| matches!(sights.get(address), Some(Sight::Answers(_) | Sight::Busy { .. }));
+        let known = home.nodes()?;
+        let mut replicas = known.values().filter(|line| line.master() == Some(&own.id));
+        let copying = replicas.find(|line| line.address.as_ref().is_some_and(runs))?;
+        return runs(&home.address).then(|| format!("{} has a whole copy", copying.id));
+    };
+    let (address, _) = sights.iter().find(|(_, sight)| is_still_there(&node, sight))?;
+    let asked = async { client.peer(address).await?.is_rewriting_log().await };
+    let is_rewriting = asked.await.unwrap_or_else(|error| error.is_timeout());
+    is_rewriting.then(|| format!("{node} has written its log"))
 }

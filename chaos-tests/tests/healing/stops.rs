@@ -1,0 +1,66 @@
+//! A master is told to stop, and its replica is not ready.
+
+use std::fs;
+
+use anyhow::{Result, ensure};
+use quorate_chaos::redis::{Cluster, Server};
+use quorate_chaos::wait::until;
+use rustix::process::Signal;
+
+use crate::{TAG, promoted, with_parents, write_many};
+
+fn has_logged(server: &Server, words: &str) -> Result<bool> {
+    Ok(fs::read_to_string(server.folder.with_extension("log"))?.contains(words))
+}
+
+/// Ends the stream of a replica that cannot know of it.
+fn stall(master: &Server, replica: &Server) -> Result<()> {
+    replica.signal(Signal::STOP)?;
+    master.ask("CLIENT KILL TYPE replica").map(drop)
+}
+
+/// After a crash the parent noted that, after a planned stop it did not. At the next start it promoted the replica.
+///
+/// Scenario: A Redis replica stalls, its master takes writes and is stopped, and the replica wakes. The master starts with all its keys.
+#[test]
+fn s37_a_stop_without_a_handover_loses_no_write() -> Result<()> {
+    let mut cluster = with_parents()?;
+    (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
+    stall(&cluster.servers[0], &cluster.servers[3])?;
+    // The parent's write fence takes a stalled replica for one that takes over.
+    until("a write", || {
+        cluster.servers[0].ask("CONFIG SET min-replicas-to-write 0")?;
+        Ok(cluster.servers[0].ask(&format!("SET {TAG}late 1"))? == "OK")
+    })?;
+    cluster.servers[0].terminate()?;
+    until("the parent's end", || cluster.servers[0].has_ended())?;
+    cluster.servers[3].signal(Signal::CONT)?;
+    cluster.servers[0].start()?;
+    cluster.heals()?;
+    ensure!(cluster.ask(&format!("GET {TAG}late"))? == "1");
+    Ok(())
+}
+
+/// The master gave up after three seconds, and by default a copy begins after five. The shard stood still until it was back.
+///
+/// Scenario: A Redis replica is restarted, and its master is stopped before the copy has begun. It waits, and hands over.
+#[test]
+fn s37_a_master_hands_over_once_its_replica_has_a_copy() -> Result<()> {
+    let mut cluster = with_parents()?;
+    let count = write_many(&cluster)?;
+    Cluster::replicated(&cluster.servers[0])?;
+    cluster.servers[0].ask("CONFIG SET repl-diskless-sync-delay 600")?;
+    cluster.servers[3].kill()?;
+    cluster.servers[3].start()?;
+    let (master, replica) = (&cluster.servers[0], &cluster.servers[3]);
+    master.terminate()?;
+    let gave_up = || has_logged(master, "without a handover");
+    until("the parent's word", || {
+        Ok(has_logged(master, "has a whole copy")? || gave_up()?)
+    })?;
+    ensure!(!gave_up()?, "it has not waited");
+    master.ask("CONFIG SET repl-diskless-sync-delay 0")?;
+    promoted(replica)?;
+    ensure!(cluster.ask(&count)? == "1000");
+    Ok(())
+}
