@@ -58,15 +58,11 @@ impl Client {
             Step::Settle { node, slot } => self.settle(node, *slot, sights).await,
             Step::Finish { slot, from, to, winner } => {
                 let mut mover = self.mover(from, to, sights).await?;
-                // After a failover it takes the former master for the owner, and soon nobody.
-                self.expect(to, *slot, from, sights).await?;
+                // After a failover either may have forgotten the move. The sender would take writes that the move's end deletes.
+                self.reopen(*slot, from, to, sights).await?;
                 mover.finish(&[*slot], *winner).await.map(drop)
             }
-            Step::Reopen { slot, from, to } => {
-                self.expect(to, *slot, from, sights).await?;
-                let mut source = self.line(from, sights, STEP_MAX).await?;
-                source.set_slots(&[*slot], "MIGRATING", to).await
-            }
+            Step::Reopen { slot, from, to } => self.reopen(*slot, from, to, sights).await,
             Step::Return { slot, from, to } => {
                 // It may take a master for the owner that is none any more, and then it refuses.
                 self.expect(from, *slot, to, sights).await?;
@@ -149,6 +145,12 @@ impl Client {
         let bus = view.own().map_or(0, |own| own.bus_port).to_string();
         let mut line = self.line(on, sights, ANSWER_MAX).await?;
         line.cluster(&["MEET", &ip, port, &bus]).await.map(drop)
+    }
+
+    async fn reopen(&self, slot: u16, from: &NodeId, to: &NodeId, sights: &Sights) -> Result<(), StepError> {
+        self.expect(to, slot, from, sights).await?;
+        let mut source = self.line(from, sights, STEP_MAX).await?;
+        source.set_slots(&[slot], "MIGRATING", to).await
     }
 
     /// A node is to serve whoever is sent there for a slot by its owner.

@@ -14,7 +14,7 @@ use crate::{Client, StepError};
 const PREFIX: &str = "quorate:conflict:";
 /// For how long such a value is kept, unless it would have expired sooner: a week.
 const KEPT_MS: i64 = 7 * 24 * 3600 * 1000;
-/// Of a value, in bytes of its server's memory: both pass through this process.
+/// Of a value, in bytes of its server's memory: it passes through this process.
 const VALUE_MAX: usize = 32 << 20;
 /// Hash tags that are tried; every slot is among the first 200,000.
 const TAGS_MAX: u32 = 200_000;
@@ -60,22 +60,14 @@ impl Client {
     /// Copies the value of `key` that does not count to the receiver, under another name, if the two differ. `masters`: sender and receiver.
     pub(crate) async fn keep_conflict(
         &self,
-        mut masters: [&mut Line; 2],
+        masters: [&mut Line; 2],
         key: &[u8],
         winner: Winner,
     ) -> Result<(), StepError> {
-        for line in &mut masters {
-            line.tell(&cmd("ASKING"), "ASKING").await?;
-            let size = line
-                .ask_each(cmd("MEMORY").arg("USAGE"), &[key.to_vec()], "MEMORY USAGE")
-                .await?;
-            if size.iter().any(|size| *size > Some(VALUE_MAX)) {
-                self.conflicts().dropped += 1;
-                return Ok(());
-            }
-        }
         match copy(masters, key, winner).await {
-            Ok(differs) => self.conflicts().kept += usize::from(differs),
+            Ok(Copied::TooLarge) => self.conflicts().dropped += 1,
+            Ok(Copied::Kept) => self.conflicts().kept += 1,
+            Ok(Copied::Equal) => {}
             // The server would refuse again, and the whole slot is out of use until the repair ends.
             Err(StepError::Refused { source, .. }) if matches!(source.code(), Some("NOPERM" | "OOM" | "ERR")) => {
                 self.conflicts().dropped += 1;
@@ -90,22 +82,44 @@ impl Client {
     }
 }
 
-async fn copy([source, target]: [&mut Line; 2], key: &[u8], winner: Winner) -> Result<bool, StepError> {
+/// What became of the value that does not count.
+enum Copied {
+    Kept,
+    Equal,
+    TooLarge,
+}
+
+async fn copy([source, target]: [&mut Line; 2], key: &[u8], winner: Winner) -> Result<Copied, StepError> {
     let (winning, losing) = match winner {
         Winner::Sender => (&mut *source, &mut *target),
         Winner::Receiver => (&mut *target, &mut *source),
     };
+    if is_too_large(losing, key).await? {
+        return Ok(Copied::TooLarge);
+    }
     let ttl_ms: Option<i64> = read(losing, "PTTL", key).await?;
     let value: Option<Vec<u8>> = read(losing, "DUMP", key).await?;
-    let other: Option<Vec<u8>> = read(winning, "DUMP", key).await?;
+    let other: Option<Vec<u8>> = if is_too_large(winning, key).await? {
+        None
+    } else {
+        read(winning, "DUMP", key).await?
+    };
     let Some(value) = value.filter(|value| Some(value) != other.as_ref()) else {
-        return Ok(false);
+        return Ok(Copied::Equal);
     };
     let ttl_ms = ttl_ms.filter(|ms| *ms >= 0).map_or(KEPT_MS, |ms| ms.clamp(1, KEPT_MS));
     // What `MIGRATE` sends, so the account may.
     let mut restore = cmd("RESTORE-ASKING");
     restore.arg(name(key, &value)).arg(ttl_ms).arg(value).arg("REPLACE");
-    target.tell(&restore, "RESTORE-ASKING").await.map(|_| true)
+    target.tell(&restore, "RESTORE-ASKING").await.map(|_| Copied::Kept)
+}
+
+async fn is_too_large(line: &mut Line, key: &[u8]) -> Result<bool, StepError> {
+    line.tell(&cmd("ASKING"), "ASKING").await?;
+    let size = line
+        .ask_each(cmd("MEMORY").arg("USAGE"), &[key.to_vec()], "MEMORY USAGE")
+        .await?;
+    Ok(size.iter().any(|size| *size > Some(VALUE_MAX)))
 }
 
 /// At either master of a move. The sender says `ASK` of a key that it has no more.

@@ -7,6 +7,7 @@
 //! Clients are served all the time: a key that has left is answered by `ASK`. Wherever this ends, what is agreed stands in the flags of the two
 //! nodes, and [`Step::Finish`](quorate_model::redis::Step::Finish) goes on with it.
 
+use std::collections::BTreeSet;
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::time::Duration;
 
@@ -49,7 +50,7 @@ pub struct Mover<'a> {
     from: &'a NodeId,
     to: &'a NodeId,
     /// Those with keys: a Valkey may have several.
-    databases: Vec<u32>,
+    databases: BTreeSet<u32>,
     /// For how long the source waits for the target.
     patience: Duration,
 }
@@ -128,6 +129,9 @@ impl Mover<'_> {
 
     /// First the keys, then the slots: at the new owner, at the old one, and at everybody else.
     pub(crate) async fn finish(&mut self, slots: &[u16], winner: Winner) -> Result<usize, StepError> {
+        // A client may have begun another one since the last slots. These get no new keys here any more.
+        let databases = self.source.databases().await?;
+        self.databases.extend(databases);
         let mut keys = 0;
         for slot in slots {
             keys += self.keys(*slot, winner).await?;
@@ -321,16 +325,10 @@ impl Line {
         MIGRATE_MAX.min(Duration::from_millis(ms / 5 * 4))
     }
 
-    async fn databases(&mut self) -> Result<Vec<u32>, StepError> {
+    async fn databases(&mut self) -> Result<BTreeSet<u32>, StepError> {
         let text: String = self.ask(cmd("INFO").arg("keyspace"), "INFO keyspace").await?;
         let info = Info::of(&text);
-        let mut found: Vec<u32> = info
-            .names()
-            .filter_map(|name| name.strip_prefix("db")?.parse().ok())
-            .collect();
-        if !found.contains(&0) {
-            found.push(0);
-        }
-        Ok(found)
+        let found = info.names().filter_map(|name| name.strip_prefix("db")?.parse().ok());
+        Ok(found.chain([0]).collect())
     }
 }

@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result, ensure};
 use quorate_chaos::redis::{Cluster, Layout};
 use quorate_chaos::standalone::Connection;
 use quorate_chaos::wait::until;
-use quorate_model::redis::{NodeId, Step};
+use quorate_model::redis::{NodeId, Step, Winner};
 use quorate_redis::Client;
 use rustix::process::Signal;
 
@@ -121,6 +121,8 @@ fn s20_a_repair_keeps_the_value_that_does_not_count() -> Result<()> {
     // As a successor that Redis 7 has elected.
     owner.ask(&format!("CLUSTER SETSLOT {SLOT} STABLE"))?;
     owner.ask(&format!("MSET {TAG}many0 anew {TAG}many1 1"))?;
+    // The value that counts may have any size.
+    owner.ask(&format!("SETRANGE {TAG}many0 40000000 x"))?;
     let mut said = String::new();
     until("the repair", || {
         said += &cluster.control.says(&format!("redis fix {}", owner.address()))?;
@@ -133,8 +135,30 @@ fn s20_a_repair_keeps_the_value_that_does_not_count() -> Result<()> {
         "{kept}"
     );
     ensure!(owner.ask(&format!("TTL {kept}"))? != "-1");
-    ensure!(owner.ask(&format!("GET {TAG}many0"))? == "anew");
+    ensure!(owner.ask(&format!("GETRANGE {TAG}many0 0 3"))? == "anew");
     Ok(())
+}
+
+/// `fix` goes on after a step that failed, so the sender may not have been told.
+///
+/// Scenario: A half moved Redis slot is finished although its sender has forgotten the move. From the first moment it calls no moved key absent.
+#[test]
+fn s20_a_move_is_not_finished_behind_the_back_of_its_sender() -> Result<()> {
+    let cluster = half_moved_unattended()?;
+    let (owner, receiver) = (&cluster.servers[0], &cluster.servers[1]);
+    owner.ask(&format!("CLUSTER SETSLOT {SLOT} STABLE"))?;
+    // That stops the move at its first keys.
+    receiver.ask("CONFIG SET maxmemory 1")?;
+    let step = Step::Finish {
+        slot: SLOT,
+        from: NodeId::new(&owner.id),
+        to: NodeId::new(&receiver.id),
+        winner: Winner::Sender,
+    };
+    let (client, runtime) = (Client::default(), tokio::runtime::Runtime::new()?);
+    let sights = runtime.block_on(client.look_patiently(&[owner.address()]));
+    ensure!(runtime.block_on(client.carry_out(&step, &sights)).is_err());
+    Connection::open(&owner.address())?.must_fail(&format!("GET {TAG}many0"), "ASK")
 }
 
 /// The move went on with `MIGRATE … REPLACE`, over the keys that had arrived before.

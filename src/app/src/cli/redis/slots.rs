@@ -210,7 +210,9 @@ async fn move_all(
             Err(error @ StepError::Busy(_)) => {
                 progress.done();
                 let remedy = "wait until that has ended; `quorate redis check` says so";
-                return Err(Problem::new("nothing was moved", remedy).because(error).into());
+                return Err(Problem::new("no further slots were moved", remedy)
+                    .because(error)
+                    .into());
             }
             Err(error) => {
                 progress.milestone(quorate_api::chain(&error));
