@@ -20,7 +20,10 @@ pub use command::{Asks, Begin, Command, Find, Joins, KeySpec, Words};
 pub use examination::{Examination, Shard};
 pub use inheritance::{Inheritance, Nodes, inherit};
 pub use key::key_slot;
-pub use map::{Incident, Incidents, Map, MapUpdate, Member, Members, Published, PublishedMaps, masters};
+pub use map::{
+    Incident, Incidents, Map, MapUpdate, Member, Members, Published, PublishedMaps, is_same_takeover, masters,
+    takeover_step,
+};
 pub use node::{Failing, NodeId, NodeLine, Role};
 pub use opinion::{Due, Opinion};
 pub use policy::Policy;

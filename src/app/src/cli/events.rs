@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use quorate_api::rest::{EventPage, EventView, RepairView, StatusView};
+use quorate_model::redis::is_same_takeover;
 use serde::Serialize;
 
 use super::connect::{client, problem};
@@ -97,9 +98,12 @@ fn repairs(status: &StatusView) -> impl Iterator<Item = Repair> {
 impl Repair {
     /// Whether `other` is the same incident, and says no more of it.
     fn covers(&self, other: &Self) -> bool {
-        (self.engine, &self.cluster, &self.view.problem) == (other.engine, &other.cluster, &other.view.problem)
-            && self.view.at_unix_ms.abs_diff(other.view.at_unix_ms) < SAME_WITHIN_MS
-            && self.view.steps.len() >= other.view.steps.len()
+        let (own, others) = (&self.view, &other.view);
+        let is_alike = own.problem == others.problem
+            && own.at_unix_ms.abs_diff(others.at_unix_ms) < SAME_WITHIN_MS
+            && own.steps.len() >= others.steps.len();
+        (self.engine, &self.cluster) == (other.engine, &other.cluster)
+            && (is_alike || is_same_takeover(&own.steps, &others.steps))
     }
 
     fn line(&self) -> String {

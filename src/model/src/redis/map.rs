@@ -137,6 +137,21 @@ pub fn masters(members: &Members) -> BTreeSet<&NodeId> {
     owners.map(|(id, _)| id).collect()
 }
 
+/// Joins a master's name and its epoch.
+const LEADS: &str = " leads with epoch ";
+
+/// The step of an incident that tells one takeover from all others: each has a new epoch.
+#[must_use]
+pub fn takeover_step(master: &NodeId, epoch: u64) -> String {
+    format!("{master}{LEADS}{epoch}")
+}
+
+/// Whether the steps of two incidents tell of one takeover, in whatever words.
+#[must_use]
+pub fn is_same_takeover(steps: &[String], others: &[String]) -> bool {
+    steps.iter().any(|step| step.contains(LEADS) && others.contains(step))
+}
+
 impl Incidents {
     /// The same repair again and again is one incident, with the last time. One that was completed replaces its first form.
     pub fn push(&mut self, new: Incident) {
@@ -152,7 +167,9 @@ impl Incidents {
 
     /// Drops those that `committed` has.
     pub fn remove_all(&mut self, committed: &Self) {
-        self.0.retain(|incident| !committed.0.contains(incident));
+        let is_same = |one: &Incident, other: &Incident| one == other || is_same_takeover(&one.steps, &other.steps);
+        self.0
+            .retain(|incident| !committed.0.iter().any(|it| is_same(it, incident)));
     }
 
     /// The oldest first.

@@ -1,19 +1,25 @@
 //! What happened to a Redis Cluster of late, whoever did it, until the committed map has it.
 
 use quorate_api::clock::Clock;
-use quorate_model::redis::{Incident, Incidents, Map, MapUpdate, Member, Members, NodeId, Role, masters};
+use quorate_model::redis::{
+    Incident, Incidents, Map, MapUpdate, Member, Members, NodeId, Role, masters, takeover_step,
+};
 use quorate_planner::redis::Gap;
 
 /// Steps of one incident that are kept; the log has all.
 const STEPS_MAX: usize = 64;
 /// Incidents in one update. An entry of the log has 1 MiB at most, and an incident that names every other slot takes 45 kB.
 const AT_ONCE_MAX: usize = 8;
+/// A new master that is seen later than this after a promotion is not taken for its result, in milliseconds.
+const OWN_WITHIN_MS: u64 = 60_000;
 
 /// Repairs of this supervisor, and changes that it has only seen: a server's parent replaces a dead master sooner than it can.
 #[derive(Debug, Default)]
 pub(super) struct History {
     /// What the committed map lacks.
     pending: Incidents,
+    /// What this supervisor has done, committed or not: a promotion is completed when its result is seen.
+    own: Incidents,
     /// The nodes, as seen last.
     members: Members,
     /// Whether `pending` has everything since a committed map. After a start it has not.
@@ -35,6 +41,7 @@ impl History {
             let more = incident.steps.drain(STEPS_MAX - 1..).count();
             incident.steps.push(format!("and {more} more steps"));
         }
+        self.own.push(incident.clone());
         self.pending.push(incident);
     }
 
@@ -105,18 +112,22 @@ impl History {
 
     /// Completes the incident of this supervisor's own takeover, or makes one.
     fn takeover(&mut self, former: (&NodeId, &Member), new: (&NodeId, &Member), cost: String) {
-        let took = format!("{} takes over", new.0);
-        let is_own = |incident: &&mut Incident| incident.steps.last().is_some_and(|step| step.starts_with(&took));
-        let recent = masters(&self.members).len();
-        if let Some(own) = self.pending.newest_mut().take(recent).find(is_own) {
-            own.steps.push(cost);
+        let (now, epoch) = (Clock.unix(), takeover_step(new.0, new.1.config_epoch));
+        let promotions = [format!("{} takes ", new.0), format!("hands over to {}", new.0)];
+        let is_own = |incident: &&mut Incident| {
+            let promotes = |step: &String| promotions.iter().any(|words| step.contains(words));
+            now.0.abs_diff(incident.at.0) < OWN_WITHIN_MS && incident.steps.last().is_some_and(promotes)
+        };
+        if let Some(own) = self.own.newest_mut().find(is_own) {
+            own.steps.extend([cost, epoch]);
+            self.pending.push(own.clone());
             return;
         }
         let name = |(id, member): (&NodeId, &Member)| member.address.clone().unwrap_or_else(|| id.to_string());
-        self.push(Incident {
-            at: Clock.unix(),
+        self.pending.push(Incident {
+            at: now,
             problem: format!("{} leads slots {} no longer", name(former), former.1.slots),
-            steps: vec![format!("{} took over", name(new)), cost],
+            steps: vec![format!("{} took over", name(new)), cost, epoch],
             failed: None,
         });
     }
@@ -193,6 +204,39 @@ mod tests {
         let incidents = shown(&history, None);
         assert!(incidents[1].steps[1].starts_with("offset gap: 30 bytes"));
         assert_eq!(incidents.len(), 2, "it was told already");
+    }
+
+    #[test]
+    fn a_promotion_that_was_committed_before_its_result_was_seen_is_one_incident() {
+        for step in [
+            "c takes over from a",
+            "a hands over to c",
+            "c takes slots 0-5 of a, without their keys",
+        ] {
+            let (mut leader, mut map) = mapped();
+            leader.push(Incident {
+                at: Clock.unix(),
+                problem: "a is dead".to_owned(),
+                steps: vec![step.to_owned()],
+                failed: None,
+            });
+            commit(&mut leader, &mut map);
+            sees(&mut leader, "c");
+            commit(&mut leader, &mut map);
+            assert_eq!(shown(&leader, Some(&map)).len(), 1, "{step}");
+        }
+    }
+
+    #[test]
+    fn a_leader_that_wakes_does_not_list_its_successors_takeover_again() {
+        let (mut leader, mut map) = mapped();
+        let (mut woken, _) = mapped();
+        sees(&mut leader, "c");
+        commit(&mut leader, &mut map);
+        sees(&mut woken, "c");
+        woken.pending.newest_mut().for_each(|incident| incident.at.0 += 5000);
+        woken.settle(&map, false);
+        assert_eq!(shown(&woken, Some(&map)).len(), 1);
     }
 
     /// A look in the midst of a takeover kept the successor from being searched for stranded keys.
