@@ -338,3 +338,26 @@ fn s24_a_wrong_claim_on_a_slot_is_withdrawn() -> Result<()> {
     ensure!(owner.ask(&count)? == "1000" && cluster.ask(&count)? == "1000");
     Ok(())
 }
+
+/// The leader did not look at the cluster until the last key had moved.
+///
+/// Scenario: A Redis master dies while the supervisors finish the move of a large slot between two others. It is replaced first.
+#[test]
+fn a_long_move_holds_up_no_takeover() -> Result<()> {
+    let mut cluster = up(&Layout::of(6))?;
+    let (from, to) = (&cluster.servers[0], &cluster.servers[1]);
+    let fill = "for\tn=1,500000\tdo\tredis.call('SET',KEYS[1]..n,1)\tend";
+    from.ask(&format!("EVAL {fill} 1 {TAG}many"))?;
+    set_slot(to, "IMPORTING", from)?;
+    set_slot(from, "MIGRATING", to)?;
+    move_half(from, to)?;
+    let left = keys(from)?;
+    until("the repair", || Ok(keys(from)? != left))?;
+    cluster.servers[2].kill()?;
+    promoted(&cluster.servers[5])?;
+    ensure!(
+        keys(&cluster.servers[0])? != "0",
+        "the takeover has waited for the move"
+    );
+    Ok(())
+}

@@ -10,6 +10,7 @@
 //! act, which proves before each step that it still leads. The log keeps the map and the incidents, so that both outlast a supervisor.
 
 mod history;
+mod outage;
 mod probes;
 mod recorder;
 mod status;

@@ -22,6 +22,7 @@ use tracing::{info, warn};
 
 use super::Board;
 use super::history::History;
+use super::outage::further_outage;
 use super::probes::{Probes, Targets};
 use super::recorder::record;
 use super::status::status;
@@ -42,6 +43,8 @@ const SUCCESSOR_MAX: Duration = Duration::from_secs(3);
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 /// A failure after which nothing waits: no node was asked, and the next heartbeat may pass.
 const NO_QUORUM: &str = "no quorum has confirmed that this supervisor still leads";
+/// Why a move was broken off. It goes on later, as after a change of leader.
+const GAVE_WAY: &str = "broken off, since a master must be replaced first";
 /// How often it is logged that there is no password.
 const TOLD_EVERY: Duration = Duration::from_secs(60);
 /// For the search of a new master for keys of others' slots.
@@ -244,12 +247,16 @@ impl Watcher {
         if self.config.repair == RepairConfig::Automatic && self.leads() {
             let others = self.board.others(&self.name, now);
             for trouble in lasting.iter().filter(|it| agree(it, &others, self.others_needed)) {
-                let repair = self.mend(client, trouble, sights).await;
+                let repair = self.mend(client, trouble, (found, sights)).await;
+                let gave_way = repair.failed.as_ref().is_some_and(|why| why.ends_with(GAVE_WAY));
                 // Only this repair waits: another master may die meanwhile.
                 let refused = repair.failed.as_ref().filter(|why| *why != NO_QUORUM);
                 let pause = refused.map_or(Duration::ZERO, |_| RETRY_AFTER);
                 memory.necessary.postpone(trouble.steps(), Clock.now().after(pause));
                 memory.history.push(repair);
+                if gave_way {
+                    return true;
+                }
             }
             self.search_new_master(client, found, sights, memory).await;
         }
@@ -318,7 +325,7 @@ impl Watcher {
     }
 
     /// Carries out a repair, unless another supervisor leads by now.
-    async fn mend(&self, client: &Client, trouble: &Trouble, sights: &Sights) -> Incident {
+    async fn mend(&self, client: &Client, trouble: &Trouble, (found, sights): (&Examination, &Sights)) -> Incident {
         let mut repair = Incident {
             at: Clock.unix(),
             problem: trouble.problem.clone(),
@@ -336,7 +343,12 @@ impl Watcher {
                 repair.failed = Some(NO_QUORUM.to_owned());
                 break;
             }
-            match client.carry_out(step, sights).await {
+            let moves_keys = matches!(step, Step::Finish { .. } | Step::Return { .. });
+            let outcome = tokio::select! {
+                outcome = client.carry_out(step, sights) => outcome.map_err(|error| chain(&error)),
+                () = Box::pin(further_outage(client, &self.config, found, sights)), if moves_keys => Err(GAVE_WAY.to_owned()),
+            };
+            match outcome {
                 Ok(()) => {
                     if let Step::Forget { on, node } = step {
                         forgot.insert((on, node));
@@ -344,8 +356,8 @@ impl Watcher {
                     info!(cluster = self.name, code = trouble.code, %step, "repaired a Redis Cluster");
                     repair.steps.push(step.to_string());
                 }
-                Err(error) => {
-                    let why = format!("{step}: {}", chain(&error));
+                Err(why) => {
+                    let why = format!("{step}: {why}");
                     warn!(
                         cluster = self.name,
                         code = trouble.code,
