@@ -111,6 +111,8 @@ impl Compared {
             }
             None => {
                 let whole = copies.len() == 1 || is_new && alike;
+                // The others miss what is written from now on. Only the supervisor that made a new copy knows where it came from.
+                groups.iter_mut().for_each(|other| other.whole &= copies.len() == 1);
                 groups.push(Group {
                     settled: is_new,
                     ..Group::new(servers, whole, now)

@@ -168,3 +168,15 @@ fn a_bucket_gets_a_volume_for_each_loss_while_slots_for_repairs_stay_free() {
     topology.servers.values_mut().for_each(|server| server.free = 1);
     assert_eq!(growth(&topology, &Policies::new()), None);
 }
+
+/// A supervisor that had not made the new copy took the old pair for whole, and what was written meanwhile stayed on one server.
+#[test]
+fn an_old_copy_that_returns_is_compared_by_any_supervisor() {
+    let mut compared = Compared::default();
+    let mut due = |holders: &[&str]| {
+        let mut topology = servers(&[1, 2, 3], 5);
+        put(&mut topology, 1, 10, holders);
+        compared.due(&topology, Moment::ZERO).len()
+    };
+    assert_eq!([due(&["1", "2"]), due(&["2", "3"]), due(&["1", "2"])], [0, 1, 1]);
+}
