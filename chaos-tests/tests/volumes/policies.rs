@@ -288,3 +288,32 @@ fn the_volumes_of_a_deleted_bucket_are_not_lost() -> Result<()> {
     file(&store, Method::DELETE, "buckets/data?recursive=true", Vec::new())?;
     until("its end", || Ok(!is_told()?))
 }
+
+/// It was waited for as after an election, so no rule was lowered, and the bucket took no writes until the process had ended.
+///
+/// Scenario: One of three SeaweedFS volume servers is told to stop, and takes its time. A bucket that wants three copies goes on with two at once.
+#[test]
+fn s34_a_server_that_is_stopping_counts_as_gone() -> Result<()> {
+    let mut store = up(&Layout {
+        filer: true,
+        volume_flags: &["-preStopSeconds=600"],
+        ..Layout::of(&[1, 2, 3])
+    })?;
+    store.storage("policy data --copies 3 --minimum 2")?;
+    store.supervise(&json!({"grace_s": 3600}))?;
+    written(&store, 1)?;
+    until("a master that is not new", || {
+        Ok(!store.run(store.client().is_warming_up()))
+    })?;
+    store.servers[0].signal(rustix::process::Signal::TERM)?;
+    let mut codes = Vec::new();
+    until("its departure", || {
+        codes = store.status()?.troubles.into_iter().map(|it| it.code).collect();
+        Ok(codes
+            .iter()
+            .any(|code| code == "servers.gone" || code == "servers.unheard"))
+    })?;
+    ensure!(!codes.iter().any(|code| code == "servers.unheard"), "{codes:?}");
+    rule(&store, "010")?;
+    written(&store, 2)
+}

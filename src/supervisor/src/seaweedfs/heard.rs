@@ -31,6 +31,9 @@ pub(super) struct Heard {
     present: BTreeSet<String>,
     changed: Moment,
     silent: BTreeSet<String>,
+    leader: String,
+    /// The last server that has left this leader alone. One that is told to stop does so at once, and runs for up to 40 s more.
+    left: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -64,6 +67,8 @@ impl Heard {
             present: BTreeSet::new(),
             changed: now,
             silent: BTreeSet::new(),
+            leader: String::new(),
+            left: None,
         }
     }
 
@@ -75,6 +80,7 @@ impl Heard {
         }
         let age = |known: &Known| Duration::from_millis(heard.0.abs_diff(known.heard.0));
         self.servers.retain(|_, known| age(known) < KNOWN_FOR);
+        self.note_departure(client, seen).await;
         let has_changed = !seen.servers.keys().eq(&self.present);
         if has_changed {
             self.present = seen.servers.keys().cloned().collect();
@@ -95,13 +101,29 @@ impl Heard {
         if away.servers.is_empty() {
             return Default::default();
         }
-        let gone = client.silent(&away).await;
+        let mut gone = client.silent(&away).await;
+        gone.extend(self.left.clone().filter(|server| away.servers.contains_key(server)));
         let mut running: BTreeSet<String> = away.servers.into_keys().collect();
         running.retain(|server| !gone.contains(server));
         if !self.present.is_empty() && now.since(self.changed) >= COMES_WITHIN {
             running.clear();
         }
         [running, gone]
+    }
+
+    /// Several servers that leave at once say more of the leader than of themselves.
+    async fn note_departure(&mut self, client: &Client, seen: &Topology) {
+        let is_new_leader = std::mem::replace(&mut self.leader, seen.leader.clone()) != seen.leader;
+        self.left
+            .take_if(|server| is_new_leader || seen.servers.contains_key(server));
+        let mut missing = self.present.iter().filter(|server| !seen.servers.contains_key(*server));
+        if let (Some(server), None) = (missing.next(), missing.next())
+            && !is_new_leader
+            && !seen.servers.is_empty()
+            && !client.is_warming_up().await
+        {
+            self.left = Some(server.clone());
+        }
     }
 
     /// Masters that did not answer at two looks in a row.

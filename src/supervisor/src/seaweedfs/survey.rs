@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use quorate_api::clock::Clock;
-use quorate_model::Moment;
 use quorate_model::seaweedfs::{Examination, Step, Topology, Trouble};
+use quorate_model::{Moment, Severity};
 use quorate_planner::seaweedfs::{Compared, disks, examine, exhausted, gone_servers, hangs, masters, scripts, unheard};
 use quorate_seaweedfs::{Client, Error};
 
@@ -109,7 +109,7 @@ impl Survey {
         } else {
             // Nothing is concluded from a list in which servers are missing that run: what was found before holds.
             seen.found = Examination {
-                troubles: vec![unheard(&running)],
+                troubles: self.still_critical().chain([unheard(&running)]).collect(),
                 ..self.last.clone()
             };
             (seen.is_partial, seen.unsure, seen.doubtful) = (true, Vec::new(), Vec::new());
@@ -120,6 +120,18 @@ impl Survey {
             .extend(others.into_iter().chain(gone_servers(&gone, self.grace_s)));
         seen.found.troubles.sort_by_key(|trouble| Reverse(trouble.severity));
         Ok(seen)
+    }
+
+    /// The critical findings of the last whole look, without their steps: an election must not end their alerts.
+    fn still_critical(&self) -> impl Iterator<Item = Trouble> {
+        let critical = self.last.troubles.iter().filter(|it| it.severity == Severity::Critical);
+        critical.map(|trouble| Trouble {
+            code: trouble.code,
+            severity: trouble.severity,
+            problem: trouble.problem.clone(),
+            remedy: "wait: this was found before, and is looked at again once all servers are heard".to_owned(),
+            steps: Vec::new(),
+        })
     }
 
     /// What is wrong with masters, filers and gateways.
