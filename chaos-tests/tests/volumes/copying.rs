@@ -240,3 +240,44 @@ fn s20_a_repair_that_has_lost_its_lock_stops() -> Result<()> {
     );
     Ok(())
 }
+
+/// No step was begun until the slowest of a round had ended.
+///
+/// Scenario: A large SeaweedFS volume is copied slowly, and another one loses a copy meanwhile. That is repaired beside it.
+#[test]
+fn s36_a_long_copy_holds_up_no_other_servers() -> Result<()> {
+    let mut store = up(&Layout::of(&[1, 2, 3, 4, 5, 6]))?;
+    let (small, [lost, source, spare, rest @ ..]) = store.volume::<6>("010")?;
+    store.put(small, &FIRST, SMALL, &[lost, source])?;
+    [lost, source, spare].into_iter().try_for_each(|nth| store.kill(nth))?;
+    let (big, [a, b, ..]) = store.volume::<6>("010")?;
+    large(&store, big, 80, &[a, b])?;
+    store.kill(a)?;
+    store.supervise(&json!({"grace_s": 0, "rate_mib": 1}))?;
+    ensure!(rest.contains(&receiver(&store, big)?));
+    // The server with the most room gets the copy.
+    store.servers[spare].arguments.push("-max=80".to_owned());
+    [spare, source].into_iter().try_for_each(|nth| store.start(nth))?;
+    until("the small copy", || Ok(store.holders(small)?.contains(&spare)))?;
+    ensure!(store.holders(big)? == [b], "it has waited for the large one");
+    Ok(())
+}
+
+/// After 1.5 s the copy was given up, and began anew after a rest. On a busy machine it never ended.
+///
+/// Scenario: The source of a copy of a SeaweedFS volume stalls until the supervisors miss it, and goes on. So does the copy.
+#[test]
+fn a_copy_outlasts_a_short_stall() -> Result<()> {
+    let (mut store, volume, [a, b, c]) = with_a_volume()?;
+    large(&store, volume, 8, &[a, b])?;
+    store.supervise(&json!({"grace_s": 0, "rate_mib": 1}))?;
+    store.kill(a)?;
+    receiver(&store, volume)?;
+    store.servers[b].signal(Signal::STOP)?;
+    store.told("servers.hang")?;
+    store.servers[b].signal(Signal::CONT)?;
+    store.settles(volume, &[b, c])?;
+    let events = store.group()?.says("events")?;
+    ensure!(!events.contains("given up"), "{events}");
+    Ok(())
+}

@@ -9,7 +9,7 @@
 //! Guard and scrubber run beside the looks, so that a call that hangs holds up neither.
 //!
 //! Nothing of it is in the Raft log: the truth is what the volume servers have and their masters hear. A supervisor proves that it leads
-//! before each round of repairs, and holds SeaweedFS's own lock meanwhile.
+//! before each plan of repairs, and holds SeaweedFS's own lock meanwhile.
 
 mod doors;
 mod guard;
@@ -18,6 +18,7 @@ mod ids;
 mod lost;
 mod note;
 mod repairs;
+mod round;
 mod scrubber;
 mod survey;
 mod view;
@@ -47,7 +48,7 @@ use heard::Heard;
 use ids::Ids;
 use lost::Lost;
 use note::Note;
-use repairs::{Repairs, mend};
+use repairs::Repairs;
 use scrubber::Scrubber;
 use survey::Survey;
 use wishes::Keeping;
@@ -105,8 +106,8 @@ impl Keeper {
         let (mut ids, mut repairs) = (Ids::load(note("volume-id")), Repairs::default());
         loop {
             let hanging = guard.hanging();
-            // One of them would hold up its repair until it wakes up, and all later ones with it.
-            client.give_up_on(hanging.clone());
+            // One of them would hold up its repair until it wakes up, and the other server of that step with it.
+            client.give_up_on(guard.hopeless());
             let seen = match repairs
                 .beside(Box::pin(survey.look(client, latest, &hanging, scrubber)))
                 .await
@@ -121,14 +122,17 @@ impl Keeper {
             guard.measured(seen.exhausted.clone());
             let (due, waiting) = repairs.sort(self.limits(), &seen, &survey.keeping, Clock.now());
             self.show(view::status(self, &seen, (&due, &waiting), &repairs));
-            repairs.note(ids.keep(self, client, &seen.living).await);
+            let skipped = repairs.beside(Box::pin(ids.keep(self, client, &seen.living))).await;
+            repairs.note(skipped);
             if !seen.is_partial {
                 // Rules come first: while one asks for more copies than there are servers nothing is written.
-                repairs.note(self.follow(client, &seen.living, &mut survey.keeping).await);
+                let following = Box::pin(self.follow(client, &seen.living, &mut survey.keeping));
+                let followed = repairs.beside(following).await;
+                repairs.note(followed);
             }
-            let is_idle = repairs.are_possible(Clock.now());
-            if is_idle && !due.is_empty() && self.may_act().await {
-                repairs.begin(Box::pin(mend(&self.name, client, due, seen)));
+            let is_idle = repairs.are_idle(Clock.now());
+            if (repairs.are_under_way() || is_idle && !due.is_empty()) && self.may_act().await {
+                repairs.plan((&self.name, client), due, seen);
             } else if is_idle && waiting.is_empty() && hanging.is_empty() && seen.is_calm(&survey.keeping) {
                 repairs.note(
                     self.grow(client, &seen.living, survey.keeping.policies(), &mut survey.grown)
@@ -138,11 +142,11 @@ impl Keeper {
             // A repair may take hours; meanwhile everything else goes on.
             if let Some(done) = repairs.go_on(LOOK_EVERY).await {
                 guard.repaired(&done);
-                for step in &done.steps {
-                    survey.compared.note(step, &done.topology, Clock.now());
+                for (step, topology) in &done.steps {
+                    survey.compared.note(step, topology, Clock.now());
                     scrubber.mended(step);
                 }
-                sleep(SETTLING).await;
+                repairs.beside(sleep(SETTLING)).await;
             }
         }
     }

@@ -1,6 +1,6 @@
 //! Which steps can run at the same time.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::{Step, VolumeId};
 
@@ -11,31 +11,63 @@ const CAPACITY: usize = 8;
 #[derive(Debug, Clone, Default)]
 pub struct Busy {
     load: BTreeMap<String, usize>,
-    /// A second step for one of these was planned without the result of the first.
-    volumes: BTreeSet<VolumeId>,
+    /// A second step for one of these was planned without the result of the first. With the share that the first has taken.
+    volumes: BTreeMap<VolumeId, usize>,
+    /// The volumes of the steps that have ended, in that order, and how many of them are released.
+    ended: Vec<VolumeId>,
+    released: usize,
 }
 
 impl Busy {
-    /// Notes a step as begun, unless one of its servers is busy or its volume has had a step in this round.
+    /// Notes a step as begun, unless one of its servers is busy or its volume has had a step and is not [released](Self::release).
     pub fn begin(&mut self, step: &Step) -> bool {
+        self.take(step, share(step))
+    }
+
+    /// The same for a step that may copy so many bytes a second; 0: no limit. Two copies without a limit share a server: one alone leaves
+    /// the disk idle while it is sent, and the network while it is synced.
+    pub fn begin_at(&mut self, step: &Step, rate: u64) -> bool {
+        match step {
+            Step::Copy { .. } if rate == 0 => self.take(step, CAPACITY / 2),
+            Step::Copy { .. }
+            | Step::Raise { .. }
+            | Step::Reconcile { .. }
+            | Step::PutAside { .. }
+            | Step::Replace { .. }
+            | Step::Restore { .. } => self.begin(step),
+        }
+    }
+
+    fn take(&mut self, step: &Step, share: usize) -> bool {
         let servers = step.servers();
-        let has_time = |server: &&str| self.load.get(*server).copied().unwrap_or_default() + share(step) <= CAPACITY;
-        if !servers.iter().all(has_time) || !self.volumes.insert(step.volume()) {
+        let has_time = |server: &&str| self.load.get(*server).copied().unwrap_or_default() + share <= CAPACITY;
+        if !servers.iter().all(has_time) || self.volumes.contains_key(&step.volume()) {
             return false;
         }
+        self.volumes.insert(step.volume(), share);
         for server in servers {
-            *self.load.entry(server.to_owned()).or_default() += share(step);
+            *self.load.entry(server.to_owned()).or_default() += share;
         }
         true
     }
 
     /// Frees the servers of a step that was begun.
     pub fn end(&mut self, step: &Step) {
+        self.ended.push(step.volume());
+        let share = self.volumes.get(&step.volume()).copied().unwrap_or_default();
         for server in step.servers() {
             if let Some(load) = self.load.get_mut(server) {
-                *load = load.saturating_sub(share(step));
+                *load = load.saturating_sub(share);
             }
         }
+    }
+
+    /// Further steps are planned with the results of the first `count` that have ended.
+    pub fn release(&mut self, count: usize) {
+        for volume in self.ended.iter().take(count).skip(self.released) {
+            self.volumes.remove(volume);
+        }
+        self.released = self.released.max(count);
     }
 }
 
@@ -47,5 +79,37 @@ const fn share(step: &Step) -> usize {
         | Step::Reconcile { .. }
         | Step::Replace { .. }
         | Step::Restore { .. } => CAPACITY,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_has_one_copy_with_a_budget_or_two_without() {
+        for (rate, expected) in [(1, 1), (0, 2)] {
+            let mut busy = Busy::default();
+            let copies = (0..3).map(|volume| Step::Copy {
+                volume,
+                from: "a".to_owned(),
+                to: "b".to_owned(),
+                size: 1,
+            });
+            assert_eq!(copies.filter(|copy| busy.begin_at(copy, rate)).count(), expected);
+        }
+    }
+
+    #[test]
+    fn a_volume_gets_another_step_only_from_a_look_after_its_last() {
+        let holders = vec!["a".to_owned(), "b".to_owned()];
+        let (mut busy, step) = (Busy::default(), Step::Reconcile { volume: 1, holders });
+        for ended in 0..2 {
+            assert!(busy.begin(&step));
+            busy.end(&step);
+            busy.release(ended);
+            assert!(!busy.begin(&step));
+            busy.release(ended + 1);
+        }
     }
 }

@@ -11,6 +11,8 @@ use super::withheld::withheld;
 
 /// A server that hangs for longer counts as lost.
 const LOST_AFTER: Duration = Duration::from_millis(1500);
+/// Parents end their connections to a server that hangs after about so long.
+const HOPELESS_AFTER: Duration = Duration::from_secs(8);
 /// A silent server that the masters still list after so long hangs. They drop a dead one sooner.
 const HANGS_AFTER: Duration = Duration::from_secs(4);
 /// Writes that it has held up go on within so long after it was last listed.
@@ -76,8 +78,18 @@ impl Silence {
     /// Servers that have hung for long enough to count as lost.
     #[must_use]
     pub fn lost(&self, now: Moment) -> BTreeSet<String> {
-        let lost = self.silent.iter().filter(|(_, since)| now.since(**since) >= LOST_AFTER);
-        lost.map(|(server, _)| server.clone()).collect()
+        self.silent_for(LOST_AFTER, now)
+    }
+
+    /// Those whose repairs under way are given up. A copy begins anew then, and its own load may be what delays the pings.
+    #[must_use]
+    pub fn hopeless(&self, now: Moment) -> BTreeSet<String> {
+        self.silent_for(HOPELESS_AFTER, now)
+    }
+
+    fn silent_for(&self, time: Duration, now: Moment) -> BTreeSet<String> {
+        let silent = self.silent.iter().filter(|(_, since)| now.since(**since) >= time);
+        silent.map(|(server, _)| server.clone()).collect()
     }
 
     /// Takes in the servers that are [`exhausted`](super::exhausted) by their own word.

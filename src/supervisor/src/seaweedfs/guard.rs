@@ -14,7 +14,7 @@ use quorate_seaweedfs::Client;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
-use super::repairs::Done;
+use super::round::Done;
 use super::{Keeper, Latest};
 
 /// From the beginning of one round of pings to that of the next, at least.
@@ -32,14 +32,20 @@ impl Guard {
         self.known().lost(Clock.now())
     }
 
+    /// Those that have hung for so long that their copies under way are given up.
+    pub(super) fn hopeless(&self) -> BTreeSet<String> {
+        self.known().hopeless(Clock.now())
+    }
+
     /// These servers have no room left.
     pub(super) fn measured(&self, exhausted: BTreeSet<String>) {
         self.known().measured(exhausted);
     }
 
-    /// A round of repairs has ended.
+    /// Steps of a repair have ended.
     pub(super) fn repaired(&self, done: &Done) {
-        for step in done.steps.iter().chain(done.failed.iter().map(|(step, _)| step)) {
+        let failed = done.failed.iter().map(|(step, _)| step);
+        for step in done.steps.iter().map(|(step, _)| step).chain(failed) {
             self.known().tried(step, Clock.now());
         }
     }

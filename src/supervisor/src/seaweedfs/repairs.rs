@@ -1,22 +1,19 @@
 //! Repairs: those that wait, the round that is under way, and those that are done.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::convert::Infallible;
-use std::future::{Future, pending};
-use std::pin::Pin;
+use std::future::Future;
 use std::time::Duration;
 
-use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_api::rest::RepairView;
 use quorate_model::Moment;
-use quorate_model::seaweedfs::{Step, Topology, Trouble, VolumeId};
+use quorate_model::seaweedfs::Step;
 use quorate_planner::seaweedfs::{Grace, Limits};
-use quorate_seaweedfs::{Client, Round};
+use quorate_seaweedfs::Client;
 use tokio::time::sleep;
-use tracing::{info, warn};
 
 use super::Due;
+use super::round::{Done, Key, Round, key};
 use super::survey::Seen;
 use super::wishes::Keeping;
 
@@ -26,23 +23,6 @@ const RETRY_AFTER: Duration = Duration::from_secs(10);
 const RETRY_MAX: Duration = Duration::from_mins(10);
 /// Repairs that are remembered.
 const REPAIRS_MAX: usize = 50;
-/// Steps of a round that its event names.
-const STEPS_TOLD: usize = 20;
-
-/// What became of a round.
-#[derive(Debug)]
-pub(super) struct Done {
-    /// What was known when it began.
-    pub(super) topology: Topology,
-    /// Those that were carried out.
-    pub(super) steps: Vec<Step>,
-    /// Those that failed, and why.
-    pub(super) failed: Vec<(Step, String)>,
-    /// Why the lock could not be had, or kept.
-    unlocked: Option<String>,
-    /// What was mended, and what failed; nothing if there was nothing to do.
-    views: [Option<RepairView>; 2],
-}
 
 /// Why a step is not begun.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,8 +38,6 @@ pub(super) enum Wait {
 /// A step that waits, and for how long at most.
 pub(super) type Waiting = (Step, Wait, Option<Duration>);
 
-type Mending<'a> = Pin<Box<dyn Future<Output = Done> + Send + 'a>>;
-
 /// Of a volume whose last repair failed.
 #[derive(Debug, Clone)]
 struct Rest {
@@ -71,7 +49,7 @@ struct Rest {
 /// One round at a time.
 #[derive(Default)]
 pub(super) struct Repairs<'a> {
-    under_way: Option<Mending<'a>>,
+    under_way: Option<Round<'a>>,
     /// Newest last.
     pub(super) done: VecDeque<RepairView>,
     /// Why the last round had no lock.
@@ -83,8 +61,13 @@ pub(super) struct Repairs<'a> {
 }
 
 impl<'a> Repairs<'a> {
-    pub(super) fn are_possible(&self, now: Moment) -> bool {
+    /// Whether no round is under way, and one could begin.
+    pub(super) fn are_idle(&self, now: Moment) -> bool {
         self.under_way.is_none() && now >= self.not_before
+    }
+
+    pub(super) const fn are_under_way(&self) -> bool {
+        self.under_way.is_some()
     }
 
     /// The steps that can be begun now, and the others.
@@ -118,39 +101,33 @@ impl<'a> Repairs<'a> {
         (due, waiting)
     }
 
-    pub(super) fn begin(&mut self, mending: Mending<'a>) {
-        self.under_way = Some(mending);
+    /// Gives these steps to the round that is under way, or to a new one.
+    pub(super) fn plan(&mut self, (cluster, client): (&'a str, &'a Client), due: Vec<Due>, seen: Seen) {
+        let round = self.under_way.get_or_insert_with(|| Round::new(cluster, client));
+        round.plan(due, seen);
     }
 
     /// Goes on until `other` is done. A round that stood still meanwhile would run into its time-outs, and lose its lock.
     pub(super) async fn beside<T>(&mut self, other: impl Future<Output = T>) -> T {
-        let round = async {
-            if let Some(mending) = &mut self.under_way {
-                let done = mending.await;
-                // It counts as under way until `go_on` has told of it: what was seen beside it is older than its last step.
-                self.under_way = Some(Box::pin(async { done }));
-            }
-            pending::<Infallible>().await
+        let Some(round) = &mut self.under_way else {
+            return other.await;
         };
         tokio::select! {
             output = other => output,
-            never = round => match never {},
+            never = round.run() => match never {},
         }
     }
 
-    /// Goes on for so long at most. What became of it, if it ended.
+    /// Goes on for so long at most. What became of the steps that have ended.
     pub(super) async fn go_on(&mut self, limit: Duration) -> Option<Done> {
-        let Some(mending) = &mut self.under_way else {
+        let Some(round) = &mut self.under_way else {
             sleep(limit).await;
             return None;
         };
-        let mut done = tokio::select! {
-            done = mending => done,
-            () = sleep(limit) => return None,
-        };
-        self.under_way = None;
+        let mut done = round.go_on(limit).await?;
+        self.under_way.take_if(|_| done.is_last);
         let now = Clock.now();
-        for step in &done.steps {
+        for (step, _) in &done.steps {
             self.resting.remove(&key(step));
         }
         for (step, why) in &done.failed {
@@ -185,114 +162,5 @@ impl<'a> Repairs<'a> {
         if self.done.len() > REPAIRS_MAX {
             self.done.pop_front();
         }
-    }
-}
-
-/// A volume whose copies cannot be compared or restored may still get further ones. With a further copy it is worth a new try.
-type Key = (VolumeId, bool, usize);
-
-fn key(step: &Step) -> Key {
-    (
-        step.volume(),
-        matches!(step, Step::Reconcile { .. } | Step::Restore { .. }),
-        step.servers().len(),
-    )
-}
-
-/// One round.
-pub(super) async fn mend(cluster: &str, client: &Client, due: Vec<Due>, Seen { living, found, .. }: Seen) -> Done {
-    let round = match client.lock("quorate").await {
-        Ok(mut lock) => {
-            let round = client.carry_out_all(due, &living, &mut lock).await;
-            lock.release().await;
-            round
-        }
-        Err(error) => Round {
-            ended: Vec::new(),
-            broken: Some(error),
-        },
-    };
-    let (mut steps, mut changed, mut failed) = (Vec::new(), Vec::new(), Vec::new());
-    for (step, result) in round.ended {
-        match result {
-            Ok(false) => steps.push(step),
-            Ok(true) => {
-                info!(cluster, %step, "repaired SeaweedFS");
-                changed.push(step.clone());
-                steps.push(step);
-            }
-            Err(error) => failed.push((step, chain(&error))),
-        }
-    }
-    let unlocked = round.broken.map(|error| chain(&error));
-    let failure = unlocked.as_ref().or_else(|| failed.first().map(|(_, why)| why));
-    if let Some(why) = failure {
-        warn!(cluster, why, "a repair of SeaweedFS failed");
-    }
-    let mended = (!changed.is_empty()).then(|| RepairView {
-        steps: super::view::first(&changed, STEPS_TOLD),
-        ..view(&found.troubles, &changed.iter().collect::<Vec<_>>())
-    });
-    let failure = failure.map(|why| RepairView {
-        failed: Some(why.clone()),
-        ..view(
-            &found.troubles,
-            &failed.iter().map(|(step, _)| step).collect::<Vec<_>>(),
-        )
-    });
-    Done {
-        topology: living,
-        steps,
-        failed,
-        unlocked,
-        views: [mended, failure],
-    }
-}
-
-/// Which problems steps were for that have just ended.
-fn view(troubles: &[Trouble], tried: &[&Step]) -> RepairView {
-    let is_tried = |step: &Step| tried.iter().any(|it| key(it) == key(step));
-    let mended = troubles.iter().filter(|trouble| trouble.steps.iter().any(is_tried));
-    let mut problems: Vec<&str> = mended.map(|trouble| trouble.problem.as_str()).collect();
-    if tried.iter().any(|step| matches!(step, Step::Reconcile { .. })) {
-        problems.push("copies differed: a server was away, or they had moved a moment ago");
-    }
-    if problems.is_empty() {
-        problems.push("repairs need SeaweedFS's lock");
-    }
-    RepairView {
-        at_unix_ms: Clock.unix().0,
-        problem: problems.join("; "),
-        steps: Vec::new(),
-        failed: None,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use tokio::sync::oneshot;
-    use tokio::time::timeout;
-
-    use super::*;
-
-    /// A look at a server that hangs takes seconds, and nothing was copied meanwhile.
-    #[tokio::test]
-    async fn a_round_goes_on_during_a_look_and_is_told_afterwards() {
-        let (mut repairs, (ended, has_ended)) = (Repairs::default(), oneshot::channel());
-        repairs.begin(Box::pin(async {
-            ended.send(()).unwrap();
-            Done {
-                topology: Topology::default(),
-                steps: Vec::new(),
-                failed: Vec::new(),
-                unlocked: None,
-                views: [None, None],
-            }
-        }));
-        let limit = Duration::from_secs(30);
-        repairs.beside(timeout(limit, has_ended)).await.unwrap().unwrap();
-        assert!(!repairs.are_possible(Clock.now()));
-        assert!(repairs.go_on(limit).await.is_some());
-        assert!(repairs.are_possible(Clock.now()));
     }
 }

@@ -39,7 +39,10 @@ pub(super) fn status(
     let mut held_back = held_back(waiting);
     let obstacle = match &repairs.unlocked {
         _ if !keeper.is_automatic() => Some("a person: `quorate storage repair` (repair: manual)".to_owned()),
-        Some(why) => Some(format!("SeaweedFS's lock; `unlock` in `weed shell` frees it ({why})")),
+        Some(why) if why.contains("already locked") => {
+            Some(format!("SeaweedFS's lock; `unlock` in `weed shell` frees it ({why})"))
+        }
+        Some(why) => Some(format!("SeaweedFS's lock, which the leading master gives out ({why})")),
         None => None,
     };
     held_back.extend(obstacle.and_then(|it| held(&due.iter().map(|(step, _)| step).collect::<Vec<_>>(), it, None)));

@@ -69,7 +69,6 @@ pub(super) async fn repair(console: Console, options: RepairOptions) -> anyhow::
 
 /// An earlier look would plan the same steps again, and not those that follow them.
 async fn heard(client: &Client, done: &[Step]) {
-    sleep(SETTLING).await;
     while !client.are_heard(done).await {
         sleep(SETTLING).await;
     }

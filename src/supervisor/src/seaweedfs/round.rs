@@ -1,0 +1,202 @@
+//! The round of repairs that is under way: it gets a new plan at each look, and its results are told as they come.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::future::{Future, pending};
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use quorate_api::chain;
+use quorate_api::clock::Clock;
+use quorate_api::rest::RepairView;
+use quorate_model::Moment;
+use quorate_model::seaweedfs::{Step, Topology, VolumeId};
+use quorate_seaweedfs::{Client, Ended, Error, Plan};
+use tokio::sync::watch;
+use tokio::time::sleep;
+use tracing::{info, warn};
+
+use super::Due;
+use super::survey::Seen;
+
+/// Between the results of a long round: each is an event, and only fifty are kept.
+const TOLD_EVERY: Duration = Duration::from_secs(5);
+/// Steps of a round that its event names.
+const STEPS_TOLD: usize = 20;
+
+/// What became of some steps.
+#[derive(Debug, Default)]
+pub(super) struct Done {
+    /// Those that were carried out, each with what was known when it began.
+    pub(super) steps: Vec<(Step, Arc<Topology>)>,
+    /// Those that failed, and why.
+    pub(super) failed: Vec<(Step, String)>,
+    /// Why the lock could not be had, or kept.
+    pub(super) unlocked: Option<String>,
+    /// What was mended, and what failed; nothing if there was nothing to do.
+    pub(super) views: [Option<RepairView>; 2],
+    /// The round has ended.
+    pub(super) is_last: bool,
+}
+
+type Running<'a> = Pin<Box<dyn Future<Output = Result<(), Error>> + Send + 'a>>;
+
+/// One round.
+pub(super) struct Round<'a> {
+    cluster: &'a str,
+    running: Running<'a>,
+    plans: watch::Sender<Plan>,
+    /// Steps that have ended and are not told yet; one for each volume at most.
+    ended: Arc<Mutex<Vec<Ended>>>,
+    /// How many were told, and when last.
+    told: usize,
+    told_at: Moment,
+    /// What each step was planned for.
+    problems: BTreeMap<Key, Arc<str>>,
+}
+
+impl<'a> Round<'a> {
+    /// It begins when it is first waited for, and needs a [plan](Self::plan) by then.
+    pub(super) fn new(cluster: &'a str, client: &'a Client) -> Self {
+        let (plans, planned) = watch::channel(Plan::default());
+        let ended = Arc::new(Mutex::new(Vec::new()));
+        let results = ended.clone();
+        let running = async move {
+            let mut lock = client.lock("quorate").await?;
+            let tell = |ended| results.lock().unwrap_or_else(PoisonError::into_inner).push(ended);
+            let outcome = client.carry_out_plans(planned, &mut lock, tell).await;
+            lock.release().await;
+            outcome
+        };
+        Self {
+            cluster,
+            running: Box::pin(running),
+            plans,
+            ended,
+            told: 0,
+            told_at: Clock.now(),
+            problems: BTreeMap::new(),
+        }
+    }
+
+    /// Replaces the steps that have not begun.
+    pub(super) fn plan(&mut self, steps: Vec<Due>, seen: Seen) {
+        for trouble in &seen.found.troubles {
+            let problem: Arc<str> = trouble.problem.as_str().into();
+            self.problems
+                .extend(trouble.steps.iter().map(|step| (key(step), problem.clone())));
+        }
+        self.plans.send_replace(Plan {
+            steps,
+            seen: Arc::new(seen.living),
+            ended_before: self.told,
+        });
+    }
+
+    /// Goes on for as long as it is polled. Its end is kept for [`Self::go_on`]: what was seen meanwhile is older than its last step.
+    pub(super) async fn run(&mut self) -> Infallible {
+        let outcome = (&mut self.running).await;
+        self.running = Box::pin(async { outcome });
+        pending().await
+    }
+
+    /// Goes on for so long at most. Returns the results that are to be told now.
+    pub(super) async fn go_on(&mut self, limit: Duration) -> Option<Done> {
+        let outcome = tokio::select! {
+            outcome = &mut self.running => Some(outcome),
+            () = sleep(limit) => None,
+        };
+        let mut ended = self.ended.lock().unwrap_or_else(PoisonError::into_inner);
+        if outcome.is_none() && (ended.is_empty() || Clock.now().since(self.told_at) < TOLD_EVERY) {
+            return None;
+        }
+        (self.told, self.told_at) = (self.told + ended.len(), Clock.now());
+        let is_last = outcome.is_some();
+        let done = self.sum_up(std::mem::take(&mut ended), outcome.and_then(Result::err));
+        Some(Done { is_last, ..done })
+    }
+
+    fn sum_up(&self, ended: Vec<Ended>, unlocked: Option<Error>) -> Done {
+        let (cluster, mut done, mut changed) = (self.cluster, Done::default(), Vec::new());
+        for Ended { step, result, seen } in ended {
+            match result {
+                Ok(false) => done.steps.push((step, seen)),
+                Ok(true) => {
+                    info!(cluster, %step, "repaired SeaweedFS");
+                    changed.push(step.clone());
+                    done.steps.push((step, seen));
+                }
+                Err(error) => done.failed.push((step, chain(&error))),
+            }
+        }
+        done.unlocked = unlocked.map(|error| chain(&error));
+        let failure = done
+            .unlocked
+            .iter()
+            .chain(done.failed.iter().map(|(_, why)| why))
+            .next();
+        if let Some(why) = failure {
+            warn!(cluster, why, "a repair of SeaweedFS failed");
+        }
+        let mended = (!changed.is_empty()).then(|| RepairView {
+            steps: super::view::first(&changed, STEPS_TOLD),
+            ..self.view(&changed.iter().collect::<Vec<_>>())
+        });
+        let failure = failure.map(|why| RepairView {
+            failed: Some(why.clone()),
+            ..self.view(&done.failed.iter().map(|(step, _)| step).collect::<Vec<_>>())
+        });
+        done.views = [mended, failure];
+        done
+    }
+
+    /// Which problems steps were for that have just ended.
+    fn view(&self, tried: &[&Step]) -> RepairView {
+        let mut problems = Vec::new();
+        for step in tried {
+            let problem = match step {
+                Step::Reconcile { .. } => Some("copies differed: a server was away, or they had moved a moment ago"),
+                _ => self.problems.get(&key(step)).map(AsRef::as_ref),
+            };
+            problems.extend(problem.filter(|problem| !problems.contains(problem)));
+        }
+        if problems.is_empty() {
+            problems.push("repairs need SeaweedFS's lock");
+        }
+        RepairView {
+            at_unix_ms: Clock.unix().0,
+            problem: problems.join("; "),
+            steps: Vec::new(),
+            failed: None,
+        }
+    }
+}
+
+/// A volume whose copies cannot be compared or restored may still get further ones. With a further copy it is worth a new try.
+pub(super) type Key = (VolumeId, bool, usize);
+
+pub(super) fn key(step: &Step) -> Key {
+    (
+        step.volume(),
+        matches!(step, Step::Reconcile { .. } | Step::Restore { .. }),
+        step.servers().len(),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    /// A look at a server that hangs takes seconds, and the round may end meanwhile.
+    #[tokio::test]
+    async fn an_end_during_a_look_is_told_afterwards() {
+        let client = Client::new(Vec::new(), None);
+        let mut round = Round::new("store", &client);
+        round.running = Box::pin(async { Ok(()) });
+        assert!(round.run().now_or_never().is_none() && round.run().now_or_never().is_none());
+        assert!(round.go_on(Duration::from_secs(30)).await.unwrap().is_last);
+    }
+}
