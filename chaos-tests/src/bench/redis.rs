@@ -11,6 +11,7 @@
 mod load;
 mod memory;
 mod outage;
+mod paced;
 mod peers;
 mod scale;
 mod stalls;
@@ -19,6 +20,7 @@ mod unaided;
 pub use load::{Load, loads};
 pub use memory::{idle_kib, memory};
 pub use outage::{Fault, outages};
+pub use paced::paced;
 pub use peers::{Path, Stage};
 pub use scale::scale;
 pub use stalls::stalls;

@@ -6,7 +6,7 @@ use std::process::Command;
 use anyhow::{Context as _, Result, ensure};
 
 use super::peers::{Path, Stage};
-use crate::bench::process::cpu_ns;
+use crate::bench::process::{cpu_ns, ticks};
 use crate::bench::{Figure, Unit};
 
 /// How much is asked at a time, and how cheap it must be.
@@ -67,6 +67,8 @@ struct Sample {
     median_us: f64,
     p99_ms: f64,
     cpu_us: Option<f64>,
+    /// The kernel's share of that.
+    in_kernel: Option<f64>,
 }
 
 /// Every load on every path, `rounds` times.
@@ -119,6 +121,11 @@ fn compare(what: &str, load: Load, all: &BTreeMap<&str, Vec<Sample>>) -> Vec<Fig
             &targets,
         ));
     }
+    if load.cpu_most_us.is_some() {
+        let kernel = of("router").iter().filter_map(|it| Some(it.cpu_us? * it.in_kernel?));
+        let name = format!("{what}: of that in the kernel");
+        figures.extend(Figure::of(&name, Unit::Microseconds, kernel.collect(), &[]));
+    }
     let rates = of("router").iter().map(|sample| sample.rate).collect();
     let rate = Figure::of(&format!("{what}: a second, router"), Unit::Count, rates, &[]);
     let full = load.clients > 1 && load.pipeline > 1;
@@ -158,9 +165,16 @@ fn measure(path: &Path, test: &str, load: Load) -> Result<Sample> {
     let mut command = Command::new("redis-benchmark");
     command.args(["-p", port, "-t", test, "-d", VALUE, "-r", KEYS, "--csv"]);
     command.args(["-c", &clients, "-P", &pipeline, "-n", &commands]);
+    let ticks_before = path.pid.map(ticks).transpose()?;
     let before = path.pid.map(cpu_ns).transpose()?;
     let output = command.output().context("running redis-benchmark")?;
     let after = path.pid.map(cpu_ns).transpose()?;
+    let in_kernel = ticks_before
+        .zip(path.pid.map(ticks).transpose()?)
+        .map(|(before, after)| {
+            let [user, kernel] = [0, 1].map(|nth| f64::from(after[nth] - before[nth]));
+            kernel / (user + kernel).max(1.0)
+        });
     let text = String::from_utf8_lossy(&output.stdout);
     ensure!(
         output.status.success(),
@@ -182,6 +196,7 @@ fn measure(path: &Path, test: &str, load: Load) -> Result<Sample> {
         median_us: median * 1000.0,
         p99_ms: *p99,
         cpu_us: spent.map(|spent| nanos(spent) / f64::from(load.commands) / 1000.0),
+        in_kernel,
     })
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::{Context as _, Result, ensure};
 use quorate_api::clock::Clock;
 use reqwest::Method;
+use reqwest::header::IF_UNMODIFIED_SINCE;
 
 use super::peers::{Path, Stage};
 use crate::bench::process::cpu_ns;
@@ -16,6 +17,8 @@ const SMALL: usize = 4096;
 const REQUESTS: usize = 300;
 /// What the median of a small request may take longer than without a router, in microseconds.
 const ADDED_MOST_US: f64 = 150.0;
+/// Stands among the paths for direct uploads with a condition.
+const CONDITION: &str = "the condition alone";
 /// Of a large object, in MiB, and how often it is read in a round.
 const LARGE_MIB: u32 = 64;
 const READS: u32 = 8;
@@ -59,6 +62,9 @@ pub async fn small(stage: &Stage, rounds: usize, say: impl Fn(&str)) -> Result<V
 async fn medians_us(stage: &Stage, verb: &str) -> Result<BTreeMap<&'static str, f64>> {
     let mut all: BTreeMap<&str, Vec<f64>> = BTreeMap::new();
     for path in (0..REQUESTS).flat_map(|nth| turned(stage, nth)) {
+        if verb == "PUT" && path.pid.is_none() {
+            all.entry(CONDITION).or_default().push(conditional_us(path).await?);
+        }
         let (key, on) = (format!("small/{}", path.name), || {
             format!("{verb} on path {}", path.name)
         });
@@ -75,6 +81,15 @@ async fn medians_us(stage: &Stage, verb: &str) -> Result<BTreeMap<&'static str, 
         .into_iter()
         .map(|(path, mut us)| (path, *us.select_nth_unstable_by(REQUESTS / 2, f64::total_cmp).1));
     Ok(medians.collect())
+}
+
+/// An upload with a condition, as the router adds one. The gateway then looks the object up twice more.
+async fn conditional_us(path: &Path) -> Result<f64> {
+    let begun = Clock.now();
+    let upload = path.client.upload("small/conditional", vec![1; SMALL]);
+    let upload = upload.header(IF_UNMODIFIED_SINCE, "Fri, 01 Jan 2100 00:00:00 GMT");
+    upload.send().await?.error_for_status()?;
+    Ok(Clock.now().since(begun).as_secs_f64() * 1e6)
 }
 
 /// Large objects that are read one after the other: how much one core of the process in the middle carries.

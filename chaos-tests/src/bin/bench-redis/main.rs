@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use clap::{Parser, ValueEnum};
-use quorate_chaos::bench::redis::{Fault, Stage, loads, memory, outages, scale, stalls, unaided};
+use quorate_chaos::bench::redis::{Fault, Stage, loads, memory, outages, paced, scale, stalls, unaided};
 use quorate_chaos::bench::{Program, say};
 use quorate_chaos::lab::Lab;
 
@@ -68,6 +68,8 @@ fn main() -> Result<ExitCode> {
             let stage = Stage::set(&lab, say)?;
             say("running redis-benchmark; the last round of each path:");
             report.figures.extend(loads(&stage, arguments.rounds, say)?);
+            say("sending at a fixed rate …");
+            report.figures.extend(paced(&stage, arguments.rounds)?);
         }
         if arguments.only.contains(&Part::Stalls) {
             say(&format!("stalling servers for {} min …", arguments.minutes));
