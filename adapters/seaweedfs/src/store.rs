@@ -14,11 +14,13 @@ pub fn database(password: &str) -> String {
 }
 
 /// The content of `filer.toml`. One filer must see at once what another one has written, so the address is always that of the primary.
+///
+/// A filer closes each connection beyond `connection_max_idle` after one query, and the next costs a TLS handshake and a login.
 #[must_use]
 pub fn settings(host: &str, port: u16, password: &str) -> String {
     format!(
         "[mysql2]\nenabled = true\nhostname = \"{host}\"\nport = {port}\nusername = \"{SCHEMA}\"\npassword = \"{password}\"\n\
-         database = \"{SCHEMA}\"\nconnection_max_idle = 2\nconnection_max_open = 50\nconnection_max_lifetime_seconds = 0\n\
+         database = \"{SCHEMA}\"\nconnection_max_idle = 20\nconnection_max_open = 50\nconnection_max_lifetime_seconds = 0\n\
          interpolateParams = true\nenableUpsert = true\n\
          upsertQuery = \"\"\"INSERT INTO `%s` (`dirhash`,`name`,`directory`,`meta`) VALUES (?,?,?,?) \
          ON DUPLICATE KEY UPDATE `meta` = VALUES(`meta`)\"\"\"\n\
