@@ -16,9 +16,8 @@ use crate::bench::{Figure, Unit};
 use crate::lab::Lab;
 use crate::s3::Client;
 
-/// Clients, and how often each begins an upload: 200 uploads a second, if the store keeps up.
+/// Clients. Each waits for its answer, so a store that does not keep up gets fewer uploads than were asked for.
 const WRITERS: u32 = 50;
-const EVERY: Duration = Duration::from_millis(250);
 /// Each upload, in bytes.
 const SIZE: usize = 8192;
 /// Before and after the fault.
@@ -38,14 +37,14 @@ pub enum Fault {
     Hang,
 }
 
-/// The longest upload through the router, for each of `rounds` faults.
+/// The longest upload through the router, for each of `rounds` faults under `rate` uploads a second.
 ///
 /// # Errors
 /// If an upload fails.
 pub async fn outages(
     lab: &Lab,
     stage: &Stage,
-    fault: Fault,
+    (fault, rate): (Fault, u32),
     rounds: usize,
     say: impl Fn(&str),
 ) -> Result<Option<Figure>> {
@@ -55,13 +54,13 @@ pub async fn outages(
         Fault::Hang => "a volume server silent: longest upload",
     };
     let router = stage.router()?;
-    let tasks = TaskTracker::new();
+    let (tasks, every) = (TaskTracker::new(), Duration::from_secs(WRITERS.into()) / rate.max(1));
     let mut samples = Vec::new();
     for round in 1..=rounds {
         whole(lab).await?;
         let stop = Arc::new(AtomicBool::new(false));
         let writers: Vec<_> = (0..WRITERS)
-            .map(|nth| tasks.spawn(write(router.client.clone(), nth, stop.clone())))
+            .map(|nth| tasks.spawn(write(router.client.clone(), nth, every, stop.clone())))
             .collect();
         sleep(AROUND).await;
         let volumes = lab.info()?.seaweedfs.context("no SeaweedFS")?.volumes;
@@ -97,10 +96,10 @@ pub async fn outages(
     Ok(Figure::of(name, Unit::Milliseconds, samples, &[("max", most)]))
 }
 
-async fn write(client: Client, nth: u32, stop: Arc<AtomicBool>) -> Result<(Duration, u32)> {
+async fn write(client: Client, nth: u32, every: Duration, stop: Arc<AtomicBool>) -> Result<(Duration, u32)> {
     let (mut longest, mut count) = (Duration::ZERO, 0);
-    sleep(EVERY * nth / WRITERS).await;
-    let mut turns = interval(EVERY);
+    sleep(every * nth / WRITERS).await;
+    let mut turns = interval(every);
     while !stop.load(Ordering::Relaxed) {
         turns.tick().await;
         let begun = Clock.now();

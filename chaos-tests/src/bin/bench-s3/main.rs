@@ -24,6 +24,9 @@ struct Arguments {
     /// Rounds.
     #[arg(long, default_value_t = 5)]
     rounds: usize,
+    /// Uploads a second while volume servers are lost.
+    #[arg(long, default_value_t = 200)]
+    uploads: u32,
     /// How long the masters are tried under stalls.
     #[arg(long, default_value_t = 60)]
     minutes: u64,
@@ -79,7 +82,7 @@ fn main() -> Result<ExitCode> {
             for fault in [Fault::Kill, Fault::Freeze, Fault::Hang] {
                 report
                     .figures
-                    .extend(outages(&lab, &stage, fault, arguments.rounds, say).await?);
+                    .extend(outages(&lab, &stage, (fault, arguments.uploads), arguments.rounds, say).await?);
             }
         }
         if wants(Part::Clients) {
