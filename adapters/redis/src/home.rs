@@ -4,8 +4,10 @@ mod damage;
 mod log;
 
 use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
 use std::{fs, io};
 
+use quorate_model::UnixMillis;
 use quorate_model::redis::{NodeId, NodeLine, Nodes};
 
 use crate::parse::{following, readdressed, stored};
@@ -193,6 +195,14 @@ impl Home {
         let _there_is_rarely_one = fs::remove_file(self.dir.join(AHEAD));
     }
 
+    /// Whether a server that has ended in order by `now` has left all of its data: it keeps a log, or has just written its snapshot.
+    #[must_use]
+    pub fn has_saved(&self, now: UnixMillis) -> bool {
+        let written = fs::metadata(self.dir.join(&self.snapshot)).and_then(|it| it.modified());
+        let recently = UNIX_EPOCH + Duration::from_millis(now.0).saturating_sub(SAVED_WITHIN);
+        self.log_name.is_some() || written.is_ok_and(|written| written >= recently)
+    }
+
     /// Whether it would load any data. With a log it never loads its snapshot, which every former replica has.
     #[must_use]
     pub fn has_data(&self) -> bool {
@@ -210,6 +220,8 @@ impl Home {
 const CERTIFICATE: &str = "tls-cert-file";
 /// A note beside the data.
 const AHEAD: &str = "quorate-ahead";
+/// From the last write to a snapshot at a shutdown, over its sync, to the end of the process.
+const SAVED_WITHIN: Duration = Duration::from_secs(10);
 /// Size of a snapshot without keys, in bytes.
 const EMPTY_BASE_MAX: u64 = 100;
 

@@ -36,6 +36,8 @@ pub struct Server {
     pub folder: PathBuf,
     /// Words before its command line at the next start, such as those of `unshare`.
     pub wrapper: Vec<PathBuf>,
+    /// Words after it.
+    pub arguments: Vec<String>,
     /// Where its parent looks for the others.
     pub(super) nodes: Vec<String>,
     node_timeout_ms: u32,
@@ -58,6 +60,7 @@ impl Server {
             host,
             folder,
             wrapper: Vec::new(),
+            arguments: Vec::new(),
             nodes: Vec::new(),
             node_timeout_ms,
             parent: parent.map(Path::to_owned),
@@ -127,7 +130,8 @@ impl Server {
             .iter()
             .cloned()
             .chain(parent)
-            .chain(["redis-server".into(), file]);
+            .chain(["redis-server".into(), file])
+            .chain(self.arguments.iter().map(PathBuf::from));
         self.process = Some(Process::start(command, &self.folder.with_extension("log"))?);
         Ok(())
     }

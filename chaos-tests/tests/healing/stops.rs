@@ -1,6 +1,7 @@
 //! A master is told to stop, and its replica is not ready.
 
 use std::fs;
+use std::time::UNIX_EPOCH;
 
 use anyhow::{Result, ensure};
 use quorate_chaos::redis::{Cluster, Server};
@@ -61,6 +62,36 @@ fn s37_a_master_hands_over_once_its_replica_has_a_copy() -> Result<()> {
     ensure!(!gave_up()?, "it has not waited");
     master.ask("CONFIG SET repl-diskless-sync-delay 0")?;
     promoted(replica)?;
+    ensure!(cluster.ask(&count)? == "1000");
+    Ok(())
+}
+
+/// Scenario: A Redis master without a log is stopped while its replica stalls. Its old snapshot does not overwrite the replica.
+#[test]
+fn s37_a_master_that_has_saved_nothing_lets_its_replica_lead() -> Result<()> {
+    let mut cluster = with_parents()?;
+    (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
+    let master = &mut cluster.servers[0];
+    master.kill()?;
+    master.arguments = ["--appendonly", "no"].map(str::to_owned).into();
+    master.start()?;
+    // It is the replica now.
+    cluster.heals()?;
+    cluster.servers[3].terminate()?;
+    until("the handover", || cluster.servers[3].has_ended())?;
+    cluster.servers[3].start()?;
+    cluster.heals()?;
+    cluster.servers[0].ask("SAVE")?;
+    let count = write_many(&cluster)?;
+    Cluster::replicated(&cluster.servers[0])?;
+    fs::File::open(cluster.servers[0].folder.join("dump.rdb"))?.set_modified(UNIX_EPOCH)?;
+    cluster.servers[3].signal(Signal::STOP)?;
+    // The server may end before its reply.
+    let _ = cluster.servers[0].ask("SHUTDOWN NOSAVE NOW");
+    until("the parent's end", || cluster.servers[0].has_ended())?;
+    cluster.servers[3].signal(Signal::CONT)?;
+    cluster.servers[0].start()?;
+    cluster.heals()?;
     ensure!(cluster.ask(&count)? == "1000");
     Ok(())
 }

@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::future::pending;
+use std::process::ExitStatus;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -101,7 +102,7 @@ pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Re
     let status = tokio::select! {
         status = server.wait() => {
             let status = status?;
-            replace(console, &client, &home, &offsets).await;
+            replace(console, &client, &home, &offsets, status).await;
             if let (Some(1), Some(program)) = (status.code(), command.first()) {
                 tokio::select! {
                     () = damage::quarantine_log(console, &client, &home, program) => {}
@@ -123,16 +124,20 @@ pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Re
         () = replaced_while_frozen(console, &client, &home, (pid, &offsets)) => {
             // It would wake up and confirm what nobody will ever see.
             server.kill().await?;
-            replace(console, &client, &home, &offsets).await;
-            Some(server.wait().await?)
+            let status = server.wait().await?;
+            replace(console, &client, &home, &offsets, status).await;
+            Some(status)
         }
     };
     ended(match status {
         Some(status) => status,
         None => {
-            let status = stop(console, &client, &home, &mut server).await?;
+            let status = tokio::select! {
+                status = stop(console, &client, &home, &mut server) => status?,
+                never = note(&client, &home, &offsets) => match never {},
+            };
             // Without a handover its next start must know whether the replicas lack something.
-            replace(console, &client, &home, &offsets).await;
+            replace(console, &client, &home, &offsets, status).await;
             status
         }
     })
@@ -270,7 +275,7 @@ fn compare(offsets: &Mutex<Offsets>, sights: &mut Sights) {
 }
 
 /// The server has ended. Nobody knows it sooner than its parent, so nobody else has to find out.
-async fn replace(console: Console, client: &Client, home: &Home, offsets: &Mutex<Offsets>) {
+async fn replace(console: Console, client: &Client, home: &Home, offsets: &Mutex<Offsets>, status: ExitStatus) {
     let Some((own, others)) = home.cluster() else { return };
     // One that is still ahead has failed to start, and nobody has seen how far it is.
     if !matches!(own.role, Role::Master) || own.slots.is_empty() || (home.is_ahead() && has_all_data(home)) {
@@ -292,6 +297,8 @@ async fn replace(console: Console, client: &Client, home: &Home, offsets: &Mutex
             let outcome = promote(client, &step, &sights).await;
             console.remark(format_args!("{} has ended: {outcome}", own.id));
         }
+        // An old snapshot must not overwrite a replica that is only silent.
+        Gate::Closed { .. } if status.success() && !home.has_saved(Clock.unix()) => {}
         Gate::Closed { why } => {
             console.remark(format_args!(
                 "{} has ended, and no replica can lead in its place, so it goes on when it is back; from now on it starts only with its data ({why})",
