@@ -22,7 +22,7 @@ use tracing::{info, warn};
 
 use super::Board;
 use super::history::History;
-use super::outage::further_outage;
+use super::outage::{gives_way, outage};
 use super::probes::{Probes, Targets};
 use super::recorder::record;
 use super::status::status;
@@ -247,7 +247,7 @@ impl Watcher {
         if self.config.repair == RepairConfig::Automatic && self.leads() {
             let others = self.board.others(&self.name, now);
             for trouble in lasting.iter().filter(|it| agree(it, &others, self.others_needed)) {
-                let repair = self.mend(client, trouble, (found, sights)).await;
+                let repair = self.mend(client, trouble, sights).await;
                 let gave_way = repair.failed.as_ref().is_some_and(|why| why.ends_with(GAVE_WAY));
                 // Only this repair waits: another master may die meanwhile.
                 let refused = repair.failed.as_ref().filter(|why| *why != NO_QUORUM);
@@ -325,7 +325,7 @@ impl Watcher {
     }
 
     /// Carries out a repair, unless another supervisor leads by now.
-    async fn mend(&self, client: &Client, trouble: &Trouble, (found, sights): (&Examination, &Sights)) -> Incident {
+    async fn mend(&self, client: &Client, trouble: &Trouble, sights: &Sights) -> Incident {
         let mut repair = Incident {
             at: Clock.unix(),
             problem: trouble.problem.clone(),
@@ -343,10 +343,9 @@ impl Watcher {
                 repair.failed = Some(NO_QUORUM.to_owned());
                 break;
             }
-            let moves_keys = matches!(step, Step::Finish { .. } | Step::Return { .. });
             let outcome = tokio::select! {
                 outcome = client.carry_out(step, sights) => outcome.map_err(|error| chain(&error)),
-                () = Box::pin(further_outage(client, &self.config, found, sights)), if moves_keys => Err(GAVE_WAY.to_owned()),
+                () = Box::pin(outage(client, &self.config, sights)), if gives_way(step, trouble) => Err(GAVE_WAY.to_owned()),
             };
             match outcome {
                 Ok(()) => {
