@@ -88,7 +88,7 @@ impl Client {
         let (mut late, mut renewal) = (pin!(sleep(BEGIN_WITHIN)), pin!(sleep(LOCK_EVERY)));
         let mut plan = plans.borrow_and_update().clone();
         loop {
-            let begun = plan.steps.extract_if(.., |(step, rate)| busy.begin_at(step, *rate));
+            let begun = busy.begin_all(&mut plan.steps).into_iter();
             running.extend(begun.map(|due| carry_out(due, plan.seen.clone())));
             tokio::select! {
                 // After this process stood still the lock may be somebody else's: that is found out before any further call.

@@ -1,6 +1,6 @@
 //! Which steps can run at the same time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Step, VolumeId};
 
@@ -24,24 +24,32 @@ impl Busy {
         self.take(step, share(step))
     }
 
-    /// The same for a step that may copy so many bytes a second; 0: no limit. Two copies without a limit share a server: one alone leaves
-    /// the disk idle while it is sent, and the network while it is synced.
-    pub fn begin_at(&mut self, step: &Step, rate: u64) -> bool {
-        match step {
-            Step::Copy { .. } if rate == 0 => self.take(step, CAPACITY / 2),
-            Step::Copy { .. }
-            | Step::Raise { .. }
-            | Step::Reconcile { .. }
-            | Step::PutAside { .. }
-            | Step::Replace { .. }
-            | Step::Restore { .. } => self.begin(step),
-        }
+    /// Takes out of `steps` those that can be begun, and notes them. With each comes the most that it may copy a second; 0: no limit.
+    ///
+    /// Two copies without a limit share a server: one alone leaves the disk idle while it is sent, and the network while it is synced.
+    /// A server that is too busy for one step begins no later one, or copies would keep it half busy for ever.
+    pub fn begin_all(&mut self, steps: &mut Vec<(Step, u64)>) -> Vec<(Step, u64)> {
+        let mut awaited = BTreeSet::new();
+        let begins = |(step, rate): &mut (Step, u64)| {
+            let is_shared = matches!(step, Step::Copy { .. }) && *rate == 0;
+            let (share, servers) = (if is_shared { CAPACITY / 2 } else { share(step) }, step.servers());
+            if self.volumes.contains_key(&step.volume()) || servers.iter().any(|it| awaited.contains(*it)) {
+                return false;
+            }
+            let too_busy = servers.into_iter().filter(|server| !self.has_time(server, share));
+            awaited.extend(too_busy.map(str::to_owned));
+            self.take(step, share)
+        };
+        steps.extract_if(.., begins).collect()
+    }
+
+    fn has_time(&self, server: &str, share: usize) -> bool {
+        self.load.get(server).copied().unwrap_or_default() + share <= CAPACITY
     }
 
     fn take(&mut self, step: &Step, share: usize) -> bool {
         let servers = step.servers();
-        let has_time = |server: &&str| self.load.get(*server).copied().unwrap_or_default() + share <= CAPACITY;
-        if !servers.iter().all(has_time) || self.volumes.contains_key(&step.volume()) {
+        if !servers.iter().all(|server| self.has_time(server, share)) || self.volumes.contains_key(&step.volume()) {
             return false;
         }
         self.volumes.insert(step.volume(), share);
@@ -86,18 +94,27 @@ const fn share(step: &Step) -> usize {
 mod tests {
     use super::*;
 
+    fn copy(volume: VolumeId, rate: u64) -> (Step, u64) {
+        let (from, to, size) = ("a".to_owned(), "b".to_owned(), 1);
+        (Step::Copy { volume, from, to, size }, rate)
+    }
+
     #[test]
     fn a_server_has_one_copy_with_a_budget_or_two_without() {
         for (rate, expected) in [(1, 1), (0, 2)] {
-            let mut busy = Busy::default();
-            let copies = (0..3).map(|volume| Step::Copy {
-                volume,
-                from: "a".to_owned(),
-                to: "b".to_owned(),
-                size: 1,
-            });
-            assert_eq!(copies.filter(|copy| busy.begin_at(copy, rate)).count(), expected);
+            let mut copies = (0..3).map(|volume| copy(volume, rate)).collect();
+            assert_eq!(Busy::default().begin_all(&mut copies).len(), expected);
         }
+    }
+
+    #[test]
+    fn copies_do_not_overtake_a_step_that_needs_the_whole_server() {
+        let mut busy = Busy::default();
+        let running = busy.begin_all(&mut vec![copy(1, 0)]);
+        let mut waiting = vec![copy(2, 1), copy(3, 0)];
+        assert_eq!(busy.begin_all(&mut waiting), []);
+        busy.end(&running[0].0);
+        assert_eq!(busy.begin_all(&mut waiting), [copy(2, 1)]);
     }
 
     #[test]

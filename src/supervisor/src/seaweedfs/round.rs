@@ -22,6 +22,9 @@ use super::survey::Seen;
 
 /// Between the results of a long round: each is an event, and only fifty are kept.
 const TOLD_EVERY: Duration = Duration::from_secs(5);
+/// After so long nothing is begun for a while. Unless a copy is long the round ends then, and somebody else can take the lock.
+const BUSY_S: u64 = 60;
+const DRAINING_S: u64 = 5;
 /// Steps of a round that its event names.
 const STEPS_TOLD: usize = 20;
 
@@ -46,6 +49,7 @@ type Running<'a> = Pin<Box<dyn Future<Output = Result<(), Error>> + Send + 'a>>;
 pub(super) struct Round<'a> {
     cluster: &'a str,
     running: Running<'a>,
+    begun: Moment,
     plans: watch::Sender<Plan>,
     /// Steps that have ended and are not told yet; one for each volume at most.
     ended: Arc<Mutex<Vec<Ended>>>,
@@ -72,6 +76,7 @@ impl<'a> Round<'a> {
         Self {
             cluster,
             running: Box::pin(running),
+            begun: Clock.now(),
             plans,
             ended,
             told: 0,
@@ -81,7 +86,10 @@ impl<'a> Round<'a> {
     }
 
     /// Replaces the steps that have not begun.
-    pub(super) fn plan(&mut self, steps: Vec<Due>, seen: Seen) {
+    pub(super) fn plan(&mut self, mut steps: Vec<Due>, seen: Seen) {
+        if Clock.now().since(self.begun).as_secs() % (BUSY_S + DRAINING_S) >= BUSY_S {
+            steps.clear();
+        }
         for trouble in &seen.found.troubles {
             let problem: Arc<str> = trouble.problem.as_str().into();
             self.problems
@@ -140,7 +148,7 @@ impl<'a> Round<'a> {
             warn!(cluster, why, "a repair of SeaweedFS failed");
         }
         let mended = (!changed.is_empty()).then(|| RepairView {
-            steps: super::view::first(&changed, STEPS_TOLD),
+            steps: first(&changed, STEPS_TOLD),
             ..self.view(&changed.iter().collect::<Vec<_>>())
         });
         let failure = failure.map(|why| RepairView {
@@ -171,6 +179,15 @@ impl<'a> Round<'a> {
             failed: None,
         }
     }
+}
+
+/// The first steps in words, and how many follow.
+pub(super) fn first(steps: &[impl ToString], most: usize) -> Vec<String> {
+    let mut lines: Vec<String> = steps.iter().take(most).map(ToString::to_string).collect();
+    if let Some(more @ 1..) = steps.len().checked_sub(most) {
+        lines.push(format!("and {more} more such steps"));
+    }
+    lines
 }
 
 /// A volume whose copies cannot be compared or restored may still get further ones. With a further copy it is worth a new try.

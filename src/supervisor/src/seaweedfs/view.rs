@@ -10,6 +10,7 @@ use quorate_model::seaweedfs::{Step, Trouble};
 use quorate_seaweedfs::Error;
 
 use super::repairs::{Repairs, Wait, Waiting};
+use super::round::first;
 use super::survey::Seen;
 use super::{Due, Keeper};
 
@@ -140,15 +141,6 @@ fn failing(waiting: &[Waiting]) -> Option<TroubleView> {
             "see the logs of these servers; each is tried again within ten minutes, or now by `quorate storage repair`"
                 .to_owned(),
     })
-}
-
-/// The first steps in words, and how many follow.
-pub(super) fn first(steps: &[impl ToString], most: usize) -> Vec<String> {
-    let mut lines: Vec<String> = steps.iter().take(most).map(ToString::to_string).collect();
-    if let Some(more @ 1..) = steps.len().checked_sub(most) {
-        lines.push(format!("and {more} more such steps"));
-    }
-    lines
 }
 
 fn shown(trouble: &Trouble) -> TroubleView {
