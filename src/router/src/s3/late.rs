@@ -4,7 +4,9 @@
 //! is safe from it. So whoever writes the same object next waits until the upload has ended, or that second has passed.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use tokio::sync::{Mutex as Queue, OwnedMutexGuard};
 
 /// Uploads that are remembered.
 const MAX: usize = 100_000;
@@ -21,6 +23,8 @@ struct Uploads {
     next: u64,
     /// The present second, and the objects whose upload began in it.
     recent: (u64, BTreeSet<String>),
+    /// Writes that wait, by object.
+    queues: BTreeMap<String, Weak<Queue<()>>>,
 }
 
 /// The `If-Unmodified-Since` of one attempt.
@@ -58,6 +62,22 @@ impl Late {
         let uploads = self.uploads();
         let own = uploads.all.range((path.to_owned(), 0)..=(path.to_owned(), u64::MAX));
         own.map(|(_, second)| *second).max()
+    }
+
+    /// Waits behind the writes of this object that came earlier and still wait. None: there is nothing to wait for.
+    pub(super) async fn queue_up(&self, path: &str) -> Option<OwnedMutexGuard<()>> {
+        let is_under_way = self.of(path).is_some();
+        let queue = {
+            let queues = &mut self.uploads().queues;
+            let known = queues.get(path).and_then(Weak::upgrade);
+            known.or_else(|| {
+                let new = is_under_way.then(Arc::default)?;
+                queues.retain(|_, queue| queue.strong_count() > 0);
+                queues.insert(path.to_owned(), Arc::downgrade(&new));
+                Some(new)
+            })?
+        };
+        Some(queue.lock_owned().await)
     }
 
     /// Notes an upload, and says whether it is the first of its object in this second.
@@ -124,10 +144,26 @@ impl<'a> Open<'a> {
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt as _;
+
     use super::*;
 
     const fn sent(sent: u64) -> Condition {
         Condition { sent, backdated: None }
+    }
+
+    /// The client that had just been answered was first again, and another one waited for seconds.
+    #[tokio::test]
+    async fn a_write_does_not_overtake_one_that_waits() {
+        let late = Late::default();
+        let mut open = Open::new(&late, "/b/k");
+        assert!(late.queue_up("/b/k").await.is_none());
+        open.add(0, Some(sent(5)));
+        let waiting = late.queue_up("/b/k").await;
+        open.end(0);
+        assert!(late.queue_up("/b/k").now_or_never().is_none());
+        drop(waiting);
+        assert!(late.queue_up("/b/k").await.is_none());
     }
 
     #[test]

@@ -110,11 +110,13 @@ impl Race<'_> {
 
     /// Waits until no other upload of the same object can undo this one: it has ended, or would fail.
     pub(super) async fn give_way(&self) {
+        if !matches!(self.ask.kind, Kind::Put | Kind::Copy | Kind::Change) {
+            return;
+        }
         self.gateways.stragglers.outlast(self.ask).await;
         let path = self.ask.head.uri.path();
-        while matches!(self.ask.kind, Kind::Put | Kind::Copy | Kind::Change)
-            && let (Some(late), Some(clocks)) = (self.gateways.late.of(path), self.gateways.clocks())
-        {
+        let _turn = self.gateways.late.queue_up(path).await;
+        while let (Some(late), Some(clocks)) = (self.gateways.late.of(path), self.gateways.clocks()) {
             let wait = clocks.until_after(late, Clock.unix());
             if wait.is_zero() {
                 self.gateways.late.forget_before(late + 1);
