@@ -44,7 +44,7 @@ pub(super) async fn quarantine_unique_data(
     let why = if is_given_away(&known, &sights) {
         "other shards serve its slots now"
     } else if is_ahead && successor_of(&own, &sights).is_some() {
-        "a replica that lacked some of its writes leads now"
+        "a replica leads now that may lack some of its writes"
     } else {
         return Ok(());
     };

@@ -13,6 +13,7 @@ use quorate_api::clock::Clock;
 use quorate_model::redis::{Role, Sight, Sights};
 use quorate_planner::redis::{Gate, Offsets, Standstill, believe, gate, standstill, successor_of};
 use quorate_redis::{Client, Home};
+use tokio::process::Child;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
@@ -131,16 +132,24 @@ pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Re
     };
     ended(match status {
         Some(status) => status,
-        None => {
-            let status = tokio::select! {
-                status = stop(console, &client, &home, &mut server) => status?,
-                never = note(&client, &home, &offsets) => match never {},
-            };
-            // Without a handover its next start must know whether the replicas lack something.
-            replace(console, &client, &home, &offsets, status).await;
-            status
-        }
+        None => stop_and_replace(console, &client, &home, &offsets, &mut server).await?,
     })
+}
+
+/// After a stop without a handover the next start must know whether the replicas lack something, as after a crash.
+async fn stop_and_replace(
+    console: Console,
+    client: &Client,
+    home: &Home,
+    offsets: &Mutex<Offsets>,
+    server: &mut Child,
+) -> anyhow::Result<ExitStatus> {
+    let status = tokio::select! {
+        status = stop(console, client, home, server) => status?,
+        never = note(client, home, offsets) => match never {},
+    };
+    replace(console, client, home, offsets, status).await;
+    Ok(status)
 }
 
 /// Sees to the files. Says whether the server has more than its replicas had when it ended.
@@ -301,7 +310,7 @@ async fn replace(console: Console, client: &Client, home: &Home, offsets: &Mutex
         Gate::Closed { .. } if status.success() && !home.has_saved(Clock.unix()) => {}
         Gate::Closed { why } => {
             console.remark(format_args!(
-                "{} has ended, and no replica can lead in its place, so it goes on when it is back; from now on it starts only with its data ({why})",
+                "{} has ended, and no replica can lead in its place, so it goes on when it is back, unless one has recovered by then; from now on it starts only with its data ({why})",
                 own.id
             ));
             if let Err(error) = home.note_ahead() {
