@@ -31,6 +31,7 @@ fn s01_a_killed_master_is_replaced_before_redis_notices() -> Result<()> {
         Ok(cluster.control.says("events")?.contains("offset gap: 0 bytes"))
     })?;
     let said = cluster.control.says("--json events")?;
+    ensure!(said.contains("offset gap: 0 bytes"), "{said}");
     ensure!(said.matches("offset gap: ").count() == 1, "{said}");
     let said = cluster.control.says("events --limit 1")?;
     ensure!(said.lines().count() == 1, "{said}");
