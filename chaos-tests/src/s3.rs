@@ -53,6 +53,13 @@ impl Client {
         self.http.put(url).body(body)
     }
 
+    /// The same with a further header that the signature covers.
+    pub fn upload_signing(&self, key: &str, body: Vec<u8>, (name, value): (&str, &str)) -> RequestBuilder {
+        let mut action = self.bucket.put_object(self.key(), key);
+        action.headers_mut().insert(name, value);
+        self.http.put(action.sign(SIGNED_FOR)).header(name, value).body(body)
+    }
+
     /// Uploads an object.
     ///
     /// # Errors

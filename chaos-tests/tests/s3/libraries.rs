@@ -13,6 +13,7 @@ use crate::world::World;
 
 pub(crate) const CASES: &[Case] = &[
     ("libraries_boto3_and_s3cmd", python),
+    ("libraries_boto3_goes_on_after_an_empty_object", after_an_empty_object),
     ("libraries_minio_go", go),
     ("libraries_aws_sdk_for_javascript", node),
     ("libraries_aws_sdk_for_rust", in_rust),
@@ -44,6 +45,31 @@ fn compare(world: &World, name: &str, command: Option<Command>) -> Result<()> {
 /// Scenario: An application uses S3 with boto3 and s3cmd: parts, ranges, links, tags, copies, lists, odd names, checksums in trailers.
 fn python(world: &World) -> Result<()> {
     compare(world, "boto3", clients()?.python()?)
+}
+
+/// It waited for a minute and failed, as it does at a gateway.
+///
+/// Scenario: `aws s3 sync` uploads an empty file and then another one: both succeed through the router.
+fn after_an_empty_object(world: &World) -> Result<()> {
+    const PROGRAM: &str = "
+import sys, boto3, botocore.config
+address, access, secret = sys.argv[1:]
+config = botocore.config.Config(retries={'total_max_attempts': 1}, s3={'addressing_style': 'path'})
+s3 = boto3.client('s3', 'us-east-1', endpoint_url='http://' + address, aws_access_key_id=access, aws_secret_access_key=secret, config=config)
+for body in (b'', b'full') * 3:
+    print(s3.put_object(Bucket='plain', Key='in-turn', Body=body)['ETag'])
+";
+    let Some(python) = clients()?.python()? else {
+        return Ok(());
+    };
+    let [_, router] = world.ways()?;
+    // The last word is the usual script.
+    let interpreter = python.get_args().take(python.get_args().len() - 1);
+    let mut command = Command::new(python.get_program());
+    command.args(interpreter).args(["-c", PROGRAM, &router]);
+    let tags = output(command.args(world.keys()?))?;
+    ensure!(tags.lines().count() == 6, "{tags}");
+    Ok(())
 }
 
 /// Scenario: An application uses S3 with minio-go.

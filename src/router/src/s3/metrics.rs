@@ -16,6 +16,8 @@ pub(crate) struct S3Metrics {
     pub(crate) failed: Counter,
     /// Answers from copies kept here.
     pub(crate) cached: Counter,
+    /// Uploads that could not have been sent again.
+    pub(crate) unspooled: Counter,
 }
 
 impl std::fmt::Debug for S3Metrics {
@@ -34,6 +36,7 @@ impl S3Metrics {
             resumed: counter!("quorate_router_s3_resumed_total"),
             failed: counter!("quorate_router_s3_failed_total"),
             cached: counter!("quorate_router_s3_cached_total"),
+            unspooled: counter!("quorate_router_s3_unspooled_total"),
         }
     }
 }
@@ -57,5 +60,9 @@ pub(crate) fn describe() {
     describe_counter!(
         "quorate_router_s3_cached_total",
         "S3 requests that were answered from copies kept here."
+    );
+    describe_counter!(
+        "quorate_router_s3_unspooled_total",
+        "Uploads that found no room in the spool: they fail if their gateway does."
     );
 }

@@ -36,7 +36,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use http::header::{CONTENT_TYPE, RETRY_AFTER};
+use http::header::{CONNECTION, CONTENT_TYPE, RETRY_AFTER};
 use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode};
 use hyper::body::{Body as _, Incoming};
 use hyper::server::conn::http1;
@@ -118,6 +118,7 @@ impl S3 {
                 used: AtomicU64::new(0),
                 files: AtomicU64::new(0),
                 tasks: tasks.clone(),
+                missed: metrics.unspooled.clone(),
             }),
             cache,
             metrics,
@@ -173,6 +174,18 @@ impl S3 {
         self.metrics.requests.increment(1);
         let (head, body) = request.into_parts();
         let ask = Arc::new(Ask::new(head));
+        let closes = ask.expects_in_vain();
+        let mut answer = self.carry_out(ask, body).await;
+        if closes {
+            // botocore would take the status line of this answer for that of the next one on this connection, and hang (its issue 3755).
+            answer
+                .headers_mut()
+                .insert(CONNECTION, HeaderValue::from_static("close"));
+        }
+        answer
+    }
+
+    async fn carry_out(self: Arc<Self>, ask: Arc<Ask>, body: Incoming) -> Response<Payload> {
         if ask.is_lossy_list() {
             let listed = Box::pin(self.race(&ask, None, &[], self.wait).list()).await;
             return listed.unwrap_or_else(|ended| self.respond(&ask, ended));
@@ -215,7 +228,7 @@ impl S3 {
             End::Nobody(last) => return self.failed(ask, last),
             End::NotAgain => {
                 self.metrics.failed.increment(1);
-                let text = "the gateway failed, and the upload cannot be sent again from here: it did not fit into the spool (s3.spool_mb)";
+                let text = "the gateway failed, and the upload cannot be sent again from here: it did not fit into s3.spool_mb, or onto the disk of s3.spool_dir";
                 return error(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", text);
             }
             End::Unknown => {

@@ -209,7 +209,7 @@ fn extent(headers: &HeaderMap, status: StatusCode) -> Option<(u64, u64, HeaderVa
 /// Parts of an answer that the client may see.
 pub(super) fn passed_on(answer: Response<Answered>) -> (http::response::Parts, Answered) {
     let (mut head, body) = answer.into_parts();
-    super::request::without_connection(&mut head.headers);
+    super::request::without_connection(&mut head.headers, |_| false);
     (head, body)
 }
 

@@ -1,8 +1,8 @@
 //! What a request asks for, as far as it matters here.
 
 use http::header::{
-    CONNECTION, CONTENT_LENGTH, EXPECT, HeaderName, IF_MATCH, IF_MODIFIED_SINCE, IF_NONE_MATCH, IF_UNMODIFIED_SINCE,
-    TE, TRANSFER_ENCODING, UPGRADE,
+    AUTHORIZATION, CONNECTION, CONTENT_LENGTH, EXPECT, HeaderName, IF_MATCH, IF_MODIFIED_SINCE, IF_NONE_MATCH,
+    IF_UNMODIFIED_SINCE, TE, TRANSFER_ENCODING, UPGRADE,
 };
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Version};
@@ -17,8 +17,15 @@ const RENAME: &str = "renameObject";
 /// A condition that always holds.
 const FAR_FUTURE: HeaderValue = HeaderValue::from_static("Fri, 01 Jan 2100 00:00:00 GMT");
 /// Belong to one connection, not to the request.
-const OF_CONNECTION: [HeaderName; 5] = [CONNECTION, TE, TRANSFER_ENCODING, UPGRADE, EXPECT];
-const OF_CONNECTION_TOO: [&str; 2] = ["keep-alive", "proxy-connection"];
+static OF_CONNECTION: [HeaderName; 7] = [
+    CONNECTION,
+    TE,
+    TRANSFER_ENCODING,
+    UPGRADE,
+    EXPECT,
+    HeaderName::from_static("keep-alive"),
+    HeaderName::from_static("proxy-connection"),
+];
 const CONDITIONS: [HeaderName; 4] = [IF_MATCH, IF_MODIFIED_SINCE, IF_NONE_MATCH, IF_UNMODIFIED_SINCE];
 /// Ask for something of an object other than its content.
 const SUBRESOURCES: [&str; 6] = ["acl", "tagging", "retention", "legal-hold", "torrent", "attributes"];
@@ -133,6 +140,26 @@ impl Ask {
         CONDITIONS.iter().any(|name| self.head.headers.contains_key(name))
     }
 
+    /// Whether the client waits for `100 Continue`, and gets none since it has no body.
+    pub(super) fn expects_in_vain(&self) -> bool {
+        self.head.headers.contains_key(EXPECT) && self.length() == Some(0)
+    }
+
+    /// Whether its signature of version 4 covers a header. rclone signs `Expect` when it repeats a part.
+    fn is_signed(&self, header: &str) -> bool {
+        let authorization = self.head.headers.get(AUTHORIZATION).and_then(|it| it.to_str().ok());
+        [authorization, self.head.uri.query()]
+            .into_iter()
+            .flatten()
+            .any(|text| {
+                let list = text
+                    .split_once("SignedHeaders=")
+                    .and_then(|(_, rest)| rest.split([',', '&']).next());
+                let list = percent_encoding::percent_decode_str(list.unwrap_or_default()).decode_utf8_lossy();
+                list.split(';').any(|name| name.trim() == header)
+            })
+    }
+
     /// The request as gateways get it: nothing that a signature covers is changed.
     pub(super) fn request(&self, body: Payload, further: impl FnOnce(&mut HeaderMap)) -> Request<Payload> {
         let mut request = Request::new(body);
@@ -140,7 +167,7 @@ impl Ask {
         *request.uri_mut() = self.head.uri.clone();
         *request.version_mut() = Version::HTTP_11;
         *request.headers_mut() = self.head.headers.clone();
-        without_connection(request.headers_mut());
+        without_connection(request.headers_mut(), |name| self.is_signed(name));
         // Without a date newer gateways skip the object's lock, and a compare-and-swap would not exclude other uploads.
         if self.overwrites() && self.has_condition() {
             request.headers_mut().entry(IF_UNMODIFIED_SINCE).or_insert(FAR_FUTURE);
@@ -150,13 +177,12 @@ impl Ask {
     }
 }
 
-/// Removes what belongs to one connection.
-pub(super) fn without_connection(headers: &mut HeaderMap) {
+/// Removes what belongs to one connection, unless it `stays`.
+pub(super) fn without_connection(headers: &mut HeaderMap, stays: impl Fn(&str) -> bool) {
     for name in &OF_CONNECTION {
-        headers.remove(name);
-    }
-    for name in OF_CONNECTION_TOO {
-        headers.remove(name);
+        if headers.contains_key(name) && !stays(name.as_str()) {
+            headers.remove(name);
+        }
     }
 }
 

@@ -41,6 +41,8 @@ pub(super) struct Spool {
     pub(super) used: AtomicU64,
     pub(super) files: AtomicU64,
     pub(super) tasks: TaskTracker,
+    /// Counts the bodies that were not kept.
+    pub(super) missed: metrics::Counter,
 }
 
 /// Pieces of a body, and then `None`. A channel that ends without it was cut off.
@@ -106,7 +108,7 @@ impl Upload {
             live: Some(to_gateway),
             file: file.clone(),
             tell,
-            wait: spool.wait,
+            spool: spool.clone(),
         };
         spool
             .tasks
@@ -220,7 +222,7 @@ struct Pump {
     live: Option<mpsc::Sender<Option<Bytes>>>,
     file: Option<Arc<Spooled>>,
     tell: watch::Sender<Receiving>,
-    wait: Duration,
+    spool: Arc<Spool>,
 }
 
 impl Pump {
@@ -254,13 +256,15 @@ impl Pump {
             Some(written) => written.await.unwrap_or(false),
             None => false,
         };
-        self.tell.send_replace(Receiving::Whole { again: kept && written });
+        let again = kept && written;
+        self.spool.missed.increment(u64::from(!again));
+        self.tell.send_replace(Receiving::Whole { again });
     }
 
     /// To the gateway. One that takes nothing is given up, and sooner if the body can be sent to another.
     async fn pass(&mut self, piece: Option<Bytes>, again: bool) {
         let Some(live) = &self.live else { return };
-        let patience = if again { STALL_MAX } else { self.wait };
+        let patience = if again { STALL_MAX } else { self.spool.wait };
         if !matches!(timeout(patience, live.send(piece)).await, Ok(Ok(()))) {
             self.live = None;
         }
