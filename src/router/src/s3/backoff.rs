@@ -36,13 +36,9 @@ pub(super) fn read_limit(running: usize, silence: Duration, wait: Duration) -> O
     (running >= FIRST).then(|| before_read(running, silence, wait) * 4)
 }
 
-/// The same pause for an upload: 1, 1, 4, 8, … times. It costs more, and a fence soon keeps it from the server that hangs.
+/// The same pause for an upload: 1, 1, 2, 4, … times. It costs more, and a fence soon keeps it from the server that hangs.
 pub(super) fn before_upload(running: usize, silence: Duration) -> Duration {
-    if running < FIRST {
-        silence
-    } else {
-        silence * (1 << (running.min(AT_ONCE_MAX) - 1))
-    }
+    silence * (1 << (running.clamp(2, AT_ONCE_MAX) - 2))
 }
 
 #[cfg(test)]
