@@ -28,6 +28,16 @@ pub(in crate::bench) fn ticks(pid: i32) -> Result<[u32; 2]> {
     Ok([next()?, next()?])
 }
 
+/// Clock ticks of all processors since the machine's start: those at work, and all.
+pub(in crate::bench) fn machine_ticks() -> Result<[u64; 2]> {
+    let stat = fs::read_to_string("/proc/stat")?;
+    // The first line of proc_stat(5), without the guests, which count twice.
+    let ticks = stat.split_whitespace().skip(1).take(8).map(str::parse);
+    let ticks: Vec<u64> = ticks.collect::<Result<_, _>>()?;
+    let (all, idle) = (ticks.iter().sum::<u64>(), ticks.iter().skip(3).take(2).sum::<u64>());
+    Ok([all - idle, all])
+}
+
 /// Resident memory in KiB.
 pub(in crate::bench) fn resident_kib(pid: i32) -> Result<u64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).with_context(|| format!("process {pid} is gone"))?;

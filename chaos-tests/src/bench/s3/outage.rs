@@ -33,8 +33,8 @@ pub enum Fault {
     Kill,
     /// SIGSTOP; its parent runs.
     Freeze,
-    /// SIGSTOP for its parent too, until the writers have ended: only the supervisors and the router can help.
-    Hang,
+    /// SIGSTOP for its parent too, for so long and until the writers have ended: only the supervisors and the router can help.
+    Hang(Duration),
 }
 
 /// The longest upload through the router, for each of `rounds` faults under `rate` uploads a second.
@@ -48,11 +48,12 @@ pub async fn outages(
     rounds: usize,
     say: impl Fn(&str),
 ) -> Result<Option<Figure>> {
-    let name = match fault {
-        Fault::Kill => "a volume server killed: longest upload",
-        Fault::Freeze => "a volume server frozen: longest upload",
-        Fault::Hang => "a volume server silent: longest upload",
+    let (name, after) = match fault {
+        Fault::Kill => ("a volume server killed: longest upload", AFTER),
+        Fault::Freeze => ("a volume server frozen: longest upload", AFTER),
+        Fault::Hang(time) => ("a volume server silent: longest upload", time),
     };
+    let parent_hangs = matches!(fault, Fault::Hang(_));
     let router = stage.router()?;
     let (tasks, every) = (TaskTracker::new(), Duration::from_secs(WRITERS.into()) / rate.max(1));
     let mut samples = Vec::new();
@@ -65,7 +66,7 @@ pub async fn outages(
         sleep(AROUND).await;
         let volumes = lab.info()?.seaweedfs.context("no SeaweedFS")?.volumes;
         let victim = volumes.get(round % volumes.len()).context("no volume server")?;
-        let parent = victim.agent_pid.filter(|_| fault == Fault::Hang);
+        let parent = victim.agent_pid.filter(|_| parent_hangs);
         let pids = parent
             .into_iter()
             .chain([victim.pid.context("a volume server does not run")?]);
@@ -76,17 +77,17 @@ pub async fn outages(
             Signal::STOP
         };
         pids.iter().try_for_each(|pid| kill_process(*pid, signal))?;
-        sleep(AFTER).await;
+        sleep(after).await;
         stop.store(true, Ordering::Relaxed);
         let (mut longest, mut uploads) = (Duration::ZERO, 0);
         for writer in writers {
             let (own, count) = writer.await??;
             (longest, uploads) = (longest.max(own), uploads + count);
         }
-        if fault == Fault::Hang {
+        if parent_hangs {
             pids.iter().rev().try_for_each(|pid| kill_process(*pid, Signal::CONT))?;
         }
-        let rate = f64::from(uploads) / (AROUND + AFTER).as_secs_f64();
+        let rate = f64::from(uploads) / (AROUND + after).as_secs_f64();
         say(&format!(
             "  {round}/{rounds} {name}: {longest:.1?}, {rate:.0} uploads a second, none failed"
         ));

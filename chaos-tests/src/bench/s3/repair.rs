@@ -8,6 +8,7 @@ use anyhow::{Context as _, Result, ensure};
 use quorate_api::clock::Clock;
 use quorate_model::seaweedfs::VolumeServer;
 
+use crate::bench::process::machine_ticks;
 use crate::bench::{Figure, Unit};
 use crate::seaweedfs::{Layout, Store};
 use crate::wait::until;
@@ -31,10 +32,23 @@ pub fn repairs(binary: &Path, rounds: usize, say: impl Fn(&str)) -> Result<Vec<F
         let (volume, servers) = store.volume::<4>("010")?;
         store.put(volume, &OBJECTS, SIZE, &servers[..2])?;
     }
-    let [mut ours, mut theirs, mut of_disk, mut of_budget, mut of_estimate] = [const { Vec::new() }; 5];
+    let [
+        mut ours,
+        mut theirs,
+        mut of_disk,
+        mut of_budget,
+        mut of_estimate,
+        mut busy,
+    ] = [const { Vec::new() }; 6];
     for round in 1..=rounds {
         let disk = disk(&store)?;
-        let (mib, took) = lose(&mut store, |store| timed(|| store.storage("repair")))?;
+        let (mib, took) = lose(&mut store, |store| {
+            let [working, all] = machine_ticks()?;
+            let took = timed(|| store.storage("repair"))?;
+            let after = machine_ticks()?;
+            busy.push((after[0] - working) as f64 / (after[1] - all) as f64);
+            Ok(took)
+        })?;
         ours.push(mib / took);
         of_disk.push(mib / took / disk);
         let (mib, took) = lose(&mut store, |store| {
@@ -58,6 +72,7 @@ pub fn repairs(binary: &Path, rounds: usize, say: impl Fn(&str)) -> Result<Vec<F
         Figure::of("repair: quorate", Unit::MebibytesPerSecond, ours, &[]),
         Figure::of("repair: volume.fix.replication", Unit::MebibytesPerSecond, theirs, &[]),
         share("repair: share of the disk", of_disk),
+        Figure::of("repair: share of the processors at work", Unit::Ratio, busy, &[]),
         share("repair: share of a budget of 50 MiB/s", of_budget),
         Figure::of(
             "repair: time, by that of --dry-run",

@@ -27,6 +27,9 @@ struct Arguments {
     /// Uploads a second while volume servers are lost.
     #[arg(long, default_value_t = 200)]
     uploads: u32,
+    /// For how long a silent server stays so. After ten seconds repairs begin, and the next round meets the volumes that they have moved.
+    #[arg(long, default_value_t = 6)]
+    silent_seconds: u64,
     /// How long the masters are tried under stalls.
     #[arg(long, default_value_t = 60)]
     minutes: u64,
@@ -79,7 +82,8 @@ fn main() -> Result<ExitCode> {
             report.figures.extend(large(&stage, arguments.rounds, say).await?);
         }
         if wants(Part::Outage) {
-            for fault in [Fault::Kill, Fault::Freeze, Fault::Hang] {
+            let hang = Fault::Hang(Duration::from_secs(arguments.silent_seconds));
+            for fault in [Fault::Kill, Fault::Freeze, hang] {
                 report
                     .figures
                     .extend(outages(&lab, &stage, (fault, arguments.uploads), arguments.rounds, say).await?);
