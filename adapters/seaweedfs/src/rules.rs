@@ -9,8 +9,9 @@ const REPLICATION: &str = "replication";
 const COLLECTION: &str = "collection";
 
 const GROWTH: &str = "volumeGrowthCount";
-/// Volumes that are made at a time. Each change of copies needs new ones, and SeaweedFS would make up to seven.
-const GROWN: u32 = 2;
+/// Volumes that are made at a time. Each change of copies needs new ones, which keep their slots for good, and SeaweedFS would make
+/// up to seven. The supervisors add those that a loss would need.
+const GROWN: u32 = 1;
 
 /// Nothing is ever stored here.
 const PROBES: &str = "/etc/quorate/probe/";
@@ -143,7 +144,7 @@ mod tests {
         let mut rules = Rules::parse(b"").unwrap();
         rules.set("/buckets/b/", Some("010".to_owned()));
         let written: Value = serde_json::from_slice(&rules.text()).unwrap();
-        let rule = json!({"locationPrefix": "/buckets/b/", "replication": "010", "volumeGrowthCount": 2});
+        let rule = json!({"locationPrefix": "/buckets/b/", "replication": "010", "volumeGrowthCount": 1});
         assert_eq!(written, json!({"version": 1, "locations": [rule]}));
     }
 
