@@ -1,16 +1,17 @@
 //! All copies of a volume are gone.
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use rustix::process::Signal;
 
 use crate::cases::Alone;
+use crate::masters::leading;
 use crate::world::{World, hang_parent, signal, until};
 
 pub(crate) const ALONE: &[Alone] = &[("lost_volumes_outlast_a_restart_of_all_supervisors", remembered)];
 
 /// `doctor` said that every guarantee holds, while objects could not be read.
 ///
-/// Scenario: Both SeaweedFS servers of a volume are lost, and all supervisors restart: they report the volume until a copy is back.
+/// Scenario: Both SeaweedFS servers of a volume are lost, the masters elect, and all supervisors restart: they report the volume until a copy is back.
 fn remembered() -> Result<()> {
     let world = World::up()?;
     let is_told = || Ok(world.troubles()?.iter().any(|code| code == "volumes.lost"));
@@ -23,6 +24,7 @@ fn remembered() -> Result<()> {
         let down = holders.iter().map(hang_parent).collect::<Result<Vec<_>>>()?;
         holders.iter().try_for_each(|server| signal(server, Signal::KILL))?;
         until("the finding", async || is_told()).await?;
+        through_an_election(&world).await?;
         for supervisor in ["s1", "s2", "s3"] {
             world.must(&["lab", "kill", supervisor])?;
         }
@@ -30,4 +32,26 @@ fn remembered() -> Result<()> {
         drop(down);
         until("its end", async || Ok(world.volumes()?[0] == 4 && !is_told()?)).await
     })
+}
+
+/// A new leader hears of the servers one after the other, and the alert ended meanwhile.
+async fn through_an_election(world: &World) -> Result<()> {
+    let (leader, before) = (leading(&world.servers()?, None).await?, world.topology().await?.leader);
+    let _down = hang_parent(&leader)?;
+    signal(&leader, Signal::KILL)?;
+    let mut gaps = Vec::new();
+    until("the two others at the next leader", async || {
+        let told = world.troubles()?;
+        if !told
+            .iter()
+            .any(|code| code == "volumes.lost" || code == "masters.unheard")
+        {
+            gaps.push(told);
+        }
+        let now = world.topology().await?;
+        Ok(now.leader != before && now.servers.len() == 2 && world.volumes()?[0] == 2)
+    })
+    .await?;
+    ensure!(gaps.is_empty(), "for a while it said only {gaps:?}");
+    Ok(())
 }

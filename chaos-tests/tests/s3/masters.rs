@@ -10,7 +10,7 @@ use crate::load::Load;
 use crate::world::{World, hang, until, whole};
 
 /// As any other master says.
-async fn leading(servers: &Seaweedfs, without: Option<&Server>) -> Result<Server> {
+pub(crate) async fn leading(servers: &Seaweedfs, without: Option<&Server>) -> Result<Server> {
     let mut others = servers
         .masters
         .iter()
