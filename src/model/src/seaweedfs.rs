@@ -19,5 +19,5 @@ pub use objects::{Access, Copies, Missing, ObjectId, Objects, Spare, Stored, mis
 pub use path::{collection_of, label, path_of};
 pub use placement::{Place, Placement};
 pub use policy::{Apart, COPIES_MAX, Policies, Policy};
-pub use repair::{Examination, Fence, Growth, Step, Trouble};
+pub use repair::{Allocation, Examination, Fence, Growth, Step, Trouble};
 pub use topology::{Damage, LastSeen, Topology, Volume, VolumeId, VolumeServer, Written};

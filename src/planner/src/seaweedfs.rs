@@ -31,9 +31,9 @@ pub use coverage::growth;
 pub use failover::{FailureDetector, abandoned};
 pub use grace::{Grace, Limits};
 use irregular::Irregular;
-pub use lost::{Memory, safe_id};
+pub use lost::{Memory, safe_id, spare_id};
 pub use policy::{rules, writable};
-pub use schedule::{duration, together};
+pub use schedule::duration;
 pub use scrub::{Check, Depth, Scrub};
 pub use servers::{
     Front, Unread, disks, exhausted, filers, gateways, gone_servers, hangs, last_one, masters, new_leader, scripts,
@@ -44,6 +44,14 @@ pub use withheld::{released, withheld};
 
 /// Free volume slots of each server, without those that steps will take.
 type Slots<'a> = BTreeMap<&'a String, u64>;
+
+/// Takes a slot of the server with the most room of those that `fit`.
+fn reserve<'a>(free: &mut Slots<'a>, fit: impl Iterator<Item = &'a String>) -> Option<&'a String> {
+    let server = fit.max_by_key(|address| (free.get(address).copied(), Reverse(*address)))?;
+    let slots = free.get_mut(server)?;
+    *slots = slots.checked_sub(1)?;
+    Some(server)
+}
 
 /// Examines all volumes, and whether the buckets with a policy get what it says. `compared` has taken in the same topology.
 #[must_use]
@@ -100,10 +108,12 @@ pub fn examine(topology: &Topology, policies: &Policies, compared: &Compared) ->
         .troubles
         .extend(damage::torn(topology, &torn, compared, &mut free));
     found.troubles.extend(too_many(topology, &surplus, compared));
-    found
-        .troubles
-        .extend(irregular.iter().map(|(kind, volumes)| kind.trouble(topology, volumes)));
-    found.troubles.extend(policy::examine(topology, policies));
+    found.troubles.extend(
+        irregular
+            .iter()
+            .map(|(kind, volumes)| kind.trouble(topology, volumes, &mut free)),
+    );
+    found.troubles.extend(policy::examine(topology, policies, &mut free));
     found.troubles.extend(coverage::examine(topology, policies));
     found.troubles.extend(shards::examine(topology));
     found.troubles.sort_by_key(|trouble| Reverse(trouble.severity));
@@ -168,21 +178,13 @@ fn copy<'a>(topology: &'a Topology, id: VolumeId, free: &mut Slots<'a>) -> Optio
         .copies(id)
         .filter(|(_, _, copy)| volume.is_torn() || !copy.is_torn())
         .collect();
-    let fits = |address: &String, server: &VolumeServer| {
+    let fits = |server: &VolumeServer| {
         let places = copies.iter().map(|(_, server, _)| &server.place);
         let places: Vec<_> = places.chain([&server.place]).collect();
-        !server.volumes.contains_key(&id)
-            && free.get(address).is_some_and(|free| *free > 0)
-            && volume.placement.allows(&places)
+        !server.volumes.contains_key(&id) && volume.placement.allows(&places)
     };
-    let candidates = topology
-        .servers
-        .iter()
-        .filter(|(address, server)| fits(address, server));
-    let (to, _) = candidates.max_by_key(|(address, _)| (free.get(address).copied(), Reverse(*address)))?;
-    if let Some(free) = free.get_mut(to) {
-        *free -= 1;
-    }
+    let fit = topology.servers.iter().filter(|(_, server)| fits(server));
+    let to = reserve(free, fit.map(|(address, _)| address))?;
     Some(Step::Copy {
         volume: id,
         from: from.clone(),

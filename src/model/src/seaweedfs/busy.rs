@@ -4,15 +4,47 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Step, VolumeId};
 
-/// What a server can do at a time. A copy takes all of it; putting a copy aside reads indexes and takes one part.
+/// What a server can do at a time in one queue. Putting a copy aside reads indexes and takes one part.
 const CAPACITY: usize = 8;
+
+/// Steps wait only for those of the same queue, so that what is slow by choice holds up no repair of another bucket.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Queue {
+    /// Repairs without a limit.
+    Repairs,
+    /// Further copies for a policy, without a limit.
+    Raises,
+    /// All that may copy so many bytes a second.
+    Budget(u64),
+}
+
+/// What a step takes of each of its servers.
+#[derive(Debug, Clone, Copy)]
+struct Share {
+    queue: Queue,
+    parts: usize,
+}
+
+impl Share {
+    /// Two copies without a limit share a server: one alone leaves the disk idle while it is sent, and the network while it is synced.
+    const fn of(step: &Step, rate: u64) -> Self {
+        let (queue, parts) = match (step, rate) {
+            (Step::PutAside { .. }, _) => (Queue::Repairs, 1),
+            (_, 1..) => (Queue::Budget(rate), CAPACITY),
+            (Step::Copy { .. }, 0) => (Queue::Repairs, CAPACITY / 2),
+            (Step::Raise { .. }, 0) => (Queue::Raises, CAPACITY),
+            (Step::Reconcile { .. } | Step::Replace { .. } | Step::Restore { .. }, 0) => (Queue::Repairs, CAPACITY),
+        };
+        Self { queue, parts }
+    }
+}
 
 /// The servers that are at work in one round of repairs.
 #[derive(Debug, Clone, Default)]
 pub struct Busy {
-    load: BTreeMap<String, usize>,
+    load: BTreeMap<(String, Queue), usize>,
     /// A second step for one of these was planned without the result of the first. With the share that the first has taken.
-    volumes: BTreeMap<VolumeId, usize>,
+    volumes: BTreeMap<VolumeId, Share>,
     /// The volumes of the steps that have ended, in that order, and how many of them are released.
     ended: Vec<VolumeId>,
     released: usize,
@@ -20,52 +52,51 @@ pub struct Busy {
 
 impl Busy {
     /// Notes a step as begun, unless one of its servers is busy or its volume has had a step and is not [released](Self::release).
-    pub fn begin(&mut self, step: &Step) -> bool {
-        self.take(step, share(step))
-    }
-
-    /// Takes out of `steps` those that can be begun, and notes them. With each comes the most that it may copy a second; 0: no limit.
-    ///
-    /// Two copies without a limit share a server: one alone leaves the disk idle while it is sent, and the network while it is synced.
-    /// A server that is too busy for one step begins no later one, or copies would keep it half busy for ever.
-    pub fn begin_all(&mut self, steps: &mut Vec<(Step, u64)>) -> Vec<(Step, u64)> {
-        let mut awaited = BTreeSet::new();
-        let begins = |(step, rate): &mut (Step, u64)| {
-            let is_shared = matches!(step, Step::Copy { .. }) && *rate == 0;
-            let (share, servers) = (if is_shared { CAPACITY / 2 } else { share(step) }, step.servers());
-            if self.volumes.contains_key(&step.volume()) || servers.iter().any(|it| awaited.contains(*it)) {
-                return false;
-            }
-            let too_busy = servers.into_iter().filter(|server| !self.has_time(server, share));
-            awaited.extend(too_busy.map(str::to_owned));
-            self.take(step, share)
-        };
-        steps.extract_if(.., begins).collect()
-    }
-
-    fn has_time(&self, server: &str, share: usize) -> bool {
-        self.load.get(server).copied().unwrap_or_default() + share <= CAPACITY
-    }
-
-    fn take(&mut self, step: &Step, share: usize) -> bool {
-        let servers = step.servers();
+    /// `rate`: the most that it may copy in bytes a second; 0: no limit.
+    pub fn begin(&mut self, step: &Step, rate: u64) -> bool {
+        let (share, servers) = (Share::of(step, rate), step.servers());
         if !servers.iter().all(|server| self.has_time(server, share)) || self.volumes.contains_key(&step.volume()) {
             return false;
         }
         self.volumes.insert(step.volume(), share);
         for server in servers {
-            *self.load.entry(server.to_owned()).or_default() += share;
+            *self.load.entry((server.to_owned(), share.queue)).or_default() += share.parts;
         }
         true
+    }
+
+    /// Takes out of `steps` those that can be [begun](Self::begin) at their rates, and notes them.
+    ///
+    /// A server that is too busy for one step begins no later one of that queue, or copies would keep it half busy for ever.
+    pub fn begin_all(&mut self, steps: &mut Vec<(Step, u64)>) -> Vec<(Step, u64)> {
+        let mut awaited = BTreeSet::new();
+        let begins = |(step, rate): &mut (Step, u64)| {
+            let (share, servers) = (Share::of(step, *rate), step.servers());
+            let at = |server: &str| (server.to_owned(), share.queue);
+            if self.volumes.contains_key(&step.volume()) || servers.iter().any(|it| awaited.contains(&at(it))) {
+                return false;
+            }
+            let too_busy = servers.into_iter().filter(|server| !self.has_time(server, share));
+            awaited.extend(too_busy.map(at));
+            self.begin(step, *rate)
+        };
+        steps.extract_if(.., begins).collect()
+    }
+
+    fn has_time(&self, server: &str, share: Share) -> bool {
+        let load = self.load.get(&(server.to_owned(), share.queue));
+        load.copied().unwrap_or_default() + share.parts <= CAPACITY
     }
 
     /// Frees the servers of a step that was begun.
     pub fn end(&mut self, step: &Step) {
         self.ended.push(step.volume());
-        let share = self.volumes.get(&step.volume()).copied().unwrap_or_default();
+        let Some(share) = self.volumes.get(&step.volume()) else {
+            return;
+        };
         for server in step.servers() {
-            if let Some(load) = self.load.get_mut(server) {
-                *load = load.saturating_sub(share);
+            if let Some(load) = self.load.get_mut(&(server.to_owned(), share.queue)) {
+                *load = load.saturating_sub(share.parts);
             }
         }
     }
@@ -76,17 +107,6 @@ impl Busy {
             self.volumes.remove(volume);
         }
         self.released = self.released.max(count);
-    }
-}
-
-const fn share(step: &Step) -> usize {
-    match step {
-        Step::PutAside { .. } => 1,
-        Step::Copy { .. }
-        | Step::Raise { .. }
-        | Step::Reconcile { .. }
-        | Step::Replace { .. }
-        | Step::Restore { .. } => CAPACITY,
     }
 }
 
@@ -111,10 +131,21 @@ mod tests {
     fn copies_do_not_overtake_a_step_that_needs_the_whole_server() {
         let mut busy = Busy::default();
         let running = busy.begin_all(&mut vec![copy(1, 0)]);
-        let mut waiting = vec![copy(2, 1), copy(3, 0)];
+        let holders = vec!["a".to_owned(), "b".to_owned()];
+        let whole = (Step::Reconcile { volume: 2, holders }, 0);
+        let mut waiting = vec![whole.clone(), copy(3, 0)];
         assert_eq!(busy.begin_all(&mut waiting), []);
         busy.end(&running[0].0);
-        assert_eq!(busy.begin_all(&mut waiting), [copy(2, 1)]);
+        assert_eq!(busy.begin_all(&mut waiting), [whole]);
+    }
+
+    /// Volumes with a single copy waited for minutes behind one of a bucket with `--rate 1`.
+    #[test]
+    fn a_slow_copy_holds_up_only_those_of_its_budget() {
+        let mut busy = Busy::default();
+        assert!(busy.begin(&copy(1, 1).0, 1));
+        let mut waiting = vec![copy(2, 1), copy(3, 50), copy(4, 0)];
+        assert_eq!(busy.begin_all(&mut waiting), [copy(3, 50), copy(4, 0)]);
     }
 
     #[test]
@@ -122,10 +153,10 @@ mod tests {
         let holders = vec!["a".to_owned(), "b".to_owned()];
         let (mut busy, step) = (Busy::default(), Step::Reconcile { volume: 1, holders });
         for ended in 0..2 {
-            assert!(busy.begin(&step));
+            assert!(busy.begin(&step, 0));
             busy.end(&step);
             busy.release(ended);
-            assert!(!busy.begin(&step));
+            assert!(!busy.begin(&step, 0));
             busy.release(ended + 1);
         }
     }

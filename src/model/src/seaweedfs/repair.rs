@@ -89,6 +89,17 @@ pub struct Growth {
     pub at: String,
 }
 
+/// An empty volume that is made at these servers, not by the masters: they would choose one that hangs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Allocation {
+    /// The bucket.
+    pub collection: String,
+    /// Where its copies belong.
+    pub placement: Placement,
+    /// `host:port` of the server for each copy.
+    pub servers: Vec<String>,
+}
+
 /// Something that is wrong.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Trouble {
@@ -230,6 +241,13 @@ impl fmt::Display for Growth {
             super::label(&self.collection),
             self.at
         )
+    }
+}
+
+impl fmt::Display for Allocation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (bucket, servers) = (super::label(&self.collection), self.servers.join(", "));
+        write!(f, "add a volume ({}) to `{bucket}` at {servers}", self.placement)
     }
 }
 

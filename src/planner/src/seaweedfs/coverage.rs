@@ -1,13 +1,17 @@
 //! Whether writes would go on after the loss of any one server.
 //!
-//! A bucket needs a writable volume without a copy on that server, or free slots for one on the others. Making a volume takes up to 20 s
-//! while the masters still count on a server that hangs, so it is made beforehand.
+//! A bucket needs a writable volume without a copy on that server, or free slots for one on the others. The masters take up to 20 s for a
+//! volume while they still count on a server that hangs. So it is made beforehand ([`growth`]), or else without them ([`allocations`]).
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::Severity;
-use quorate_model::seaweedfs::{Growth, Placement, Policies, Topology, Trouble, label};
+use quorate_model::seaweedfs::{
+    Allocation, Growth, Placement, Policies, Topology, Trouble, VolumeId, VolumeServer, label,
+};
 
+use super::Slots;
 use super::policy::{has_room, rules};
 
 /// What gives new volumes a place.
@@ -23,12 +27,12 @@ struct Bucket {
     placement: Placement,
     has_data: bool,
     /// The servers of each writable volume.
-    writable: Vec<Vec<String>>,
+    writable: BTreeMap<VolumeId, Vec<String>>,
 }
 
 impl Bucket {
     fn depends_on(&self, server: &String) -> bool {
-        self.writable.iter().all(|holders| holders.contains(server))
+        self.writable.values().all(|holders| holders.contains(server))
     }
 }
 
@@ -46,7 +50,7 @@ fn buckets<'a>(topology: &'a Topology, policies: &Policies) -> BTreeMap<&'a str,
         });
         bucket.has_data |= volume.size > EMPTY;
         if volume.placement == bucket.placement && topology.takes_writes(id) {
-            bucket.writable.push(topology.holders(id));
+            bucket.writable.insert(id, topology.holders(id));
         }
     }
     buckets
@@ -85,18 +89,123 @@ pub fn growth(topology: &Topology, policies: &Policies) -> Option<Growth> {
         })
 }
 
-/// Says where no volume could be made, now or after a loss.
+/// A volume for each bucket that has none to write to beside the `silent` servers and the `withheld` volumes. One that seems empty too:
+/// the masters hear of its first objects only after seconds.
+///
+/// `topology` has the silent servers for as long as rules count on them. `reserved` slots stay free for repairs.
+pub(super) fn allocations(
+    topology: &Topology,
+    policies: &Policies,
+    (silent, withheld): (&BTreeSet<String>, &BTreeSet<VolumeId>),
+    reserved: u64,
+) -> Vec<Allocation> {
+    let answering = topology
+        .servers
+        .iter()
+        .filter(|(address, _)| !silent.contains(*address));
+    let mut free: Slots<'_> = answering.map(|(address, server)| (address, server.free)).collect();
+    let is_usable = |(id, holders): (&VolumeId, &Vec<String>)| {
+        !withheld.contains(id) && !holders.iter().any(|server| silent.contains(server))
+    };
+    let needy = buckets(topology, policies)
+        .into_iter()
+        .filter(|(_, bucket)| !bucket.writable.iter().any(is_usable));
+    let allocate = |(collection, Bucket { placement, .. }): (&str, Bucket)| {
+        if free.values().sum::<u64>() < reserved + placement.copies() as u64 {
+            return None;
+        }
+        let servers = choose(topology, placement, &free)?;
+        let chosen = free.iter_mut().filter(|(address, _)| servers.contains(address));
+        chosen.for_each(|(_, slots)| *slots -= 1);
+        Some(Allocation {
+            collection: collection.to_owned(),
+            placement,
+            servers,
+        })
+    };
+    needy.filter_map(allocate).collect()
+}
+
+/// A server for each copy, those with the most room first. Each is tried as the first, since its rack may have to take several.
+fn choose(topology: &Topology, placement: Placement, free: &Slots<'_>) -> Option<Vec<String>> {
+    let mut roomy: Vec<_> = topology
+        .servers
+        .iter()
+        .filter(|(it, _)| free.get(it) > Some(&0))
+        .collect();
+    roomy.sort_by_key(|(address, _)| Reverse(free.get(address)));
+    roomy.iter().find_map(|(first, server)| {
+        let (mut servers, mut places) = (vec![(*first).clone()], vec![&server.place]);
+        for (address, server) in roomy.iter().filter(|(address, _)| address != first) {
+            if placement.allows(&[&places[..], &[&server.place]].concat()) {
+                servers.push((*address).clone());
+                places.push(&server.place);
+            }
+        }
+        (servers.len() == placement.copies()).then_some(servers)
+    })
+}
+
+/// Says where no volume could be made, now or after a loss, or else no copy.
 pub(super) fn examine(topology: &Topology, policies: &Policies) -> Option<Trouble> {
-    full(topology).or_else(|| room(topology, policies))
+    let for_writes = full(topology, policies).or_else(|| room(topology, policies));
+    for_writes.or_else(|| slots(topology))
+}
+
+/// Whether the others have the slots to repair the loss of any one server. Racks are not considered, so it may be worse than is said.
+fn slots(topology: &Topology) -> Option<Trouble> {
+    let lacking = |(address, lost): (&String, &VolumeServer)| {
+        let others = || {
+            topology
+                .servers
+                .iter()
+                .filter(|(other, _)| *other != address)
+                .map(|(_, server)| server)
+        };
+        let with_data = lost
+            .volumes
+            .iter()
+            .filter(|(_, copy)| copy.size > EMPTY && copy.placement.copies() > 1);
+        let has_a_place = |id: &&VolumeId| others().any(|server| !server.volumes.contains_key(*id));
+        let needy: Vec<&VolumeId> = with_data.map(|(id, _)| id).filter(has_a_place).collect();
+        let mut left = needy.len();
+        for server in others() {
+            let takes = needy.iter().filter(|id| !server.volumes.contains_key(id));
+            left -= takes
+                .take(usize::try_from(server.free).unwrap_or(left).min(left))
+                .count();
+        }
+        (left, address.clone())
+    };
+    let (count, server) = topology
+        .servers
+        .iter()
+        .map(lacking)
+        .max()
+        .filter(|(count, _)| *count > 0)?;
+    Some(Trouble {
+        code: "servers.slots",
+        severity: Severity::Warning,
+        problem: format!(
+            "if {server} were lost, the other servers would lack the slots to repair {count} of its volumes"
+        ),
+        remedy: MORE_ROOM.to_owned(),
+        steps: Vec::new(),
+    })
 }
 
 /// Whether a new bucket could be written to: its first volumes need a server for each copy.
-fn full(topology: &Topology) -> Option<Trouble> {
-    let mut counts: BTreeMap<usize, usize> = BTreeMap::new();
+fn full(topology: &Topology, policies: &Policies) -> Option<Trouble> {
+    // The masters' default shows in the buckets without a policy.
+    let mut counts: BTreeMap<(bool, usize), usize> = BTreeMap::new();
     for volume in topology.servers.values().flat_map(|server| server.volumes.values()) {
-        *counts.entry(volume.placement.copies()).or_default() += 1;
+        *counts
+            .entry((!policies.contains_key(&volume.collection), volume.placement.copies()))
+            .or_default() += 1;
     }
-    let (usual, _) = counts.into_iter().max_by_key(|(_, volumes)| *volumes)?;
+    let ((_, usual), _) = counts
+        .into_iter()
+        .max_by_key(|((is_default, _), volumes)| (*is_default, *volumes))?;
     let roomy = topology.servers.values().filter(|server| server.free > 0).count();
     (roomy < usual).then(|| Trouble {
         code: "servers.full",

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use quorate_model::Severity;
 use quorate_model::seaweedfs::{Place, Step, Topology, Trouble, VolumeId};
 
-use super::volumes_have;
+use super::{Slots, reserve, volumes_have};
 
 /// What is wrong with a volume, other than the number of its copies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,7 +44,7 @@ impl Irregular {
     }
 
     /// These volumes are so.
-    pub(super) fn trouble(self, topology: &Topology, volumes: &[VolumeId]) -> Trouble {
+    pub(super) fn trouble<'a>(self, topology: &'a Topology, volumes: &[VolumeId], free: &mut Slots<'a>) -> Trouble {
         let (code, severity, what, remedy) = match self {
             Self::Duplicate => (
                 "volumes.duplicate",
@@ -74,7 +74,7 @@ impl Irregular {
         let step = |id: &VolumeId| match self {
             Self::Duplicate | Self::Encoded => None,
             Self::Unsettled => settle(topology, *id),
-            Self::Misplaced => spread(topology, *id),
+            Self::Misplaced => spread(topology, *id, free),
         };
         let steps: Vec<Step> = volumes.iter().filter_map(step).collect();
         let example = volumes.first().copied().unwrap_or_default();
@@ -107,7 +107,7 @@ fn settle(topology: &Topology, id: VolumeId) -> Option<Step> {
 }
 
 /// A further copy, with which one of the others can be done without. The next look puts that one aside.
-fn spread(topology: &Topology, id: VolumeId) -> Option<Step> {
+fn spread<'a>(topology: &'a Topology, id: VolumeId, free: &mut Slots<'a>) -> Option<Step> {
     let (from, volume) = super::source(topology, id)?;
     let mends = |new: &Place| {
         topology.copies(id).any(|(without, _, _)| {
@@ -119,8 +119,8 @@ fn spread(topology: &Topology, id: VolumeId) -> Option<Step> {
     let fit = topology
         .servers
         .iter()
-        .filter(|(_, it)| it.free > 0 && !it.volumes.contains_key(&id) && mends(&it.place));
-    let (to, _) = fit.max_by_key(|(_, server)| server.free)?;
+        .filter(|(_, it)| !it.volumes.contains_key(&id) && mends(&it.place));
+    let to = reserve(free, fit.map(|(address, _)| address))?;
     Some(Step::Copy {
         volume: id,
         from: from.clone(),

@@ -22,6 +22,13 @@ pub fn safe_id(used: VolumeId, known: VolumeId) -> Option<VolumeId> {
     (known < used).then(|| used.saturating_add(ID_MARGIN))
 }
 
+/// The id for a volume that the masters do not make, above the `highest` that anybody knows. They go on counting until they hear of it,
+/// and a supervisor that no longer leads may make one too: hence the margin, and any number as `chance`.
+#[must_use]
+pub const fn spare_id(highest: VolumeId, chance: u32) -> Option<VolumeId> {
+    highest.checked_add(ID_MARGIN + chance % ID_MARGIN)
+}
+
 /// Who had which volume.
 #[derive(Debug, Clone, Default)]
 pub struct Memory {

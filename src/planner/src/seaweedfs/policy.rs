@@ -11,7 +11,7 @@ use quorate_model::seaweedfs::{
 };
 
 use super::irregular::Irregular;
-use super::volumes_have;
+use super::{Slots, reserve, volumes_have};
 
 /// What new data of each bucket with a policy shall get now.
 #[must_use]
@@ -60,7 +60,7 @@ pub(super) fn has_room(topology: &Topology, placement: Placement, there: impl Fn
 }
 
 /// Buckets that get fewer copies than wanted, and volumes that have fewer although there are servers for them.
-pub(super) fn examine(topology: &Topology, policies: &Policies) -> Vec<Trouble> {
+pub(super) fn examine<'a>(topology: &'a Topology, policies: &Policies, free: &mut Slots<'a>) -> Vec<Trouble> {
     let rules = rules(topology, policies);
     let fewer = |(bucket, policy): (&String, &Policy)| {
         let copies = rules.get(bucket)?.copies();
@@ -80,7 +80,7 @@ pub(super) fn examine(topology: &Topology, policies: &Policies) -> Vec<Trouble> 
                 "nothing can be written to {}: not even the fewest copies have a place",
                 shut.join(", ")
             ),
-            remedy: "start the volume servers that are missing, or lower `--minimum` or `--apart` of its policy"
+            remedy: "start the volume servers that are missing, raise `-max` of those without free slots, or lower `--minimum` or `--apart` of its policy"
                 .to_owned(),
             steps: Vec::new(),
         });
@@ -111,7 +111,7 @@ pub(super) fn examine(topology: &Topology, policies: &Policies) -> Vec<Trouble> 
     lacking.sort_unstable();
     let steps: Vec<Step> = lacking
         .iter()
-        .filter_map(|(_, id, rule)| raise(topology, *id, *rule))
+        .filter_map(|(_, id, rule)| raise(topology, *id, *rule, free))
         .collect();
     if !lacking.is_empty() {
         troubles.push(Trouble {
@@ -133,26 +133,26 @@ pub(super) fn examine(topology: &Topology, policies: &Policies) -> Vec<Trouble> 
 }
 
 /// All missing copies at once: from the first moment on until they are there the volume takes no writes.
-fn raise(topology: &Topology, id: VolumeId, placement: Placement) -> Option<Step> {
+fn raise<'a>(topology: &'a Topology, id: VolumeId, placement: Placement, free: &mut Slots<'a>) -> Option<Step> {
     let holders: Vec<_> = topology.copies(id).collect();
     let size = holders.iter().map(|(_, _, volume)| volume.size).max()?;
     let mut places: Vec<&Place> = holders.iter().map(|(_, server, _)| &server.place).collect();
     let mut taken: BTreeSet<&String> = holders.iter().map(|(address, _, _)| *address).collect();
-    let mut to = Vec::new();
+    let (mut to, mut left) = (Vec::new(), free.clone());
     while places.len() < placement.copies() {
         let fits = |(address, server): &(&String, &VolumeServer)| {
             let with: Vec<&Place> = places.iter().copied().chain([&server.place]).collect();
-            server.free > 0 && !taken.contains(*address) && placement.allows(&with)
+            !taken.contains(*address) && placement.allows(&with)
         };
-        let (address, server) = topology
-            .servers
-            .iter()
-            .filter(fits)
-            .max_by_key(|(_, server)| server.free)?;
-        places.push(&server.place);
+        let address = reserve(
+            &mut left,
+            topology.servers.iter().filter(fits).map(|(address, _)| address),
+        )?;
+        places.push(&topology.servers.get(address)?.place);
         taken.insert(address);
         to.push(address.clone());
     }
+    *free = left;
     Some(Step::Raise {
         volume: id,
         placement,

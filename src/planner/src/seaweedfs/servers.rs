@@ -73,8 +73,8 @@ pub fn gone_servers(gone: &BTreeSet<String>, grace_s: u32) -> Option<Trouble> {
         severity: Severity::Warning,
         problem: format!("volume servers that are gone: {}", names.join(", ")),
         remedy: format!(
-            "start them again with their data. What lacks copies gets them elsewhere after {grace_s} s; one that is gone for good is forgotten \
-             after an hour"
+            "start them again with their data. What lacks copies gets them elsewhere after {grace_s} s or its bucket's grace; one that is gone \
+             for good is forgotten after an hour"
         ),
         steps: Vec::new(),
     })

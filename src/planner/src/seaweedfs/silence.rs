@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_model::seaweedfs::{Fence, Step, Topology, VolumeId};
+use quorate_model::seaweedfs::{Allocation, Fence, Placement, Policies, Step, Topology, VolumeId};
 use quorate_model::{Moment, Opinion};
 
+use super::coverage::allocations;
 use super::locations::StaleLocations;
-use super::withheld::withheld;
+use super::withheld::{are_few, withheld};
 
 /// A server that hangs for longer counts as lost.
 const LOST_AFTER: Duration = Duration::from_millis(1500);
@@ -17,6 +18,10 @@ const HOPELESS_AFTER: Duration = Duration::from_secs(8);
 const HANGS_AFTER: Duration = Duration::from_secs(4);
 /// Writes that it has held up go on within so long after it was last listed.
 const HELD_UP: Duration = Duration::from_secs(30);
+/// A look shows a volume within so long after it was made.
+const SHOWN_WITHIN: Duration = Duration::from_secs(10);
+/// Volumes that are made between two rounds of pings.
+const ALLOCATIONS_MAX: usize = 16;
 
 /// What one supervisor has found, ping after ping.
 #[derive(Debug, Clone, Default)]
@@ -32,6 +37,8 @@ pub struct Silence {
     stale: StaleLocations,
     /// When a server was last seen to hang.
     hung: Option<Moment>,
+    /// When a bucket last got a volume with such copies.
+    allocated: BTreeMap<(String, Placement), Moment>,
 }
 
 impl Silence {
@@ -109,5 +116,30 @@ impl Silence {
     #[must_use]
     pub fn withheld(&self, topology: &Topology, now: Moment) -> BTreeMap<VolumeId, String> {
         withheld(topology, &(&self.fenced | &self.exhausted), &self.stale.volumes(now))
+    }
+
+    /// Whether the masters still count on a server that is fenced.
+    #[must_use]
+    pub fn misleads(&self, topology: &Topology) -> bool {
+        self.fenced.iter().any(|server| topology.servers.contains_key(server)) && are_few(topology, &self.fenced)
+    }
+
+    /// The volumes to make now, for buckets that a fence leaves without any (decision 0080). Each is named once.
+    pub fn allocate(&mut self, topology: &Topology, policies: &Policies, now: Moment) -> Vec<Allocation> {
+        self.allocated.retain(|_, then| now.since(*then) < SHOWN_WITHIN);
+        if !self.misleads(topology) {
+            return Vec::new();
+        }
+        let fenced = self.fenced.iter().filter_map(|server| topology.servers.get(server));
+        let reserved = fenced.map(|server| server.volumes.len() as u64).sum();
+        let (lost, mut living) = (self.lost(now), topology.clone());
+        living.servers.retain(|server, _| !lost.contains(server));
+        let unusable = (&(&self.fenced | &self.exhausted), &self.stale.volumes(now));
+        let mut due = allocations(&living, policies, unusable, reserved);
+        let key = |it: &Allocation| (it.collection.clone(), it.placement);
+        due.retain(|it| !self.allocated.contains_key(&key(it)));
+        due.truncate(ALLOCATIONS_MAX);
+        self.allocated.extend(due.iter().map(|it| (key(it), now)));
+        due
     }
 }

@@ -11,15 +11,30 @@ use super::policy::has_room;
 
 /// For each such volume a server that has it. `silent` are servers that nobody reaches, `repaired` volumes whose copies have moved of late.
 ///
-/// A bucket that could not be written to at all then is left as it is: slow is better than not at all.
+/// A bucket that could not be written to at all then keeps its repaired volumes, and if need be the others: slow is better than not at all.
 #[must_use]
 pub fn withheld(
     topology: &Topology,
     silent: &BTreeSet<String>,
     repaired: &BTreeSet<VolumeId>,
 ) -> BTreeMap<VolumeId, String> {
-    // More than half of them at once: rather our own network.
-    let few = silent.len() * 2 <= topology.servers.len();
+    let mut withheld = as_far_as_possible(topology, silent, &BTreeSet::new());
+    withheld.extend(as_far_as_possible(topology, silent, repaired));
+    withheld
+}
+
+/// Whether these servers are believed to be silent. More than half of them at once: rather our own network.
+pub(super) fn are_few(topology: &Topology, silent: &BTreeSet<String>) -> bool {
+    silent.len() * 2 <= topology.servers.len()
+}
+
+/// All such volumes of the buckets that can do without them.
+fn as_far_as_possible(
+    topology: &Topology,
+    silent: &BTreeSet<String>,
+    repaired: &BTreeSet<VolumeId>,
+) -> BTreeMap<VolumeId, String> {
+    let few = are_few(topology, silent);
     let is_silent = |server: &String| few && silent.contains(server);
     let held = |id: VolumeId| {
         let mut copies = topology.copies(id);

@@ -13,10 +13,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::{Strategy, any, proptest};
 use proptest::{prop_assert, prop_assert_eq};
 use quorate_model::seaweedfs::{
-    Apart, Examination, Place, Placement, Policies, Policy, Step, Topology, Volume, VolumeId, VolumeServer,
+    Apart, Busy, Examination, Place, Placement, Policies, Policy, Step, Topology, Volume, VolumeId, VolumeServer,
 };
 use quorate_model::{Moment, Severity};
-use quorate_planner::seaweedfs::{Compared, Unread, examine, filers, gateways, rules, together, withheld};
+use quorate_planner::seaweedfs::{Compared, Unread, examine, filers, gateways, rules, withheld};
 
 /// Servers `1` to `racks.len()`, each in the rack of that number.
 fn servers(racks: &[u8], free: u64) -> Topology {
@@ -54,6 +54,12 @@ fn put(topology: &mut Topology, id: VolumeId, placement: u32, at: &[&str]) {
 
 fn look(topology: &Topology, policies: &Policies) -> Examination {
     examine(topology, policies, &Compared::default())
+}
+
+/// What a round begins at once, if no rate is set.
+fn together(steps: impl Iterator<Item = Step>) -> Vec<Step> {
+    let begun = Busy::default().begin_all(&mut steps.map(|step| (step, 0)).collect());
+    begun.into_iter().map(|(step, _)| step).collect()
 }
 
 fn steps(topology: &Topology) -> Vec<String> {
@@ -130,6 +136,8 @@ fn a_loss_that_would_stop_writes_is_told_before() {
     assert_eq!(found.troubles[0].code, "servers.room");
     put(&mut topology, 2, 10, &["1", "3"]);
     put(&mut topology, 3, 10, &["2", "3"]);
+    assert_eq!(look(&topology, &Policies::new()).troubles[0].code, "servers.slots");
+    topology.servers.get_mut("3").unwrap().free = 1;
     assert!(look(&topology, &Policies::new()).troubles.is_empty());
 }
 
@@ -269,15 +277,18 @@ fn a_silent_server_gets_no_new_data_as_long_as_others_can_take_it() {
         "all at once: rather our own network"
     );
     assert_eq!(held(&topology, &[], &[2]), [2]);
-    assert_eq!(held(&topology, &["1"], &[2]), [], "nothing would take writes");
+    assert_eq!(held(&topology, &["1"], &[2]), [1, 3], "nothing else would take writes");
     topology.servers.get_mut("2").unwrap().free = 1;
     assert_eq!(
         held(&topology, &["1"], &[2]),
-        [],
+        [1, 3],
         "one server is no place for two copies"
     );
     topology.servers.get_mut("3").unwrap().free = 1;
     assert_eq!(held(&topology, &["1"], &[2]), [1, 2, 3]);
+    let mut pair = servers(&[1, 2], 5);
+    put(&mut pair, 1, 10, &["1", "2"]);
+    assert_eq!(held(&pair, &["1"], &[]), [], "nothing would take writes");
 }
 
 #[test]
@@ -315,7 +326,7 @@ proptest! {
             prop_assert!(round < 200, "no end: {topology:?}");
             let found = look(&topology, &Policies::new());
             let all = found.troubles.iter().flat_map(|trouble| &trouble.steps);
-            let now: Vec<Step> = together(all).into_iter().cloned().collect();
+            let now: Vec<Step> = together(all.cloned());
             if now.is_empty() {
                 break;
             }
@@ -341,6 +352,37 @@ proptest! {
             }
         }
     }
+}
+
+/// All were to go to one server, which had room for one of them.
+#[test]
+fn further_copies_are_spread_over_the_slots_that_there_are() {
+    let mut topology = servers(&[1, 2, 3, 4], 1);
+    (1..=3).for_each(|id| put(&mut topology, id, 10, &["1", "2"]));
+    let found = look(&topology, &policy(3, 2)).troubles;
+    let below = found.iter().find(|it| it.code == "volumes.below_policy").unwrap();
+    let targets: Vec<&str> = below.steps.iter().map(|step| step.servers()[2]).collect();
+    assert_eq!(targets, ["3", "4"]);
+    assert!(below.remedy.contains("no server with room"));
+}
+
+/// Nothing was said until a server was lost, and its volumes stayed at one copy.
+#[test]
+fn too_few_slots_for_a_repair_are_told_before_the_loss() {
+    let mut topology = servers(&[1, 2, 3, 4], 2);
+    let said = |topology: &Topology| -> Vec<String> {
+        let found = look(topology, &Policies::new()).troubles;
+        found.into_iter().map(|trouble| trouble.problem).collect()
+    };
+    (1..=9).for_each(|id| put(&mut topology, id, 30, &["1", "2", "3", "4"]));
+    (10..=11).for_each(|id| put(&mut topology, id, 20, &["1", "2", "3"]));
+    put(&mut topology, 20, 10, &["1", "4"]);
+    assert_eq!(said(&topology), [""; 0], "no slot would help the first nine");
+    (12..=16).for_each(|id| put(&mut topology, id, 20, &["1", "2", "3"]));
+    assert_eq!(
+        said(&topology),
+        ["if 3 were lost, the other servers would lack the slots to repair 5 of its volumes"]
+    );
 }
 
 #[test]

@@ -11,7 +11,9 @@ use quorate_model::seaweedfs::{
     Access, Copies, Damage, Missing, ObjectId, Objects, Place, Placement, Policies, Step, Stored, Topology, Volume,
     VolumeId, VolumeServer, Written, missing, spare,
 };
-use quorate_planner::seaweedfs::{Compared, examine, together};
+use quorate_planner::seaweedfs::{Compared, examine};
+
+use super::together;
 
 /// Looks after which whatever is wrong must be mended.
 const LOOKS_MAX: usize = 200;
@@ -263,10 +265,7 @@ impl Cluster {
         let mend = found.troubles.iter().flat_map(|trouble| &trouble.steps);
         let due = mend.filter(|step| patient || !matches!(step, Step::Copy { .. } | Step::Replace { .. }));
         let doubtful = self.compared.doubtful(&topology, self.now());
-        together(compare.iter().chain(due).chain(&doubtful))
-            .into_iter()
-            .cloned()
-            .collect()
+        together(compare.iter().chain(due).chain(&doubtful).cloned())
     }
 
     fn look(&mut self, patient: bool, fail: u8) {

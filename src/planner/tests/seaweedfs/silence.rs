@@ -104,3 +104,76 @@ fn a_volume_is_withheld_after_a_hang_or_anybodys_repair_but_not_after_a_restart(
     assert!(is_withheld_after(1, &["2", "3"]));
     assert!(!is_withheld_after(1, &["1", "2"]));
 }
+
+/// Server 1 is fenced at second 0.
+fn fenced() -> Silence {
+    let (mut silence, first) = (Silence::default(), BTreeSet::from(["1".to_owned()]));
+    silence.pinged(first.clone(), &first, at(0));
+    silence.agree(&misses("1"), 1);
+    silence
+}
+
+fn allocated(silence: &mut Silence, topology: &Topology, policies: &Policies, second: u64) -> Vec<String> {
+    let due = silence.allocate(topology, policies, at(second));
+    due.iter().map(ToString::to_string).collect()
+}
+
+/// Uploads waited for 8 s, while the masters tried to make a volume at the server that hung.
+#[test]
+fn a_bucket_whose_other_volumes_were_just_repaired_gets_a_new_one() {
+    let (mut silence, mut topology, none) = (fenced(), cluster(), Policies::new());
+    assert!(allocated(&mut silence, &topology, &none, 0).is_empty());
+    let (from, to) = ("2".to_owned(), "3".to_owned());
+    silence.tried(
+        &Step::Copy {
+            volume: 2,
+            from,
+            to,
+            size: 1,
+        },
+        at(0),
+    );
+    assert_eq!(
+        allocated(&mut silence, &topology, &none, 1),
+        ["add a volume (010) to `b` at 2, 3"]
+    );
+    assert!(
+        allocated(&mut silence, &topology, &none, 2).is_empty(),
+        "no look shows it yet"
+    );
+    assert_eq!(allocated(&mut silence, &topology, &none, 11).len(), 1, "it has failed");
+    topology.servers.remove("1");
+    assert!(
+        allocated(&mut silence, &topology, &none, 30).is_empty(),
+        "the masters have dropped it"
+    );
+}
+
+#[test]
+fn a_volume_with_fewer_copies_is_made_only_when_the_rule_goes_down() {
+    let (mut silence, mut topology) = (fenced(), servers(&[1, 2, 3], 5));
+    put(&mut topology, 1, 20, &["1", "2", "3"]);
+    assert!(allocated(&mut silence, &topology, &policy(3, 2), 1).is_empty());
+    assert!(allocated(&mut silence, &topology, &policy(3, 3), 2).is_empty());
+    assert_eq!(
+        allocated(&mut silence, &topology, &policy(3, 2), 2),
+        ["add a volume (010) to `b` at 2, 3"]
+    );
+}
+
+#[test]
+fn new_volumes_stand_as_they_should_and_leave_slots_for_repairs() {
+    let made = |racks: &[u8], free| {
+        let mut topology = servers(racks, free);
+        put(&mut topology, 1, 11, &["1", "4", "5"]);
+        allocated(&mut fenced(), &topology, &Policies::new(), 0)
+    };
+    assert_eq!(made(&[1, 2, 3, 4, 4], 1), ["add a volume (011) to `b` at 4, 2, 5"]);
+    assert!(made(&[1, 2, 3, 4, 5], 1).is_empty(), "no rack has two servers");
+    let mut topology = servers(&[1, 2, 3], 1);
+    put(&mut topology, 1, 10, &["1", "2"]);
+    assert!(
+        allocated(&mut fenced(), &topology, &Policies::new(), 0).is_empty(),
+        "volume 1 needs a slot"
+    );
+}
