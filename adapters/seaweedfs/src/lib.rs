@@ -32,5 +32,5 @@ pub use filer::Wishes;
 pub use lock::Lock;
 pub use members::probe_silence;
 pub use one_machine::ONE_MACHINE_ENV;
-pub use round::{Ended, Plan, Round};
+pub use round::{Ended, Plan, Progress, Round};
 pub use tls::{Tls, security};

@@ -40,6 +40,15 @@ pub struct Ended {
     pub seen: Arc<Topology>,
 }
 
+/// What a round tells as it goes.
+#[derive(Debug)]
+pub enum Progress {
+    /// A step has begun, with the most that it may copy in bytes a second; 0: no limit.
+    Begun(Step, u64),
+    /// One has ended.
+    Ended(Ended),
+}
+
 /// What became of a round with one plan.
 #[derive(Debug, Default)]
 pub struct Round {
@@ -64,7 +73,11 @@ impl Client {
             ended_before: 0,
         });
         let mut ended = Vec::new();
-        let tell = |it: Ended| ended.push((it.step, it.result));
+        let tell = |progress| {
+            if let Progress::Ended(it) = progress {
+                ended.push((it.step, it.result));
+            }
+        };
         let broken = self.carry_out_plans(plans, lock, tell).await.err();
         Round { ended, broken }
     }
@@ -78,7 +91,7 @@ impl Client {
         &self,
         mut plans: watch::Receiver<Plan>,
         lock: &mut Lock,
-        mut tell: impl FnMut(Ended),
+        mut tell: impl FnMut(Progress),
     ) -> Result<(), Error> {
         let carry_out = async |(mut step, rate): (Step, u64), seen: Arc<Topology>| {
             let result = self.replicas(&seen, step.volume(), rate).carry_out(&mut step).await;
@@ -88,8 +101,10 @@ impl Client {
         let (mut late, mut renewal) = (pin!(sleep(BEGIN_WITHIN)), pin!(sleep(LOCK_EVERY)));
         let mut plan = plans.borrow_and_update().clone();
         loop {
-            let begun = busy.begin_all(&mut plan.steps).into_iter();
-            running.extend(begun.map(|due| carry_out(due, plan.seen.clone())));
+            for (step, rate) in busy.begin_all(&mut plan.steps) {
+                tell(Progress::Begun(step.clone(), rate));
+                running.push(carry_out((step, rate), plan.seen.clone()));
+            }
             tokio::select! {
                 // After this process stood still the lock may be somebody else's: that is found out before any further call.
                 biased;
@@ -106,7 +121,7 @@ impl Client {
                 ended = running.next() => {
                     let Some(ended) = ended else { return Ok(()) };
                     busy.end(&ended.step);
-                    tell(ended);
+                    tell(Progress::Ended(ended));
                 }
             }
         }

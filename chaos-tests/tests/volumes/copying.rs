@@ -260,6 +260,9 @@ fn s36_a_long_copy_holds_up_no_other_servers() -> Result<()> {
     [spare, source].into_iter().try_for_each(|nth| store.start(nth))?;
     until("the small copy", || Ok(store.holders(small)?.contains(&spare)))?;
     ensure!(store.holders(big)? == [b], "it has waited for the large one");
+    let explained = store.group()?.says("explain")?;
+    let runs = |line: &str| line.starts_with(&format!("runs: copy volume {big} ")) && line.contains(" of about ");
+    ensure!(explained.lines().any(runs), "{explained}");
     Ok(())
 }
 

@@ -32,7 +32,7 @@ pub use raft::{LEADERLESS, MemberRole, MemberView, RaftView};
 pub use redis::{RedisShardView, RedisStatus, RepairView, TroubleView};
 pub use route::{EndpointView, RouteView};
 pub use router::{RouterCertificate, RouterCertificateRequest};
-pub use seaweedfs::{SeaweedfsStatus, VolumeServerView};
+pub use seaweedfs::{RunningView, SeaweedfsStatus, VolumeServerView};
 pub use severity::SeverityView;
 pub use status::{
     ClusterQuery, ClusterStatus, ForecastView, HeldBackView, NodeRoleView, NodeStateView, NodeStatus, PauseView,

@@ -20,6 +20,9 @@ pub struct SeaweedfsStatus {
     /// Repairs that wait, and for what.
     #[serde(default)]
     pub held_back: Vec<HeldBackView>,
+    /// Repairs that the answering supervisor is carrying out.
+    #[serde(default)]
+    pub running: Vec<RunningView>,
     /// What is wrong, worst first.
     pub troubles: Vec<TroubleView>,
     /// Whether it is mended without being asked.
@@ -28,6 +31,17 @@ pub struct SeaweedfsStatus {
     pub repairs: Vec<RepairView>,
     /// When it was looked at, in milliseconds since 1970.
     pub at_unix_ms: u64,
+}
+
+/// A step of a repair that has begun.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RunningView {
+    /// What.
+    pub what: String,
+    /// For how many milliseconds.
+    pub running_ms: u64,
+    /// How many it takes altogether at the rate that is set. None without a rate.
+    pub expected_ms: Option<u64>,
 }
 
 /// A volume server.

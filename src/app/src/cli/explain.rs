@@ -77,6 +77,15 @@ fn print_findings(console: Console, troubles: &[TroubleView], held_back: &[HeldB
 fn print_seaweedfs(console: Console, cluster: &SeaweedfsStatus) {
     console.line(format_args!("SeaweedFS {}", cluster.name));
     print_findings(console, &cluster.troubles, &cluster.held_back);
+    for step in &cluster.running {
+        let of = step.expected_ms.map(|ms| format!(" of about {}", time::span(ms)));
+        let so_far = time::span(step.running_ms);
+        console.line(format_args!(
+            "runs: {}; for {so_far}{}",
+            step.what,
+            of.unwrap_or_default()
+        ));
+    }
     for server in cluster.volume_servers.iter().filter(|server| server.answers) {
         let outcome = match server.only_copies {
             0 => format!("all {} of its volumes have a copy elsewhere", server.volumes),

@@ -5,9 +5,9 @@ use std::future::Future;
 use std::time::Duration;
 
 use quorate_api::clock::Clock;
-use quorate_api::rest::RepairView;
+use quorate_api::rest::{RepairView, RunningView};
 use quorate_model::Moment;
-use quorate_model::seaweedfs::Step;
+use quorate_model::seaweedfs::{Step, VolumeId};
 use quorate_planner::seaweedfs::{Grace, Limits};
 use quorate_seaweedfs::Client;
 use tokio::time::sleep;
@@ -22,7 +22,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(10);
 /// Longest rest of a volume whose repair fails again and again: each try reads the indexes of all copies.
 const RETRY_MAX: Duration = Duration::from_mins(10);
 /// Repairs that are remembered.
-const REPAIRS_MAX: usize = 50;
+pub(super) const REPAIRS_MAX: usize = 50;
 
 /// Why a step is not begun.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -68,6 +68,11 @@ impl<'a> Repairs<'a> {
 
     pub(super) const fn are_under_way(&self) -> bool {
         self.under_way.is_some()
+    }
+
+    /// The steps that have begun and not ended, by their volumes.
+    pub(super) fn running(&self) -> BTreeMap<VolumeId, RunningView> {
+        self.under_way.as_ref().map(Round::running).unwrap_or_default()
     }
 
     /// The steps that can be begun now, and the others.

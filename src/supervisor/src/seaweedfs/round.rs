@@ -1,6 +1,6 @@
 //! The round of repairs that is under way: it gets a new plan at each look, and its results are told as they come.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::future::{Future, pending};
 use std::pin::Pin;
@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use quorate_api::chain;
 use quorate_api::clock::Clock;
-use quorate_api::rest::RepairView;
+use quorate_api::rest::{RepairView, RunningView};
 use quorate_model::Moment;
 use quorate_model::seaweedfs::{Step, Topology, VolumeId};
-use quorate_seaweedfs::{Client, Ended, Error, Plan};
+use quorate_seaweedfs::{Client, Ended, Error, Plan, Progress};
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::{info, warn};
@@ -45,30 +45,49 @@ pub(super) struct Done {
 
 type Running<'a> = Pin<Box<dyn Future<Output = Result<(), Error>> + Send + 'a>>;
 
+/// What a round has reported; one step for each volume at most.
+#[derive(Debug, Default)]
+struct Reported {
+    running: BTreeMap<VolumeId, (Step, u64, Moment)>,
+    /// These are not told yet.
+    ended: Vec<Ended>,
+}
+
+impl Reported {
+    fn note(&mut self, progress: Progress) {
+        match progress {
+            Progress::Begun(step, rate) => drop(self.running.insert(step.volume(), (step, rate, Clock.now()))),
+            Progress::Ended(ended) => {
+                self.running.remove(&ended.step.volume());
+                self.ended.push(ended);
+            }
+        }
+    }
+}
+
 /// One round.
 pub(super) struct Round<'a> {
     cluster: &'a str,
     running: Running<'a>,
     begun: Moment,
     plans: watch::Sender<Plan>,
-    /// Steps that have ended and are not told yet; one for each volume at most.
-    ended: Arc<Mutex<Vec<Ended>>>,
-    /// How many were told, and when last.
+    reported: Arc<Mutex<Reported>>,
+    /// How many steps were told, and when last.
     told: usize,
     told_at: Moment,
     /// What each step was planned for.
-    problems: BTreeMap<Key, Arc<str>>,
+    problems: BTreeMap<Key, (&'static str, Arc<str>)>,
 }
 
 impl<'a> Round<'a> {
     /// It begins when it is first waited for, and needs a [plan](Self::plan) by then.
     pub(super) fn new(cluster: &'a str, client: &'a Client) -> Self {
         let (plans, planned) = watch::channel(Plan::default());
-        let ended = Arc::new(Mutex::new(Vec::new()));
-        let results = ended.clone();
+        let reported = Arc::new(Mutex::new(Reported::default()));
+        let results = reported.clone();
         let running = async move {
             let mut lock = client.lock("quorate").await?;
-            let tell = |ended| results.lock().unwrap_or_else(PoisonError::into_inner).push(ended);
+            let tell = |progress| results.lock().unwrap_or_else(PoisonError::into_inner).note(progress);
             let outcome = client.carry_out_plans(planned, &mut lock, tell).await;
             lock.release().await;
             outcome
@@ -78,7 +97,7 @@ impl<'a> Round<'a> {
             running: Box::pin(running),
             begun: Clock.now(),
             plans,
-            ended,
+            reported,
             told: 0,
             told_at: Clock.now(),
             problems: BTreeMap::new(),
@@ -92,14 +111,33 @@ impl<'a> Round<'a> {
         }
         for trouble in &seen.found.troubles {
             let problem: Arc<str> = trouble.problem.as_str().into();
-            self.problems
-                .extend(trouble.steps.iter().map(|step| (key(step), problem.clone())));
+            self.problems.extend(
+                trouble
+                    .steps
+                    .iter()
+                    .map(|step| (key(step), (trouble.code, problem.clone()))),
+            );
         }
         self.plans.send_replace(Plan {
             steps,
             seen: Arc::new(seen.living),
             ended_before: self.told,
         });
+    }
+
+    /// The steps that have begun and not ended, by their volumes.
+    pub(super) fn running(&self) -> BTreeMap<VolumeId, RunningView> {
+        let reported = self.reported.lock().unwrap_or_else(PoisonError::into_inner);
+        let view = |(step, rate, begun): &(Step, u64, Moment)| RunningView {
+            what: step.to_string(),
+            running_ms: u64::try_from(Clock.now().since(*begun).as_millis()).unwrap_or(u64::MAX),
+            expected_ms: step
+                .bytes()
+                .saturating_mul(1000)
+                .checked_div(*rate)
+                .filter(|ms| *ms > 0),
+        };
+        reported.running.iter().map(|(id, step)| (*id, view(step))).collect()
     }
 
     /// Goes on for as long as it is polled. Its end is kept for [`Self::go_on`]: what was seen meanwhile is older than its last step.
@@ -115,13 +153,13 @@ impl<'a> Round<'a> {
             outcome = &mut self.running => Some(outcome),
             () = sleep(limit) => None,
         };
-        let mut ended = self.ended.lock().unwrap_or_else(PoisonError::into_inner);
+        let ended = &mut self.reported.lock().unwrap_or_else(PoisonError::into_inner).ended;
         if outcome.is_none() && (ended.is_empty() || Clock.now().since(self.told_at) < TOLD_EVERY) {
             return None;
         }
         (self.told, self.told_at) = (self.told + ended.len(), Clock.now());
         let is_last = outcome.is_some();
-        let done = self.sum_up(std::mem::take(&mut ended), outcome.and_then(Result::err));
+        let done = self.sum_up(std::mem::take(ended), outcome.and_then(Result::err));
         Some(Done { is_last, ..done })
     }
 
@@ -161,13 +199,23 @@ impl<'a> Round<'a> {
 
     /// Which problems steps were for that have just ended.
     fn view(&self, tried: &[&Step]) -> RepairView {
-        let mut problems = Vec::new();
+        let (mut codes, mut problems) = (BTreeSet::new(), Vec::new());
         for step in tried {
-            let problem = match step {
-                Step::Reconcile { .. } => Some("copies differed: a server was away, or they had moved a moment ago"),
-                _ => self.problems.get(&key(step)).map(AsRef::as_ref),
+            let found = match step {
+                Step::Reconcile { .. } => {
+                    Some(("", "copies differed: a server was away, or they had moved a moment ago"))
+                }
+                _ => self
+                    .problems
+                    .get(&key(step))
+                    .map(|(code, problem)| (*code, problem.as_ref())),
             };
-            problems.extend(problem.filter(|problem| !problems.contains(problem)));
+            // Later looks say the same with lower numbers.
+            problems.extend(
+                found
+                    .filter(|(code, _)| codes.insert(*code))
+                    .map(|(_, problem)| problem),
+            );
         }
         if problems.is_empty() {
             problems.push("repairs need SeaweedFS's lock");

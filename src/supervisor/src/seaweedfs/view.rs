@@ -38,15 +38,20 @@ pub(super) fn status(
     repairs: &Repairs<'_>,
 ) -> SeaweedfsStatus {
     let mut held_back = held_back(waiting);
+    let running = repairs.running();
     let obstacle = match &repairs.unlocked {
         _ if !keeper.is_automatic() => Some("a person: `quorate storage repair` (repair: manual)".to_owned()),
         Some(why) if why.contains("already locked") => {
             Some(format!("SeaweedFS's lock; `unlock` in `weed shell` frees it ({why})"))
         }
         Some(why) => Some(format!("SeaweedFS's lock, which the leading master gives out ({why})")),
-        None => None,
+        None => (!running.is_empty()).then(|| "the repairs that run".to_owned()),
     };
-    held_back.extend(obstacle.and_then(|it| held(&due.iter().map(|(step, _)| step).collect::<Vec<_>>(), it, None)));
+    let queued = due
+        .iter()
+        .map(|(step, _)| step)
+        .filter(|step| !running.contains_key(&step.volume()));
+    held_back.extend(obstacle.and_then(|it| held(&queued.collect::<Vec<_>>(), it, None)));
     SeaweedfsStatus {
         servers: small(seen.living.servers.len()),
         volumes: Some([small(seen.found.volumes), small(seen.found.complete)]),
@@ -64,6 +69,7 @@ fn bare(keeper: &Keeper, repairs: &Repairs<'_>) -> SeaweedfsStatus {
         volumes: None,
         volume_servers: Vec::new(),
         held_back: Vec::new(),
+        running: repairs.running().into_values().collect(),
         troubles: Vec::new(),
         automatic: keeper.is_automatic(),
         repairs: repairs.done.iter().cloned().collect(),

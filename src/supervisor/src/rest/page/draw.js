@@ -129,11 +129,12 @@ function seaweedfs(cluster) {
     work(cluster)));
 }
 
-/** What waits in a cluster of another engine, and what was mended last. */
-function work({ held_back = [], repairs }) {
+/** What runs and waits in a cluster of another engine, and what was mended last. */
+function work({ held_back = [], running = [], repairs }) {
   const last = [...repairs].reverse().slice(0, 5).map(it =>
     [el("span", { class: "dim time" }, time(it.at_unix_ms)), rich(it.problem + ": " + (it.failed ? "failed: " + it.failed : it.steps.join("; ")))]);
-  return [held_back.length ? el("ul", {}, held_back.map(held)) : null, last.length ? table(["Time", "What"], last) : null];
+  const now = [...running.map(it => el("li", {}, "runs: " + it.what)), ...held_back.map(held)];
+  return [now.length ? el("ul", {}, now) : null, last.length ? table(["Time", "What"], last) : null];
 }
 
 /** All below the headline. `doctor` is null where another supervisor leads and cannot be reached. */
