@@ -30,6 +30,9 @@ pub enum Error {
     /// The leading master does not answer over HTTP.
     #[error("the leading master does not tell its highest volume id")]
     Status(#[source] reqwest::Error),
+    /// The highest volume id is too close to 2³².
+    #[error("no volume id is left")]
+    NoVolumeId,
     /// A connection that stood has ended, or could not be made again.
     #[error("the connection to {address} broke during {call}: {reason}")]
     Broken {

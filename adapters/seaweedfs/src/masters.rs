@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
+use futures_util::future::try_join_all;
 use futures_util::stream::FuturesUnordered;
-use quorate_model::seaweedfs::{Growth, Topology, VolumeId};
+use quorate_model::seaweedfs::{Allocation, Growth, Topology, VolumeId};
 
 use crate::address::{LIMIT, grpc_address};
 use crate::call::Server;
@@ -22,6 +23,7 @@ const HEARD_WITHIN: Duration = Duration::from_millis(200);
 const PLACEHOLDER: &str = "quorate_placeholder";
 /// The format of volumes since 2018.
 const VERSION: u32 = 3;
+const ALLOCATE: &str = "/volume_server_pb.VolumeServer/AllocateVolume";
 
 impl Client {
     pub(crate) async fn leader(&self) -> Result<Server, Error> {
@@ -96,6 +98,24 @@ impl Client {
         self.leader().await?.ask(call, asked, LIMIT).await.map(|Nothing {}| ())
     }
 
+    /// Has the servers make an empty volume; they tell the masters. Nobody else may use this id.
+    ///
+    /// # Errors
+    /// A server does not answer, or refuses. What the others have made is completed like any volume that lacks a copy.
+    pub async fn allocate(&self, allocation: &Allocation, volume: VolumeId, seen: &Topology) -> Result<(), Error> {
+        let empty = AllocateVolume {
+            volume,
+            collection: allocation.collection.clone(),
+            replication: allocation.placement.to_string(),
+            version: VERSION,
+        };
+        let make = async |at: &String| {
+            let server = self.pool.volume_server(seen, at).await?;
+            server.ask::<_, Nothing>(ALLOCATE, empty.clone(), LIMIT).await
+        };
+        try_join_all(allocation.servers.iter().map(make)).await.map(drop)
+    }
+
     /// The highest volume id that the leading master knows to be used. Only HTTP tells.
     ///
     /// # Errors
@@ -119,9 +139,7 @@ impl Client {
             replication: "000".to_owned(),
             version: VERSION,
         };
-        let Nothing {} = server
-            .ask("/volume_server_pb.VolumeServer/AllocateVolume", placeholder, LIMIT)
-            .await?;
+        let Nothing {} = server.ask(ALLOCATE, placeholder, LIMIT).await?;
         // Sent at once, its deletion could overtake the news of it.
         tokio::time::sleep(HEARD_WITHIN).await;
         let empty = DeleteVolume {

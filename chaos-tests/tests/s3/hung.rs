@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use futures_util::future::try_join_all;
+use quorate_model::seaweedfs::{Volume, VolumeId};
 use reqwest::Method;
 use rustix::process::Signal;
 use tokio::time::sleep;
@@ -17,6 +18,7 @@ pub(crate) const ALONE: &[Alone] = &[
     ("a_gateway_that_wakes_deletes_no_newer_object", late_delete),
     ("new_objects_are_written_when_the_filers_die_in_turn", filers_in_turn),
     ("volumes_are_made_while_a_volume_server_hangs", growth),
+    ("a_bucket_gets_a_volume_beside_the_server_that_hangs", allocation),
 ];
 
 /// The other filer passed locks on to it for 80 s.
@@ -58,6 +60,51 @@ fn growth() -> Result<()> {
         for bucket in &buckets {
             ensure!(bucket.get("during").await? == [5; 9000]);
         }
+        Ok(())
+    })
+}
+
+/// Uploads waited until the masters had dropped the server. Their parents are stopped here, or that would be a race.
+///
+/// Scenario: All volumes of a bucket have a copy on a SeaweedFS server that hangs: it gets one on the others, with all copies after the return.
+fn allocation() -> Result<()> {
+    let world = World::up()?;
+    let (bucket, servers) = (world.through_router("four")?, world.servers()?);
+    let copies = async || {
+        let topology = world.topology().await?;
+        let own = |id: &VolumeId| {
+            topology
+                .volume(*id)
+                .is_some_and(|it| it.collection == "four" && it.size > 9000)
+        };
+        let with_data = topology.volumes().into_iter().filter(own);
+        anyhow::Ok(with_data.map(|id| topology.holders(id).len()).collect::<Vec<_>>())
+    };
+    world.run(async {
+        bucket.create_bucket().await?;
+        world.must(&["storage", "policy", "four", "--copies", "4", "--minimum", "3"])?;
+        bucket.put("before", vec![5; 9000]).await?;
+        until("the first object", async || Ok(copies().await? == [4])).await?;
+        let parents = servers.masters.iter().map(hang_parent).collect::<Result<Vec<_>>>()?;
+        let hanging = hang(&servers.volumes[..1]);
+        until("the volume", async || {
+            Ok(world
+                .must(&["events"])?
+                .contains("no other volume of `four` took writes: add a volume (020)"))
+        })
+        .await?;
+        bucket.put("during", vec![6; 9000]).await?;
+        until("the second object", async || Ok(copies().await?.len() == 2)).await?;
+        let of_four = world.topology().await?;
+        let lowered = |it: &Volume| it.collection == "four" && it.placement.copies() == 3;
+        let made = of_four
+            .volumes()
+            .into_iter()
+            .filter(|id| of_four.volume(*id).is_some_and(lowered));
+        ensure!(made.count() == 1, "the masters had to make volumes too: {of_four:?}");
+        drop((hanging, parents));
+        until("all copies", async || Ok(copies().await? == [4, 4])).await?;
+        ensure!(bucket.get("before").await? == [5; 9000] && bucket.get("during").await? == [6; 9000]);
         Ok(())
     })
 }

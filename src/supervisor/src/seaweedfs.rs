@@ -3,7 +3,7 @@
 //! ```text
 //!   survey ──► Seen ──► view: status and metrics
 //!     │          └────► rules at the filers, further volumes, volume ids, and repairs under SeaweedFS's lock
-//!     └─► topology ─┬─► guard: fences servers that hang
+//!     └─► topology ─┬─► guard: fences servers that hang ──► allocator: volumes beside them
 //!                   └─► scrubber: finds torn and corrupt copies
 //! ```
 //! Guard and scrubber run beside the looks, so that a call that hangs holds up neither.
@@ -11,6 +11,7 @@
 //! Nothing of it is in the Raft log: the truth is what the volume servers have and their masters hear. A supervisor proves that it leads
 //! before each plan of repairs, and holds SeaweedFS's own lock meanwhile.
 
+mod allocator;
 mod doors;
 mod guard;
 mod heard;
@@ -43,6 +44,7 @@ use tracing::{info, warn};
 
 use crate::config::{RepairConfig, SeaweedfsConfig};
 use crate::metric;
+use allocator::Allocator;
 use guard::Guard;
 use heard::Heard;
 use ids::Ids;
@@ -88,17 +90,18 @@ impl Keeper {
     pub(crate) async fn run(self, stop: CancellationToken) {
         let client = Client::new(self.config.masters.clone(), self.config.tls.clone().map(Into::into));
         let (latest, guard, scrubber) = (Latest::default(), Guard::default(), Scrubber::default());
+        let allocator = Allocator::default();
         let all = async {
             tokio::join!(
-                self.keep(&client, &latest, &guard, &scrubber),
-                guard.run(&self, &client, &latest),
+                self.keep(&client, &latest, &guard, &scrubber, &allocator),
+                guard.run(&self, &client, &latest, &allocator),
                 scrubber.run(&self, &client, &latest),
             )
         };
         stop.run_until_cancelled(Box::pin(all)).await;
     }
 
-    async fn keep(&self, client: &Client, latest: &Latest, guard: &Guard, scrubber: &Scrubber) {
+    async fn keep(&self, client: &Client, latest: &Latest, guard: &Guard, scrubber: &Scrubber, allocator: &Allocator) {
         let note = |topic| Note::new(&self.data_dir, &self.name, topic);
         let heard = Heard::load(note("servers"), Clock.now());
         let lost = Lost::load(note("volumes"), Clock.now());
@@ -120,6 +123,9 @@ impl Keeper {
                 }
             };
             guard.measured(seen.exhausted.clone());
+            for event in allocator.looked(survey.keeping.policies(), ids.highest()) {
+                repairs.note(Some(event));
+            }
             let (due, waiting) = repairs.sort(self.limits(), &seen, &survey.keeping, Clock.now());
             self.show(view::status(self, &seen, (&due, &waiting), &repairs));
             let skipped = repairs.beside(Box::pin(ids.keep(self, client, &seen.living))).await;

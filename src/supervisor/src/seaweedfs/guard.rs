@@ -14,6 +14,7 @@ use quorate_seaweedfs::Client;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
+use super::allocator::Allocator;
 use super::round::Done;
 use super::{Keeper, Latest};
 
@@ -51,7 +52,7 @@ impl Guard {
     }
 
     /// Never returns.
-    pub(super) async fn run(&self, keeper: &Keeper, client: &Client, latest: &Latest) {
+    pub(super) async fn run(&self, keeper: &Keeper, client: &Client, latest: &Latest, allocator: &Allocator) {
         let (mut told, mut marked) = (Moment::ZERO, None);
         loop {
             let (beat, topology) = (sleep(BEAT), latest.borrow().clone());
@@ -70,6 +71,19 @@ impl Guard {
                 told = Clock.now();
                 self.known().observe(&topology, told);
                 self.fence(keeper, client, &topology, &mut marked).await;
+                // The last look may be seconds old, and the next one waits for the server that hangs.
+                if keeper.leads()
+                    && self.known().misleads(&topology)
+                    && let Ok(fresh) = client.look().await
+                {
+                    self.known().observe(&fresh, Clock.now());
+                    self.fence(keeper, client, &fresh, &mut marked).await;
+                    let due = self.known().allocate(&fresh, &allocator.policies(), Clock.now());
+                    if !due.is_empty() && keeper.may_act().await {
+                        allocator.make(keeper, client, &fresh, &due).await;
+                    }
+                    latest.send_replace(fresh.into());
+                }
             }
             beat.await;
         }

@@ -25,6 +25,10 @@ impl Ids {
         }
     }
 
+    pub(super) const fn highest(&self) -> VolumeId {
+        self.used
+    }
+
     /// Notes the ids that are there, and makes the masters skip those that they do not know.
     pub(super) async fn keep(&mut self, keeper: &Keeper, client: &Client, living: &Topology) -> Option<RepairView> {
         let ids = living
