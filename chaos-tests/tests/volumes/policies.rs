@@ -46,7 +46,7 @@ fn is_read(store: &Store, object: u64) -> Result<bool> {
 
 /// Waits until new data gets this replication.
 fn rule(store: &Store, replication: &str) -> Result<()> {
-    says(store, "policy", &format!(" {replication} "))
+    says(store, "policy", &format!("({replication})"))
 }
 
 /// The volumes of a collection that the masters list now.

@@ -98,9 +98,15 @@ pub(super) async fn policy(console: Console, options: PolicyOptions) -> anyhow::
         let what = format!("nothing could be written to {name}: {least} copies on different {apart} have no place now");
         return Err(Problem::usage(
             what,
-            "have a lower --minimum, another --apart, or start more volume servers",
+            "start more volume servers, raise `-max` of those without free slots, or have a lower --minimum or another --apart",
         )
         .into());
+    }
+    let mut volumes = topology.servers.values().flat_map(|server| server.volumes.values());
+    if wanted.is_some() && !volumes.any(|volume| volume.collection == *bucket) {
+        console.remark(format_args!(
+            "{name} has no volumes yet: check the name if it should have data"
+        ));
     }
     if options.dry_run {
         tell(console, bucket, rule, &topology, &policies)?;
@@ -225,7 +231,7 @@ fn wanted(options: &PolicyOptions) -> anyhow::Result<Option<Policy>> {
     if (1..=COPIES_MAX).contains(&copies) && (1..=copies).contains(&minimum) && possible(copies) && possible(minimum) {
         return Ok(Some(policy));
     }
-    if minimum > copies || minimum == 0 {
+    if copies > 0 && !(1..=copies).contains(&minimum) {
         let what = format!("--minimum {minimum} does not fit --copies {copies}");
         return Err(Problem::usage(what, "the minimum is 1 at least, and no higher than the copies").into());
     }
@@ -252,11 +258,14 @@ fn tell(
     let (seconds, in_words) = estimate(&raises, |step| {
         Limits::new(0, 0).of(step, topology, policies).bytes_per_second
     });
-    let name = label(bucket);
+    let wanted = policies.get(bucket).map_or(0, |policy| policy.copies);
+    let volumes = topology.volumes().into_iter().filter_map(|id| topology.volume(id));
+    let below = volumes.filter(|it| it.collection == bucket && it.placement.copies() < wanted);
+    let (name, waiting) = (label(bucket), below.count().saturating_sub(raises.len()));
     if console.json {
         return console.document(&json!({
             "bucket": name, "replication": rule.map(|rule| rule.to_string()), "volumes": raises.len(), "bytes": bytes,
-            "repair_s": seconds,
+            "repair_s": seconds, "volumes_waiting": waiting,
         }));
     }
     match rule {
@@ -272,6 +281,11 @@ fn tell(
         "{} volumes would get further copies: {in_words}",
         raises.len()
     ));
+    if waiting > 0 {
+        console.line(format_args!(
+            "{waiting} would wait for them: for a server with room, or for their own repair"
+        ));
+    }
     Ok(())
 }
 
@@ -300,10 +314,14 @@ fn show(console: Console, topology: &Topology, wishes: &Wishes) -> anyhow::Resul
         let (volumes, rule) = (volumes(bucket), rule(bucket));
         let enough = volumes.iter().filter(|copies| **copies >= policy.copies).count();
         let tone = |good: bool| if good { Tone::Good } else { Tone::Middling };
-        let full = rule
-            .as_ref()
-            .and_then(|rule| rule.parse().ok())
-            .is_some_and(|rule| Placement::from_number(rule).copies() >= policy.copies);
+        let gets = match rule.and_then(|rule| rule.parse().ok()).map(Placement::from_number) {
+            Some(rule) if !writable(topology, bucket, rule) => (format!("no place ({rule})"), Tone::Bad),
+            Some(rule) => (
+                format!("{} copies ({rule})", rule.copies()),
+                tone(rule.copies() >= policy.copies),
+            ),
+            None => ("default".to_owned(), tone(false)),
+        };
         vec![
             (label(bucket), Tone::Strong),
             (policy.copies.to_string(), Tone::Plain),
@@ -311,7 +329,7 @@ fn show(console: Console, topology: &Topology, wishes: &Wishes) -> anyhow::Resul
             (policy.apart.to_string(), Tone::Plain),
             (or_default(policy.grace_s, "s"), Tone::Plain),
             (or_default(policy.rate_mib, "MiB/s"), Tone::Plain),
-            (rule.unwrap_or_else(|| "default".to_owned()), tone(full)),
+            gets,
             (format!("{enough} of {}", volumes.len()), tone(enough == volumes.len())),
         ]
     });
