@@ -236,10 +236,13 @@ pub enum Front {
     Gateways,
 }
 
-/// What to say if one is left. The masters forget a server that has died, so only `most`, the most that ever answered together, misses it.
+/// What to say if one is left. The masters forget a server that has died, so only `most`, the most that answered together, misses it.
 #[must_use]
-pub fn last_one(front: Front, answer: &BTreeMap<String, bool>, most: usize) -> Option<Trouble> {
-    let (left, _) = answer.first_key_value().filter(|_| answer.len() == 1 && most > 1)?;
+pub fn last_one(front: Front, answer: &BTreeMap<String, bool>, most: &BTreeSet<String>) -> Option<Trouble> {
+    let (left, _) = answer
+        .first_key_value()
+        .filter(|_| answer.len() == 1 && most.len() > 1)?;
+    let lost: Vec<&str> = most.iter().filter(|it| *it != left).map(String::as_str).collect();
     let (code, what) = match front {
         Front::Filers => ("filers.one", "filers"),
         Front::Gateways => ("gateways.one", "S3 gateways"),
@@ -247,9 +250,11 @@ pub fn last_one(front: Front, answer: &BTreeMap<String, bool>, most: usize) -> O
     Some(Trouble {
         code,
         severity: Severity::Warning,
-        problem: format!("of {most} {what} only {left} is left: S3 ends with it"),
-        remedy: "start the others again; if one is all that you want, restart the supervisors one after the other"
-            .to_owned(),
+        problem: format!(
+            "{what} that are gone: {}. Only {left} is left: S3 ends with it",
+            lost.join(", ")
+        ),
+        remedy: "start them again; if one is all that you want, restart the supervisors one after the other".to_owned(),
         steps: Vec::new(),
     })
 }

@@ -26,8 +26,8 @@ pub(super) struct Doors {
 /// How many servers of a kind there are.
 #[derive(Debug, Default)]
 struct Count {
-    /// The most that have answered together.
-    most: usize,
+    /// The most that have answered together; the latest of such sets, since addresses change.
+    most: BTreeSet<String>,
     /// Those that the masters knew at the last look.
     known: usize,
 }
@@ -36,9 +36,12 @@ impl Count {
     /// Says so if the masters have known only one for two looks, and there were more.
     fn note(&mut self, front: Front, now: Option<&Answers>) -> Option<Trouble> {
         let now = now?;
-        self.most = self.most.max(now.values().filter(|answers| **answers).count());
+        let answering = now.iter().filter(|(_, answers)| **answers);
+        if answering.clone().count() >= self.most.len() {
+            self.most = answering.map(|(server, _)| server.clone()).collect();
+        }
         let before = std::mem::replace(&mut self.known, now.len());
-        last_one(front, now, self.most).filter(|_| before == now.len())
+        last_one(front, now, &self.most).filter(|_| before == now.len())
     }
 }
 
