@@ -39,7 +39,7 @@ const LATER: Duration = Duration::from_secs(2);
 ///
 /// Scenario: An upload of unknown length outgrows the router's spool, and somebody else writes the object meanwhile. No part of it is stored.
 fn overtaken(world: &World) -> Result<()> {
-    let (_router, client) = world.own_router("plain", |side| side.spool_mb = 1)?;
+    let (router, client) = world.own_router("plain", |side| side.spool_mb = 1)?;
     let other = world.direct()?;
     let rest = stream::once(async move {
         sleep(LATER).await;
@@ -52,6 +52,7 @@ fn overtaken(world: &World) -> Result<()> {
         let stored = client.get("overtaken").await?.len();
         let expected = if status.is_success() { 3 * MIB } else { 9 };
         ensure!(stored == expected, "{status}, and the object has {stored} bytes");
+        ensure!(router.metric("s3_unspooled_total")? == 1, "it was not counted");
         Ok(())
     })
 }
