@@ -173,7 +173,7 @@ async fn version(client: &Client, key: &str) -> Result<String> {
 
 /// The masters forget those that die, and `doctor` found nothing.
 ///
-/// Scenario: One of two filers dies, and one of two S3 gateways: the operator is told that the next loss ends S3.
+/// Scenario: One of two filers dies, and one of two S3 gateways: the operator is told which, and that the next loss ends S3. It is still in the events afterwards.
 fn last_ones(world: &World) -> Result<()> {
     let servers = world.servers()?;
     world.run(async {
@@ -182,6 +182,12 @@ fn last_ones(world: &World) -> Result<()> {
             until(code, async || Ok(world.troubles()?.iter().any(|told| told == code))).await?;
             drop(down);
             until("no trouble", async || Ok(world.troubles()?.is_empty())).await?;
+            let told = [format!("that are gone: {}", all[1].address), format!("{code} is over")];
+            until("both events", async || {
+                let events = world.must(&["events"])?;
+                Ok(told.iter().all(|told| events.contains(told)))
+            })
+            .await?;
         }
         Ok(())
     })?;

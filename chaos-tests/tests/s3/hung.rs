@@ -93,6 +93,11 @@ fn allocation() -> Result<()> {
                 .contains("no other volume of `four` took writes: add a volume (020)"))
         })
         .await?;
+        let (events, silent) = (world.must(&["events"])?, &servers.volumes[0].address);
+        ensure!(
+            events.contains(&format!("volume server {silent}: fence it")),
+            "{events}"
+        );
         bucket.put("during", vec![6; 9000]).await?;
         until("the second object", async || Ok(copies().await?.len() == 2)).await?;
         let of_four = world.topology().await?;

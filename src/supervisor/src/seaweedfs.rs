@@ -16,6 +16,7 @@ mod doors;
 mod guard;
 mod heard;
 mod ids;
+mod incidents;
 mod lost;
 mod note;
 mod repairs;
@@ -48,6 +49,7 @@ use allocator::Allocator;
 use guard::Guard;
 use heard::Heard;
 use ids::Ids;
+use incidents::Incidents;
 use lost::Lost;
 use note::Note;
 use repairs::Repairs;
@@ -90,18 +92,26 @@ impl Keeper {
     pub(crate) async fn run(self, stop: CancellationToken) {
         let client = Client::new(self.config.masters.clone(), self.config.tls.clone().map(Into::into));
         let (latest, guard, scrubber) = (Latest::default(), Guard::default(), Scrubber::default());
-        let allocator = Allocator::default();
+        let (allocator, incidents) = (Allocator::default(), Incidents::default());
         let all = async {
             tokio::join!(
-                self.keep(&client, &latest, &guard, &scrubber, &allocator),
-                guard.run(&self, &client, &latest, &allocator),
+                self.keep(&client, &latest, &guard, &scrubber, &allocator, &incidents),
+                guard.run(&self, &client, &latest, &allocator, &incidents),
                 scrubber.run(&self, &client, &latest),
             )
         };
         stop.run_until_cancelled(Box::pin(all)).await;
     }
 
-    async fn keep(&self, client: &Client, latest: &Latest, guard: &Guard, scrubber: &Scrubber, allocator: &Allocator) {
+    async fn keep(
+        &self,
+        client: &Client,
+        latest: &Latest,
+        guard: &Guard,
+        scrubber: &Scrubber,
+        allocator: &Allocator,
+        incidents: &Incidents,
+    ) {
         let note = |topic| Note::new(&self.data_dir, &self.name, topic);
         let heard = Heard::load(note("servers"), Clock.now());
         let lost = Lost::load(note("volumes"), Clock.now());
@@ -117,7 +127,7 @@ impl Keeper {
             {
                 Ok(seen) => seen,
                 Err(error) => {
-                    self.show(view::unheard(self, &error, &repairs));
+                    self.show(view::unheard(self, &error, &repairs), incidents, false);
                     repairs.beside(sleep(LOOK_EVERY)).await;
                     continue;
                 }
@@ -127,7 +137,8 @@ impl Keeper {
                 repairs.note(Some(event));
             }
             let (due, waiting) = repairs.sort(self.limits(), &seen, &survey.keeping, Clock.now());
-            self.show(view::status(self, &seen, (&due, &waiting), &repairs));
+            let status = view::status(self, &seen, (&due, &waiting), &repairs);
+            self.show(status, incidents, !seen.is_partial);
             let skipped = repairs.beside(Box::pin(ids.keep(self, client, &seen.living))).await;
             repairs.note(skipped);
             if !seen.is_partial {
@@ -157,7 +168,8 @@ impl Keeper {
         }
     }
 
-    fn show(&self, status: SeaweedfsStatus) {
+    fn show(&self, mut status: SeaweedfsStatus, incidents: &Incidents, is_whole: bool) {
+        status.incidents = incidents.looked(&status.troubles, is_whole, self.leads());
         metric::seaweedfs(&status);
         self.board.show(&self.name, status);
     }

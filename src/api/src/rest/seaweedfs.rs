@@ -29,6 +29,9 @@ pub struct SeaweedfsStatus {
     pub automatic: bool,
     /// What the answering supervisor has mended since it started, newest last.
     pub repairs: Vec<RepairView>,
+    /// Servers that went, hung, were fenced or came back while the answering supervisor led; the last fifty, newest last.
+    #[serde(default)]
+    pub incidents: Vec<RepairView>,
     /// When it was looked at, in milliseconds since 1970.
     pub at_unix_ms: u64,
 }

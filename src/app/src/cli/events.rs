@@ -1,7 +1,7 @@
 //! `events`: what was decided, by whom and why; and what happened to Redis and SeaweedFS.
 //!
 //! Decisions about databases are agreed on and kept, and so are the last fifty incidents of a Redis Cluster. Of SeaweedFS each supervisor
-//! remembers the last fifty that it mended, since its start.
+//! remembers the last fifty that it mended, and as many incidents of its servers, since its start.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
@@ -85,7 +85,8 @@ pub(super) async fn run(console: Console, global: &Global, options: EventsOption
 
 fn repairs(status: &StatusView) -> impl Iterator<Item = Repair> {
     let redis = status.redis.iter().map(|it| ("Redis", &it.name, &it.repairs));
-    let stores = status.seaweedfs.iter().map(|it| ("SeaweedFS", &it.name, &it.repairs));
+    let stores = status.seaweedfs.iter();
+    let stores = stores.flat_map(|it| [&it.incidents, &it.repairs].map(|views| ("SeaweedFS", &it.name, views)));
     redis.chain(stores).flat_map(|(engine, name, views)| {
         views.iter().map(move |view| Repair {
             engine,

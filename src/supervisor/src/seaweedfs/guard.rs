@@ -15,6 +15,7 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 
 use super::allocator::Allocator;
+use super::incidents::Incidents;
 use super::round::Done;
 use super::{Keeper, Latest};
 
@@ -52,7 +53,14 @@ impl Guard {
     }
 
     /// Never returns.
-    pub(super) async fn run(&self, keeper: &Keeper, client: &Client, latest: &Latest, allocator: &Allocator) {
+    pub(super) async fn run(
+        &self,
+        keeper: &Keeper,
+        client: &Client,
+        latest: &Latest,
+        allocator: &Allocator,
+        incidents: &Incidents,
+    ) {
         let (mut told, mut marked) = (Moment::ZERO, None);
         loop {
             let (beat, topology) = (sleep(BEAT), latest.borrow().clone());
@@ -66,6 +74,9 @@ impl Guard {
             let fenced = self.known().agree(&others, keeper.others_needed);
             for server in &fenced {
                 warn!(server, "a volume server hangs: the masters give out no places there");
+                if keeper.leads() && keeper.is_automatic() {
+                    incidents.fenced(server);
+                }
             }
             if !fenced.is_empty() || Clock.now().since(told) >= AGAIN_AFTER {
                 told = Clock.now();

@@ -73,6 +73,7 @@ fn bare(keeper: &Keeper, repairs: &Repairs<'_>) -> SeaweedfsStatus {
         troubles: Vec::new(),
         automatic: keeper.is_automatic(),
         repairs: repairs.done.iter().cloned().collect(),
+        incidents: Vec::new(),
         at_unix_ms: Clock.unix().0,
     }
 }

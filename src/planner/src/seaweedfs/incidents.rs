@@ -1,0 +1,95 @@
+//! When findings about servers begin and end. A server that was away at night leaves no other trace if it cost no repair.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quorate_model::Moment;
+
+/// These name their servers and nothing else, so other words are news.
+const NAMING: [&str; 8] = [
+    "servers.gone",
+    "servers.hang",
+    "masters.hang",
+    "filers.none",
+    "filers.hang",
+    "filers.one",
+    "gateways.hang",
+    "gateways.one",
+];
+/// The words of these may change with every look.
+const OTHERS: [&str; 4] = ["servers.disk", "masters.unheard", "filers.names", "gateways.none"];
+
+/// What a look has changed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Change {
+    /// A finding is new, or concerns other servers now.
+    Began {
+        /// Its code.
+        code: &'static str,
+        /// What it says.
+        problem: String,
+    },
+    /// It is found no more.
+    Ended {
+        /// Its code.
+        code: &'static str,
+        /// Since the first look that found it.
+        lasted: Duration,
+    },
+}
+
+/// The findings that have not ended: since when, and their last words.
+#[derive(Debug, Default)]
+pub struct Ongoing(BTreeMap<&'static str, (Moment, String)>);
+
+impl Ongoing {
+    /// Takes in the problems of one look, by their codes. Only one that `is_whole` ends anything: the others leave findings out.
+    pub fn note(&mut self, found: &BTreeMap<&str, &str>, is_whole: bool, now: Moment) -> Vec<Change> {
+        let over = self.0.extract_if(.., |code, _| is_whole && !found.contains_key(code));
+        let ended = over.map(|(code, (since, _))| Change::Ended {
+            code,
+            lasted: now.since(since),
+        });
+        let mut changes: Vec<Change> = ended.collect();
+        for code in NAMING.into_iter().chain(OTHERS) {
+            let Some(&problem) = found.get(code) else { continue };
+            let (_, told) = self.0.entry(code).or_insert((now, String::new()));
+            if told.is_empty() || told != problem && NAMING.contains(&code) {
+                problem.clone_into(told);
+                changes.push(Change::Began {
+                    code,
+                    problem: problem.to_owned(),
+                });
+            }
+        }
+        changes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn began(code: &'static str, problem: &str) -> Change {
+        let problem = problem.to_owned();
+        Change::Began { code, problem }
+    }
+
+    #[test]
+    fn a_finding_is_told_when_it_begins_spreads_and_ends() {
+        let (mut ongoing, mut now) = (Ongoing::default(), Moment::ZERO);
+        let mut look = |found: &[(&str, &str)], is_whole| {
+            now = now.after(Duration::from_secs(1));
+            ongoing.note(&found.iter().copied().collect(), is_whole, now)
+        };
+        let gone = "servers.gone";
+        assert_eq!(look(&[(gone, "a"), ("volumes.torn", "1")], true), [began(gone, "a")]);
+        assert_eq!(look(&[(gone, "a")], true), []);
+        assert_eq!(look(&[(gone, "a, b")], true), [began(gone, "a, b")]);
+        assert_eq!(look(&[], false), [], "an election ends nothing");
+        let lasted = Duration::from_secs(4);
+        assert_eq!(look(&[], true), [Change::Ended { code: gone, lasted }]);
+        assert_eq!(look(&[("servers.disk", "9 MiB")], true).len(), 1);
+        assert_eq!(look(&[("servers.disk", "8 MiB")], true), []);
+    }
+}
