@@ -1,5 +1,6 @@
 //! Gateways say that something is not there when they cannot look it up (decision 0068).
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
@@ -182,7 +183,9 @@ fn last_ones(world: &World) -> Result<()> {
             until(code, async || Ok(world.troubles()?.iter().any(|told| told == code))).await?;
             drop(down);
             until("no trouble", async || Ok(world.troubles()?.is_empty())).await?;
-            let told = [format!("that are gone: {}", all[1].address), format!("{code} is over")];
+            // The masters know a gateway by its machine's address and its port for gRPC, which is the next one in a lab.
+            let port = all[1].address.parse::<SocketAddr>()?.port() + u16::from(code == "gateways.one");
+            let told = [format!(":{port}. Only "), format!("{code} is over")];
             until("both events", async || {
                 let events = world.must(&["events"])?;
                 Ok(told.iter().all(|told| events.contains(told)))
