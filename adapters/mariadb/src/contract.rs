@@ -137,7 +137,7 @@ pub const RULES: &[Rule] = &[
     ),
     rule(
         "innodb_flush_log_at_trx_commit",
-        // 1 leaves the last step of a commit unflushed when the binlog is on; see docs/decisions/0008.
+        // 1 leaves the last step of a commit unflushed when the binlog is on; see docs/decisions/mariadb-durability.md.
         "3",
         Scope::Always,
         "a crash of this node can take back transactions that it acknowledged and applied, after their relay log is gone",

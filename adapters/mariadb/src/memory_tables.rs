@@ -9,7 +9,7 @@
 //! ```
 //!
 //! Nobody writes to them between the position and the end of the lock, so what is applied meanwhile is of other tables. See
-//! docs/decisions/0041.
+//! docs/decisions/mariadb-local-state.md.
 
 use std::io;
 use std::path::PathBuf;

@@ -2,7 +2,7 @@
 //!
 //! The server flushes its relay log after every event (`sync_relay_log=1`) or leaves it to the system; a transaction has four
 //! events or more. Here one flush serves everything that was written before it, so it is asked for once before
-//! acknowledgements go out and before a position is reported. See docs/decisions/0014.
+//! acknowledgements go out and before a position is reported. See docs/decisions/mariadb-durability.md.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::File;

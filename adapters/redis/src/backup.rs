@@ -1,4 +1,4 @@
-//! Copies of keys that are on their way. `MIGRATE` deletes a key at its sender before the receiver's replica has it (decision 0065).
+//! Copies of keys that are on their way. `MIGRATE` deletes a key at its sender before the receiver's replica has it (docs/decisions/redis-slot-migration.md).
 
 use std::fmt;
 

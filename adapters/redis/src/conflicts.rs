@@ -1,5 +1,5 @@
 //! Keys of which two masters of a move have different values. Only an application can merge them, so the value that does not count is
-//! kept under another name (decision 0072).
+//! kept under another name (docs/decisions/redis-slot-migration.md).
 
 use std::fmt;
 use std::hash::{DefaultHasher, Hasher as _};

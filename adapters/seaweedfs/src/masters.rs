@@ -127,7 +127,7 @@ impl Client {
     }
 
     /// Makes the masters give out higher ids than this one only. They take the highest that any server reports, so a server has an empty
-    /// volume of that id for a moment (decision 0054).
+    /// volume of that id for a moment (docs/decisions/seaweedfs-repair.md).
     ///
     /// # Errors
     /// The server refuses.

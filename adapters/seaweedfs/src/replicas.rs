@@ -129,7 +129,7 @@ impl Replicas<'_> {
     }
 
     /// Up to `stop` bytes of the index of a copy that is in use; none if its files are gone. A server whose caller has left during a copy
-    /// takes that copy into use, and then deletes its files (decision 0058).
+    /// takes that copy into use, and then deletes its files (docs/decisions/seaweedfs-repair.md).
     pub(crate) async fn index_file(&self, at: &str, stop: u64) -> Result<Option<Vec<u8>>, Error> {
         match self.file(at, ".idx", stop, false).await {
             Err(Error::Refused { reason, .. }) if reason.ends_with("no such file or directory") => Ok(None),

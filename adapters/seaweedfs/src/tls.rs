@@ -1,4 +1,4 @@
-//! Mutual TLS for gRPC, which carries every command and all names of objects, for the filers' HTTP, and on request for content (decision 0055).
+//! Mutual TLS for gRPC, which carries every command and all names of objects, for the filers' HTTP, and on request for content (docs/decisions/mutual-tls.md).
 
 use std::fmt::Write as _;
 use std::fs;

@@ -106,7 +106,7 @@ impl Client {
 
     /// Lets the masters give out no places in the `withheld` volumes, each named with a server that has it, and again in the `released` ones.
     ///
-    /// Some versions lift a mark when a server speaks, and a new leader knows none: so it is repeated. 4.18 never lifts one (decision 0053).
+    /// Some versions lift a mark when a server speaks, and a new leader knows none: so it is repeated. 4.18 never lifts one (docs/decisions/seaweedfs-hangs.md).
     ///
     /// # Errors
     /// No master leads or answers.

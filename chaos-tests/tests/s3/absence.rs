@@ -1,4 +1,4 @@
-//! Gateways say that something is not there when they cannot look it up (decision 0068).
+//! Gateways say that something is not there when they cannot look it up (docs/decisions/s3-retries.md).
 
 use std::net::SocketAddr;
 use std::time::Duration;

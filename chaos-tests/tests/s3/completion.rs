@@ -1,4 +1,4 @@
-//! A gateway has made an object of its parts and has not learned of it: their list is still there (decision 0059).
+//! A gateway has made an object of its parts and has not learned of it: their list is still there (docs/decisions/s3-retries.md).
 
 use std::time::Duration;
 

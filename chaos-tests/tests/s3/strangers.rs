@@ -1,4 +1,4 @@
-//! Callers without a certificate and without keys, at the HTTP ports of a store with mutual TLS (decision 0055).
+//! Callers without a certificate and without keys, at the HTTP ports of a store with mutual TLS (docs/decisions/mutual-tls.md).
 
 use anyhow::{Result, ensure};
 use reqwest::Method;

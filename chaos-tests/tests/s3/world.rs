@@ -24,7 +24,7 @@ const POLL: Duration = Duration::from_millis(100);
 const PLAIN: &str = "plain";
 /// The lab's router keeps copies of it.
 const KEPT: &str = "models";
-/// Keeps versions. It is made before any filer is killed: right after that a gateway may for a moment not know (decision 0040).
+/// Keeps versions. It is made before any filer is killed: right after that a gateway may for a moment not know (docs/decisions/s3-retries.md).
 pub(crate) const VERSIONED: &str = "versioned";
 
 /// What the tests share.

@@ -177,7 +177,7 @@ impl Peer {
     /// Calls with a JSON body.
     ///
     /// A short request outlives a caller that gives up, for [`SILENCE_MAX`] at most: a late heartbeat still prevents an election, and a
-    /// handshake that ended with each call would never be completed on a busy machine (decision 0077).
+    /// handshake that ended with each call would never be completed on a busy machine (docs/decisions/raft.md).
     pub(crate) async fn call<Q: Serialize, A: DeserializeOwned>(
         self: &Arc<Self>,
         path: &str,

@@ -2,7 +2,7 @@
 //!
 //! Each statement that a router sends carries a marker, a comment. Markers can be seen by others, so whoever asks for one names
 //! the [`Key`] that it was made of. Of everybody else's statements an agent tells only what the router needs to know that none of
-//! them hides its own: sequence numbers, whether there was a text, names of tables. See `docs/decisions/0028`.
+//! them hides its own: sequence numbers, whether there was a text, names of tables. See `docs/decisions/router-privileges.md`.
 //!
 //! ```text
 //!   router: DoorHello { searches } ──► DoorWelcome::Searches ── Search ──► packets of COM_BINLOG_DUMP, redacted

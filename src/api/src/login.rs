@@ -1,4 +1,4 @@
-//! How a router checks its clients' passwords without the server's hashes: it asks an agent (docs/decisions/0047).
+//! How a router checks its clients' passwords without the server's hashes: it asks an agent (docs/decisions/router-privileges.md).
 //!
 //! ```text
 //!   router: DoorHello { accounts } ──► DoorWelcome::Accounts ── Question::List  ──► Answer::Accounts …, Answer::End

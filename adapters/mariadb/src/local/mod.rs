@@ -2,7 +2,7 @@
 //!
 //! It stands in a GTID domain that nobody replicates ([`quorate_model::LOCAL_DOMAIN`]), so it stops no replication; but positions
 //! do not show it either. So each such statement is read from the binlog before a position of this server is reported. The
-//! verdict is kept in the data directory, since binlogs are purged. See docs/decisions/0017.
+//! verdict is kept in the data directory, since binlogs are purged. See docs/decisions/mariadb-gtids.md.
 
 mod harmless;
 mod reading;

@@ -10,7 +10,7 @@
 //! next primary   record + CREATE/ALTER/DROP EVENT after `position` ──► ALTER EVENT … ENABLE    resume
 //! ```
 //!
-//! See docs/decisions/0022.
+//! See docs/decisions/mariadb-local-state.md.
 
 mod log;
 mod record;

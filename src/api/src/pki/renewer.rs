@@ -1,4 +1,4 @@
-//! Automatic renewal: the same names and key, signed again with new dates (docs/decisions/0048).
+//! Automatic renewal: the same names and key, signed again with new dates (docs/decisions/mutual-tls.md).
 
 use std::path::Path;
 

@@ -1,6 +1,6 @@
 //! Whose certificate is accepted: one that rustls accepts, of a cluster of ours. That it has ended, or has not begun, is said, and
 //! forgiven: between peers that know each other a date is no attack, and a site that nobody reaches must not stop at night because of one,
-//! or of a clock that a power cut has set back (docs/decisions/0027).
+//! or of a clock that a power cut has set back (docs/decisions/mutual-tls.md).
 
 use std::collections::{BTreeMap, HashSet};
 use std::fmt;

@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 pub const HISTORY_DOMAIN: u32 = 0;
 
 /// The domain of whatever a server logs by itself while it is not the primary. Nobody replicates it. One for all nodes: it
-/// is the same for every node, whoever is added or rebuilt. See `docs/decisions/0017`.
+/// is the same for every node, whoever is added or rebuilt. See `docs/decisions/mariadb-gtids.md`.
 pub const LOCAL_DOMAIN: u32 = 1_000_000_000;
 
 /// One transaction: `domain-server-sequence`.

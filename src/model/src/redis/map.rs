@@ -1,6 +1,6 @@
 //! The committed map of a Redis Cluster: its nodes as they were seen last, and what happened to them.
 //!
-//! The map is memory, not authority: every repair is planned from what the nodes say now (`docs/decisions/0067`).
+//! The map is memory, not authority: every repair is planned from what the nodes say now (`docs/decisions/redis-failover.md`).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

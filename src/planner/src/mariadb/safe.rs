@@ -88,7 +88,7 @@ fn dead(view: &View<'_>, grounds: &mut Grounds) {
     let harmless = report.promised >= view.epoch()
         && view.known_directory(report)
         && (matches!(report.server, ServerState::Down { .. }) || revoked(report, view.epoch()));
-    // A commit is flushed to the end before it is acknowledged (decision 0008), so recovery truncates nothing that was. With an ack set
+    // A commit is flushed to the end before it is acknowledged (docs/decisions/mariadb-durability.md), so recovery truncates nothing that was. With an ack set
     // this is not used: a member may have received more, and clients may have read that.
     let is_alone = view.state.ack_set.is_empty() && revoked(report, view.epoch());
     let recovered = facts(report).filter(|_| is_alone).map(|facts| &facts.received);

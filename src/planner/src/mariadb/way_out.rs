@@ -185,7 +185,7 @@ fn nothing_at_stake(view: &View<'_>, leader: &NodeId, lost: &[&NodeId]) -> Optio
             "{leader} has every acknowledged write, but an election needs the word of the ack set"
         ));
     }
-    // Recovery truncates no commit that a client was told of (decision 0008).
+    // Recovery truncates no commit that a client was told of (docs/decisions/mariadb-durability.md).
     let is_back = |old: &&NodeId| {
         let is_settled = |report: &AgentReport| view.known_directory(report) && revoked(report, view.epoch());
         view.state.phase == Phase::Revoking && view.fresh(old).is_some_and(is_settled) && received(old).is_some_and(has)

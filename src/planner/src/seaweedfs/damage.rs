@@ -1,4 +1,4 @@
-//! Copies whose files are damaged (decision 0053).
+//! Copies whose files are damaged (docs/decisions/seaweedfs-repair.md).
 //!
 //! A torn copy counts as a copy for SeaweedFS, and keeps its volume from taking writes for ever. A sound one takes its place. Corrupt objects
 //! are written again where they are.

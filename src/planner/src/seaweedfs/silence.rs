@@ -124,7 +124,7 @@ impl Silence {
         self.fenced.iter().any(|server| topology.servers.contains_key(server)) && are_few(topology, &self.fenced)
     }
 
-    /// The volumes to make now, for buckets that a fence leaves without any (decision 0080). Each is named once.
+    /// The volumes to make now, for buckets that a fence leaves without any (docs/decisions/seaweedfs-hangs.md). Each is named once.
     pub fn allocate(&mut self, topology: &Topology, policies: &Policies, now: Moment) -> Vec<Allocation> {
         self.allocated.retain(|_, then| now.since(*then) < SHOWN_WITHIN);
         if !self.misleads(topology) {

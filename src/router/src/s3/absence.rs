@@ -1,4 +1,4 @@
-//! Answers that say that something is not there (decision 0068).
+//! Answers that say that something is not there (docs/decisions/s3-retries.md).
 //!
 //! SeaweedFS often reports a look-up that has failed as one that has found nothing: with 404, or with a list that lacks entries. One failover
 //! of the filers' database is enough. So such an answer counts only when it is given again after a filer has said that its store works.

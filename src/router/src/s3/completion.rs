@@ -1,4 +1,4 @@
-//! The end of an upload in parts, which SeaweedFS must not get twice as it is (decision 0059).
+//! The end of an upload in parts, which SeaweedFS must not get twice as it is (docs/decisions/s3-retries.md).
 //!
 //! If the object was written and the gateway did not learn of it, the list of parts stays. A gateway that is asked again, or told to abort,
 //! deletes these parts with their data, which is the object's by then. So that list is removed first, without the data.

@@ -109,7 +109,7 @@ impl Filers {
 
     /// Whether the object has a folder for versions that names no newest one, or one that is not there.
     ///
-    /// An upload that failed half-way leaves it so. Gateways then refuse every upload with a condition; one without mends it (decision 0068).
+    /// An upload that failed half-way leaves it so. Gateways then refuse every upload with a condition; one without mends it (docs/decisions/s3-retries.md).
     pub(super) async fn lack_latest_version(&self, ask: &Ask) -> bool {
         self.versions(ask, VERSIONS_MAX).await != Versions::Sound
     }

@@ -5,7 +5,7 @@
 //! whatever was set at one gateway is set at all. That is the same request: signatures do not say which gateway it is for.
 //!
 //! A gateway may also hear of an older change afterwards, such as that the bucket was made, and then forgets the setting. So every filer
-//! is made to announce the bucket as it is now: that is the last that anybody hears from it (decision 0040).
+//! is made to announce the bucket as it is now: that is the last that anybody hears from it (docs/decisions/s3-retries.md).
 
 use std::sync::Arc;
 use std::time::Duration;

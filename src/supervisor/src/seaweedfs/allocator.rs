@@ -1,4 +1,4 @@
-//! Makes volumes for buckets that a fence leaves without any (decision 0080).
+//! Makes volumes for buckets that a fence leaves without any (docs/decisions/seaweedfs-hangs.md).
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -1,4 +1,4 @@
-//! The highest volume id that was ever used, kept on disk: masters that all start anew have forgotten theirs (decision 0054).
+//! The highest volume id that was ever used, kept on disk: masters that all start anew have forgotten theirs (docs/decisions/seaweedfs-repair.md).
 
 use quorate_api::chain;
 use quorate_api::rest::RepairView;

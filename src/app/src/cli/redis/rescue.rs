@@ -1,4 +1,4 @@
-//! A receiver that dies takes along the keys that its replica did not have yet. Their copies go into a file (decision 0065).
+//! A receiver that dies takes along the keys that its replica did not have yet. Their copies go into a file (docs/decisions/redis-slot-migration.md).
 //!
 //! They are not restored unasked: a key that a client has deleted since is missing in the same way.
 

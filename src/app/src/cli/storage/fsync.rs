@@ -1,4 +1,4 @@
-//! Brings a volume server's files to the disk. SeaweedFS leaves uploads over S3 to the kernel, which takes half a minute (decision 0074).
+//! Brings a volume server's files to the disk. SeaweedFS leaves uploads over S3 to the kernel, which takes half a minute (docs/decisions/seaweedfs-repair.md).
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;

@@ -1,7 +1,7 @@
 //! Ends a server's connections to a master that hangs.
 //!
 //! If a master's container is frozen, its kernel still answers, so no TCP time-out fires. Volume servers and filers stay with it for 80
-//! seconds while another master leads, and no upload succeeds (decision 0062).
+//! seconds while another master leads, and no upload succeeds (docs/decisions/seaweedfs-hangs.md).
 
 use std::collections::BTreeSet;
 use std::time::Duration;

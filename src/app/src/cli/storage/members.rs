@@ -1,4 +1,4 @@
-//! Makes a volume server or filer that hangs look dead to a server: connections to it are ended, and a master drops it (decision 0071).
+//! Makes a volume server or filer that hangs look dead to a server: connections to it are ended, and a master drops it (docs/decisions/seaweedfs-hangs.md).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;

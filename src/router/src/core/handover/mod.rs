@@ -13,7 +13,7 @@
 //! ```
 //! If the old one has itself taken over from one that still has clients, it stays between the two until that one has ended.
 //! Both are one router to supervisors, so only one of them has links and writes the state file at any time. Why sockets are
-//! passed and not opened twice: `docs/decisions/0013`.
+//! passed and not opened twice: `docs/decisions/router-process.md`.
 
 mod claim;
 mod message;

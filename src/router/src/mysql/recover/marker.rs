@@ -93,7 +93,7 @@ impl fmt::Debug for Marker {
 }
 
 /// How one statement shows in the binlog; for a text that holds several it says nothing. Measured statement by
-/// statement, see decision 0011; whatever was not measured is [`Mark::None`].
+/// statement, see docs/decisions/statement-outcome.md; whatever was not measured is [`Mark::None`].
 pub(crate) fn mark_of(sql: &[u8]) -> Mark {
     let mut words = Words::of(sql);
     let (Some(verb), Some(object)) = (words.next(), words.next()) else {

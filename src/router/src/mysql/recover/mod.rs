@@ -8,7 +8,7 @@
 //!
 //! The promise: a write is never carried out twice, and never confirmed unless it is durable. Every DML text carries the
 //! session's [`marker`] as a leading comment, so that the new primary's binlog answers whether it committed. Why that
-//! proves it, step by step, is decision 0011.
+//! proves it, step by step, is docs/decisions/statement-outcome.md.
 
 pub(crate) mod failure;
 pub(crate) mod marker;

@@ -155,7 +155,7 @@ impl Session {
                 self.pin_stream_ends(&mut alone, &mut pinned).await?;
                 let rest = limit.zip(waited).map(|(limit, waited)| limit.rest(&pinned, waited));
                 let bytes = rest.unwrap_or_else(|| pinned.bytes.clone());
-                // What it has taken out of a queue is gone at its successor too (decision 0076).
+                // What it has taken out of a queue is gone at its successor too (docs/decisions/redis-replies.md).
                 let (Answer::Current(reply) | Answer::Overtaken(reply)) =
                     self.await_master(&mut alone, &bytes, Duration::MAX).await?;
                 Ok(reply)

@@ -1,6 +1,6 @@
 //! Reads that a replica may answer.
 //!
-//! If a replica finds nothing, the master is asked (decision 0079). So such a read must have one key and a reply that shows its absence,
+//! If a replica finds nothing, the master is asked (docs/decisions/redis-replies.md). So such a read must have one key and a reply that shows its absence,
 //! and the client's next write to that slot must not get to the master first.
 
 use std::collections::VecDeque;

@@ -1,7 +1,7 @@
 //! `WAIT`: how many replicas have what a client has written.
 //!
 //! The writes went over shared connections, which must not block. On any other connection a server's own `WAIT` is of no use: from Redis 7.2
-//! on it covers only that connection's writes. So the router compares replication offsets itself (decision 0070).
+//! on it covers only that connection's writes. So the router compares replication offsets itself (docs/decisions/redis-replies.md).
 
 use std::sync::Arc;
 use std::time::Duration;

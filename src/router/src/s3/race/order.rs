@@ -7,7 +7,7 @@
 //! time: whatever is written after the answer makes the late one fail.
 //!
 //! A small upload names the second before, unless its object was just written. Then nobody need wait, so it can be sent again sooner
-//! (decision 0078).
+//! (docs/decisions/s3-retries.md).
 
 use std::time::Duration;
 
