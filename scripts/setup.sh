@@ -15,6 +15,7 @@ set -euo pipefail
 
 readonly RUST_MIN=1.94.1
 readonly MARIADB_MIN=10.11.9
+SCRIPTS=$(dirname "${BASH_SOURCE[0]}")
 
 say() { printf 'setup: %s\n' "$*"; }
 die() {
@@ -25,7 +26,7 @@ have() { command -v "$1" >/dev/null 2>&1; }
 at_least() { [ "$(printf '%s\n%s\n' "$2" "$1" | sort -V | head -n 1)" = "$2" ]; } # at_least FOUND WANTED
 
 # Debian keeps servers in sbin, which is not on every user's path; rustup and others are not on that of a bare shell.
-PATH="$PATH:/usr/sbin:/usr/local/sbin:/usr/local/bin:$HOME/.local/bin:$HOME/.cargo/bin"
+PATH="$HOME/.cache/quorate-tools/bin:$PATH:/usr/sbin:/usr/local/sbin:/usr/local/bin:$HOME/.local/bin:$HOME/.cargo/bin"
 
 rust() {
   have cargo || die "cargo is missing. Install Rust $RUST_MIN or later with
@@ -45,6 +46,11 @@ rust_tools() {
   have rustup || die "${missing[*]} missing: install them beside your rustc"
   say "adding to the Rust toolchain: ${missing[*]}"
   rustup component add "${missing[@]}"
+}
+
+dev_tools() {
+  "$SCRIPTS/install-tools.sh"
+  have shellcheck || install shellcheck
 }
 
 # Names of the Debian packages that are missing.
@@ -209,6 +215,7 @@ main() {
   # shellcheck disable=SC2086 # one word per package
   [ -z "$packages" ] || install $packages
   [ "${1:-}" != --dev ] || seaweedfs
+  [ "${1:-}" != --dev ] || dev_tools
   [ "${1:-}" != --bench ] || envoy
   [ "${1:-}" != --compat-redis ] || redis_suite
   [ "${1:-}" != --valkey ] || valkey
