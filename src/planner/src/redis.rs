@@ -33,7 +33,7 @@ mod trouble;
 mod users;
 
 pub use addresses::relocated;
-pub use agreement::{agree, due, due_at};
+pub use agreement::{Grace, agree, due, due_at};
 pub use creation::create;
 pub use disks::{has_room, is_nearly_full};
 pub use examine::{examine, examine_declared};

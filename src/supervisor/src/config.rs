@@ -19,7 +19,7 @@ mod seaweedfs;
 pub use check::ConfigError;
 pub use kubernetes::{KubernetesConfig, RouterCertificatesConfig};
 pub use policy::{EmptyAckSetConfig, PolicyConfig, ReadFenceConfig};
-pub use redis::{RedisConfig, RedisPolicy, RepairConfig};
+pub use redis::{RedisConfig, RedisGrace, RedisPolicy, RepairConfig};
 pub use seaweedfs::{SeaweedfsConfig, SeaweedfsTls};
 
 /// Settings of `quorate supervise`.

@@ -7,7 +7,7 @@ use quorate_agent as agent;
 use quorate_api::pki::CA_KEY;
 use quorate_api::tls::TlsFiles;
 use quorate_supervisor::config::{
-    ClusterConfig, Engine, ListenConfig, NodeConfig, PeerConfig, PolicyConfig, RaftProfile, RedisConfig, RedisPolicy,
+    ClusterConfig, Engine, ListenConfig, NodeConfig, PeerConfig, PolicyConfig, RedisConfig, RedisGrace, RedisPolicy,
     RenewalConfig, RepairConfig, UPGRADE_PATIENCE_S,
 };
 
@@ -72,6 +72,7 @@ impl<'a> Configs<'a> {
                 password_file: None,
                 repair: RepairConfig::Automatic,
                 policy: RedisPolicy::Store,
+                grace: RedisGrace::default(),
             };
             (redis::NAME.to_owned(), config)
         });
@@ -91,7 +92,7 @@ impl<'a> Configs<'a> {
             }),
             tls,
             tokens_file: self.dir.secret(TOKENS),
-            raft_profile: RaftProfile::default(),
+            raft_profile: self.spec.raft_profile,
             upgrade_patience_s: UPGRADE_PATIENCE_S,
             kubernetes: None,
         })

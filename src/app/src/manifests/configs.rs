@@ -8,7 +8,8 @@ use quorate_api::pki::{ROUTERS_CERT, ROUTERS_KEY};
 use quorate_api::tls::TlsFiles;
 use quorate_supervisor::config::{
     ClusterConfig, Engine, KubernetesConfig, ListenConfig, NodeConfig, PeerConfig, PolicyConfig, RaftProfile,
-    RedisConfig, RenewalConfig, RepairConfig, RouterCertificatesConfig, SeaweedfsConfig, UPGRADE_PATIENCE_S,
+    RedisConfig, RedisGrace, RenewalConfig, RepairConfig, RouterCertificatesConfig, SeaweedfsConfig,
+    UPGRADE_PATIENCE_S,
 };
 
 use super::answers::{Answers, Database};
@@ -60,6 +61,7 @@ pub(super) fn supervisor(answers: &Answers, name: &str) -> quorate_supervisor::C
             password_file: Some(file(redis::PASSWORD)),
             repair: RepairConfig::Automatic,
             policy: servers.policy,
+            grace: RedisGrace::default(),
         };
         (redis::SET.to_owned(), config)
     });

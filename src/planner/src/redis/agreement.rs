@@ -17,23 +17,39 @@ const LOST: Duration = Duration::from_secs(5);
 const MISPLACED: Duration = Duration::from_secs(5);
 /// A person who empties a node on purpose makes the others forget it at once.
 const REPLACED: Duration = Duration::from_secs(5);
-/// The same while a master has no replica: nobody leaves it so on purpose.
-const ALONE: Duration = Duration::from_secs(60);
-/// Another tool rarely takes longer for one slot. Commands with several keys of it fail meanwhile.
-const HALF_MOVED: Duration = Duration::from_secs(30);
-/// Whatever harms no client is left to people for this long: it may be their work, half done.
-const UNFINISHED: Duration = Duration::from_secs(600);
+
+/// How long a repair waits when the finding may be an operator's work in progress. Outages are repaired without it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Grace {
+    /// For a slot migration that has stopped. Multi-key commands on that slot fail meanwhile.
+    pub open_slot: Duration,
+    /// For slots without an owner, and for an empty master while another master has no replica.
+    pub unassigned: Duration,
+    /// For findings that affect no client.
+    pub harmless: Duration,
+}
+
+impl Default for Grace {
+    fn default() -> Self {
+        Self {
+            // Other tools rarely take longer for one slot.
+            open_slot: Duration::from_secs(30),
+            unassigned: Duration::from_secs(60),
+            harmless: Duration::from_secs(600),
+        }
+    }
+}
 
 /// The troubles that have lasted for long enough, of those with a repair.
-pub fn due<'a>(found: &'a Examination, due: &'a Due, now: Moment) -> impl Iterator<Item = &'a Trouble> {
-    let is_due = move |trouble: &&Trouble| due_at(found, due, trouble).is_some_and(|at| at <= now);
+pub fn due<'a>(found: &'a Examination, due: &'a Due, grace: Grace, now: Moment) -> impl Iterator<Item = &'a Trouble> {
+    let is_due = move |trouble: &&Trouble| due_at(found, due, grace, trouble).is_some_and(|at| at <= now);
     found.troubles.iter().filter(is_due)
 }
 
 /// When a trouble will have lasted for long enough; none if it has no repair.
 #[must_use]
-pub fn due_at(found: &Examination, due: &Due, trouble: &Trouble) -> Option<Moment> {
-    Some(due.since(trouble.steps())?.after(patience(found, trouble)))
+pub fn due_at(found: &Examination, due: &Due, grace: Grace, trouble: &Trouble) -> Option<Moment> {
+    Some(due.since(trouble.steps())?.after(patience(found, grace, trouble)))
 }
 
 /// Whether so many others would mend a trouble in the same way.
@@ -46,24 +62,24 @@ pub fn agree(trouble: &Trouble, others: &[Opinion], needed: usize) -> bool {
     agreeing.count() >= needed
 }
 
-fn patience(found: &Examination, trouble: &Trouble) -> Duration {
+fn patience(found: &Examination, grace: Grace, trouble: &Trouble) -> Duration {
     let whole = found.served == usize::from(SLOTS);
     let alone = found.shards.iter().any(|shard| shard.replicas.is_empty());
     match trouble.code.as_str() {
         // A cluster that is being formed is not whole yet, and gets its slots one after the other.
-        "slots.unowned" => ALONE,
+        "slots.unowned" => grace.unassigned,
         "node.replaced" => REPLACED,
         // The name of a node whose disk was replaced is the reason to take the empty server in.
         "node.ghost" if !alone && found.troubles.iter().all(|it| it.code != "node.replaced") => REPLACED,
-        "master.empty" if whole && alone => ALONE,
+        "master.empty" if whole && alone => grace.unassigned,
         "node.unknown" if whole => FORGOTTEN,
         "master.alone" | "replica.barred" => SPARE,
-        "slot.open" => HALF_MOVED,
+        "slot.open" => grace.open_slot,
         "shard.lost" => LOST,
         "shard.one_host" => MISPLACED,
         // Its master has no second copy until it is told the new address.
         "replica.astray" => OUTAGE,
         _ if trouble.severity == Severity::Critical => OUTAGE,
-        _ => UNFINISHED,
+        _ => grace.harmless,
     }
 }

@@ -14,9 +14,9 @@ mod users;
 
 use std::collections::BTreeSet;
 
-use quorate_model::Moment;
 use quorate_model::redis::{Due, Failing, Opinion, Policy, Repair, Role, Sight, SlotSet, Step, Winner};
-use quorate_planner::redis::{Gate, Standstill, deserted, gate, standstill, successor};
+use quorate_planner::redis::Grace;
+use quorate_planner::redis::{Gate, Grace, Standstill, deserted, gate, standstill, successor};
 
 use scene::{Scene, id};
 
@@ -319,13 +319,17 @@ fn an_empty_master_becomes_the_replica_that_is_missing() {
 
 /// What would be mended without being asked, `millis` after it was found first.
 fn due_after(scene: &Scene, millis: u64) -> Vec<String> {
+    due_with(Grace::default(), scene, millis)
+}
+
+fn due_with(grace: Grace, scene: &Scene, millis: u64) -> Vec<String> {
     let found = quorate_planner::redis::examine(&scene.sights);
     let mut due = Due::default();
     let begin = Moment::from_micros(1_000_000);
     let end = begin.after(std::time::Duration::from_millis(millis));
     due.note(&found, begin);
     due.note(&found, end);
-    let due = quorate_planner::redis::due(&found, &due, end);
+    let due = quorate_planner::redis::due(&found, &due, grace, end);
     due.map(|trouble| trouble.code.clone()).collect()
 }
 
@@ -344,6 +348,13 @@ fn an_outage_is_mended_at_the_second_look_and_a_half_moved_slot_after_half_a_min
     assert_eq!(codes(&scene), ["slot.open"]);
     assert_eq!(due_after(&scene, 29_000), Vec::<String>::new());
     assert_eq!(due_after(&scene, 30_000), ["slot.open"]);
+
+    let short = Grace {
+        open_slot: std::time::Duration::from_secs(2),
+        ..Grace::default()
+    };
+    assert_eq!(due_with(short, &scene, 1_900), Vec::<String>::new());
+    assert_eq!(due_with(short, &scene, 2_000), ["slot.open"]);
 }
 
 /// Whoever takes a node out resets it right after the others have forgotten it.
@@ -366,7 +377,10 @@ fn what_changes_from_look_to_look_is_never_due() {
     due.note(&quorate_planner::redis::examine(&Scene::whole().sights), begin);
     due.note(&found, begin.after(std::time::Duration::from_secs(5)));
     let now = begin.after(std::time::Duration::from_secs(5));
-    assert_eq!(quorate_planner::redis::due(&found, &due, now).count(), 0);
+    assert_eq!(
+        quorate_planner::redis::due(&found, &due, Grace::default(), now).count(),
+        0
+    );
 }
 
 #[test]

@@ -1,9 +1,11 @@
 //! Redis Clusters in the configuration.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use quorate_api::redis::RedisTls;
 use quorate_model::redis::Policy;
+use quorate_planner::redis::Grace;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -28,6 +30,50 @@ pub struct RedisConfig {
     /// What happens when a master is dead and no replica has all of its data.
     #[serde(default, skip_serializing_if = "RedisPolicy::is_store")]
     pub policy: RedisPolicy,
+    /// How long a repair waits when the finding may be an operator's work in progress.
+    #[serde(default, skip_serializing_if = "RedisGrace::is_default")]
+    pub grace: RedisGrace,
+}
+
+/// Grace periods before automatic repairs, in seconds. Outages are repaired without one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct RedisGrace {
+    /// For a slot migration that has stopped.
+    pub open_slot_s: u32,
+    /// For slots without an owner, and for an empty master while another master has no replica.
+    pub unassigned_s: u32,
+    /// For findings that affect no client.
+    pub harmless_s: u32,
+}
+
+impl RedisGrace {
+    /// Earlier releases refuse the key, so defaults are not written.
+    fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+impl Default for RedisGrace {
+    fn default() -> Self {
+        let seconds = |period: Duration| u32::try_from(period.as_secs()).unwrap_or(u32::MAX);
+        let grace = Grace::default();
+        Self {
+            open_slot_s: seconds(grace.open_slot),
+            unassigned_s: seconds(grace.unassigned),
+            harmless_s: seconds(grace.harmless),
+        }
+    }
+}
+
+impl From<RedisGrace> for Grace {
+    fn from(grace: RedisGrace) -> Self {
+        Self {
+            open_slot: Duration::from_secs(grace.open_slot_s.into()),
+            unassigned: Duration::from_secs(grace.unassigned_s.into()),
+            harmless: Duration::from_secs(grace.harmless_s.into()),
+        }
+    }
 }
 
 /// What counts more when a shard is lost: its data, or its slots.

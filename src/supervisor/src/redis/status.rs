@@ -20,7 +20,7 @@ pub(super) fn status(
 ) -> RedisStatus {
     let automatic = config.repair == RepairConfig::Automatic;
     let held_back = found.troubles.iter().filter_map(|trouble| {
-        let left = due_at(found, due, trouble)?.since(Clock.now());
+        let left = due_at(found, due, config.grace.into(), trouble)?.since(Clock.now());
         let waiting_for = match (automatic, left.is_zero()) {
             (false, _) => "`quorate redis fix`, since `repair` is `manual`",
             (true, false) => "the trouble to last, since it may pass or be somebody's work",

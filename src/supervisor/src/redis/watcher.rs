@@ -242,7 +242,7 @@ impl Watcher {
         memory: &mut Memory,
     ) -> bool {
         let (now, necessary) = (Clock.now(), memory.necessary.clone());
-        let lasting: Vec<&Trouble> = due(found, &necessary, now).collect();
+        let lasting: Vec<&Trouble> = due(found, &necessary, self.config.grace.into(), now).collect();
         self.board.say(self.opinion(&lasting));
         if self.config.repair == RepairConfig::Automatic && self.leads() {
             let others = self.board.others(&self.name, now);

@@ -8,7 +8,7 @@ use quorate_model::redis::{
     Failing, NodeId, NodeLine, Policy, Replication, Role, SLOTS, Sight, Sights, SlotSet, Step, View, Winner,
 };
 use quorate_model::{Moment, Severity};
-use quorate_planner::redis::{due, examine_declared};
+use quorate_planner::redis::{Grace, due, examine_declared};
 
 use super::{
     AGREED_MS, BEGIN_MS, Cluster, Known, LATE_LOOK_MS, LOOK_MS, LOOKS_MAX, LOST_MAX_MS, Life, NODES, PIECES, Server,
@@ -119,7 +119,10 @@ impl Cluster {
         let (sights, now) = self.seen();
         let found = examine_declared(&sights, NODES, Policy::Store);
         self.due.note(&found, now);
-        let lasting: Vec<Step> = due(&found, &self.due, now).flat_map(|it| it.steps()).cloned().collect();
+        let lasting: Vec<Step> = due(&found, &self.due, Grace::default(), now)
+            .flat_map(|it| it.steps())
+            .cloned()
+            .collect();
         for step in lasting {
             self.carry_out(&step)?;
         }
