@@ -211,6 +211,7 @@ fn layout(dir: &LabDir, options: &UpOptions) -> anyhow::Result<LabSpec> {
         seaweedfs_tls: options.seaweedfs_tls,
         encrypt_content: options.encrypt_content,
         restart: options.restart_delay,
+        raft_profile: options.raft_profile,
     };
     spec.check_ports()?;
     Ok(spec)

@@ -1,5 +1,8 @@
 //! What a lab shall be.
 
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use quorate_supervisor::config::RaftProfile;
+
 use super::redis::REDIS_MAX;
 use super::seaweedfs::VOLUMES_MAX;
 use super::spec::{MARIADB_MAX, RestartDelay};
@@ -37,7 +40,14 @@ pub(crate) struct UpOptions {
     /// When a process that died is started again: a delay such as 1s or 250ms, or never
     #[arg(long, value_name = "DELAY", default_value = "1s")]
     pub(crate) restart_delay: RestartDelay,
+    /// The supervisors' election timeouts; tolerant avoids needless elections on a busy machine
+    #[arg(long, value_name = "PROFILE", env = "QUORATE_LAB_RAFT_PROFILE", default_value = "balanced", value_parser = raft_profile())]
+    pub(crate) raft_profile: RaftProfile,
     /// How long to wait for the tier to open, in seconds
     #[arg(long, value_name = "SECONDS", default_value_t = 120)]
     pub(crate) timeout: u64,
+}
+
+fn raft_profile() -> impl TypedValueParser<Value = RaftProfile> {
+    PossibleValuesParser::new(["fast", "balanced", "tolerant"]).try_map(|name| serde_json::from_value(name.into()))
 }

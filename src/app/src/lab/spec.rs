@@ -3,6 +3,7 @@
 use std::str::FromStr;
 use std::time::Duration;
 
+use quorate_supervisor::config::RaftProfile;
 use serde::{Deserialize, Serialize};
 
 use super::addresses::loopback;
@@ -89,6 +90,9 @@ pub(crate) struct LabSpec {
     pub(crate) encrypt_content: bool,
     /// When the dead are restarted.
     pub(crate) restart: RestartDelay,
+    /// The supervisors' election timeouts.
+    #[serde(default)]
+    pub(crate) raft_profile: RaftProfile,
 }
 
 /// What a process is.
@@ -329,6 +333,7 @@ mod tests {
             seaweedfs_tls: false,
             encrypt_content: false,
             restart: RestartDelay::Never,
+            raft_profile: RaftProfile::default(),
         };
         let mut all: Vec<String> = Vec::new();
         let routers = spec.router_ports().into_iter();

@@ -90,6 +90,7 @@ async fn perform(console: Console, dir: &LabDir, options: DemoOptions) -> anyhow
         encrypt_content: false,
         routers: 1,
         restart_delay: RestartDelay::After(Duration::from_secs(1)),
+        raft_profile: quorate_supervisor::config::RaftProfile::default(),
         timeout: 180,
     };
     let runner = up::start(console, dir, &up, Until::WeEnd).await?;
