@@ -2,19 +2,15 @@
 
 use std::ffi::OsStr;
 use std::fs::File;
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
+pub use quorate_testkit::free_port;
+pub(crate) use quorate_testkit::free_port_at as port;
 use rustix::process::{Pid, Signal};
 
 use crate::signals::send_signal;
-
-/// Ports are taken from here up: the kernel gives none of them to outgoing connections.
-const PORTS_FROM: u32 = 10_000;
-const PORTS: u32 = 20_000;
 
 /// Killed when dropped, and when the thread that started it ends.
 #[derive(Debug)]
@@ -52,23 +48,4 @@ impl Drop for Process {
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
-}
-
-/// A port that is free at `host`, and that this process has not handed out before.
-pub(crate) fn port(host: &str) -> Result<u16> {
-    static GIVEN: AtomicU32 = AtomicU32::new(0);
-    let first = std::process::id().wrapping_mul(997) % PORTS;
-    let next = |_| u16::try_from(PORTS_FROM + (first + GIVEN.fetch_add(1, Ordering::Relaxed)) % PORTS).ok();
-    let mut ports = (0..PORTS).filter_map(next);
-    ports
-        .find(|port| TcpListener::bind((host, *port)).is_ok())
-        .context("no port is free")
-}
-
-/// A free port of `127.0.0.1` that this process has not handed out before. The kernel's own choice repeats itself: once in a thousand times among five.
-///
-/// # Errors
-/// If none is free.
-pub fn free_port() -> Result<u16> {
-    port("127.0.0.1")
 }

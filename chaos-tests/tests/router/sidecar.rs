@@ -1,7 +1,7 @@
 //! Routers that tests start beside the lab's, with what only a start can change.
 
 use std::fs::{self, File};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::thread;
@@ -11,6 +11,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use quorate_api::pki::Authority;
 use quorate_api::tls::Role;
 use quorate_router::{Config, Listen};
+use quorate_testkit::free_address;
 
 use crate::world::{Helper, RECOVERY, World};
 
@@ -37,7 +38,7 @@ impl Sidecar {
         config.router = id.into();
         config.tls = Authority::load(&dir.join("pki"))?.issue(Role::Router, id, &[])?;
         config.state_file = dir.join("data").join(id).join("routes.json");
-        let [rw, ro] = free_ports()?;
+        let (rw, ro) = (free_address()?, free_address()?);
         config.listen = Listen {
             rw,
             ro,
@@ -111,11 +112,4 @@ fn spawn(binary: &Path, config: &Path, log: &Path, take_over: bool) -> Result<He
         .stderr(log)
         .spawn();
     Ok(Helper(child.context("starting a router")?))
-}
-
-/// Two that nobody listens on. Both are held until both are known, so that they differ.
-fn free_ports() -> Result<[SocketAddr; 2]> {
-    let any = || TcpListener::bind(("127.0.0.1", 0));
-    let (one, other) = (any()?, any()?);
-    Ok([one.local_addr()?, other.local_addr()?])
 }

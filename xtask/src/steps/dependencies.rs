@@ -14,7 +14,8 @@ use crate::context::Context;
 use crate::outcome::Outcome;
 
 /// A crate of the workspace and the crates of the workspace it may depend on.
-const ARROWS: [(&str, &[&str]); 12] = [
+const ARROWS: [(&str, &[&str]); 13] = [
+    (TEST_KIT, &[]),
     ("quorate-model", &[]),
     ("quorate-planner", &["quorate-model"]),
     ("quorate-api", &["quorate-model"]),
@@ -55,6 +56,9 @@ const ARROWS: [(&str, &[&str]); 12] = [
         ],
     ),
 ];
+
+/// Any crate may have it as a dev-dependency.
+const TEST_KIT: &str = "quorate-testkit";
 
 /// Tools around the product; they may use anything.
 const UNBOUND: [&str; 2] = ["quorate-chaos", "xtask"];
@@ -128,9 +132,13 @@ impl Links {
         };
         for dependency in &package.dependencies {
             let name = dependency.name.clone();
+            let in_tests = dependency.kind == cargo_metadata::DependencyKind::Development;
+            if in_tests && name == TEST_KIT {
+                continue;
+            }
             if dependency.path.is_some() {
                 links.ours.insert(name);
-            } else if dependency.kind == cargo_metadata::DependencyKind::Development {
+            } else if in_tests {
                 links.foreign_in_tests.insert(name);
             } else {
                 links.foreign.insert(name);

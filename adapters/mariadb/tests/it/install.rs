@@ -6,13 +6,14 @@ use std::os::unix::fs::PermissionsExt;
 use quorate_mariadb::binaries::{Binaries, BinaryError};
 use quorate_mariadb::identity::Identity;
 use quorate_mariadb::install::{InstallError, Installed, clone_initialised, prepare};
+use quorate_testkit::{require_root, scratch};
 use tempfile::TempDir;
 
 use crate::support::{LIMIT, binaries, identity, spec, template};
 
 #[tokio::test]
 async fn a_foreign_directory_is_refused_and_left_alone() {
-    let dir = TempDir::new().unwrap();
+    let dir = scratch().unwrap();
     let datadir = dir.path().join("data");
     fs::create_dir(&datadir).unwrap();
     fs::write(datadir.join("precious"), "x").unwrap();
@@ -24,9 +25,9 @@ async fn a_foreign_directory_is_refused_and_left_alone() {
 
 #[tokio::test]
 async fn another_nodes_directory_is_refused_by_name() {
-    let dir = TempDir::new().unwrap();
+    let dir = scratch().unwrap();
     let datadir = dir.path().join("data");
-    clone_initialised(template(), &spec(&datadir, "m1", 1)).unwrap();
+    clone_initialised(&template(), &spec(&datadir, "m1", 1)).unwrap();
     let error = prepare(&binaries(), &spec(&datadir, "m2", 2), LIMIT).await.unwrap_err();
     let cause = std::error::Error::source(&error).unwrap().to_string();
     assert!(cause.contains("`m1`") && cause.contains("`m2`"), "{cause}");
@@ -34,9 +35,9 @@ async fn another_nodes_directory_is_refused_by_name() {
 
 #[tokio::test]
 async fn preparing_twice_keeps_the_first_identity() {
-    let dir = TempDir::new().unwrap();
+    let dir = scratch().unwrap();
     let datadir = dir.path().join("data");
-    let first = clone_initialised(template(), &spec(&datadir, "m1", 1)).unwrap();
+    let first = clone_initialised(&template(), &spec(&datadir, "m1", 1)).unwrap();
     assert_eq!(first, Installed::Created(identity("m1", 1)));
     let again = prepare(&binaries(), &spec(&datadir, "m1", 99), LIMIT).await.unwrap();
     assert_eq!(again, Installed::Existing(identity("m1", 1)));
@@ -46,19 +47,19 @@ async fn preparing_twice_keeps_the_first_identity() {
 /// Scenario: A node loses power while its data directory is made.
 #[tokio::test]
 async fn an_interrupted_creation_is_swept_and_never_mistaken_for_a_whole_one() {
-    let dir = TempDir::new().unwrap();
+    let dir = scratch().unwrap();
     let datadir = dir.path().join("data");
     let leftover = dir.path().join("data.new-crashed");
     fs::create_dir(&leftover).unwrap();
     fs::write(leftover.join("ibdata1"), "half").unwrap();
-    clone_initialised(template(), &spec(&datadir, "m1", 1)).unwrap();
+    clone_initialised(&template(), &spec(&datadir, "m1", 1)).unwrap();
     assert!(!leftover.exists());
     assert!(datadir.join("ibdata1").metadata().unwrap().len() > 4);
 }
 
 #[tokio::test]
 async fn a_failing_program_leaves_no_data_directory() {
-    let dir = TempDir::new().unwrap();
+    let dir = scratch().unwrap();
     let datadir = dir.path().join("data");
     let broken = Binaries {
         install_db: script(&dir, "install", "echo out of luck >&2; exit 3"),
@@ -74,7 +75,8 @@ async fn a_failing_program_leaves_no_data_directory() {
 /// Needs root, for a host name of its own.
 #[tokio::test]
 async fn a_host_whose_name_cannot_be_looked_up_gets_a_data_directory() {
-    let dir = TempDir::new().unwrap();
+    require_root("create mount and UTS namespaces").unwrap();
+    let dir = scratch().unwrap();
     let datadir = dir.path().join("data");
     let unknown = "mount --bind /dev/null /etc/hosts && hostname nowhere && exec mariadb-install-db \"$@\"";
     let lost = Binaries {
@@ -90,7 +92,7 @@ async fn a_host_whose_name_cannot_be_looked_up_gets_a_data_directory() {
 
 #[tokio::test]
 async fn an_old_server_is_refused_with_the_reason() {
-    let dir = TempDir::new().unwrap();
+    let dir = scratch().unwrap();
     let banner = "echo 'mariadbd  Ver 10.11.8-MariaDB-0+deb12u1 for debian-linux-gnu on x86_64 (Debian 12)'";
     let old = Binaries {
         server: script(&dir, "mariadbd", banner),

@@ -6,9 +6,9 @@ use std::process::{Command, Stdio};
 use quorate_mariadb::install::{InstallSpec, prepare};
 use quorate_mariadb::process::{Launch, ProcessError, Server};
 use quorate_mariadb::{Connector, Layout};
-use tempfile::TempDir;
+use quorate_testkit::{require_root, scratch};
 
-use crate::support::{LIMIT, Node, binaries, secrets, spec, template, timed, until};
+use crate::support::{LIMIT, Node, binaries, secrets, spec, timed, until};
 
 /// Not a test: the parent that the next one kills. It is this same program, started again.
 #[tokio::test(flavor = "multi_thread")]
@@ -21,10 +21,8 @@ async fn parent_to_be_killed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn killing_the_parent_kills_the_server() {
-    // Before the parent looks for it as well.
-    template();
     // The killed parent cannot remove its directory, so it gets one inside ours.
-    let dir = TempDir::new().unwrap();
+    let dir = scratch().unwrap();
     let mut parent = Command::new(std::env::current_exe().unwrap())
         .args(["--exact", "process::parent_to_be_killed", "--ignored", "--nocapture"])
         .env("TMPDIR", dir.path())
@@ -90,11 +88,8 @@ async fn a_failed_start_quotes_the_servers_own_error() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_agent_run_by_root_can_run_the_server_as_somebody_else() {
-    if !std::fs::metadata("/proc/self").is_ok_and(|us| std::os::unix::fs::MetadataExt::uid(&us) == 0) {
-        println!("only root can; skipped");
-        return;
-    }
-    let home = TempDir::new().unwrap();
+    require_root("run the server as the user `mysql`").unwrap();
+    let home = scratch().unwrap();
     let layout = Layout::below(home.path());
     let run_as = Some("mysql".to_owned());
     let spec = InstallSpec {

@@ -1,5 +1,6 @@
 //! How quickly a data directory is copied, beside the same programs with nothing in between. A benchmark:
-//! `QUORATE_COPY_MIB=1024 cargo test --release -p quorate-agent --test it rate -- --ignored --nocapture`
+//! `TMPDIR=/var/tmp QUORATE_COPY_MIB=1024 cargo test --release -p quorate-agent --test it rate -- --ignored --nocapture`
+//! Without `TMPDIR` it measures tmpfs instead of a disk.
 
 use std::collections::BTreeSet;
 use std::process::Command;

@@ -21,7 +21,7 @@ pub(crate) struct Lab {
 impl Lab {
     pub(crate) fn new() -> Self {
         Self {
-            dir: tempfile::Builder::new().prefix("quorate-lab-").tempdir().unwrap(),
+            dir: quorate_testkit::scratch().unwrap(),
         }
     }
 

@@ -1,11 +1,9 @@
 //! `quorate redis` on real servers: six of them, with a node timeout that leaves everything to us.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::{Child, Command as Process, Stdio};
-use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
@@ -30,20 +28,12 @@ struct Cluster {
     _folder: tempfile::TempDir,
 }
 
-/// Two ports at a distance of 10,000: for clients, and for the nodes among themselves. Never the same again: a server that was started with one
-/// may not have taken it yet.
+/// A client port whose default cluster bus port, 10,000 higher, is free as well.
 fn free_port() -> u16 {
-    static GIVEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
-    let mut given = GIVEN.lock().unwrap_or_else(PoisonError::into_inner);
-    let found = (0..1000).find_map(|_| {
-        let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-        let port = 10_000 + port % 20_000;
-        let free = |port: u16| !given.contains(&port) && TcpListener::bind(("127.0.0.1", port)).is_ok();
-        (free(port) && free(port + 10_000)).then_some(port)
-    });
-    let port = found.unwrap();
-    given.extend([port, port + 10_000]);
-    port
+    let mut ports = std::iter::repeat_with(|| quorate_testkit::free_port().unwrap());
+    ports
+        .find(|port| TcpListener::bind(("127.0.0.1", port + 10_000)).is_ok())
+        .unwrap()
 }
 
 fn start(port: u16, dir: &PathBuf) -> Child {
@@ -68,7 +58,7 @@ fn start_under(port: u16, dir: &PathBuf, parent: &[&str]) -> Child {
 
 impl Cluster {
     fn up() -> Self {
-        let folder = tempfile::Builder::new().prefix("quorate-redis-").tempdir().unwrap();
+        let folder = quorate_testkit::scratch().unwrap();
         let servers = (0..6).map(|nth| {
             let (port, dir) = (free_port(), folder.path().join(nth.to_string()));
             let process = start(port, &dir);

@@ -9,7 +9,6 @@ mod mariadb;
 mod monitor;
 mod pair;
 mod reads;
-mod server;
 mod start;
 mod supervisor;
 mod world;

@@ -1,53 +1,14 @@
 //! A real server and its real client, through the router.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
-use std::process::{Child, Output};
+use std::process::Output;
 use std::time::Duration;
 
-use tokio::task::spawn_blocking;
+use quorate_testkit::Mariadb;
 
 use crate::door::{Admits, Door};
-use crate::server;
 use crate::supervisor::Supervisor;
 use crate::world::{Running, World, soon, table};
-
-/// A `mariadbd` on a socket; killed when dropped.
-struct Server {
-    dir: PathBuf,
-    child: Child,
-}
-
-impl Server {
-    fn install(dir: PathBuf) -> Self {
-        server::install(&dir);
-        let child = Self::spawn(&dir);
-        Self { dir, child }
-    }
-
-    fn spawn(dir: &std::path::Path) -> Child {
-        server::command(dir)
-            .args(["--skip-networking", "--max-allowed-packet=64M"])
-            .spawn()
-            .unwrap()
-    }
-
-    fn kill(&mut self) {
-        self.child.kill().unwrap();
-        self.child.wait().unwrap();
-    }
-
-    fn restart(&mut self) {
-        self.child = Self::spawn(&self.dir);
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
 
 /// Runs the client to its end.
 async fn query(address: SocketAddr, sql: &str) -> Output {
@@ -77,16 +38,15 @@ fn text(output: &Output) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_client_works_is_cut_held_released_and_told_why() {
     let world = World::new();
-    let dir = world.path("m1");
-    std::fs::create_dir(&dir).unwrap();
-    let mut server = spawn_blocking({
-        let dir = dir.clone();
-        || Server::install(dir)
-    })
-    .await
-    .unwrap();
+    // The redo log has room for the 20 MB row.
+    let options = [
+        "--skip-networking",
+        "--max-allowed-packet=64M",
+        "--innodb-log-file-size=96M",
+    ];
+    let mut server = Mariadb::start(&world.path("m1"), &options).unwrap();
     let supervisor = Supervisor::start(&world, "s1").await;
-    let m1 = Door::server(&world, "m1", Admits::Everyone(1), dir.join("sock")).await;
+    let m1 = Door::server(&world, "m1", Admits::Everyone(1), server.socket()).await;
     let mut config = world.config(&[&supervisor]);
     config.limits.hold_wait_ms = 3000;
     let router = Running::start(config).await;
@@ -132,7 +92,7 @@ async fn the_client_works_is_cut_held_released_and_told_why() {
     // One that still waits when the next epoch opens notices nothing.
     let release = async {
         supervisor.report(|report| report.held == 1).await;
-        server.restart();
+        server.restart().unwrap();
         m1.admit(Admits::Everyone(2));
         supervisor.push(table(2, 8, Some(&m1), &[]));
     };

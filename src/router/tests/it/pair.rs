@@ -1,11 +1,8 @@
 //! A primary and a replica of its own, on loopback, as an agent would have set them up.
 
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
-use std::time::Duration;
 
-use crate::server;
+use quorate_testkit::{Mariadb, free_port};
 
 /// The router's account, as every server knows it.
 pub(crate) const ACCOUNT: (&str, &str) = ("quorate_router", "open sesame");
@@ -18,10 +15,8 @@ const PREPARE: &str = "CREATE USER repl@'%' IDENTIFIED BY 'r'; GRANT REPLICATION
 
 /// One `mariadbd`; killed when dropped.
 pub(crate) struct Server {
-    dir: PathBuf,
-    id: u32,
     port: u16,
-    child: Child,
+    process: Mariadb,
 }
 
 /// Both, replicating.
@@ -33,8 +28,8 @@ pub(crate) struct Pair {
 impl Pair {
     /// Installs, starts and connects both.
     pub(crate) fn start(dir: &Path) -> Self {
-        let primary = Server::install(dir.join("m1"), 1);
-        let replica = Server::install(dir.join("m2"), 2);
+        let primary = Server::start(&dir.join("m1"), 1);
+        let replica = Server::start(&dir.join("m2"), 2);
         primary.sql(PREPARE);
         let source = format!(
             "CHANGE MASTER TO MASTER_HOST='127.0.0.1', MASTER_PORT={}, MASTER_USER='repl', MASTER_PASSWORD='r', \
@@ -47,74 +42,36 @@ impl Pair {
 }
 
 impl Server {
-    fn install(dir: PathBuf, id: u32) -> Self {
-        std::fs::create_dir(&dir).unwrap();
-        server::install(&dir);
-        let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-        let child = Self::spawn(&dir, id, port);
-        let server = Self { dir, id, port, child };
-        server.wait_until_up();
-        server
-    }
-
-    fn spawn(dir: &Path, id: u32, port: u16) -> Child {
-        server::command(dir)
-            .arg("--bind-address=127.0.0.1")
-            .args([
-                "--log-bin=bin",
-                "--log-slave-updates=1",
-                "--sync-binlog=0",
-                "--innodb-flush-log-at-trx-commit=0",
-            ])
-            .args([format!("--server-id={id}"), format!("--port={port}")])
-            .spawn()
-            .unwrap()
+    fn start(dir: &Path, id: u32) -> Self {
+        let port = free_port().unwrap();
+        let options = [
+            "--log-bin=bin",
+            "--log-slave-updates=1",
+            "--sync-binlog=0",
+            "--innodb-flush-log-at-trx-commit=0",
+            &format!("--server-id={id}"),
+            &format!("--port={port}"),
+        ];
+        let mut process = Mariadb::start(dir, &options).unwrap();
+        process.wait_until_ready().unwrap();
+        Self { port, process }
     }
 
     pub(crate) fn socket(&self) -> PathBuf {
-        self.dir.join("sock")
+        self.process.socket()
     }
 
     /// Runs statements as root and returns what they print.
     pub(crate) fn sql(&self, sql: &str) -> String {
-        let done = self.try_sql(sql);
-        assert!(done.status.success(), "{done:?}");
-        String::from_utf8(done.stdout).unwrap().trim_end().to_owned()
+        self.process.sql(sql).unwrap()
     }
 
     pub(crate) fn kill(&mut self) {
-        self.child.kill().unwrap();
-        self.child.wait().unwrap();
+        self.process.kill();
     }
 
     pub(crate) fn restart(&mut self) {
-        self.child = Self::spawn(&self.dir, self.id, self.port);
-        self.wait_until_up();
-    }
-
-    fn try_sql(&self, sql: &str) -> std::process::Output {
-        Command::new("mariadb")
-            .args(["--no-defaults", "-uroot", "-N"])
-            .arg(format!("--socket={}", self.socket().display()))
-            .args(["-e", sql])
-            .output()
-            .unwrap()
-    }
-
-    fn wait_until_up(&self) {
-        for _ in 0..600 {
-            if self.try_sql("SELECT 1").status.success() {
-                return;
-            }
-            std::thread::sleep(Duration::from_millis(50));
-        }
-        panic!("the server does not come up");
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        self.process.restart().unwrap();
+        self.process.wait_until_ready().unwrap();
     }
 }

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use quorate_router::{ProxyProtocol, ReadPrimary};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpListener;
 
 use crate::door::{Admits, Door};
 use crate::supervisor::Supervisor;
@@ -31,7 +30,7 @@ async fn a_failing_replica_is_passed_over() {
     let supervisor = Supervisor::start(&world, "s1").await;
     let m1 = Door::echo(&world, "m1", Admits::Everyone(1)).await;
     let m2 = Door::echo(&world, "m2", Admits::Nobody).await;
-    let vacated = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+    let vacated = quorate_testkit::free_address().unwrap();
     let router = world.router(&[&supervisor]).await;
     let mut routes = table(1, 5, Some(&m1), &[&m2]);
     routes.readable.insert(0, endpoint("m3", vacated));

@@ -47,7 +47,7 @@ pub(crate) struct Running {
 
 impl World {
     pub(crate) fn new() -> Self {
-        let dir = tempfile::tempdir().unwrap();
+        let dir = quorate_testkit::scratch().unwrap();
         let authority = Authority::create(&dir.path().join("pki"), "test")
             .unwrap()
             .naming(CLUSTER);

@@ -1,10 +1,8 @@
 //! A group of supervisors on loopback.
 
 use std::collections::BTreeMap;
-use std::net::TcpListener;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use quorate_api::chain;
@@ -16,6 +14,7 @@ use quorate_supervisor::config::{
     ClusterConfig, Engine, ListenConfig, NodeConfig, PeerConfig, PolicyConfig, RaftProfile,
 };
 use quorate_supervisor::{Config, Error};
+use quorate_testkit::{free_port, scratch};
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -48,10 +47,10 @@ impl Group {
 
     /// As [`Group::new`], with certificates that last for so many days. After none they have ended.
     pub(crate) fn lasting(count: usize, days: u32) -> Self {
-        let dir = tempfile::tempdir().unwrap();
+        let dir = scratch().unwrap();
         let authority = Authority::create(&dir.path().join("pki"), "test").unwrap();
         let authority = authority.naming("test").lasting(days);
-        let ports = free_ports(count * 3);
+        let ports: Vec<u16> = (0..count * 3).map(|_| free_port().unwrap()).collect();
         let peers: Vec<PeerConfig> = ports
             .chunks(3)
             .zip(1..)
@@ -238,23 +237,6 @@ pub(crate) fn cluster() -> ClusterConfig {
 pub(crate) async fn refused(config: Config) -> Error {
     let run = quorate_supervisor::run(config, CancellationToken::new());
     timeout(PATIENCE, run).await.unwrap().unwrap_err()
-}
-
-/// Free ports below the range from which the kernel takes ports for outgoing connections, so that they are still free when a
-/// supervisor comes to use them.
-fn free_ports(count: usize) -> Vec<u16> {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    let mut ports = Vec::new();
-    while ports.len() < count {
-        let number = NEXT
-            .fetch_add(1, Ordering::Relaxed)
-            .wrapping_add(std::process::id().wrapping_mul(61));
-        let port = u16::try_from(20_000 + number % 12_000).unwrap();
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
-            ports.push(port);
-        }
-    }
-    ports
 }
 
 pub(crate) fn missing(files: &TlsFiles) -> PathBuf {

@@ -5,13 +5,13 @@ mod relay;
 
 use std::future::Future;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use quorate_mariadb::binaries::Binaries;
 use quorate_mariadb::identity::Identity;
 use quorate_mariadb::install::{InstallSpec, prepare};
 use quorate_mariadb::secrets::{Password, Secrets};
+use quorate_testkit::mariadb_template;
 
 pub(crate) use node::{Cluster, Node};
 pub(crate) use relay::Relay;
@@ -53,42 +53,21 @@ pub(crate) fn spec(datadir: &Path, node: &str, server_id: u32) -> InstallSpec {
 }
 
 /// A data directory initialised once for each build of the test binary.
-pub(crate) fn template() -> &'static Path {
-    static TEMPLATE: OnceLock<PathBuf> = OnceLock::new();
-    TEMPLATE.get_or_init(|| {
-        let datadir = template_dir().join("data");
-        let spec = spec(&datadir, "template", 1);
-        // A runtime of its own on a thread of its own: the first caller is inside a test's runtime.
-        std::thread::spawn(move || {
+pub(crate) fn template() -> PathBuf {
+    let dir = mariadb_template("adapter", |dir| {
+        let spec = spec(&dir.join("data"), "template", 1);
+        // On its own thread: the caller is inside a test's runtime.
+        let install = move || {
             let runtime = tokio::runtime::Builder::new_current_thread()
                 .enable_all()
                 .build()
                 .unwrap();
-            runtime
-                .block_on(timed("provide the template", prepare(&binaries(), &spec, LIMIT)))
-                .unwrap();
-        })
-        .join()
-        .unwrap();
-        datadir
-    })
-}
-
-/// Named by the build, so that a changed schema is never served from an old template. Those of older builds are removed.
-fn template_dir() -> PathBuf {
-    const PREFIX: &str = "mariadb-template-";
-    let built = std::env::current_exe().unwrap().metadata().unwrap().modified().unwrap();
-    let built = built.duration_since(std::time::UNIX_EPOCH).unwrap().as_nanos();
-    let ours = format!("{PREFIX}{built}");
-    let base = Path::new(env!("CARGO_TARGET_TMPDIR"));
-    for entry in std::fs::read_dir(base).unwrap() {
-        let entry = entry.unwrap();
-        let name = entry.file_name().to_string_lossy().into_owned();
-        if name.starts_with(PREFIX) && name != ours {
-            std::fs::remove_dir_all(entry.path()).unwrap();
-        }
-    }
-    base.join(ours)
+            runtime.block_on(timed("initialise the template", prepare(&binaries(), &spec, LIMIT)))
+        };
+        std::thread::spawn(install).join().unwrap()?;
+        Ok(())
+    });
+    dir.unwrap().join("data")
 }
 
 /// Awaits and prints how long it took.

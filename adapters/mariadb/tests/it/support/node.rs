@@ -28,9 +28,9 @@ pub(crate) struct Node {
 impl Node {
     /// Initialised, configured, not started.
     pub(crate) fn prepared(name: &str, server_id: u32) -> Self {
-        let home = TempDir::new().unwrap();
+        let home = quorate_testkit::scratch().unwrap();
         let layout = Layout::below(home.path());
-        clone_initialised(template(), &spec(&layout.datadir(), name, server_id)).unwrap();
+        clone_initialised(&template(), &spec(&layout.datadir(), name, server_id)).unwrap();
         let tuning = Tuning {
             buffer_pool_mib: 16,
             ..Tuning::lab()

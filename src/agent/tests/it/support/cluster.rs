@@ -13,12 +13,12 @@ use quorate_api::tls::Role;
 use quorate_model::{
     Admission, AgentReport, GtidSet, IoThread, NodeId, Progress, RouterId, ServerFacts, ServerState, Task,
 };
+use quorate_testkit::{free_address, scratch};
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::ports::free_address;
 use super::router::Port;
 use super::{FakeSupervisor, LIMIT, MiniRouter, logging, template, timed};
 
@@ -62,7 +62,7 @@ impl Cluster {
     /// Agents with servers behind the gate.
     pub(crate) async fn gated(nodes: &[&str]) -> Self {
         logging();
-        let home = TempDir::new().unwrap();
+        let home = scratch().unwrap();
         let authority = Authority::create(&home.path().join("pki"), "test")
             .unwrap()
             .naming("test");
@@ -110,6 +110,7 @@ impl Cluster {
     }
 
     pub(crate) fn config(&self, node: &str, server_id: u32) -> Config {
+        let template = template();
         Config {
             node: node.to_owned(),
             cluster: "test".to_owned(),
@@ -117,12 +118,14 @@ impl Cluster {
                 address: self.supervisor.address.clone(),
             }],
             door: Door {
-                listen: free_address(),
+                listen: free_address().unwrap(),
                 direct_clients: false,
                 routers: None,
                 connections_max: 300,
             },
-            relay: Relay { listen: free_address() },
+            relay: Relay {
+                listen: free_address().unwrap(),
+            },
             server: Server {
                 home: self.home.path().join(node),
                 socket: None,
@@ -131,14 +134,14 @@ impl Cluster {
                 install_db: None,
                 run_as: None,
                 include: None,
-                template: Some(template().datadir.clone()),
+                template: Some(template.datadir),
                 sizes: Sizes {
                     buffer_pool_mib: 16,
                     ..Sizes::default()
                 },
             },
             tls: self.authority.issue(Role::Agent, node, &[]).unwrap(),
-            secrets_dir: template().secrets.clone(),
+            secrets_dir: template.secrets,
             metrics: None,
             timing: Timing::default(),
             rebuild: Rebuild::default(),

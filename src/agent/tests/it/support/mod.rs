@@ -1,19 +1,18 @@
 //! What the tests share: agents, a supervisor that does what the test says, clients.
 
 mod cluster;
-mod ports;
 mod router;
 mod supervisor;
 
 use std::future::Future;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
 use std::time::Duration;
 
 use quorate_mariadb::binaries::Binaries;
 use quorate_mariadb::identity::Identity;
 use quorate_mariadb::install::{InstallSpec, prepare};
 use quorate_mariadb::secrets::Secrets;
+use quorate_testkit::mariadb_template;
 use tokio::time::Instant;
 
 pub(crate) use cluster::{Cluster, facts, kill};
@@ -23,22 +22,18 @@ pub(crate) use supervisor::FakeSupervisor;
 /// Generous, because the machine is shared: nothing here asserts a time.
 pub(crate) const LIMIT: Duration = Duration::from_secs(40);
 
-/// Passwords, and a data directory that was initialised once for the whole test binary.
+/// Passwords, and a data directory that was initialised once for each build of the test binary.
 pub(crate) struct Template {
     pub(crate) secrets: PathBuf,
     pub(crate) datadir: PathBuf,
 }
 
-pub(crate) fn template() -> &'static Template {
-    static TEMPLATE: OnceLock<Template> = OnceLock::new();
-    TEMPLATE.get_or_init(|| {
-        // Kept for the next run; it appears by a rename, so it is never half made.
-        let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("agent-template-2");
+pub(crate) fn template() -> Template {
+    let dir = mariadb_template("agent", |dir| {
         let secrets = dir.join("secrets");
         write_secrets(&secrets);
-        let datadir = dir.join("data");
         let spec = InstallSpec {
-            datadir: datadir.clone(),
+            datadir: dir.join("data"),
             identity: Identity {
                 cluster: "test".into(),
                 node: "template".into(),
@@ -48,21 +43,25 @@ pub(crate) fn template() -> &'static Template {
             secrets: Secrets::from_dir(&secrets).unwrap(),
             run_as: None,
         };
-        // A runtime of its own on a thread of its own: the first caller is inside a test's runtime.
-        std::thread::spawn(move || {
+        // On its own thread: the caller is inside a test's runtime.
+        let install = move || {
             let runtime = tokio::runtime::Builder::new_current_thread()
                 .enable_all()
                 .build()
                 .unwrap();
-            let binaries = Binaries::discover().unwrap();
-            runtime
-                .block_on(timed("initialise the template", prepare(&binaries, &spec, LIMIT)))
-                .unwrap();
-        })
-        .join()
-        .unwrap();
-        Template { secrets, datadir }
+            runtime.block_on(timed(
+                "initialise the template",
+                prepare(&Binaries::discover().unwrap(), &spec, LIMIT),
+            ))
+        };
+        std::thread::spawn(install).join().unwrap()?;
+        Ok(())
     })
+    .unwrap();
+    Template {
+        secrets: dir.join("secrets"),
+        datadir: dir.join("data"),
+    }
 }
 
 pub(crate) fn write_secrets(dir: &Path) {

@@ -1,9 +1,10 @@
 //! A `mariadbd` on a socket, killed when dropped.
 
 use std::path::PathBuf;
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Output, Stdio};
 use std::time::Duration;
 
+use quorate_testkit::{Mariadb, scratch};
 use tempfile::TempDir;
 use tokio::net::UnixStream;
 use zeroize::Zeroizing;
@@ -14,20 +15,14 @@ use crate::mysql::auth::rows::{Row, query};
 use crate::mysql::auth::secret::Secret;
 
 pub(super) struct Server {
+    process: Mariadb,
     dir: TempDir,
-    child: Child,
 }
 
 impl Server {
     /// Installs and starts one, with the routers' account, password `router-secret`.
     pub(super) async fn start() -> Self {
         let server = tokio::task::spawn_blocking(Self::install).await.unwrap();
-        for _ in 0..600 {
-            if server.as_root().await.is_ok() {
-                break;
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
         server
             .run(&[
                 "DELETE FROM mysql.global_priv WHERE User='' OR Host<>'localhost'",
@@ -41,36 +36,16 @@ impl Server {
     }
 
     fn install() -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        let data = format!("--datadir={}", dir.path().join("data").display());
-        // Of its own: every starting server deletes the temporary tables that it finds.
-        let temporary = format!("--tmpdir={}", dir.path().display());
-        let done = Command::new("mariadb-install-db")
-            .args([
-                "--no-defaults",
-                "--auth-root-authentication-method=normal",
-                "--skip-test-db",
-            ])
-            .args([&data, &temporary])
-            .stdout(Stdio::null())
-            .output()
-            .unwrap();
-        assert!(done.status.success(), "{done:?}");
-        let child = Command::new("mariadbd")
-            .args([
-                "--no-defaults",
-                "--skip-networking",
-                "--skip-name-resolve",
-                "--user=root",
-            ])
-            .args(["--innodb-buffer-pool-size=16M", "--proxy-protocol-networks=localhost"])
-            .args(["--plugin-load-add=auth_ed25519", &data, &temporary])
-            .arg(format!("--socket={}", dir.path().join("sock").display()))
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap();
-        Self { dir, child }
+        let dir = scratch().unwrap();
+        let options = [
+            "--skip-networking",
+            "--skip-name-resolve",
+            "--proxy-protocol-networks=localhost",
+            "--plugin-load-add=auth_ed25519",
+        ];
+        let mut process = Mariadb::start(dir.path(), &options).unwrap();
+        process.wait_until_ready().unwrap();
+        Self { process, dir }
     }
 
     pub(super) fn path(&self, name: &str) -> PathBuf {
@@ -78,7 +53,7 @@ impl Server {
     }
 
     pub(super) fn socket(&self) -> PathBuf {
-        self.path("sock")
+        self.process.socket()
     }
 
     pub(super) fn password_file(&self) -> PathBuf {
@@ -111,13 +86,6 @@ impl Server {
     pub(super) async fn direct(&self, arguments: &[&str]) -> Output {
         let socket = format!("-S{}", self.socket().display());
         client(&[&[socket.as_str()], arguments].concat()).await
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

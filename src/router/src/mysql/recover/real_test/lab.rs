@@ -1,14 +1,13 @@
 //! Two servers that take turns as primary.
 
 use std::io;
-use std::net::TcpListener;
-use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quorate_api::binlog::{Search, dump_after, show};
 use quorate_api::link::receive;
 use quorate_model::Epoch;
+use quorate_testkit::{Mariadb, free_port, scratch};
 use tempfile::TempDir;
 use tokio::net::UnixStream;
 use tokio_util::task::TaskTracker;
@@ -20,10 +19,8 @@ use crate::mysql::recover::primary::{Binlog, Primary};
 
 /// A `mariadbd`; killed when dropped.
 pub(super) struct Node {
-    dir: PathBuf,
-    id: usize,
     port: u16,
-    child: Option<Child>,
+    server: Mariadb,
 }
 
 /// Where a resolver asks.
@@ -73,84 +70,33 @@ async fn answer(mut router: UnixStream, mut server: UnixStream) {
 }
 
 impl Node {
-    fn install(dir: PathBuf, id: usize) -> Self {
-        std::fs::create_dir(&dir).unwrap();
-        let done = Command::new("mariadb-install-db")
-            .args([
-                "--no-defaults",
-                "--auth-root-authentication-method=normal",
-                "--skip-test-db",
-            ])
-            .arg(format!("--datadir={}", dir.join("data").display()))
-            // Not the shared folder: every starting server deletes the temporary tables that it finds there.
-            .arg(format!("--tmpdir={}", dir.display()))
-            .stdout(Stdio::null())
-            .output()
-            .unwrap();
-        assert!(done.status.success(), "{done:?}");
-        let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-        Self {
-            dir,
-            id,
-            port,
-            child: None,
-        }
-    }
-
-    fn start(&mut self) {
-        let child = Command::new("mariadbd")
-            .args([
-                "--no-defaults",
-                "--user=root",
-                "--bind-address=127.0.0.1",
-                "--log-bin=bin",
-            ])
-            .args([
-                "--log-slave-updates",
-                "--binlog-format=ROW",
-                "--gtid-strict-mode=1",
-                "--sync-binlog=1",
-            ])
-            .args([
-                "--innodb-flush-log-at-trx-commit=3",
-                "--sync-relay-log=1",
-                "--skip-slave-start",
-            ])
-            .args([
-                "--init-rpl-role=SLAVE",
-                "--rpl-semi-sync-slave-enabled=1",
-                "--slave-net-timeout=4",
-            ])
-            .args([
-                "--rpl-semi-sync-master-wait-point=AFTER_SYNC",
-                "--rpl-semi-sync-master-timeout=3153600000000",
-            ])
-            .args([
-                "--rpl-semi-sync-master-wait-no-slave=1",
-                "--innodb-buffer-pool-size=16M",
-            ])
-            .args(["--innodb-log-file-size=8M", "--performance-schema=OFF"])
-            .arg(format!("--server-id={}", self.id))
-            .arg(format!("--port={}", self.port))
-            .arg(format!("--datadir={}", self.dir.join("data").display()))
-            .arg(format!("--tmpdir={}", self.dir.display()))
-            .arg(format!("--socket={}", self.socket().display()))
-            .stdout(Stdio::null())
-            .stderr(std::fs::File::create(self.dir.join("log")).unwrap())
-            .spawn()
-            .unwrap();
-        self.child = Some(child);
-    }
-
-    pub(super) fn kill(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            child.kill().unwrap();
-            child.wait().unwrap();
-        }
+    fn start(dir: &Path, id: usize) -> Self {
+        let port = free_port().unwrap();
+        let options = [
+            "--log-bin=bin",
+            "--log-slave-updates",
+            "--binlog-format=ROW",
+            "--gtid-strict-mode=1",
+            "--sync-binlog=1",
+            "--innodb-flush-log-at-trx-commit=3",
+            "--sync-relay-log=1",
+            "--skip-slave-start",
+            "--init-rpl-role=SLAVE",
+            "--rpl-semi-sync-slave-enabled=1",
+            "--slave-net-timeout=4",
+            "--rpl-semi-sync-master-wait-point=AFTER_SYNC",
+            "--rpl-semi-sync-master-timeout=3153600000000",
+            "--rpl-semi-sync-master-wait-no-slave=1",
+            "--performance-schema=OFF",
+            &format!("--server-id={id}"),
+            &format!("--port={port}"),
+        ];
+        let server = Mariadb::start(dir, &options).unwrap();
+        Self { port, server }
     }
 
     pub(super) fn socket(&self) -> PathBuf {
-        self.dir.join("sock")
+        self.server.socket()
     }
 
     async fn up(&self) {
@@ -160,10 +106,7 @@ impl Node {
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
-        panic!(
-            "the server does not come up: {}",
-            std::fs::read_to_string(self.dir.join("log")).unwrap()
-        );
+        panic!("the server does not come up: {}", self.server.log());
     }
 
     /// The first value of each row.
@@ -185,12 +128,6 @@ impl Node {
     }
 }
 
-impl Drop for Node {
-    fn drop(&mut self) {
-        self.kill();
-    }
-}
-
 /// A primary, a replica and the epoch.
 pub(super) struct Lab {
     pub(super) primary: Node,
@@ -202,12 +139,9 @@ pub(super) struct Lab {
 impl Lab {
     /// The primary has written the row of epoch 1, and the replica has acknowledged it.
     pub(super) async fn start() -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        let nodes = (1..=2).map(|id| Node::install(dir.path().join(format!("n{id}")), id));
+        let dir = scratch().unwrap();
+        let nodes = (1..=2).map(|id| Node::start(&dir.path().join(format!("n{id}")), id));
         let mut nodes: Vec<_> = nodes.collect();
-        for node in &mut nodes {
-            node.start();
-        }
         for node in &nodes {
             node.up().await;
             let (mut stream, _) = connect(&node.socket(), false).await.unwrap();
@@ -268,8 +202,7 @@ impl Lab {
 
     /// Kills the primary; the replica applies what it has and takes over under the next epoch.
     pub(super) async fn fail_over(&mut self) {
-        self.primary.kill();
-        self.primary.start();
+        self.primary.server.restart().unwrap();
         self.replica.ask("STOP SLAVE IO_THREAD").await;
         let received = self.replica.ask("SELECT @@GLOBAL.gtid_slave_pos").await;
         let io = self.received().await.unwrap_or_else(|| received[0].clone());

@@ -1,0 +1,22 @@
+//! Fixtures for tests that start real servers. All of them are safe to use from concurrent test processes.
+//!
+//! ```text
+//!   ports          TCP ports that no other test gets
+//!   scratch        temporary directories, on tmpfs where possible
+//!   template       directories that are built once and cached between runs
+//!   mariadb        a plain `mariadbd` that ends with its test
+//!   prerequisite   failures that name a missing program or privilege
+//! ```
+//!
+//! The kit depends on no product crate, so the tests of every crate can use it.
+
+mod mariadb;
+mod ports;
+mod prerequisite;
+mod scratch;
+mod template;
+
+pub use mariadb::{Mariadb, mariadb_template};
+pub use ports::{free_address, free_port, free_port_at, free_port_block};
+pub use prerequisite::{program, require_root};
+pub use scratch::scratch;
