@@ -1,13 +1,13 @@
 //! Programs in other languages that use pinned client libraries, as applications do.
 //!
 //! Their sources lie beside a test in folders named after the languages. What they need is installed below the target folder on
-//! first use. Without network or tool chain a test says that it was skipped; on a build server it fails.
+//! first use. A test fails if its runtime or packages are unavailable.
 
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use quorate_testkit::program;
 
 /// Of Maven, what gets a package; pinned as the packages are.
 const COPY: &str = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy";
@@ -35,8 +35,8 @@ impl Clients {
     }
 
     /// `python/run.py` with the packages of `python/requirements.txt`.
-    pub fn python(&self) -> Result<Option<Command>> {
-        unless_missing("a client in Python", self.make_python())
+    pub fn python(&self) -> Result<Command> {
+        self.make_python().with_context(|| set_up_failed("Python"))
     }
 
     fn make_python(&self) -> Result<Command> {
@@ -44,7 +44,11 @@ impl Clients {
         let (python, installed) = (place.join("bin/python"), place.join("installed.txt"));
         let wanted = std::fs::read(sources.join("requirements.txt"))?;
         if !std::fs::read(&installed).is_ok_and(|before| before == wanted) {
-            output(Command::new("python3").args(["-m", "venv"]).arg(&place))?;
+            output(
+                Command::new(program("python3", "python3-venv")?)
+                    .args(["-m", "venv"])
+                    .arg(&place),
+            )?;
             let install = ["-m", "pip", "install", "--quiet", "--requirement"];
             output(
                 Command::new(&python)
@@ -59,8 +63,8 @@ impl Clients {
     }
 
     /// `node/run.js` with the modules of `node/package-lock.json`.
-    pub fn node(&self) -> Result<Option<Command>> {
-        unless_missing("a client in JavaScript", self.make_node())
+    pub fn node(&self) -> Result<Command> {
+        self.make_node().with_context(|| set_up_failed("JavaScript"))
     }
 
     fn make_node(&self) -> Result<Command> {
@@ -74,16 +78,16 @@ impl Clients {
         }
         if !fresh {
             let install = ["ci", "--ignore-scripts", "--no-audit", "--no-fund", "--silent"];
-            output(Command::new("npm").args(install).current_dir(&place))?;
+            output(Command::new(program("npm", "npm")?).args(install).current_dir(&place))?;
         }
-        let mut command = bounded(Path::new("node"));
+        let mut command = bounded(&program("node", "nodejs")?);
         command.arg(place.join("run.js"));
         Ok(command)
     }
 
     /// The module in `go`. Debian 12 has Go 1.19: newer versions of some libraries ask for more.
-    pub fn go(&self) -> Result<Option<Command>> {
-        unless_missing("a client in Go", self.make_go())
+    pub fn go(&self) -> Result<Command> {
+        self.make_go().with_context(|| set_up_failed("Go"))
     }
 
     fn make_go(&self) -> Result<Command> {
@@ -103,9 +107,8 @@ impl Clients {
     }
 
     /// `java/Suite.java` with the packages of `java/packages.txt`, a line each: `GROUP:NAME:VERSION`.
-    pub fn java(&self) -> Result<Option<Command>> {
-        // Its packages are the only ones that come from a place which a build server may not reach.
-        if_at_hand("a client in Java", self.make_java())
+    pub fn java(&self) -> Result<Command> {
+        self.make_java().with_context(|| set_up_failed("Java"))
     }
 
     fn make_java(&self) -> Result<Command> {
@@ -117,14 +120,14 @@ impl Clients {
             };
             let file = place.join(format!("{name}-{version}.jar"));
             if !file.exists() {
-                let mut get = Command::new("mvn");
+                let mut get = Command::new(program("mvn", "maven")?);
                 get.args(["-q", "-B", COPY]).arg(format!("-Dartifact={package}"));
                 output(get.arg(format!("-DoutputDirectory={}", place.display())))?;
             }
             parts.push(file);
         }
         let path = std::env::join_paths(parts)?;
-        let mut compile = Command::new("javac");
+        let mut compile = Command::new(program("javac", "default-jdk-headless")?);
         compile.arg("-cp").arg(&path).arg("-d").arg(&place);
         output(compile.arg(sources.join("Suite.java")))?;
         let mut command = bounded(Path::new("java"));
@@ -142,9 +145,9 @@ impl Clients {
 }
 
 /// A program that waits for ever would hold up all tests.
-fn bounded(program: &Path) -> Command {
+fn bounded(executable: &Path) -> Command {
     let mut command = Command::new("timeout");
-    command.args(["--kill-after=5", RUN_MAX]).arg(program);
+    command.args(["--kill-after=5", RUN_MAX]).arg(executable);
     command
 }
 
@@ -181,23 +184,9 @@ pub fn same(directly: &str, through: &str) -> Result<()> {
     }
 }
 
-/// What was made, or the reason why not. A build server has the language and a way to its packages.
-fn unless_missing<T>(client: &str, made: Result<T>) -> Result<Option<T>> {
-    if std::env::var_os("CI").is_some_and(|ci| ci == "true") {
-        return made
-            .map(Some)
-            .with_context(|| format!("{client} cannot be had; `scripts/setup.sh --dev` installs what it needs"));
-    }
-    if_at_hand(client, made)
-}
-
-/// What was made, or the reason why not, told aloud.
-fn if_at_hand<T>(client: &str, made: Result<T>) -> Result<Option<T>> {
-    match made {
-        Ok(made) => Ok(Some(made)),
-        Err(error) => {
-            writeln!(std::io::stderr(), "\nSKIPPED: {client} cannot be had: {error:#}\n")?;
-            Ok(None)
-        }
-    }
+fn set_up_failed(language: &str) -> String {
+    format!(
+        "cannot set up the {language} client: `scripts/setup.sh --dev` installs its runtime, \
+         and the first run needs access to its package registry"
+    )
 }

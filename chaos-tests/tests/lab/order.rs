@@ -21,7 +21,7 @@ struct Trace {
 impl Trace {
     fn of(alone: &Alone, pid: i32) -> Self {
         let file = alone.lab.dir().join(format!("trace-{pid}"));
-        let child = Command::new("strace")
+        let child = Command::new(quorate_testkit::program("strace", "strace").unwrap())
             .args(["-f", "-yy", "-s", "0", "-e"])
             .arg("trace=read,recvfrom,readv,write,writev,sendto,sendmsg,pwrite64,fsync,fdatasync")
             .arg("-o")

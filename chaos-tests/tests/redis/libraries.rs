@@ -28,9 +28,7 @@ fn clients() -> Result<Clients> {
 }
 
 /// Runs a program that takes host and port on both ways.
-fn compare(world: &World, command: Option<Command>) -> Result<()> {
-    // It was said why there is none.
-    let Some(command) = command else { return Ok(()) };
+fn compare(world: &World, command: &Command) -> Result<()> {
     both(world, |address| {
         let (host, port) = address.rsplit_once(':').context("address without port")?;
         let mut again = Command::new(command.get_program());
@@ -46,22 +44,22 @@ fn both(world: &World, run: impl Fn(&str) -> Result<String>) -> Result<()> {
 
 /// Scenario: An application uses Redis with redis-py, over RESP2 and RESP3: pipelines, transactions, streams, locks, scripts, channels, walks.
 fn python(world: &World) -> Result<()> {
-    compare(world, clients()?.python()?)
+    compare(world, &clients()?.python()?)
 }
 
 /// Scenario: An application uses Redis with ioredis, auto-pipelining and key prefixes included, and with node-redis.
 fn node(world: &World) -> Result<()> {
-    compare(world, clients()?.node()?)
+    compare(world, &clients()?.node()?)
 }
 
 /// Scenario: An application uses Redis with go-redis.
 fn go(world: &World) -> Result<()> {
-    compare(world, clients()?.go()?)
+    compare(world, &clients()?.go()?)
 }
 
 /// Scenario: An application uses Redis with Jedis.
 fn java(world: &World) -> Result<()> {
-    compare(world, clients()?.java()?)
+    compare(world, &clients()?.java()?)
 }
 
 /// Scenario: An application uses Redis with the `redis` crate.

@@ -1,5 +1,6 @@
 //! Client libraries of four languages do what applications do, at a gateway and through the router: they must not notice.
 
+#[cfg(feature = "aws-sdk")]
 mod rust;
 
 use std::path::Path;
@@ -16,6 +17,7 @@ pub(crate) const CASES: &[Case] = &[
     ("libraries_boto3_goes_on_after_an_empty_object", after_an_empty_object),
     ("libraries_minio_go", go),
     ("libraries_aws_sdk_for_javascript", node),
+    #[cfg(feature = "aws-sdk")]
     ("libraries_aws_sdk_for_rust", in_rust),
 ];
 /// Fewer lines mean that a program gave up.
@@ -27,9 +29,7 @@ fn clients() -> Result<Clients> {
 }
 
 /// Runs a program that takes address, access key, secret key and the bucket that it makes.
-fn compare(world: &World, name: &str, command: Option<Command>) -> Result<()> {
-    // It was said why there is none.
-    let Some(command) = command else { return Ok(()) };
+fn compare(world: &World, name: &str, command: &Command) -> Result<()> {
     let [gateway, router] = world.ways()?;
     let run = |address: &str, way: &str| {
         let [access, secret] = world.keys()?;
@@ -44,7 +44,7 @@ fn compare(world: &World, name: &str, command: Option<Command>) -> Result<()> {
 
 /// Scenario: An application uses S3 with boto3 and s3cmd: parts, ranges, links, tags, copies, lists, odd names, checksums in trailers.
 fn python(world: &World) -> Result<()> {
-    compare(world, "boto3", clients()?.python()?)
+    compare(world, "boto3", &clients()?.python()?)
 }
 
 /// It waited for a minute and failed, as it does at a gateway.
@@ -59,9 +59,7 @@ s3 = boto3.client('s3', 'us-east-1', endpoint_url='http://' + address, aws_acces
 for body in (b'', b'full') * 3:
     print(s3.put_object(Bucket='plain', Key='in-turn', Body=body)['ETag'])
 ";
-    let Some(python) = clients()?.python()? else {
-        return Ok(());
-    };
+    let python = clients()?.python()?;
     let [_, router] = world.ways()?;
     // The last word is the usual script.
     let interpreter = python.get_args().take(python.get_args().len() - 1);
@@ -74,15 +72,16 @@ for body in (b'', b'full') * 3:
 
 /// Scenario: An application uses S3 with minio-go.
 fn go(world: &World) -> Result<()> {
-    compare(world, "minio", clients()?.go()?)
+    compare(world, "minio", &clients()?.go()?)
 }
 
 /// Scenario: An application uses S3 with Amazon's client for JavaScript.
 fn node(world: &World) -> Result<()> {
-    compare(world, "aws", clients()?.node()?)
+    compare(world, "aws", &clients()?.node()?)
 }
 
 /// Scenario: An application uses S3 with Amazon's client for Rust (`aws-sdk-s3`).
+#[cfg(feature = "aws-sdk")]
 fn in_rust(world: &World) -> Result<()> {
     let ([gateway, router], keys) = (world.ways()?, world.keys()?);
     let directly = world.run(rust::talk(&gateway, &keys, "rust-directly"))?;

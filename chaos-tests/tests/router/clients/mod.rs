@@ -91,9 +91,7 @@ fn compare(world: &World, run: impl Fn(&Way) -> Result<String>) -> Result<()> {
 }
 
 /// Compares what a program prints that takes the suite, the address, the password, the file, and perhaps an authority.
-fn program(world: &World, command: Option<Command>) -> Result<()> {
-    // It was said why there is none.
-    let Some(command) = command else { return Ok(()) };
+fn program(world: &World, command: &Command) -> Result<()> {
     let data = data(world)?;
     let args: Vec<_> = command.get_args().map(ToOwned::to_owned).collect();
     let name = command.get_program().to_owned();
@@ -117,19 +115,19 @@ fn clients() -> Result<Clients> {
 }
 
 fn pymysql(world: &World) -> Result<()> {
-    program(world, clients()?.python()?)
+    program(world, &clients()?.python()?)
 }
 
 fn node(world: &World) -> Result<()> {
-    program(world, clients()?.node()?)
+    program(world, &clients()?.node()?)
 }
 
 fn go(world: &World) -> Result<()> {
-    program(world, clients()?.go()?)
+    program(world, &clients()?.go()?)
 }
 
 fn jdbc(world: &World) -> Result<()> {
-    program(world, clients()?.java()?)
+    program(world, &clients()?.java()?)
 }
 
 fn not_without_tls(world: &World) -> Result<()> {

@@ -10,10 +10,10 @@
 
 mod acks;
 mod boot;
+mod door;
 mod failover;
 mod lease;
 mod local;
-mod overhead;
 mod passwords;
 mod process;
 mod rate;

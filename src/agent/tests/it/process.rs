@@ -7,6 +7,7 @@ use std::time::Duration;
 use mysql_async::prelude::Queryable as _;
 use quorate_agent::Config;
 use quorate_model::{AgentReport, Epoch, GtidSet, Task};
+use quorate_testkit::require_root;
 use rustix::process::{Pid, Signal, WaitOptions, waitpid};
 use tokio_util::task::TaskTracker;
 
@@ -179,13 +180,14 @@ async fn an_agent_that_was_frozen_past_its_lease_serves_nobody_from_the_past() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn as_the_first_process_of_a_container_it_collects_orphans_and_stops_in_order() {
+    require_root("create a PID namespace").unwrap();
     let trial = Command::new("unshare")
         .args(["--pid", "--fork", "--mount-proc", "true"])
         .status();
-    if !trial.is_ok_and(|status| status.success()) {
-        println!("no process namespace can be made here; nothing tested");
-        return;
-    }
+    assert!(
+        trial.is_ok_and(|status| status.success()),
+        "`unshare --pid` failed: this test needs util-linux and CAP_SYS_ADMIN (in a container, `--privileged`)"
+    );
     let cluster = Cluster::gated(&[]).await;
     let config = cluster.config("m1", 1);
     let mut unshare = Process::start_as_init(&cluster, &config);
