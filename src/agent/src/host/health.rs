@@ -125,15 +125,20 @@ fn metrics(report: Option<&AgentReport>, gate: &Gate, donor: &Donor, tls: &Tls) 
             facts.waiting_commits,
         );
         if let Some(lag_ms) = facts.lag_ms.filter(|_| *age <= AgentReport::STUCK_AFTER) {
-            let name = "quorate_agent_lag_seconds";
-            let (seconds, millis) = (lag_ms / 1000, lag_ms % 1000);
-            let _infallible = writeln!(
-                text,
-                "# HELP {name} Age of the newest heartbeat applied here.\n# TYPE {name} gauge\n{name} {seconds}.{millis:03}"
-            );
+            text.push_str(&lag(lag_ms));
         }
     }
     text
+}
+
+/// The lag in seconds, and under its deprecated name in milliseconds.
+fn lag(lag_ms: u64) -> String {
+    let (name, deprecated) = ("quorate_agent_lag_seconds", "quorate_agent_lag_milliseconds");
+    let (seconds, millis) = (lag_ms / 1000, lag_ms % 1000);
+    format!(
+        "# HELP {name} Age of the newest heartbeat applied here.\n# TYPE {name} gauge\n{name} {seconds}.{millis:03}\n\
+         # HELP {deprecated} Deprecated: use {name}.\n# TYPE {deprecated} gauge\n{deprecated} {lag_ms}\n"
+    )
 }
 
 fn itself(gate: &Gate, donor: &Donor, tls: &Tls, gauge: &mut impl FnMut(&str, &str, u64)) {
@@ -201,4 +206,19 @@ fn rebuild(rebuild: Option<&RebuildProgress>, gauge: &mut impl FnMut(&str, &str,
 
 fn count(value: usize) -> u64 {
     u64::try_from(value).unwrap_or(u64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lag_is_exported_under_both_names() {
+        let text = lag(1042);
+        let samples: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();
+        assert_eq!(
+            samples,
+            ["quorate_agent_lag_seconds 1.042", "quorate_agent_lag_milliseconds 1042"]
+        );
+    }
 }

@@ -10,6 +10,9 @@ use serde_json::Value;
 
 use crate::lab::{Lab, is_healthy, signal};
 
+/// The one expected complaint: a released name is kept beside `quorate_agent_lag_seconds`.
+const DEPRECATED_UNIT: &str = "quorate_agent_lag_milliseconds use base unit \"seconds\" instead of \"milliseconds\"\n";
+
 /// Units other than seconds and bytes, missing help texts and misleading suffixes: what `promtool` complains of.
 #[test]
 fn promtool_finds_nothing_to_say_of_any_parts_metrics() {
@@ -55,7 +58,7 @@ fn promtool_finds_nothing_to_say_of_any_parts_metrics() {
         for word in words {
             assert!(text.contains(word), "{url} has no {word}:\n{text}");
         }
-        assert_eq!(complaints(&text), "", "{url}");
+        assert_eq!(complaints(&text).replace(DEPRECATED_UNIT, ""), "", "{url}");
     }
     assert_ne!(inventory["mariadb"][0]["metrics"], Value::Null);
     a_frozen_server_is_not_ready(&lab, &ca);
