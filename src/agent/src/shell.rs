@@ -162,6 +162,7 @@ impl Shell {
         report.unreachable = self.peers.dials.unreachable(Clock.now());
         self.gate.set_stuck(report.is_stuck());
         report.findings.extend(self.gate.refused_router());
+        report.findings.extend(self.gate.outdated_routers());
         // Also while somebody has made it read-only by hand: that ends in a moment.
         let serves = matches!(report.progress, Progress::Serving { .. });
         let role = match (&report.door, &report.progress) {

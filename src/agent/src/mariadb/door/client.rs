@@ -90,6 +90,7 @@ async fn up(
     (asking, terms): (&AtomicBool, Terms),
 ) -> io::Result<Option<Asked>> {
     let mut commands = Commands::new(terms);
+    let mut outdated = None;
     let mut buffer = Buffer::new();
     loop {
         let bytes = buffer.read_on(from).await?;
@@ -97,6 +98,9 @@ async fn up(
             return Ok(None);
         }
         let seen = commands.look(bytes);
+        if commands.outdated_router && outdated.is_none() {
+            outdated = pass.track_outdated();
+        }
         to.write_all(&bytes[..seen.pass]).await?;
         match seen.rest {
             Rest::Unclear => buffer.keep_from(seen.pass),
@@ -155,7 +159,8 @@ mod tests {
     use std::alloc::System;
     use std::sync::Arc;
 
-    use quorate_model::{DoorState, Epoch, Moment};
+    use quorate_api::link::LoginAs;
+    use quorate_model::{Admission, DoorState, Epoch, Finding, Moment, Severity};
     use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
     use tokio::io::AsyncReadExt as _;
 
@@ -225,5 +230,50 @@ mod tests {
             () = talk(client, server) => {}
             ended = relay(outside, inside, &pass, Terms::DIRECT) => panic!("{ended:?}"),
         }
+    }
+
+    /// The finding after router r1 has relayed a login as `user`.
+    async fn finding_after_login(login: Option<&LoginAs>, user: &str) -> Option<Finding> {
+        let gate = Gate::new(1, Arc::default());
+        let epoch = Epoch(1);
+        gate.apply(Door {
+            state: DoorState::Open { epoch },
+            admitted: Admission::Any,
+            ..Door::closed()
+        });
+        gate.serve_until(Moment::from_micros(u64::MAX));
+        let guest = Guest::Client {
+            router: Some("r1".into()),
+            write: true,
+            epoch,
+        };
+        let pass = gate.admit(guest, None).unwrap();
+        let (mut client, outside) = UnixStream::pair().unwrap();
+        let (inside, mut server) = UnixStream::pair().unwrap();
+        let mut packet = vec![u8::try_from(32 + user.len() + 1).unwrap(), 0, 0, 1, 0, 2];
+        packet.resize(4 + 32, 0);
+        packet.extend(user.bytes().chain([0]));
+        let log_in = async {
+            let mut read = [0; 128];
+            carry(&mut server, &mut client, b"\x01\0\0\0\x09", 5, &mut read).await;
+            carry(&mut client, &mut server, &packet, 8, &mut read).await;
+            gate.outdated_routers()
+        };
+        tokio::select! {
+            finding = log_in => finding,
+            ended = relay(outside, inside, &pass, Terms::of(login)) => panic!("{ended:?}"),
+        }
+    }
+
+    #[tokio::test]
+    async fn only_a_router_that_reads_password_hashes_is_reported_as_outdated() {
+        let finding = finding_after_login(None, "quorate_router").await.unwrap();
+        assert_eq!(finding.code, "router.outdated");
+        assert_eq!(finding.severity, Severity::Critical);
+        assert!(finding.problem.contains("router r1"), "{finding:?}");
+        assert!(finding.remedy.contains("upgrade"), "{finding:?}");
+        assert_eq!(finding_after_login(None, "app").await, None);
+        let current = finding_after_login(Some(&LoginAs::Router), "quorate_router");
+        assert_eq!(current.await, None);
     }
 }

@@ -50,6 +50,8 @@ pub(super) struct Commands {
     login_seen: bool,
     /// The login is over.
     commanded: bool,
+    /// The login was that of an [outdated](super::outdated) router.
+    pub(super) outdated_router: bool,
 }
 
 impl Commands {
@@ -60,6 +62,7 @@ impl Commands {
             last: (0, 0),
             login_seen: false,
             commanded: false,
+            outdated_router: false,
         }
     }
 
@@ -111,6 +114,7 @@ impl Commands {
                 return Some(Rest::Unclear);
             };
             self.login_seen = true;
+            self.outdated_router = self.terms.is_outdated_router(user);
             return self.terms.denies(user, seq).map(Rest::Denied);
         }
         self.commanded |= seq == 0;

@@ -15,6 +15,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
+use super::outdated::{OutdatedLogin, OutdatedRouters};
 use crate::mariadb::machine::Door;
 use crate::mariadb::server::BinlogWatch;
 
@@ -67,6 +68,7 @@ pub(crate) struct Gate {
     denials: LogLimit<String>,
     /// Routers that are out of touch with the supervisors. Those forget them, so only doors know that they still run.
     refused: Dials<RouterId>,
+    outdated: OutdatedRouters,
 }
 
 #[derive(Debug)]
@@ -102,6 +104,7 @@ impl Gate {
             binlog,
             changes: watch::channel(()).0,
             refused: Dials::default(),
+            outdated: OutdatedRouters::default(),
             denials: LogLimit::new(DENIALS_EVERY),
         })
     }
@@ -250,6 +253,11 @@ impl Gate {
         })
     }
 
+    /// The routers that are too old to check passwords with this agent.
+    pub(crate) fn outdated_routers(&self) -> Option<Finding> {
+        self.outdated.finding(Clock.now())
+    }
+
     /// How many clients and replicas are inside.
     pub(crate) fn count(&self) -> (usize, usize) {
         let inner = self.lock();
@@ -293,6 +301,15 @@ impl Pass {
         if let Some(left_out) = self.gate.denials.due(why.to_owned(), Clock.now()) {
             tracing::warn!(why, left_out, "a client was refused at the door");
         }
+    }
+
+    /// Reports this connection's router as outdated for as long as the result is kept.
+    pub(super) fn track_outdated(&self) -> Option<OutdatedLogin<'_>> {
+        let router = match &self.gate.lock().inside.get(&self.id)?.guest {
+            Guest::Client { router, .. } => router.clone()?,
+            Guest::Replica { .. } | Guest::Helper { .. } => return None,
+        };
+        Some(self.gate.outdated.track(router))
     }
 
     /// Whether data may pass at this moment.

@@ -13,6 +13,7 @@ mod events;
 mod failsafe;
 mod gate;
 mod login;
+mod outdated;
 mod packets;
 mod passwords;
 mod pump;

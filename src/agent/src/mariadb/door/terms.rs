@@ -16,6 +16,8 @@ pub(super) struct Terms {
     pub(super) header: bool,
     /// The routers' own account may log in.
     router: bool,
+    /// The router did not declare the kind of login.
+    undeclared: bool,
 }
 
 /// Why a connection ends, for its client and for the log.
@@ -31,6 +33,7 @@ impl Terms {
     pub(super) const DIRECT: Self = Self {
         header: false,
         router: false,
+        undeclared: false,
     };
 
     /// As the router says. One of before says nothing: it may do what either kind may.
@@ -39,16 +42,24 @@ impl Terms {
             None => Self {
                 header: true,
                 router: true,
+                undeclared: true,
             },
             Some(LoginAs::Router) => Self {
                 header: false,
                 router: true,
+                undeclared: false,
             },
             Some(LoginAs::Application { announced }) => Self {
                 header: *announced,
                 router: false,
+                undeclared: false,
             },
         }
+    }
+
+    /// Whether a login as `user` is that of an [outdated](super::outdated) router.
+    pub(super) fn is_outdated_router(self, user: &[u8]) -> bool {
+        self.undeclared && user == ROUTER_USER.as_bytes()
     }
 
     /// Whether `user` may not log in. `sequence` is the number of the packet that names it.
