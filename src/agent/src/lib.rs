@@ -23,4 +23,4 @@ mod shell;
 pub use config::{Config, Door, Metrics, Rebuild, Relay, Server, Sizes, Supervisor, Timing};
 pub use error::{Error, MemoryError};
 pub use mariadb::machine;
-pub use run::run;
+pub use run::{run, run_with_build};

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_api::BuildInfo;
 use quorate_api::clock::Clock;
 use quorate_api::files::raise_file_limit;
 use quorate_api::link::FailsafeGrant;
@@ -45,6 +46,14 @@ const TASKS_END_MAX: Duration = Duration::from_secs(2);
 /// # Errors
 /// If the agent cannot start; nothing was changed then but what was missing.
 pub async fn run(config: Config, shutdown: CancellationToken) -> Result<(), Error> {
+    run_with_build(config, BuildInfo::new(None), shutdown).await
+}
+
+/// As [`run`], reporting `build` to the supervisors.
+///
+/// # Errors
+/// As [`run`].
+pub async fn run_with_build(config: Config, build: BuildInfo, shutdown: CancellationToken) -> Result<(), Error> {
     let complaints = config.complaints();
     if !complaints.is_empty() {
         return Err(Error::Config(complaints));
@@ -74,6 +83,7 @@ pub async fn run(config: Config, shutdown: CancellationToken) -> Result<(), Erro
         tasks: TaskTracker::new(),
         stop: CancellationToken::new(),
         config,
+        build,
     };
     let _stop_at_the_end = agent.stop.clone().drop_guard();
     agent.spawn(agent.signals(signals, shutdown));
@@ -94,6 +104,7 @@ pub async fn run(config: Config, shutdown: CancellationToken) -> Result<(), Erro
 /// What every part is given.
 struct Agent {
     config: Config,
+    build: BuildInfo,
     caller: Caller,
     tls: Arc<Tls>,
     peers: Arc<Peers>,
@@ -256,6 +267,7 @@ impl Agent {
         for supervisor in &self.config.supervisors {
             let link = Link {
                 address: supervisor.address.clone(),
+                build: self.build.clone(),
                 caller: self.caller.clone(),
                 reports: frames.clone(),
                 events: self.events.clone(),

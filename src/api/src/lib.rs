@@ -14,6 +14,7 @@
 
 pub mod backoff;
 pub mod binlog;
+mod build_info;
 mod chain;
 pub mod client;
 pub mod clock;
@@ -30,4 +31,5 @@ pub mod rest;
 pub mod strangers;
 pub mod tls;
 
+pub use build_info::BuildInfo;
 pub use chain::chain;

@@ -8,6 +8,8 @@ use quorate_model::{
 };
 use serde::{Deserialize, Serialize};
 
+use crate::BuildInfo;
+
 mod frame;
 
 pub use frame::{FRAME_MAX, LinkError, encode, receive, receive_known, send, send_frame};
@@ -24,6 +26,9 @@ pub struct Hello {
     pub cluster: ClusterId,
     /// Who dials; must equal the name in its certificate.
     pub peer: Peer,
+    /// What it runs. Releases before 0.2.0 neither send nor read this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub build: Option<BuildInfo>,
 }
 
 /// Who dials a supervisor.

@@ -17,6 +17,10 @@ mod telemetry;
 
 use std::process::ExitCode;
 
+use quorate_api::BuildInfo;
+
 fn main() -> ExitCode {
-    cli::main()
+    // Read only here, so that an incremental build after a commit recompiles no other module.
+    let commit = option_env!("QUORATE_COMMIT").filter(|commit| !commit.is_empty());
+    cli::main(BuildInfo::new(commit))
 }

@@ -5,6 +5,7 @@ mod engines;
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwap;
+use quorate_api::BuildInfo;
 use quorate_api::clock::Clock;
 use quorate_api::tls::Tls;
 use quorate_model::redis::PublishedMaps;
@@ -95,6 +96,7 @@ pub(crate) struct Start {
     /// Told by the router that was taken over.
     pub(crate) handed: Option<RouteTable>,
     pub(crate) predecessor: Option<Predecessor>,
+    pub(crate) build: BuildInfo,
 }
 
 impl Parts {
@@ -197,6 +199,7 @@ impl Parts {
             dials: self.visitor.dials.clone(),
             metrics: self.metrics.clone(),
             identity: self.identity.clone(),
+            build: start.build,
         };
         self.outward.spawn(links.run(self.yielded.clone()));
         let watching = watch_doors(self.visitor.clone(), self.route.clone());

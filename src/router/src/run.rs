@@ -4,6 +4,7 @@ use std::future::pending;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use quorate_api::BuildInfo;
 use quorate_api::tls::{Role, Tls};
 use quorate_model::RouteTable;
 use rustix::process::{Resource, getrlimit, setrlimit};
@@ -34,6 +35,7 @@ pub struct Router {
     /// What the router that was taken over followed, and itself.
     handed: Option<RouteTable>,
     predecessor: Option<Predecessor>,
+    build: BuildInfo,
 }
 
 impl Router {
@@ -93,7 +95,15 @@ impl Router {
             sockets,
             handed: None,
             predecessor: None,
+            build: BuildInfo::new(None),
         })
+    }
+
+    /// Sets the build that it reports to the supervisors.
+    #[must_use]
+    pub fn with_build(mut self, build: BuildInfo) -> Self {
+        self.build = build;
+        self
     }
 
     /// Its settings.
@@ -145,6 +155,7 @@ impl Router {
             sockets,
             handed,
             predecessor,
+            build,
         } = self;
         let offer = open_offer(&config, &sockets);
         let (ports, further) = sockets.split();
@@ -156,6 +167,7 @@ impl Router {
             on_disk: table,
             handed,
             predecessor,
+            build,
         });
         parts.start_reload(changes);
         parts.start_monitor();

@@ -30,7 +30,12 @@ pub struct Config {
     pub id: String,
     /// What is supervised, by name. A change counts once the leader and a majority of the supervisors have it; a cluster that is missing here
     /// goes on: `quorate cluster remove` ends it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub clusters: BTreeMap<String, ClusterConfig>,
+    /// Deprecated: a single cluster, in place of `clusters`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("deprecated" = true))]
+    pub cluster: Option<SingleClusterConfig>,
     /// Redis Clusters that are kept whole, by name. All supervisors should have the same ones.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub redis: BTreeMap<String, RedisConfig>,
@@ -106,6 +111,33 @@ pub struct ClusterConfig {
     /// How to decide.
     #[serde(default)]
     pub policy: PolicyConfig,
+}
+
+/// The deprecated `cluster` section. It declares the same as an entry of `clusters` whose key is `name`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SingleClusterConfig {
+    /// The cluster's id in the certificates and configurations of its agents and routers.
+    pub id: String,
+    /// Its display name; any text.
+    pub name: String,
+    /// The MariaDB nodes by id.
+    pub nodes: BTreeMap<String, NodeConfig>,
+    /// How to decide.
+    #[serde(default)]
+    pub policy: PolicyConfig,
+}
+
+impl From<&SingleClusterConfig> for ClusterConfig {
+    fn from(single: &SingleClusterConfig) -> Self {
+        Self {
+            engine: Engine::Mariadb,
+            id: Some(single.id.clone()),
+            nodes: single.nodes.clone(),
+            routers: None,
+            policy: single.policy.clone(),
+        }
+    }
 }
 
 /// What a cluster runs.
@@ -184,7 +216,31 @@ impl From<RaftProfile> for quorate_raft::Profile {
 impl Config {
     /// The declared clusters.
     pub fn specs(&self) -> impl Iterator<Item = ClusterSpec> {
-        self.clusters.iter().map(|(name, cluster)| cluster.spec(name))
+        self.declared().map(|(name, cluster)| cluster.spec(name))
+    }
+
+    /// The ids of the declared clusters.
+    pub fn cluster_ids(&self) -> impl Iterator<Item = &str> {
+        let single = self.cluster.iter().map(|single| single.id.as_str());
+        single.chain(self.clusters.iter().map(|(name, cluster)| cluster.id(name)))
+    }
+
+    /// The MariaDB clusters by name, whether `cluster` or `clusters` declares them.
+    pub(crate) fn declared(&self) -> impl Iterator<Item = (&String, ClusterConfig)> {
+        let single = self.cluster.iter().map(|single| (&single.name, single.into()));
+        single.chain(self.clusters.iter().map(|(name, cluster)| (name, cluster.clone())))
+    }
+
+    /// A warning for each deprecated setting in use, with its replacement.
+    #[must_use]
+    pub fn deprecations(&self) -> Vec<String> {
+        let warning = |SingleClusterConfig { id, name, .. }: &SingleClusterConfig| {
+            let key = if check::is_name(name) { name } else { id };
+            format!(
+                "`cluster` is deprecated: move its `id`, `nodes` and `policy` to `clusters.{key}`, and remove `name`"
+            )
+        };
+        self.cluster.iter().map(warning).collect()
     }
 
     /// This supervisor's id.

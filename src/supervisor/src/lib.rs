@@ -15,6 +15,7 @@ pub mod machine;
 pub mod rest;
 
 mod board;
+mod builds;
 mod certificates;
 mod core;
 mod error;
@@ -30,4 +31,4 @@ mod stragglers;
 
 pub use config::Config;
 pub use error::Error;
-pub use run::run;
+pub use run::{run, run_with_build};

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use quorate_api::BuildInfo;
 use quorate_api::clock::Clock;
 use quorate_api::files::raise_file_limit;
 use quorate_api::tls::{Role, Tls, keep_fresh};
@@ -25,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{info, warn};
 
+use crate::builds::Builds;
 use crate::certificates::Certificates;
 use crate::config::{Config, ConfigError};
 use crate::core::{Core, INPUTS_MAX, Input, Views};
@@ -45,6 +47,14 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 /// # Errors
 /// If something that it needs is wrong or taken; the error names it and says what to do.
 pub async fn run(config: Config, shutdown: CancellationToken) -> Result<(), Error> {
+    run_with_build(config, BuildInfo::new(None), shutdown).await
+}
+
+/// As [`run`], reporting `build` in the status.
+///
+/// # Errors
+/// As [`run`].
+pub async fn run_with_build(config: Config, build: BuildInfo, shutdown: CancellationToken) -> Result<(), Error> {
     config.check()?;
     raise_file_limit();
     let tls = Tls::load(&config.tls)?;
@@ -63,9 +73,11 @@ pub async fn run(config: Config, shutdown: CancellationToken) -> Result<(), Erro
     let lanes = Lanes::new(settings(&config), Clock.now()).ok_or(ConfigError::NoClusters)?;
     let (core, inputs) = mpsc::channel(INPUTS_MAX);
     let (views, told) = watch::channel(Views::new());
+    let builds = Builds::new(build.clone());
     let gate = Gate {
         tls: tls.clone(),
         certificates: certificates.clone(),
+        builds: builds.clone(),
         rules: rules(&config, &lanes),
         core: core.clone(),
         routes: Fanout::new(tasks.clone()),
@@ -73,7 +85,7 @@ pub async fn run(config: Config, shutdown: CancellationToken) -> Result<(), Erro
         ids: AtomicU64::new(0),
     };
     listen(links, gate, &tasks, stop.clone()).map_err(Error::Thread)?;
-    dial_peers((&config, &tls), &told, &lanes, &tasks, &stop);
+    dial_peers((&config, &tls), build, &told, &lanes, &tasks, &stop);
     keep_seaweedfs(&config, raft.node(), lanes.seaweedfs(), &tasks, &stop);
     tasks.spawn(keep_fresh(tls.clone(), stop.clone()));
     let node = raft.node().clone();
@@ -83,7 +95,7 @@ pub async fn run(config: Config, shutdown: CancellationToken) -> Result<(), Erro
     tasks.spawn(disk::measure(config.data_dir.clone(), core.clone(), stop.clone()));
 
     let signer = serve_pods(&config, &lanes, raft.node(), &core, &tasks, &stop)?;
-    let known = (keys, certificates);
+    let known = (keys, certificates, builds);
     let api = Api::new(
         &config,
         known,
@@ -156,6 +168,7 @@ fn keep_seaweedfs(
 
 fn dial_peers(
     (config, tls): (&Config, &Arc<Tls>),
+    build: BuildInfo,
     views: &watch::Receiver<Views>,
     lanes: &Lanes,
     tasks: &TaskTracker,
@@ -166,6 +179,7 @@ fn dial_peers(
     };
     let dialler = Dialler {
         me: config.me(),
+        build,
         cluster,
         tls: tls.clone(),
         views: views.clone(),
@@ -242,7 +256,7 @@ fn rules(config: &Config, lanes: &Lanes) -> Rules {
 fn settings(config: &Config) -> Vec<(Settings, Option<BTreeSet<String>>)> {
     let profile = quorate_raft::Profile::from(config.raft_profile);
     let nonce = rand::random();
-    let clusters = config.clusters.iter().map(|(name, cluster)| {
+    let clusters = config.declared().map(|(name, cluster)| {
         let spec = cluster.spec(name);
         let settings = Settings {
             me: config.me(),
@@ -254,7 +268,7 @@ fn settings(config: &Config) -> Vec<(Settings, Option<BTreeSet<String>>)> {
             // Twice the leader's own lease: a delayed heartbeat on a busy machine is forgiven, a lost quorum is not.
             authority: profile.election_max().saturating_mul(2),
         };
-        (settings, cluster.routers.clone())
+        (settings, cluster.routers)
     });
     clusters.collect()
 }

@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_api::BuildInfo;
 use quorate_api::backoff::Backoff;
 use quorate_api::link::{FromSupervisor, Hello, LinkError, PROTOCOL, Peer, Welcome, receive, receive_known, send};
 use quorate_api::tls::{Role, server_name};
@@ -31,6 +32,7 @@ const STALLED_MS: u32 = 2_000;
 /// One link.
 pub(crate) struct Link {
     pub(crate) address: String,
+    pub(crate) build: BuildInfo,
     pub(crate) caller: Caller,
     pub(crate) reports: watch::Receiver<Option<Frame>>,
     pub(crate) events: mpsc::Sender<Event>,
@@ -156,6 +158,7 @@ impl Link {
             peer: Peer::Agent {
                 node: self.caller.node.clone(),
             },
+            build: Some(self.build.clone()),
         };
         send(&mut link, &hello).await?;
         match receive(&mut link).await? {

@@ -129,6 +129,7 @@ mod tests {
             protocol: PROTOCOL,
             cluster: "c".into(),
             peer: Peer::Agent { node: "m1".into() },
+            build: Some(crate::BuildInfo::new(Some("0123456789ab"))),
         };
         let sent = hello.clone();
         let sender = async { send(&mut a, &sent).await.unwrap() };
@@ -158,5 +159,11 @@ mod tests {
         assert_eq!(receive_known::<FailsafeGrant>(&mut b).await.unwrap(), grant);
         drop(a);
         assert!(receive_known::<FailsafeGrant>(&mut b).await.unwrap_err().is_closed());
+    }
+
+    #[test]
+    fn a_hello_of_an_older_release_has_no_build() {
+        let old = r#"{"protocol":1,"cluster":"c","peer":{"role":"agent","node":"m1"}}"#;
+        assert_eq!(serde_json::from_str::<Hello>(old).unwrap().build, None);
     }
 }

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::{RedisStatus, SeaweedfsStatus};
+use crate::BuildInfo;
 
 /// Which cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema, IntoParams)]
@@ -117,6 +118,9 @@ pub struct NodeStatus {
     /// Its rebuild, from the decision until the new directory is registered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rebuild: Option<RebuildView>,
+    /// What its agent runs; none if it is older than 0.2.0, or not connected to the supervisor that answers.
+    #[serde(default)]
+    pub build: Option<BuildInfo>,
 }
 
 /// The rebuild of a node.
@@ -210,6 +214,9 @@ pub struct SupervisorStatus {
     pub term: u64,
     /// Base URL of its REST API.
     pub api: String,
+    /// What it runs; none if it is older than 0.2.0, or not connected to the supervisor that answers.
+    #[serde(default)]
+    pub build: Option<BuildInfo>,
 }
 
 /// One router.
@@ -225,6 +232,9 @@ pub struct RouterStatus {
     pub held: Option<u64>,
     /// Milliseconds since it was last heard of here.
     pub silent_ms: Option<u64>,
+    /// What it runs; none if it is older than 0.2.0, or not connected to the supervisor that answers.
+    #[serde(default)]
+    pub build: Option<BuildInfo>,
 }
 
 /// What would happen if the primary's machine were lost now.

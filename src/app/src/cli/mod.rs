@@ -32,7 +32,8 @@ mod upgrade;
 use std::process::ExitCode;
 
 use clap::error::ErrorKind;
-use clap::{CommandFactory as _, Parser, Subcommand};
+use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use quorate_api::BuildInfo;
 
 use crate::output::{Console, EXIT_CODES, Exit, exit_of};
 
@@ -112,10 +113,10 @@ enum Verb {
 }
 
 /// Parses, dispatches and turns the outcome into an exit code.
-pub(crate) fn main() -> ExitCode {
+pub(crate) fn main(build: BuildInfo) -> ExitCode {
     // Before anything that could ask for it; fails only if done before, which is as good.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
-    let cli = match Cli::try_parse() {
+    let cli = match parse(&build) {
         Ok(cli) => cli,
         Err(error) => {
             let _ = error.print();
@@ -127,7 +128,7 @@ pub(crate) fn main() -> ExitCode {
         }
     };
     let console = Console::new(cli.global.color, cli.global.json);
-    match dispatch(console, cli) {
+    match dispatch(console, cli, build) {
         Ok(exit) => exit.into(),
         Err(error) => {
             console.error(&error);
@@ -136,12 +137,19 @@ pub(crate) fn main() -> ExitCode {
     }
 }
 
-fn dispatch(console: Console, cli: Cli) -> anyhow::Result<Exit> {
+fn parse(build: &BuildInfo) -> Result<Cli, clap::Error> {
+    let version: &'static str = build.to_string().leak();
+    let mut command = Cli::command().version(version);
+    let matches = command.try_get_matches_from_mut(std::env::args_os())?;
+    Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
+}
+
+fn dispatch(console: Console, cli: Cli, build: BuildInfo) -> anyhow::Result<Exit> {
     let Cli { global, verb } = cli;
     match verb {
-        Verb::Supervise(options) => role::supervise(console, &options),
-        Verb::Agent(options) => role::agent(console, &options),
-        Verb::Route(options) => route::route(console, &options),
+        Verb::Supervise(options) => role::supervise(console, &options, build),
+        Verb::Agent(options) => role::agent(console, &options, build),
+        Verb::Route(options) => route::route(console, &options, build),
         Verb::Completions(options) => completions::run(&options, &mut Cli::command()),
         Verb::Gen(options) => generate::run(console, &options, Cli::command()),
         Verb::Pki(options) => pki::run(console, &options),

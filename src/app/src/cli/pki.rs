@@ -32,8 +32,9 @@ struct Certificates {
     /// The authority's folder; ca.key in it belongs on no server
     #[arg(value_name = "DIR")]
     dir: PathBuf,
-    /// The cluster's id, as in the configuration; its parts refuse those of other clusters. Several for supervisors of several
-    #[arg(long, value_name = "ID", required = true)]
+    /// The cluster's id, as in the configuration; its parts refuse those of other clusters. Several for supervisors of several.
+    /// Omitting it is deprecated: every cluster that trusts this authority then accepts the certificates
+    #[arg(long, value_name = "ID")]
     cluster: Vec<String>,
     #[command(flatten)]
     life: LifeOptions,
@@ -170,6 +171,14 @@ fn issue_all(
         .map(|(role, name, hosts)| issue(&authority, role, name, hosts));
     let certificates = certificates.collect::<anyhow::Result<_>>()?;
     say_issued(console, &wanted.dir, certificates)?;
+    if wanted.cluster.is_empty() {
+        console.remark(format_args!(
+            "warning: omitting --cluster is deprecated: every cluster that trusts this authority accepts certificates that name no \
+             cluster. They expire in {} days (--days). Add the cluster with `quorate pki renew {} --all --cluster ID`",
+            wanted.life.days,
+            wanted.dir.display()
+        ));
+    }
     console.remark("every process needs ca.crt and its own pair; keep ca.key offline");
     Ok(Exit::Ok)
 }

@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
+use quorate_api::BuildInfo;
 use rustix::process::{Signal, set_parent_process_death_signal};
 use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
@@ -34,12 +35,16 @@ pub(super) struct RoleOptions {
     log: LogOptions,
 }
 
-pub(super) fn supervise(console: Console, options: &RoleOptions) -> anyhow::Result<Exit> {
-    serve(console, options, "supervisor", DECIDER, quorate_supervisor::run)
+pub(super) fn supervise(console: Console, options: &RoleOptions, build: BuildInfo) -> anyhow::Result<Exit> {
+    serve(console, options, "supervisor", DECIDER, |config, shutdown| {
+        quorate_supervisor::run_with_build(config, build, shutdown)
+    })
 }
 
-pub(super) fn agent(console: Console, options: &RoleOptions) -> anyhow::Result<Exit> {
-    serve(console, options, "agent", WORKERS, quorate_agent::run)
+pub(super) fn agent(console: Console, options: &RoleOptions, build: BuildInfo) -> anyhow::Result<Exit> {
+    serve(console, options, "agent", WORKERS, |config, shutdown| {
+        quorate_agent::run_with_build(config, build, shutdown)
+    })
 }
 
 pub(super) fn route_with<F>(
@@ -74,7 +79,10 @@ where
     R: FnOnce(C, CancellationToken) -> F,
 {
     if options.check_config {
-        let _good: C = config::read_with_certificates(&options.config)?;
+        let config: C = config::read_with_certificates(&options.config)?;
+        for warning in config.deprecations() {
+            console.remark(format_args!("warning: {}: {warning}", options.config.display()));
+        }
         console.remark(format_args!(
             "{} is a valid {role} configuration",
             options.config.display()
@@ -83,6 +91,9 @@ where
     }
     let config: C = config::read_checked(&options.config)?;
     telemetry::start(&options.log)?;
+    for warning in config.deprecations() {
+        tracing::warn!(file = %options.config.display(), "{warning}");
+    }
     if options.exit_with_parent {
         set_parent_process_death_signal(Some(Signal::KILL)).context("asking to end with the parent")?;
     }

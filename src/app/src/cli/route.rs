@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context as _;
+use quorate_api::BuildInfo;
 use quorate_model::RouterId;
 use quorate_router::{Config, Error, Router};
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -42,14 +43,20 @@ struct Watched {
     hangup: Signal,
 }
 
-pub(super) fn route(console: Console, options: &RouteOptions) -> anyhow::Result<Exit> {
+pub(super) fn route(console: Console, options: &RouteOptions, build: BuildInfo) -> anyhow::Result<Exit> {
     let (path, take_over) = (options.role.config().to_owned(), options.take_over);
     route_with(console, &options.role, move |config, shutdown| {
-        run(path, take_over, config, shutdown)
+        run(path, take_over, config, build, shutdown)
     })
 }
 
-async fn run(path: PathBuf, take_over: bool, config: Config, shutdown: CancellationToken) -> Result<(), Error> {
+async fn run(
+    path: PathBuf,
+    take_over: bool,
+    config: Config,
+    build: BuildInfo,
+    shutdown: CancellationToken,
+) -> Result<(), Error> {
     let config = tokio::select! {
         config = enrolled(config) => config,
         () = shutdown.cancelled() => return Ok(()),
@@ -62,7 +69,7 @@ async fn run(path: PathBuf, take_over: bool, config: Config, shutdown: Cancellat
     } else {
         Router::bind(config).await?
     };
-    let serving = router.run_changing(changes, shutdown);
+    let serving = router.with_build(build).run_changing(changes, shutdown);
     let mut watched = match watched {
         Ok(watched) => watched,
         Err(error) => {

@@ -1,5 +1,6 @@
 //! `status`: who leads, who replicates, who supervises.
 
+use quorate_api::BuildInfo;
 use quorate_api::rest::{
     ClusterStatus, MemberRole, NodeRoleView, NodeStateView, NodeStatus, PhaseView, RedisStatus, RepairView,
     SeaweedfsStatus, SeverityView, StatusView, TroubleView,
@@ -210,7 +211,7 @@ fn print_cluster(console: Console, cluster: &ClusterStatus) {
         .collect();
     console.line(table(
         console,
-        &["node", "role", "state", "gtid", "lag", "seen", "note"],
+        &["node", "role", "state", "gtid", "lag", "seen", "version", "note"],
         nodes,
     ));
     let supervisors = cluster.supervisors.iter().map(|it| {
@@ -220,14 +221,20 @@ fn print_cluster(console: Console, cluster: &ClusterStatus) {
             (role.to_owned(), tone),
             heard(it.silent_ms, OLD_MS),
             (it.term.to_string(), Tone::Plain),
+            version(it.build.as_ref()),
             (it.api.clone(), Tone::Plain),
         ]
     });
     console.line(table(
         console,
-        &["supervisor", "role", "heard", "term", "api"],
+        &["supervisor", "role", "heard", "term", "version", "api"],
         supervisors.collect(),
     ));
+    print_routers(console, cluster);
+    print_remarks(console, cluster);
+}
+
+fn print_routers(console: Console, cluster: &ClusterStatus) {
     let routers: Vec<_> = cluster
         .routers
         .iter()
@@ -240,6 +247,7 @@ fn print_cluster(console: Console, cluster: &ClusterStatus) {
                 (number(it.connections), Tone::Plain),
                 (number(it.held), Tone::Plain),
                 heard(it.silent_ms, ROUTER_OLD_MS),
+                version(it.build.as_ref()),
             ]
         })
         .collect();
@@ -248,7 +256,7 @@ fn print_cluster(console: Console, cluster: &ClusterStatus) {
     } else {
         console.line(table(
             console,
-            &["router", "epoch", "connections", "held", "heard"],
+            &["router", "epoch", "connections", "held", "heard", "version"],
             routers,
         ));
         let shown = u64::try_from(cluster.routers.len()).unwrap_or(u64::MAX);
@@ -256,7 +264,6 @@ fn print_cluster(console: Console, cluster: &ClusterStatus) {
             console.line(format_args!("and {more} routers that are no further behind"));
         }
     }
-    print_remarks(console, cluster);
 }
 
 fn print_remarks(console: Console, cluster: &ClusterStatus) {
@@ -301,6 +308,14 @@ fn heard(ms: Option<u64>, old_ms: u64) -> (String, Tone) {
     }
 }
 
+/// Components older than 0.2.0 do not report their build, and those that are disconnected cannot.
+fn version(build: Option<&BuildInfo>) -> (String, Tone) {
+    match build {
+        Some(build) => (build.to_string(), Tone::Plain),
+        None => ("unknown".to_owned(), Tone::Middling),
+    }
+}
+
 fn node_row(node: &NodeStatus, ack_set: &[String]) -> Vec<(String, Tone)> {
     let role = match node.role {
         NodeRoleView::Primary => ("primary".to_owned(), Tone::Strong),
@@ -316,6 +331,7 @@ fn node_row(node: &NodeStatus, ack_set: &[String]) -> Vec<(String, Tone)> {
         (node.lag_ms.map_or_else(|| "-".to_owned(), time::span), Tone::Plain),
         node.age_ms
             .map_or_else(|| ("-".to_owned(), Tone::Plain), |ms| heard(Some(ms), OLD_MS)),
+        version(node.build.as_ref()),
         (node.note.clone(), Tone::Plain),
     ]
 }

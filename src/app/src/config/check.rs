@@ -13,6 +13,11 @@ pub(crate) trait RoleConfig: DeserializeOwned {
     /// What is wrong, each beginning with the field: `server.server_id: must not be 0`.
     fn complaints(&self) -> Vec<String>;
 
+    /// A warning for each deprecated setting in use.
+    fn deprecations(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// The other files and folders that it must be able to read, with their fields.
     fn secrets(&self) -> Vec<(&'static str, &Path)>;
 
@@ -35,6 +40,10 @@ impl RoleConfig for quorate_supervisor::Config {
         self.check().err().map(|error| error.to_string()).into_iter().collect()
     }
 
+    fn deprecations(&self) -> Vec<String> {
+        Self::deprecations(self)
+    }
+
     fn secrets(&self) -> Vec<(&'static str, &Path)> {
         vec![("tokens_file", &self.tokens_file)]
     }
@@ -49,7 +58,7 @@ impl RoleConfig for quorate_supervisor::Config {
         let expected = Expected {
             role: Role::Supervisor,
             name: &self.id,
-            clusters: self.clusters.iter().map(|(name, cluster)| cluster.id(name)).collect(),
+            clusters: self.cluster_ids().collect(),
             host: me.and_then(|me| host(&me.api)),
         };
         (&self.tls, expected)

@@ -94,6 +94,7 @@ impl<'a> Configs<'a> {
             tokens_file: self.dir.secret(TOKENS),
             raft_profile: self.spec.raft_profile,
             upgrade_patience_s: UPGRADE_PATIENCE_S,
+            cluster: None,
             kubernetes: None,
         })
     }

@@ -89,6 +89,7 @@ pub(super) fn supervisor(answers: &Answers, name: &str) -> quorate_supervisor::C
         // Nodes share their cores with whatever else was scheduled there.
         raft_profile: RaftProfile::Tolerant,
         upgrade_patience_s: UPGRADE_PATIENCE_S,
+        cluster: None,
         renewal: answers.renew_certificates.then(|| RenewalConfig {
             ca_key: file(RENEWAL_KEY),
         }),

@@ -49,6 +49,15 @@ fn nothing_typed_and_nonsense_typed_are_usage_errors() {
 }
 
 #[test]
+fn the_version_names_the_commit() {
+    let commit = option_env!("QUORATE_COMMIT").filter(|commit| !commit.is_empty());
+    let commit = commit.unwrap_or("unknown commit");
+    let (code, out, _) = run(&["--version"]);
+    assert_eq!(code, 0);
+    assert_eq!(out, format!("quorate {} ({commit})\n", env!("CARGO_PKG_VERSION")));
+}
+
+#[test]
 fn completions_exist_for_every_shell() {
     for shell in ["bash", "zsh", "fish", "elvish", "powershell"] {
         let (code, script, _) = run(&["completions", shell]);

@@ -100,6 +100,41 @@ fn right_ones_pass() {
     }
 }
 
+#[test]
+fn the_deprecated_cluster_section_passes_with_a_warning() {
+    let dir = tempfile::tempdir().unwrap();
+    let (current, deprecated) = (
+        "clusters:\n  main:\n    id: lab\n",
+        "cluster:\n    id: lab\n    name: The Lab\n",
+    );
+    let (code, err) = check(dir.path(), "supervise", &SUPERVISOR.replace(current, deprecated));
+    assert_eq!(code, 0, "{err}");
+    assert!(err.contains("warning") && err.contains("`clusters.lab`"), "{err}");
+    let (_, err) = check(dir.path(), "supervise", SUPERVISOR);
+    assert!(!err.contains("warning"), "{err}");
+}
+
+#[test]
+fn certificates_made_without_a_cluster_are_usable_and_come_with_a_warning() {
+    let dir = tempfile::tempdir().unwrap();
+    let pki = dir.path().join("pki");
+    for args in [
+        ["pki", "init", text(&pki), "--supervisor", "s1"],
+        ["pki", "issue", text(&pki), "--agent", "m1"],
+        ["pki", "issue", text(&pki), "--router", "r1"],
+    ] {
+        let (code, _, err) = run(&args);
+        assert_eq!(code, 0, "{err}");
+        assert!(err.contains("warning") && err.contains("--cluster"), "{err}");
+    }
+    fs::create_dir(dir.path().join("secrets")).unwrap();
+    fs::write(dir.path().join("tokens.json"), "[]").unwrap();
+    for (verb, yaml) in [("route", ROUTER), ("agent", AGENT), ("supervise", SUPERVISOR)] {
+        let (code, err) = check(dir.path(), verb, yaml);
+        assert_eq!(code, 0, "{verb}: {err}");
+    }
+}
+
 /// Which role, what is replaced by what, and what must be said about it.
 type Mistake = (
     &'static str,

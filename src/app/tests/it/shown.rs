@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::{Command, Stdio};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::lab::{Lab, is_healthy, signal};
 use crate::{run, text};
@@ -17,6 +17,7 @@ fn what_does_not_answer_is_not_shown_as_it_was() {
     assert_eq!(code, 0, "{err}");
     let before = lab.wait("a healthy tier", is_whole);
     let replica = before["ack_set"][0].as_str().unwrap();
+    every_component_shows_its_build(&lab);
     a_server_that_hangs(&lab, replica);
     a_heartbeat_that_is_locked(&lab, replica);
     a_router_that_misses_an_epoch(&lab);
@@ -33,6 +34,20 @@ fn what_does_not_answer_is_not_shown_as_it_was() {
     let (_, events, _) = ask(&lab, &["events"]);
     assert!(events.contains("no reason given, by "), "{events}");
     a_supervisor_that_is_alone(&lab);
+}
+
+fn every_component_shows_its_build(lab: &Lab) {
+    let commit = option_env!("QUORATE_COMMIT").filter(|commit| !commit.is_empty());
+    let build = json!({"version": env!("CARGO_PKG_VERSION"), "commit": commit});
+    lab.wait("the build of all seven components", |cluster| {
+        let lists = ["supervisors", "nodes", "routers"].map(|list| cluster[list].as_array());
+        let components = lists.into_iter().flatten().flatten();
+        components.filter(|it| it["build"] == build).count() == 7
+    });
+    let (_, version, _) = run(&["--version"]);
+    let (_, out, _) = ask(lab, &["status"]);
+    let version = version.trim().trim_start_matches("quorate ");
+    assert_eq!(out.matches(version).count(), 7, "{out}");
 }
 
 fn is_whole(cluster: &Value) -> bool {

@@ -7,6 +7,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_api::BuildInfo;
 use quorate_api::backoff::Backoff;
 use quorate_api::chain;
 use quorate_api::clock::Clock;
@@ -47,6 +48,7 @@ pub(crate) struct Links {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) dials: Arc<Dials>,
     pub(crate) identity: Arc<Tls>,
+    pub(crate) build: BuildInfo,
 }
 
 /// One supervisor's link.
@@ -87,11 +89,12 @@ enum Broken {
 }
 
 /// The first frame of a router's link.
-fn hello(cluster: &ClusterId, router: &RouterId) -> Hello {
+fn hello(cluster: &ClusterId, router: &RouterId, build: &BuildInfo) -> Hello {
     Hello {
         protocol: PROTOCOL,
         cluster: cluster.clone(),
         peer: Peer::Router { router: router.clone() },
+        build: Some(build.clone()),
     }
 }
 
@@ -130,7 +133,7 @@ impl Links {
         Link {
             supervisor: supervisor.clone(),
             address: address.to_owned(),
-            hello: hello(&config.cluster, &config.router),
+            hello: hello(&config.cluster, &config.router, &self.build),
             tls: self.identity.link_client().into(),
             tables: self.tables.clone(),
             redis_maps: self.redis_maps.clone(),

@@ -42,6 +42,9 @@ pub enum ConfigError {
     /// Nothing to supervise.
     #[error("clusters is empty; declare at least one")]
     NoClusters,
+    /// Both forms of the declaration are used.
+    #[error("cluster: cannot be combined with `clusters`; move it there")]
+    BothForms,
     /// Nothing to supervise there.
     #[error("{0} is empty; name at least one node")]
     NoNodes(String),
@@ -85,13 +88,26 @@ impl Config {
                 }
             }
         }
-        if self.clusters.is_empty() {
-            return Err(ConfigError::NoClusters);
+        self.check_mariadb()?;
+        self.check_redis()?;
+        self.check_seaweedfs()
+    }
+
+    fn check_mariadb(&self) -> Result<(), ConfigError> {
+        match (&self.cluster, self.clusters.is_empty()) {
+            (None, true) => return Err(ConfigError::NoClusters),
+            (Some(_), false) => return Err(ConfigError::BothForms),
+            (Some(single), true) => {
+                check_name("cluster.id", &single.id)?;
+                return ClusterConfig::from(single).check("cluster", &mut BTreeSet::new());
+            }
+            (None, false) => {}
         }
         let (mut ids, mut doors) = (BTreeSet::new(), BTreeSet::new());
         for (name, cluster) in &self.clusters {
             check_name("clusters", name)?;
-            cluster.check(name, &mut doors)?;
+            check_name("clusters: id", cluster.id(name))?;
+            cluster.check(&format!("clusters.{name}"), &mut doors)?;
             if !ids.insert(cluster.id(name)) {
                 return Err(ConfigError::Duplicate {
                     field: "clusters: id",
@@ -99,14 +115,17 @@ impl Config {
                 });
             }
         }
-        self.check_redis()?;
-        self.check_seaweedfs()
+        Ok(())
+    }
+
+    fn has_mariadb(&self, name: &str) -> bool {
+        self.declared().any(|(declared, _)| declared == name)
     }
 
     fn check_seaweedfs(&self) -> Result<(), ConfigError> {
         for (name, cluster) in &self.seaweedfs {
             check_name("seaweedfs", name)?;
-            if self.clusters.contains_key(name) || self.redis.contains_key(name) {
+            if self.has_mariadb(name) || self.redis.contains_key(name) {
                 return Err(ConfigError::Duplicate {
                     field: "seaweedfs",
                     value: name.clone(),
@@ -127,7 +146,7 @@ impl Config {
     fn check_redis(&self) -> Result<(), ConfigError> {
         for (name, cluster) in &self.redis {
             check_name("redis", name)?;
-            if self.clusters.contains_key(name) {
+            if self.has_mariadb(name) {
                 return Err(ConfigError::Duplicate {
                     field: "redis",
                     value: name.clone(),
@@ -157,10 +176,9 @@ fn without_grpc(master: &str) -> &str {
 }
 
 impl ClusterConfig {
-    /// `doors`: those of the clusters before it.
-    fn check<'a>(&'a self, name: &str, doors: &mut BTreeSet<&'a String>) -> Result<(), ConfigError> {
-        let field = |field: &str| format!("clusters.{name}.{field}");
-        check_name("clusters: id", self.id(name))?;
+    /// `path`: its place in the file. `doors`: those of the clusters before it.
+    fn check<'a>(&'a self, path: &str, doors: &mut BTreeSet<&'a String>) -> Result<(), ConfigError> {
+        let field = |field: &str| format!("{path}.{field}");
         for (id, node) in &self.nodes {
             check_name("clusters: nodes", id)?;
             check_address(&field(&format!("nodes.{id}.door")), &node.door)?;
@@ -181,12 +199,16 @@ impl ClusterConfig {
     }
 }
 
-fn check_name(field: &'static str, value: &str) -> Result<(), ConfigError> {
+pub(super) fn is_name(value: &str) -> bool {
     let letters = value
         .bytes()
         .all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
     let begins = value.starts_with(|first: char| first.is_ascii_lowercase());
-    if letters && begins && value.len() <= 63 {
+    letters && begins && value.len() <= 63
+}
+
+fn check_name(field: &'static str, value: &str) -> Result<(), ConfigError> {
+    if is_name(value) {
         return Ok(());
     }
     Err(ConfigError::Name {
@@ -289,5 +311,45 @@ mod tests {
             let error = config.check().unwrap_err().to_string();
             assert!(error.contains(word), "{path}: {error}");
         }
+    }
+
+    /// The same cluster in the deprecated form.
+    fn single(name: &str) -> serde_json::Value {
+        let mut file = json();
+        let clusters = file.as_object_mut().unwrap().remove("clusters").unwrap();
+        file["cluster"] = clusters["main"].clone();
+        file["cluster"]["name"] = name.into();
+        file
+    }
+
+    #[test]
+    fn the_deprecated_cluster_section_declares_the_same_cluster() {
+        let old: Config = serde_json::from_value(single("main")).unwrap();
+        let new: Config = serde_json::from_value(json()).unwrap();
+        old.check().unwrap();
+        assert_eq!(old.specs().collect::<Vec<_>>(), new.specs().collect::<Vec<_>>());
+        assert_eq!(old.cluster_ids().collect::<Vec<_>>(), ["lab"]);
+        assert!(old.deprecations()[0].contains("`clusters.main`"));
+        assert!(new.deprecations().is_empty());
+    }
+
+    #[test]
+    fn the_deprecated_cluster_section_keeps_a_free_form_name() {
+        let old: Config = serde_json::from_value(single("Shop (EU)")).unwrap();
+        old.check().unwrap();
+        assert_eq!(old.specs().next().unwrap().name, "Shop (EU)");
+        assert!(old.deprecations()[0].contains("`clusters.lab`"));
+    }
+
+    #[test]
+    fn the_deprecated_cluster_section_is_checked() {
+        let check = |file| serde_json::from_value::<Config>(file).unwrap().check();
+        let mut both = single("old");
+        both["clusters"] = json()["clusters"].clone();
+        assert_eq!(check(both), Err(ConfigError::BothForms));
+        let mut empty = single("main");
+        empty["cluster"]["nodes"] = serde_json::json!({});
+        assert_eq!(check(empty), Err(ConfigError::NoNodes("cluster.nodes".to_owned())));
+        assert!(matches!(check(single("cache")), Err(ConfigError::Duplicate { .. })));
     }
 }

@@ -5,6 +5,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_api::BuildInfo;
 use quorate_api::backoff::Backoff;
 use quorate_api::link::{Hello, LinkError, PROTOCOL, Peer, RefusalCode, ToSupervisor, Welcome, receive, send};
 use quorate_api::tls::{Role, Tls, TlsError, server_name};
@@ -34,6 +35,8 @@ const STALLED_MS: u32 = 2_000;
 pub(crate) struct Dialler {
     /// Who dials.
     pub(crate) me: SupervisorId,
+    /// What it runs.
+    pub(crate) build: BuildInfo,
     /// One of the clusters; they speak of all of them.
     pub(crate) cluster: ClusterId,
     /// Certificates.
@@ -176,6 +179,7 @@ async fn connect(
             protocol: PROTOCOL,
             cluster: dialler.cluster.clone(),
             peer,
+            build: Some(dialler.build.clone()),
         },
     )
     .await?;

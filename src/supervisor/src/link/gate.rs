@@ -9,6 +9,7 @@ use tokio::sync::{mpsc, watch};
 
 use super::fanout::Fanout;
 use super::greet::Rules;
+use crate::builds::Builds;
 use crate::certificates::Certificates;
 use crate::core::Input;
 
@@ -19,6 +20,8 @@ pub(crate) struct Gate {
     pub(crate) tls: Arc<Tls>,
     /// Those of the peers.
     pub(crate) certificates: Arc<Certificates>,
+    /// What the peers run.
+    pub(crate) builds: Arc<Builds>,
     /// Who may come in.
     pub(crate) rules: Rules,
     /// Where events go.

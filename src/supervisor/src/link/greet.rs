@@ -125,6 +125,7 @@ mod tests {
             protocol: PROTOCOL,
             cluster: "lab".into(),
             peer: Peer::Agent { node: "m1".into() },
+            build: None,
         };
         let mut name = PeerName {
             role: Role::Agent,

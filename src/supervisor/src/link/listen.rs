@@ -10,7 +10,6 @@ use quorate_api::clock::Clock;
 use quorate_api::link::{Hello, LinkError, RefusalCode, Welcome, receive, send};
 use quorate_api::strangers::{Places, Strangers};
 use quorate_api::tls::{Certificate, PeerName, Role};
-use quorate_model::ClusterId;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
@@ -86,7 +85,7 @@ async fn accept(listener: TcpListener, gate: Arc<Gate>, decider: Handle, tasks: 
                 () = stranger.evicted() => return debug!(%from, "link dropped: silent while others wait"),
             };
             match greeted {
-                Ok(Ok((cluster, certificate, mut stream))) => {
+                Ok(Ok((hello, certificate, mut stream))) => {
                     stranger.proven();
                     let is_router = certificate.holder.role == Role::Router;
                     let places = if is_router { routers } else { servers };
@@ -97,7 +96,7 @@ async fn accept(listener: TcpListener, gate: Arc<Gate>, decider: Handle, tasks: 
                         if !is_router && let Err(error) = thread::adopt(stream.get_mut().0) {
                             warn!(%error, peer = %certificate.holder, "the link stays on the routers' thread");
                         }
-                        run(&gate, cluster, certificate, stream, &stop).await;
+                        run(&gate, hello, certificate, stream, &stop).await;
                         drop(place);
                     };
                     tracker.spawn_on(link, &if is_router { Handle::current() } else { decider });
@@ -129,7 +128,7 @@ async fn greet(
     gate: &Gate,
     acceptor: &TlsAcceptor,
     stream: TcpStream,
-) -> Result<(ClusterId, Certificate, TlsStream<TcpStream>), GreetError> {
+) -> Result<(Hello, Certificate, TlsStream<TcpStream>), GreetError> {
     stream.set_nodelay(true).map_err(GreetError::Handshake)?;
     let mut stream = acceptor.accept(stream).await.map_err(GreetError::Handshake)?;
     let certificate = Certificate::read(stream.get_ref().1.peer_certificates().unwrap_or_default())?;
@@ -139,12 +138,12 @@ async fn greet(
         send(&mut stream, &welcome).await?;
         return Err(GreetError::Refused { code, why });
     }
-    Ok((hello.cluster, certificate, stream))
+    Ok((hello, certificate, stream))
 }
 
 async fn run(
     gate: &Gate,
-    cluster: ClusterId,
+    hello: Hello,
     certificate: Certificate,
     mut stream: TlsStream<TcpStream>,
     stop: &CancellationToken,
@@ -154,6 +153,8 @@ async fn run(
     let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
     let due = certificate.life.is_due(Clock.unix());
     let _shown = gate.certificates.show(id, certificate);
+    let _registered = gate.builds.register(id, &hello);
+    let cluster = hello.cluster;
     let stop = stop.child_token();
     let (outbox, sources) = session::queues(peer.role, id, &cluster, gate);
     let live = Live::new(id, stop.clone(), outbox, due);

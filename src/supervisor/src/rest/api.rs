@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::error::ApiError;
 use super::keys::{Access, Keys};
+use crate::builds::Builds;
 use crate::certificates::Certificates;
 use crate::config::{Config, PeerConfig};
 use crate::core::Input;
@@ -37,6 +38,7 @@ pub(crate) struct Api {
     pub(super) peers: Vec<PeerConfig>,
     pub(super) keys: Arc<Keys>,
     pub(super) certificates: Arc<Certificates>,
+    pub(super) builds: Arc<Builds>,
     pub(super) node: Node,
     pub(super) core: mpsc::Sender<Input>,
     pub(super) metrics: Option<PrometheusHandle>,
@@ -49,7 +51,7 @@ pub(crate) struct Api {
 impl Api {
     pub(crate) fn new(
         config: &Config,
-        (keys, certificates): (Arc<Keys>, Arc<Certificates>),
+        (keys, certificates, builds): (Arc<Keys>, Arc<Certificates>, Arc<Builds>),
         node: Node,
         core: mpsc::Sender<Input>,
         clusters: Arc<ArcSwap<Directory>>,
@@ -62,6 +64,7 @@ impl Api {
             peers: config.peers.clone(),
             keys,
             certificates,
+            builds,
             node,
             core,
             metrics: metric::install(),

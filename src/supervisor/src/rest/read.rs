@@ -49,7 +49,7 @@ pub(super) async fn status(caller: Viewer, State(api): State<Arc<Api>>) -> Answe
         }
     })
     .await
-    .map(|status| Json(api.certificates.with_alarms(status)))
+    .map(|status| Json(api.certificates.with_alarms(api.builds.annotate(status))))
 }
 
 /// The last epochs, each with everything that it rests on.

@@ -322,6 +322,7 @@ pub(crate) async fn greet(
         protocol: PROTOCOL,
         cluster: cluster.into(),
         peer,
+        build: None,
     };
     send(&mut stream, &hello).await.map_err(std::io::Error::other)?;
     let welcome = receive(&mut stream).await.map_err(std::io::Error::other)?;

@@ -1,4 +1,4 @@
-//! The status of a cluster.
+//! The status of a cluster. The components' builds are filled in afterwards, by [`crate::builds::Builds`].
 
 use std::cmp::Reverse;
 
@@ -41,6 +41,7 @@ pub(super) fn cluster(machine: &Machine, plan: &Plan, now: Moment, group: &Group
         silent_ms: member.silent_ms,
         term: group.view.term,
         api: member.api.clone(),
+        build: None,
     });
     let routers = routers(machine, now);
     let running = routers.iter().filter(|it| !machine.has_left(&RouterId::new(&it.id)));
@@ -139,6 +140,7 @@ fn node_status(machine: &Machine, node: &NodeId, spec: &ClusterSpec, plan: &Plan
         note: verdict.map_or_else(String::new, |verdict| verdict.note.clone()),
         door: spec.nodes.get(node).map_or_else(String::new, |node| node.door.clone()),
         rebuild: machine.state().rebuilds.get(node).map(|it| rebuild(machine, node, it)),
+        build: None,
     }
 }
 
@@ -209,6 +211,7 @@ fn routers(machine: &Machine, now: Moment) -> Vec<RouterStatus> {
                 connections: heard.map(|heard| heard.value.connections),
                 held: heard.map(|heard| heard.value.held),
                 silent_ms: heard.map(|heard| millis(now.since(heard.at))),
+                build: None,
             }
         })
         .collect()

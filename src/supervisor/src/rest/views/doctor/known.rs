@@ -105,6 +105,7 @@ pub(super) fn of_node(node: &NodeStatus) -> Option<FindingView> {
         note,
         door: _,
         rebuild,
+        build: _,
     } = node;
     let waiting = rebuild.as_ref().filter(|it| it.step == RebuildStepView::Waiting);
     let trouble = waiting.and_then(|rebuild| rebuild.trouble.as_deref());
@@ -208,6 +209,7 @@ fn of_supervisor(supervisor: &SupervisorStatus, quorum: bool) -> Option<FindingV
         silent_ms,
         term: _,
         api: _,
+        build: _,
     } = supervisor;
     let is_heard = silent_ms.is_some_and(|ms| ms < millis(SILENT_AFTER));
     let straggles = *role == MemberRole::Unreachable && is_heard;
@@ -260,6 +262,7 @@ fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView, settled: bool)
         connections: _,
         held,
         silent_ms,
+        build: _,
     } = router;
     if let Some(problem) = stale(router, epoch) {
         return Some(found(
