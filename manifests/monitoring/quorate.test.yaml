@@ -2,7 +2,7 @@
 rule_files: [quorate.rules.yaml]
 evaluation_interval: 15s
 tests:
-  - name: a healthy tier is silent, also where one supervisor is cut off and sees nothing
+  - name: a healthy deployment raises no alert, even with one supervisor partitioned
     interval: 15s
     input_series:
       - { series: 'quorate_writable{instance="s1"}', values: "1x20" }
@@ -32,7 +32,7 @@ tests:
       - { eval_time: 5m, alertname: QuorateNodeDiskFilling }
       - { eval_time: 5m, alertname: QuorateSupervisorDiskFilling }
       - { eval_time: 5m, alertname: QuorateAuditStopsPlan }
-  - name: a failover of a second wakes nobody, an outage does
+  - name: a short failover raises no alert, an outage does
     interval: 15s
     input_series:
       - { series: quorate_writable, values: "1 0 1 1 0x3 NaN NaN NaN NaN NaN NaN NaN" }
@@ -42,7 +42,7 @@ tests:
       - expr: count(ALERTS{alertname="QuorateNotWritable",alertstate="firing"})
         eval_time: 2m
         exp_samples: [{ labels: "{}", value: 1 }]
-  - name: a certificate is due from two thirds of its life on, then has ended; one that was replaced or is not known any more is neither
+  - name: a certificate is due after two thirds of its lifetime and then expires, unless it was replaced or removed
     interval: 1m
     input_series:
       - { series: 'quorate_certificate_start_timestamp_seconds{instance="s1",holder="m1.agent.quorate"}', values: "0x600" }
@@ -64,7 +64,7 @@ tests:
         eval_time: 550m
         exp_samples:
           - { labels: '{alertname="QuorateCertificateEnded",holder="m1.agent.quorate"}', value: 1 }
-  - name: what is missing is told
+  - name: missing supervisors, replicas and slots raise alerts
     interval: 15s
     input_series:
       - { series: quorate_quorum, values: "0x20" }
@@ -87,7 +87,7 @@ tests:
           - { labels: '{alertname="QuorateAuditStopsPlan"}', value: 1 }
           - { labels: '{alertname="QuorateRedisSlotsUnserved"}', value: 1 }
           - { labels: '{alertname="QuorateRedisShardUnprotected"}', value: 1 }
-  - name: a disk that fills is told before it is full, also where one supervisor does not hear the node
+  - name: a filling disk raises an alert, even if one supervisor cannot reach the node
     interval: 1m
     input_series:
       - { series: 'quorate_node_disk_size_bytes{instance="s1",node="m1"}', values: "100e9x20" }
@@ -105,7 +105,7 @@ tests:
         exp_samples:
           - { labels: '{alertname="QuorateNodeDiskFilling",node="m1"}', value: 1 }
           - { labels: '{alertname="QuorateSupervisorDiskFilling"}', value: 1 }
-  - name: a volume server that is replaced wakes nobody, copies that are not made do
+  - name: a quick volume repair raises no alert, a stalled one does
     interval: 1m
     input_series:
       - { series: 'quorate_seaweedfs_volumes_incomplete{cluster="store"}', values: "0 5 5 0 7x20" }
@@ -115,7 +115,7 @@ tests:
       - expr: count(ALERTS{alertname="QuorateSeaweedfsVolumesIncomplete",alertstate="firing"})
         eval_time: 15m
         exp_samples: [{ value: 1 }]
-  - name: findings about SeaweedFS are told unless a repair ends them
+  - name: SeaweedFS findings raise alerts unless a repair clears them
     interval: 1m
     input_series:
       - { series: 'quorate_seaweedfs_findings{cluster="store",severity="critical"}', values: "0 1 1 0 1x40" }
@@ -129,7 +129,7 @@ tests:
       - expr: count(ALERTS{alertname="QuorateSeaweedfsWarning",alertstate="firing"})
         eval_time: 35m
         exp_samples: [{ value: 1 }]
-  - name: a primary that no router reaches is told although it is writable
+  - name: a writable primary that routers cannot reach raises an alert
     interval: 15s
     input_series:
       - { series: 'quorate_writable{cluster="doors"}', values: "1x8" }
@@ -138,7 +138,7 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 1m
         exp_samples: [{ labels: '{alertname="QuorateDoorUnreachable"}', value: 1 }]
-  - name: routers that no supervisor hears are told, those that one hears are not
+  - name: routers raise an alert only when no supervisor receives their reports
     interval: 15s
     input_series:
       - { series: 'quorate_routers_silence_seconds{cluster="cut",instance="s1"}', values: "0+15x8" }
@@ -148,7 +148,7 @@ tests:
       - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
         eval_time: 1m
         exp_samples: [{ labels: '{alertname="QuorateNoRouter",cluster="cut"}', value: 1 }]
-  - name: a missing successor is told where no other alert tells it
+  - name: a missing successor raises an alert unless the small ack set already does
     interval: 1m
     input_series:
       - { series: 'quorate_successor{cluster="three"}', values: "1 0x10" }
@@ -159,7 +159,7 @@ tests:
       - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
         eval_time: 8m
         exp_samples: [{ labels: '{alertname="QuorateNoSuccessor",cluster="three"}', value: 1 }]
-  - name: a rolling restart with a new disk is no storm of elections
+  - name: a rolling restart with a new disk does not count as frequent elections
     interval: 1m
     input_series:
       - { series: 'quorate_raft_term{instance="s1"}', values: "50x5 53x14 53+2x15" }
@@ -171,3 +171,34 @@ tests:
       - expr: count(ALERTS{alertname="QuorateFrequentElections"})
         eval_time: 35m
         exp_samples: [{ labels: "{}", value: 1 }]
+  - name: an alert of each engine names its cluster and links its runbook
+    interval: 1m
+    input_series:
+      - { series: 'quorate_writable{cluster="main"}', values: "0x15" }
+      - { series: 'quorate_redis_slots_served{cluster="cache"}', values: "10923x15" }
+      - { series: 'quorate_seaweedfs_volumes_incomplete{cluster="store"}', values: "7x15" }
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: QuorateNotWritable
+        exp_alerts:
+          - exp_labels: { cluster: main, severity: critical }
+            exp_annotations:
+              summary: "MariaDB cluster main has no writable primary"
+              description: "`quorate explain` shows what the failover waits for."
+              runbook_url: docs/runbooks/blocked-failover.md
+      - eval_time: 12m
+        alertname: QuorateRedisSlotsUnserved
+        exp_alerts:
+          - exp_labels: { cluster: cache, severity: critical }
+            exp_annotations:
+              summary: "Redis cluster cache serves only 10923 of 16384 slots"
+              description: "Commands for the other slots fail. `quorate doctor` names the shard and the cause."
+              runbook_url: docs/runbooks/redis-shard-lost.md
+      - eval_time: 12m
+        alertname: QuorateSeaweedfsVolumesIncomplete
+        exp_alerts:
+          - exp_labels: { cluster: store, severity: warning }
+            exp_annotations:
+              summary: "7 volumes of SeaweedFS cluster store have too few or too many copies"
+              description: "`quorate explain` shows which repairs run and what the others wait for."
+              runbook_url: docs/runbooks/seaweedfs-volumes-incomplete.md
