@@ -26,4 +26,4 @@ resources:
 - supervisors.yaml
 - mariadb.yaml
 secretGenerator: []
-# From the answers 859f7010.
+# From the answers ebe7fedb.
