@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Installs what building and running Quorate needs, and only what is missing.
 #
-#   scripts/setup.sh          for `make demo`: compiler, MariaDB, Redis
+#   scripts/setup.sh          for `make demo`: compiler, MariaDB, Redis and, if it can be downloaded, SeaweedFS
 #   scripts/setup.sh --dev    for `make test` as well: rustfmt, clippy, strace, a browser, SeaweedFS, and the languages of the clients that the
-#                             router is tested with
+#                             router is tested with; cargo-nextest, cargo-deny and the script linters (install-tools.sh)
 #   scripts/setup.sh --bench  for `make bench-router`, `bench-redis` and `bench-s3` as well: sysbench, HAProxy, nginx, nutcracker, Envoy
 #   scripts/setup.sh --valkey for `make test-valkey` as well: Valkey
 #   scripts/setup.sh --compat for `make compat` as well: MariaDB's own regression suite
@@ -60,6 +60,8 @@ missing_packages() { # missing_packages [--dev|--bench|--compat]
   { have mariadb-backup || have mariabackup; } || printf 'mariadb-backup\n'
   # A server and its client.
   { have redis-server && have redis-cli; } || printf 'redis-server\n'
+  # To download SeaweedFS's release archive.
+  have weed || have micromamba || have curl || printf 'curl ca-certificates\n'
   if [ "${1:-}" = --dev ]; then
     # Of these any version of the last years will do; the clients themselves are pinned beside the tests.
     python3 -c 'import ensurepip, venv' >/dev/null 2>&1 || printf 'python3-venv\n'
@@ -140,15 +142,7 @@ valkey() {
   [ -x "$folder/bin/redis-server" ] || from_conda "$folder" 'valkey-server=9.1' "Debian 13 has a package."
 }
 
-# SeaweedFS's makers build no Debian package; conda-forge has one program without dependencies.
-seaweedfs() {
-  local folder="$HOME/.cache/quorate-weed" link="$HOME/.local/bin/weed"
-  ! have weed && [ ! -x "$link" ] || return 0
-  from_conda "$folder" 'seaweedfs=4.18' "Get \`weed\` from
-       https://github.com/seaweedfs/seaweedfs/releases (4.18 or later) and put it into your PATH."
-  mkdir -p "$(dirname "$link")"
-  ln -sf "$folder/bin/weed" "$link"
-}
+seaweedfs() { "$SCRIPTS/install-weed.sh"; }
 
 # Building these from their sources takes twelve minutes.
 kubernetes() {
@@ -214,12 +208,13 @@ main() {
   packages=$(missing_packages "${1:-}" | tr '\n' ' ')
   # shellcheck disable=SC2086 # one word per package
   [ -z "$packages" ] || install $packages
+  [ -n "${1:-}" ] || seaweedfs || say "continuing without SeaweedFS: the demo will show MariaDB and Redis only"
   [ "${1:-}" != --dev ] || seaweedfs
   [ "${1:-}" != --dev ] || dev_tools
   [ "${1:-}" != --bench ] || envoy
   [ "${1:-}" != --compat-redis ] || redis_suite
   [ "${1:-}" != --valkey ] || valkey
-  [ "${1:-}" != --kubernetes ] || { seaweedfs && kubernetes; }
+  [ "${1:-}" != --kubernetes ] || { seaweedfs; kubernetes; }
   mariadb_version
 }
 
