@@ -14,8 +14,8 @@ mod users;
 
 use std::collections::BTreeSet;
 
+use quorate_model::Moment;
 use quorate_model::redis::{Due, Failing, Opinion, Policy, Repair, Role, Sight, SlotSet, Step, Winner};
-use quorate_planner::redis::Grace;
 use quorate_planner::redis::{Gate, Grace, Standstill, deserted, gate, standstill, successor};
 
 use scene::{Scene, id};
