@@ -6,6 +6,7 @@ use anyhow::{Context as _, Result};
 
 /// CPU time of all its threads, in nanoseconds. `/proc/PID/stat` counts in hundredths of a second, which is the time of
 /// three hundred queries.
+#[cfg(feature = "bench")]
 pub(in crate::bench) fn cpu_ns(pid: i32) -> Result<u64> {
     let mut total = 0_u64;
     for thread in fs::read_dir(format!("/proc/{pid}/task")).with_context(|| format!("process {pid} is gone"))? {
@@ -20,6 +21,7 @@ pub(in crate::bench) fn cpu_ns(pid: i32) -> Result<u64> {
 }
 
 /// Its CPU time in clock ticks: outside the kernel, and inside.
+#[cfg(feature = "bench")]
 pub(in crate::bench) fn ticks(pid: i32) -> Result<[u32; 2]> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).with_context(|| format!("process {pid} is gone"))?;
     // `utime` and `stime` of proc(5); the name before them may have blanks.
@@ -29,6 +31,7 @@ pub(in crate::bench) fn ticks(pid: i32) -> Result<[u32; 2]> {
 }
 
 /// Clock ticks of all processors since the machine's start: those at work, and all.
+#[cfg(feature = "bench")]
 pub(in crate::bench) fn machine_ticks() -> Result<[u64; 2]> {
     let stat = fs::read_to_string("/proc/stat")?;
     // The first line of proc_stat(5), without the guests, which count twice.

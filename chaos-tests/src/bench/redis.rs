@@ -8,20 +8,34 @@
 //! ```
 //! Every path does the same work in the same round, one after the other, and the order turns each round.
 
+#[cfg(feature = "bench")]
 mod load;
 mod memory;
+#[cfg(feature = "bench")]
 mod outage;
+#[cfg(feature = "bench")]
 mod paced;
+#[cfg(feature = "bench")]
 mod peers;
+#[cfg(feature = "bench")]
 mod scale;
+#[cfg(feature = "bench")]
 mod stalls;
+#[cfg(feature = "bench")]
 mod unaided;
 
+#[cfg(feature = "bench")]
 pub use load::{Load, loads};
 pub use memory::{idle_kib, memory};
+#[cfg(feature = "bench")]
 pub use outage::{Fault, outages};
+#[cfg(feature = "bench")]
 pub use paced::paced;
+#[cfg(feature = "bench")]
 pub use peers::{Path, Stage};
+#[cfg(feature = "bench")]
 pub use scale::scale;
+#[cfg(feature = "bench")]
 pub use stalls::stalls;
+#[cfg(feature = "bench")]
 pub use unaided::unaided;

@@ -1,8 +1,5 @@
 //! Client libraries of four languages do what applications do, at a gateway and through the router: they must not notice.
 
-#[cfg(feature = "aws-sdk")]
-mod rust;
-
 use std::path::Path;
 use std::process::Command;
 
@@ -17,7 +14,6 @@ pub(crate) const CASES: &[Case] = &[
     ("libraries_boto3_goes_on_after_an_empty_object", after_an_empty_object),
     ("libraries_minio_go", go),
     ("libraries_aws_sdk_for_javascript", node),
-    #[cfg(feature = "aws-sdk")]
     ("libraries_aws_sdk_for_rust", in_rust),
 ];
 /// Fewer lines mean that a program gave up.
@@ -81,10 +77,18 @@ fn node(world: &World) -> Result<()> {
 }
 
 /// Scenario: An application uses S3 with Amazon's client for Rust (`aws-sdk-s3`).
-#[cfg(feature = "aws-sdk")]
 fn in_rust(world: &World) -> Result<()> {
-    let ([gateway, router], keys) = (world.ways()?, world.keys()?);
-    let directly = world.run(rust::talk(&gateway, &keys, "rust-directly"))?;
-    ensure!(directly.lines().count() > LINES_MIN, "too little was done:\n{directly}");
-    same(&directly, &world.run(rust::talk(&router, &keys, "rust-through"))?)
+    let mut cargo = Command::new(env!("CARGO"));
+    let manifest = concat!(env!("CARGO_MANIFEST_DIR"), "/s3-client/Cargo.toml");
+    cargo.args([
+        "run",
+        "--quiet",
+        "--locked",
+        "--features",
+        "sdk",
+        "--manifest-path",
+        manifest,
+        "--",
+    ]);
+    compare(world, "rust", &cargo)
 }

@@ -61,7 +61,7 @@ const ARROWS: [(&str, &[&str]); 13] = [
 const TEST_KIT: &str = "quorate-testkit";
 
 /// Tools around the product; they may use anything.
-const UNBOUND: [&str; 2] = ["quorate-chaos", "xtask"];
+const UNBOUND: [&str; 3] = ["quorate-chaos", "quorate-s3-client", "xtask"];
 
 /// Pure crates and all the foreign crates they may name outside tests.
 const PURE: [(&str, &[&str]); 2] = [
