@@ -6,9 +6,12 @@ use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use quorate_api::clock::Clock;
 use quorate_api::rest::DoctorView;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
+
+use crate::wait::TimedOut;
 
 mod disk;
 mod info;
@@ -22,6 +25,8 @@ pub use status::{ClusterStatus, ForecastStatus, NodeStatus, RebuildStatus, Super
 
 /// How often a condition is looked at. Each look is a process of its own.
 const POLL: Duration = Duration::from_millis(100);
+/// The default of `quorate lab up --timeout`.
+const START_MAX: Duration = Duration::from_secs(120);
 
 /// A lab that is torn down when it is dropped.
 #[derive(Debug)]
@@ -38,11 +43,14 @@ pub struct Lab {
     tie: Option<PipeWriter>,
 }
 
-/// The `quorate` that was built with the test or program that calls this.
+/// The `quorate` that `QUORATE_BINARY` names, or else the one that was built with the test or program that calls this.
 ///
 /// # Errors
 /// If it cannot be found where this one is.
 pub fn binary() -> Result<PathBuf> {
+    if let Some(chosen) = std::env::var_os("QUORATE_BINARY") {
+        return Ok(chosen.into());
+    }
     let own = std::env::current_exe()?;
     // Tests are in a folder `deps` beside it.
     let mut folders = own.ancestors().skip(1);
@@ -114,20 +122,24 @@ impl Lab {
         let mut all = vec!["lab", "up", "--dir", dir.as_str(), "--detach", "--tied"];
         all.extend_from_slice(arguments);
         let (open, tie) = std::io::pipe()?;
+        let begun = Clock.now();
         let output = self
             .command(&all)
             .stdin(open)
             .envs(environment.iter().copied())
             .output()?;
         self.tie = Some(tie);
-        ensure!(
-            output.status.success(),
+        if output.status.success() {
+            return Ok(());
+        }
+        let failure = format!(
             "`quorate {}` failed ({}):\n{}",
             all.join(" "),
             output.status,
             String::from_utf8_lossy(&output.stderr)
         );
-        Ok(())
+        ensure!(Clock.now().since(begun) < START_MAX, TimedOut(failure));
+        bail!(failure)
     }
 
     /// A lab that runs already, and goes on when this is dropped.
@@ -231,7 +243,10 @@ impl Lab {
             }
             std::thread::sleep(POLL);
         }
-        bail!("{what}: not within {limit:?}; last seen: {last}\n{}", self.events())
+        let events = self.events();
+        bail!(TimedOut(format!(
+            "{what}: not within {limit:?}; last seen: {last}\n{events}"
+        )))
     }
 
     /// The last events, for whoever reads a failure. Empty if nobody tells.

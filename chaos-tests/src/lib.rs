@@ -15,6 +15,7 @@
 //!   seaweedfs     the same for SeaweedFS
 //!   group         the supervisors of those two
 //!   standalone    Redis masters and a router without a lab
+//!   setup         one retry of a set-up that timed out
 //!   s3            an S3 client
 //!   clients       client libraries of other languages
 //!   bench         the figures: gaps, overheads, idle costs
@@ -24,6 +25,7 @@ pub mod bench;
 pub mod chaos;
 pub mod checkers;
 pub mod clients;
+#[cfg(feature = "compat")]
 pub mod compat;
 pub mod differ;
 pub mod group;
@@ -34,6 +36,7 @@ mod process;
 pub mod redis;
 pub mod s3;
 pub mod seaweedfs;
+pub mod setup;
 pub mod signals;
 pub mod sim;
 pub mod standalone;

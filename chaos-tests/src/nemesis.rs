@@ -1,9 +1,11 @@
 //! What goes wrong: signals to real processes.
 
+use std::time::Duration;
+
 use anyhow::{Context as _, Result};
 use rustix::process::{Pid, Resource, Rlimit, Signal, prlimit};
 
-use crate::lab::Lab;
+use crate::lab::{ClusterStatus, Lab};
 use crate::signals::send_signal;
 
 fn signal(pid: Option<i32>, signal: Signal, whom: &str) -> Result<()> {
@@ -139,4 +141,20 @@ pub fn stop_router(lab: &Lab, id: &str) -> Result<()> {
 /// If it is not running.
 pub fn reload_router(lab: &Lab, id: &str) -> Result<()> {
     signal(lab.info()?.router(id)?.pid, Signal::HUP, id)
+}
+
+/// Kills the Raft leader, and waits until another supervisor leads.
+///
+/// # Errors
+/// If there is no leader, or no other one, within `limit`.
+pub fn replace_leader(lab: &Lab, limit: Duration) -> Result<()> {
+    let before = lab.wait("a Raft leader", limit, |status| status.leader().is_some())?;
+    let old = before.leader().context("no supervisor leads")?;
+    // The lab restarts a killed supervisor, which could then win the election itself.
+    let runner = Some(lab.info()?.runner_pid);
+    signal(runner, Signal::STOP, "the lab's runner")?;
+    let is_replaced = |status: &ClusterStatus| status.leader().is_some_and(|new| new != old);
+    let replaced = kill_supervisor(lab, old).and_then(|()| lab.wait("another Raft leader", limit, is_replaced));
+    signal(runner, Signal::CONT, "the lab's runner")?;
+    replaced.map(drop)
 }

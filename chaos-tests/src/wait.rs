@@ -1,5 +1,6 @@
 //! Waits for levels, in tests without a runtime.
 
+use std::fmt;
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -9,6 +10,18 @@ use quorate_api::clock::Clock;
 /// Far above what anything takes, since machines are shared.
 const WAIT_MAX: Duration = Duration::from_secs(90);
 const POLL: Duration = Duration::from_millis(20);
+
+/// A wait that reached its limit, with a description of what was awaited.
+#[derive(Debug)]
+pub struct TimedOut(pub String);
+
+impl fmt::Display for TimedOut {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for TimedOut {}
 
 /// Waits until something is so. An error counts as "not yet".
 ///
@@ -25,7 +38,7 @@ pub fn until(what: &str, mut is_so: impl FnMut() -> Result<bool>) -> Result<()> 
         };
         ensure!(
             Clock.now().since(begun) < WAIT_MAX,
-            "{what}: not within {WAIT_MAX:?}{last}"
+            TimedOut(format!("{what}: not within {WAIT_MAX:?}{last}"))
         );
         // A dear question is asked less often.
         sleep(Clock.now().since(asked).clamp(POLL, 20 * POLL));

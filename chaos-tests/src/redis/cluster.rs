@@ -5,6 +5,7 @@ use std::path::Path;
 
 use anyhow::{Result, bail, ensure};
 use quorate_model::redis::SLOTS;
+use quorate_supervisor::config::RedisGrace;
 use tempfile::TempDir;
 
 use super::bus::Bus;
@@ -30,6 +31,8 @@ pub struct Layout {
     pub node_timeout_ms: u32,
     /// `store` or `cache`.
     pub policy: &'static str,
+    /// Grace periods of the supervisors' repairs.
+    pub grace: RedisGrace,
 }
 
 impl Layout {
@@ -42,6 +45,7 @@ impl Layout {
             relays: false,
             node_timeout_ms: 120_000,
             policy: "store",
+            grace: RedisGrace::default(),
         }
     }
 }
@@ -88,7 +92,7 @@ impl Cluster {
         for server in &mut servers {
             server.nodes.clone_from(&nodes);
         }
-        let control = Control::start(binary, folder.path(), &nodes, layout.policy)?;
+        let control = Control::start(binary, folder.path(), &nodes, layout)?;
         let cluster = Self {
             servers,
             control,

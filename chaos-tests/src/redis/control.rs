@@ -7,6 +7,7 @@ use anyhow::{Context as _, Result};
 use quorate_api::rest::RedisStatus;
 use serde_json::json;
 
+use super::Layout;
 use crate::group::{Group, address};
 
 /// The processes end with this.
@@ -26,8 +27,8 @@ impl Deref for Control {
 }
 
 impl Control {
-    pub(super) fn start(binary: &Path, folder: &Path, nodes: &[String], policy: &str) -> Result<Self> {
-        let clusters = |_: &str| json!({"cache": {"nodes": nodes, "policy": policy}});
+    pub(super) fn start(binary: &Path, folder: &Path, nodes: &[String], layout: &Layout) -> Result<Self> {
+        let clusters = |_: &str| json!({"cache": {"nodes": nodes, "policy": layout.policy, "grace": layout.grace}});
         let (mut group, router) = (Group::start(binary, folder, "redis", clusters)?, address()?);
         // Redis alone needs that long.
         group.route("redis", &json!({"nodes": nodes, "listen": router, "wait_ms": 28_000}))?;

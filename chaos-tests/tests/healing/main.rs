@@ -39,6 +39,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use quorate_chaos::lab::binary;
 use quorate_chaos::redis::{Cluster, Layout, Server};
+use quorate_chaos::setup::set_up_test;
 use quorate_chaos::wait::{stays, until};
 
 /// Keys with this tag belong to server 0 at first, in this slot.
@@ -48,7 +49,7 @@ const SLOT: u16 = 3300;
 const WATCHED: Duration = Duration::from_secs(3);
 
 fn up(layout: &Layout) -> Result<Cluster> {
-    Cluster::up(&binary()?, layout)
+    set_up_test(|| Cluster::up(&binary()?, layout))
 }
 
 fn with_parents() -> Result<Cluster> {

@@ -99,6 +99,17 @@ fn s19_a_half_moved_slot_is_finished() -> Result<()> {
     Ok(())
 }
 
+/// Scenario: A Redis slot migration was abandoned. After the grace period the supervisors finish it without an operator.
+#[test]
+fn s19_a_half_moved_slot_is_finished_after_the_grace_period() -> Result<()> {
+    let mut layout = Layout::of(6);
+    layout.grace.open_slot_s = 3;
+    let (cluster, count) = half_moved_in(&layout)?;
+    cluster.heals()?;
+    ensure!(cluster.ask(&count)? == "1000" && keys(&cluster.servers[0])? == "0");
+    Ok(())
+}
+
 /// Scenario: The same, and then the slot's owner dies. No key is missing, and of a key that both sides have the owner's counts.
 #[test]
 fn s20_the_owner_of_a_half_moved_slot_dies() -> Result<()> {

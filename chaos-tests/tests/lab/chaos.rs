@@ -1,4 +1,4 @@
-//! A short run of `make chaos`: the same program, a few rounds, a seed of its own.
+//! A short run of `make chaos`: the same program, a few rounds, and the seed in `QUORATE_SEED` or a fixed one.
 
 use std::process::Command;
 use std::sync::PoisonError;
@@ -17,7 +17,7 @@ fn random_faults_lose_nothing_and_heal_by_themselves() {
             "--rounds",
             "8",
             "--seed",
-            "41",
+            &std::env::var("QUORATE_SEED").unwrap_or_else(|_| "41".to_owned()),
             "--without",
             "disk-full,update",
             "--binary",

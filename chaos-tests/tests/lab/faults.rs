@@ -43,6 +43,18 @@ async fn a_frozen_primary_is_replaced_and_loses_nothing() {
     epochs::each_has_one_primary(&alone.lab);
 }
 
+/// Scenario: The leading supervisor crashes under load, and then the primary. The next leader fails over, and no write is lost.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_raft_leader_fails_over_and_loses_nothing() {
+    let alone = Alone::up(&[]);
+    let workload = alone.load().await;
+    nemesis::replace_leader(&alone.lab, RECOVERY).unwrap();
+    workload.wait_for(50, RECOVERY).await.unwrap();
+    alone.loses_its_primary();
+    alone.goes_on_without_loss(workload).await;
+    epochs::each_has_one_primary(&alone.lab);
+}
+
 /// A client that goes round the router, to the old primary's server itself, is the strictest witness.
 ///
 /// Scenario: A primary that stood still wakes up after another one took over, with a write already in its socket.

@@ -1,7 +1,7 @@
 //! Clients that write all the time, and remember what they were told.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{JoinHandle, spawn};
 
 use anyhow::{Result, anyhow, ensure};
@@ -36,19 +36,32 @@ struct Told {
 pub(crate) struct Load {
     writes: Writes,
     stop: Arc<AtomicBool>,
+    answered: Arc<AtomicU64>,
     clients: Vec<JoinHandle<Result<Told>>>,
 }
 
 impl Load {
     pub(crate) fn start(world: &World, writes: Writes, clients: u64) -> Result<Self> {
         let stop = Arc::new(AtomicBool::new(false));
+        let answered = Arc::new(AtomicU64::new(0));
         let address = world.router()?;
         let clients = (0..clients).map(|nth| {
-            let (stop, address) = (stop.clone(), address.clone());
-            spawn(move || work(&address, nth, writes, &stop))
+            let (stop, answered, address) = (stop.clone(), answered.clone(), address.clone());
+            spawn(move || work(&address, nth, writes, &stop, &answered))
         });
         let clients = clients.collect();
-        Ok(Self { writes, stop, clients })
+        Ok(Self {
+            writes,
+            stop,
+            answered,
+            clients,
+        })
+    }
+
+    /// Waits until the clients have had enough further replies to reach every shard.
+    pub(crate) fn goes_on(&self, world: &World) -> Result<()> {
+        let wanted = self.answered.load(Ordering::Relaxed) + KEYS * self.clients.len() as u64;
+        world.until("further writes", || Ok(self.answered.load(Ordering::Relaxed) >= wanted))
     }
 
     /// Ends them and looks at what is there. Says how many writes were uncertain.
@@ -93,7 +106,7 @@ fn name(writes: Writes, client: u64, key: u64) -> String {
     format!("{writes:?}:{client}:{key}")
 }
 
-fn work(address: &str, client: u64, writes: Writes, stop: &AtomicBool) -> Result<Told> {
+fn work(address: &str, client: u64, writes: Writes, stop: &AtomicBool, answered: &AtomicU64) -> Result<Told> {
     let mut wire = Wire::open(address)?;
     let mut told = Told {
         confirmed: vec![0; KEYS as usize],
@@ -119,6 +132,7 @@ fn work(address: &str, client: u64, writes: Writes, stop: &AtomicBool) -> Result
                     wire.ask("EXEC")?
                 }
             };
+            answered.fetch_add(1, Ordering::Relaxed);
             match reply {
                 Value::Okay => told.confirmed[key as usize] = round,
                 Value::Int(now) if now.unsigned_abs() <= told.confirmed[key as usize] => {

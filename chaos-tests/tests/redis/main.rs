@@ -11,6 +11,7 @@
 //!   libraries  client libraries of five languages
 //!   members    servers join and leave, and slots change hands, under load
 //!   tls        the same encrypted, in a lab of its own
+//!   control    a planned handover and a Raft leader change under load
 //!   failover   the same while masters are killed and frozen
 //!   healing    several failures at once, restarts, and damaged files
 //! ```
@@ -19,6 +20,7 @@
 #[path = "../shared/cases.rs"]
 mod cases;
 mod clients;
+mod control;
 mod differ;
 mod failover;
 mod garbage;
@@ -37,27 +39,32 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 
+use cases::Cases;
 use world::World;
 
 /// One named test.
 type Case = (&'static str, fn(&World) -> Result<()>);
 
 fn main() -> ExitCode {
-    let cases = [
-        differ::CASES,
-        clients::CASES,
-        suite::CASES,
-        garbage::CASES,
-        refusals::CASES,
-        users::CASES,
-        live::CASES,
-        libraries::CASES,
-        members::CASES,
-        failover::CASES,
-        healing::CASES,
-        tls::CASES,
-    ]
-    .into_iter()
-    .flatten();
-    cases::run(cases.copied(), &[], World::up)
+    let cases = Cases {
+        quiet: &[
+            differ::CASES,
+            clients::CASES,
+            suite::CASES,
+            garbage::CASES,
+            users::CASES,
+            libraries::CASES,
+        ],
+        faults: &[
+            refusals::CASES,
+            live::CASES,
+            members::CASES,
+            control::CASES,
+            failover::CASES,
+            healing::CASES,
+            tls::CASES,
+        ],
+        alone: &[],
+    };
+    cases::run(&cases, World::up)
 }

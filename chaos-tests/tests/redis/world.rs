@@ -10,6 +10,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use quorate_chaos::free_port;
 use quorate_chaos::lab::{Lab, Server, binary};
 use quorate_chaos::signals::send_signal;
+use quorate_chaos::wait::TimedOut;
 use redis::{Parser, Value};
 use rustix::process::{Pid, Signal};
 
@@ -302,6 +303,11 @@ impl World {
         Hanging::stop(server.pid)
     }
 
+    /// Kills the Raft leader, and waits until another supervisor leads.
+    pub(crate) fn replace_leader(&self) -> Result<()> {
+        quorate_chaos::nemesis::replace_leader(&self.lab, ANSWER_MAX)
+    }
+
     /// Stops all supervisors until the result is dropped.
     pub(crate) fn freeze_supervisors(&self) -> Result<Hanging> {
         let supervisors = self.lab.info()?.supervisors;
@@ -364,10 +370,10 @@ impl World {
         }
         let last = last.map_or_else(String::new, |error| format!(": {error:#}"));
         let status = self.lab.run(&["status"])?.stdout;
-        bail!(
+        bail!(TimedOut(format!(
             "{what}: not within {:?}{last}\n{}",
             2 * ANSWER_MAX,
             String::from_utf8_lossy(&status)
-        )
+        )))
     }
 }

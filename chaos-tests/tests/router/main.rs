@@ -19,15 +19,17 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 
+use cases::Cases;
 use world::World;
 
 /// One named test.
 type Case = (&'static str, fn(&World) -> Result<()>);
 
 fn main() -> ExitCode {
-    let cases = scenarios::QUIET
-        .iter()
-        .chain(&[differ::CASES, clients::CASES])
-        .chain(scenarios::KILLING);
-    cases::run(cases.copied().flatten().copied(), &[], World::up)
+    let cases = Cases {
+        quiet: &[scenarios::QUIET, &[differ::CASES, clients::CASES]].concat(),
+        faults: scenarios::KILLING,
+        alone: &[],
+    };
+    cases::run(&cases, World::up)
 }

@@ -23,6 +23,8 @@ pub(crate) const CASES: &[Case] = &[
     ("s02_a_volume_server_freezes", |world| {
         under_load(world, |all| signal(&all.volumes[1], Signal::STOP))
     }),
+    ("a_planned_restart_of_a_volume_server_loses_nothing", planned_restart),
+    ("a_new_raft_leader_handles_a_killed_volume_server", leader_change),
     (
         "s01_a_killed_server_is_silent_on_a_connection_from_before",
         killed_is_silent,
@@ -67,6 +69,21 @@ fn under_load(world: &World, fault: impl Fn(&Seaweedfs) -> Result<()>) -> Result
         load.end().await
     })?;
     whole(world)
+}
+
+/// Scenario: A SeaweedFS volume server is restarted in order while applications write and read: no request fails.
+fn planned_restart(world: &World) -> Result<()> {
+    under_load(world, |all| {
+        world.must(&["lab", "restart", &all.volumes[2].id]).map(drop)
+    })
+}
+
+/// Scenario: The leading supervisor crashes under load, and then a SeaweedFS volume server: no request fails, and no object is lost.
+fn leader_change(world: &World) -> Result<()> {
+    under_load(world, |all| {
+        world.replace_leader()?;
+        kill(&all.volumes[3])
+    })
 }
 
 /// A broken connection was taken for an answer. After an election of the masters a dead server then counted as running, and no copy was made

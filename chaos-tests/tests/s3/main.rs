@@ -35,6 +35,7 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 
+use cases::Cases;
 use world::World;
 
 /// One named test.
@@ -43,28 +44,23 @@ type Case = (&'static str, fn(&World) -> Result<()>);
 fn main() -> ExitCode {
     // Clients ask for one, although nothing here is encrypted.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
-    let cases = [
-        requests::CASES,
-        libraries::CASES,
-        kept::CASES,
-        completion::CASES,
-        slow::CASES,
-        during::CASES,
-        failover::CASES,
-        absence::CASES,
-    ]
-    .into_iter()
-    .flatten();
-    cases::run(
-        cases.copied(),
-        &[
+    let cases = Cases {
+        quiet: &[requests::CASES, libraries::CASES],
+        faults: &[
+            kept::CASES,
+            completion::CASES,
+            slow::CASES,
+            during::CASES,
+            failover::CASES,
+            absence::CASES,
+        ],
+        alone: &[
             during::ALONE,
             hung::ALONE,
             lost::ALONE,
             failover::ALONE,
             strangers::ALONE,
-        ]
-        .concat(),
-        World::up,
-    )
+        ],
+    };
+    cases::run(&cases, World::up)
 }

@@ -4,11 +4,12 @@ use std::future::Future;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use quorate_chaos::lab::{Lab, Seaweedfs, Server, binary};
 use quorate_chaos::s3::Client;
 use quorate_chaos::signals::send_signal;
 use quorate_chaos::standalone::Router;
+use quorate_chaos::wait::TimedOut;
 use quorate_model::seaweedfs::Topology;
 use quorate_router::S3Side;
 use reqwest::StatusCode;
@@ -82,7 +83,7 @@ impl World {
                 .run(&["status"])
                 .map(|output| output.stdout)
                 .unwrap_or_default();
-            anyhow!("{error:#}\n{}", String::from_utf8_lossy(&said))
+            error.context(String::from_utf8_lossy(&said).into_owned())
         })
     }
 
@@ -227,6 +228,11 @@ impl World {
         self.lab.must(arguments)
     }
 
+    /// Kills the Raft leader, and waits until another supervisor leads.
+    pub(crate) fn replace_leader(&self) -> Result<()> {
+        quorate_chaos::nemesis::replace_leader(&self.lab, WAIT_MAX)
+    }
+
     pub(crate) fn servers(&self) -> Result<Seaweedfs> {
         self.lab.info()?.seaweedfs.context("no SeaweedFS in the lab")
     }
@@ -256,7 +262,7 @@ pub(crate) async fn until(what: &str, mut is_so: impl AsyncFnMut() -> Result<boo
         return Ok(());
     }
     let last = last.map_or_else(String::new, |error| format!(": {error:#}"));
-    bail!("{what}: not within {WAIT_MAX:?}{last}")
+    bail!(TimedOut(format!("{what}: not within {WAIT_MAX:?}{last}")))
 }
 
 pub(crate) fn signal(server: &Server, signal: Signal) -> Result<()> {

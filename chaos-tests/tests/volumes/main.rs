@@ -26,6 +26,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use quorate_chaos::lab::binary;
 use quorate_chaos::seaweedfs::{Layout, Store};
+use quorate_chaos::setup::set_up_test;
 use quorate_chaos::wait::{stays, until};
 use serde_json::json;
 
@@ -36,7 +37,7 @@ const SMALL: usize = 9000;
 const WATCHED: Duration = Duration::from_secs(4);
 
 fn up(layout: &Layout<'_>) -> Result<Store> {
-    Store::up(&binary()?, layout)
+    set_up_test(|| Store::up(&binary()?, layout))
 }
 
 /// Servers in racks of their own, and a volume with two copies and [`FIRST`].
