@@ -6,6 +6,9 @@ SHELL := /bin/bash
 # A bare shell does not know rustup's folder.
 CARGO := $(shell command -v cargo || echo $(HOME)/.cargo/bin/cargo)
 
+# Where scripts/setup.sh puts the tools that Debian lacks.
+export PATH := $(HOME)/.cache/quorate-tools/bin:$(PATH):$(HOME)/.local/bin:/usr/sbin
+
 # A build server keeps its output beside the home, out of the checkout.
 ifeq ($(CI),true)
 CARGO_TARGET_DIR ?= $(HOME)/.cache/quorate-target
@@ -14,7 +17,6 @@ CARGO_TARGET_DIR ?= $(CURDIR)/target
 export CARGO_TARGET_DIR
 
 DEMO := $(CARGO_TARGET_DIR)/demo/quorate
-CHECKS := fmt file-size function-size hygiene purity dependencies links clippy unit
 # The program with the features that its dependencies have in the tests, so that none is compiled twice.
 AS_TESTED := --workspace --bin quorate --examples
 ONCE ?=
@@ -25,36 +27,47 @@ ONLY ?=
 SUITES ?=
 FROM ?=
 MINUTES ?= 120
+TEST ?=
+FRESH ?=
+# The oldest release that a tier can be rolled back to.
+RELEASE ?= 419b4bb8
+SELECT = $(if $(ONLY),--only $(ONLY)) $(if $(TEST),--test $(TEST)) $(if $(SEED),--seed $(SEED)) $(if $(FRESH),--fresh) $(ARGS)
+IGNORED_LAB_TESTS = QUORATE_LAB_RAFT_PROFILE=tolerant $(CARGO) test --locked --workspace --test lab -- --ignored
 
 .PHONY: help setup demo check debian13 test test-upgrade test-valkey test-kubernetes soak bundle verify bench bench-router bench-redis bench-s3 chaos compat compat-redis fuzz fix clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-setup: ## Install what is missing: compiler, MariaDB and mariadb-backup
+setup: ## Install what is missing: compiler, MariaDB, Redis and SeaweedFS
 	@scripts/setup.sh
 
-demo: setup ## Lose a primary before your eyes: lab up, kill, report (ONCE=1: tear down at the end)
+demo: setup ## Start all three engines, kill a server of each under load, and count lost writes (ONCE=1: tear down at the end)
 	@[ -x "$(DEMO)" ] || echo "demo: first build, about five minutes on two cores; later runs take seconds"
 	@$(CARGO) build --locked --profile demo --package quorate
 	@"$(DEMO)" lab demo $(if $(ONCE),--once)
 
-check: ## For whoever changes the code: format, lints and all tests that need no server; under a minute when warm
-	@$(CARGO) xtask verify $(addprefix --only ,$(CHECKS))
+check: ## Format, lints and every test that needs no server (ONLY=clippy TEST=name)
+	@scripts/setup.sh --dev
+	@$(CARGO) xtask check $(SELECT)
 
 debian13: ## The essential tests on Debian 13 and its MariaDB 11.8, in a folder that is made once; needs root
 	@CARGO="$(CARGO)" scripts/debian13.sh test
 
-test: ## Install what is missing and run the static checks and the tests, real servers included, but for those of chaos-tests/long.txt
+test: ## The same, the simulation, and chaos for each engine on real servers (ONLY=redis TEST=name)
 	@scripts/setup.sh --dev
-	@[ -d "$(CARGO_TARGET_DIR)/debug" ] || echo "test: first run, about an hour on two cores, half of it building"
-	@$(CARGO) xtask test
+	@[ -d "$(CARGO_TARGET_DIR)/debug" ] || echo "test: first run, up to 40 minutes on two cores, most of it building"
+	@$(CARGO) xtask test $(SELECT)
 
-test-upgrade: setup ## This version and one that stands for the next in one tier, upgraded and taken back in every order under load
+test-upgrade: ## Upgrade all three engines from the last release under load, and roll back; then the same with a simulated next version
+	@scripts/setup.sh --dev
+	@$(CARGO) build --locked $(AS_TESTED)
+	@set -e; release=$$(CARGO="$(CARGO)" scripts/build-release.sh $(RELEASE)); \
+		QUORATE_RELEASE="$$release" $(IGNORED_LAB_TESTS) releases::
 	@$(CARGO) build --locked $(AS_TESTED) --features quorate/next
 	@cp "$(CARGO_TARGET_DIR)/debug/quorate" "$(CARGO_TARGET_DIR)/quorate-next"
 	@$(CARGO) build --locked $(AS_TESTED)
-	@QUORATE_NEXT="$(CARGO_TARGET_DIR)/quorate-next" $(CARGO) test --locked --workspace --test lab -- --ignored versions
+	@QUORATE_NEXT="$(CARGO_TARGET_DIR)/quorate-next" $(IGNORED_LAB_TESTS) versions::
 	@$(CARGO) test --locked --package quorate-planner --features next --lib tally
 
 test-valkey: ## The Redis tests on Valkey 9.1 (ONLY=s55)
@@ -63,39 +76,39 @@ test-valkey: ## The Redis tests on Valkey 9.1 (ONLY=s55)
 	@$(CARGO) build --locked $(AS_TESTED)
 	@PATH="$(HOME)/.cache/quorate-valkey/bin:$$PATH" $(CARGO) test --locked --workspace --no-fail-fast --test redis --test healing -- $(ONLY)
 
-verify: ## The same and the long tests, without the set-up; changes nothing (ARGS="--skip-tests", "--only fmt", "--json")
-	@$(CARGO) xtask verify $(ARGS)
+verify: ## Everything, optimised, with fresh seeds; skips what passed on this tree (ONLY=redis TEST=name SEED=7 FRESH=1)
+	@scripts/setup.sh --dev
+	@$(CARGO) xtask verify $(SELECT)
 
 test-kubernetes: ## Install the bundle on a real three-node Kubernetes on this machine and take machines away (SUITES="tier engines gitops" ONLY=drain KEEP=1); needs root
 	@CARGO="$(CARGO)" chaos-tests/kubernetes/test.sh $(SUITES)
 
-soak: ## Whatever is too long for CI, for some hours; the dated results go into docs/scenarios.md
-	@scripts/setup.sh --dev
-	@OUTAGE_S=4000 $(MAKE) --keep-going test-kubernetes test-upgrade test-valkey debian13 compat compat-redis chaos fuzz SUITES="tier engines gitops" ROUNDS=$(ROUNDS) SEED=$(or $(SEED),$$RANDOM); \
-		status=$$?; $(MAKE) verify ARGS="--only long-tests" || status=$$?; $(MAKE) bench-redis ARGS="--only stalls" || status=$$?; \
-		$(MAKE) bench-s3 ARGS="--only elections --only triton" || status=$$?; $(CARGO) xtask scenarios; exit $$status
+soak: ## `make verify` and the runs that take hours: other server versions, compatibility suites, random faults, fuzzing
+	@OUTAGE_S=4000 $(MAKE) --keep-going verify test-valkey debian13 compat compat-redis chaos fuzz ROUNDS=$(ROUNDS) SEED=$(or $(SEED),$$RANDOM); \
+		status=$$?; $(MAKE) bench-redis ARGS="--only stalls" || status=$$?; \
+		$(MAKE) bench-s3 ARGS="--only elections --only triton" || status=$$?; exit $$status
 
 bench: setup ## Measure write gaps and overheads on real servers; table, and JSON in target/bench (ARGS=...)
 	@$(CARGO) build --locked --release --package quorate
-	@$(CARGO) run --locked --release --package quorate-chaos --bin bench -- $(ARGS)
+	@$(CARGO) run --locked --release --package quorate-chaos --features bench --bin bench -- $(ARGS)
 	@$(CARGO) bench --locked --package quorate-raft --bench failover -- --json "$(CARGO_TARGET_DIR)/bench/raft.json"
 	@$(CARGO) bench --locked --package quorate-supervisor --bench scale -- --json "$(CARGO_TARGET_DIR)/bench/scale.json"
 
 bench-router: ## Measure the router beside HAProxy and beside nothing; table, and JSON in target/bench (ARGS=...)
 	@scripts/setup.sh --bench
 	@$(CARGO) build --locked --release --package quorate
-	@$(CARGO) run --locked --release --package quorate-chaos --bin bench-router -- $(ARGS)
+	@$(CARGO) run --locked --release --package quorate-chaos --features bench --bin bench-router -- $(ARGS)
 
 bench-redis: ## Measure the Redis router beside nutcracker, Envoy and nothing, and lose its masters; table, and JSON in target/bench (ARGS=...)
 	@scripts/setup.sh --bench
 	@$(CARGO) build --locked --release --package quorate
-	@$(CARGO) run --locked --release --package quorate-chaos --bin bench-redis -- $(ARGS)
+	@$(CARGO) run --locked --release --package quorate-chaos --features bench --bin bench-redis -- $(ARGS)
 
 bench-s3: ## Measure the S3 router beside HAProxy, nginx and nothing, and lose volume servers; table, and JSON in target/bench (ARGS=...)
 	@scripts/setup.sh --dev
 	@scripts/setup.sh --bench
 	@$(CARGO) build --locked --release --package quorate
-	@$(CARGO) run --locked --release --package quorate-chaos --bin bench-s3 -- $(ARGS)
+	@$(CARGO) run --locked --release --package quorate-chaos --features bench --bin bench-s3 -- $(ARGS)
 
 chaos: setup ## Break a lab in random ways and look whether it heals and loses nothing (ROUNDS=200 SEED=7 ONLY=crash,freeze ARGS=...)
 	@$(CARGO) build --locked --release --package quorate
@@ -104,28 +117,28 @@ chaos: setup ## Break a lab in random ways and look whether it heals and loses n
 
 compat: ## Run a choice of MariaDB's own regression tests directly and through the router; what differs needs a reason (ONLY=select,kill FROM=select ARGS=...)
 	@scripts/setup.sh --compat
-	@$(CARGO) build --locked $(AS_TESTED) --bin compat
+	@$(CARGO) build --locked $(AS_TESTED) --features quorate-chaos/compat --bin compat
 	@"$(CARGO_TARGET_DIR)/debug/compat" \
 		$(if $(ONLY),--only $(ONLY)) $(if $(FROM),--from $(FROM)) $(ARGS)
 
 compat-redis: ## Run Redis's own test suite directly and through the router; what differs needs a reason (ONLY=unit/multi,unit/scan)
 	@scripts/setup.sh --compat-redis
-	@$(CARGO) build --locked $(AS_TESTED) --bin compat-redis
+	@$(CARGO) build --locked $(AS_TESTED) --features quorate-chaos/compat --bin compat-redis
 	@"$(CARGO_TARGET_DIR)/debug/compat-redis" $(if $(ONLY),--only $(ONLY)) $(ARGS)
 
 fuzz: ## Feed the Redis parsers generated input for two hours (MINUTES=5 SEED=7)
-	@FUZZ_S=$$((60 * $(MINUTES))) PROPTEST_RNG_SEED=$(or $(SEED),$$RANDOM$$RANDOM) $(CARGO) xtask verify --only fuzz
+	@FUZZ_S=$$((60 * $(MINUTES))) $(CARGO) xtask verify --only fuzz --fresh $(if $(SEED),--seed $(SEED))
 
 bundle: setup ## Write everything that a site without internet access needs as one archive: program, Debian package, image, scripts, guides
 	@$(CARGO) xtask bundle $(ARGS)
 
-fix: ## Mend what a machine can: formatting, simple lints, generated pages
+fix: ## Fix formatting and simple lints, and regenerate the reference pages and the example overlay
 	@$(CARGO) fmt --all
-	@$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
+	@$(CARGO) clippy --workspace --all-targets --features quorate-chaos/bench,quorate-chaos/compat --fix --allow-dirty --allow-staged
 	@$(CARGO) fmt --all
-	@$(CARGO) run --quiet --package quorate -- gen docs/reference
-	@$(CARGO) run --quiet --package quorate -- manifests manifests/overlays/three-node >/dev/null
-	@$(CARGO) xtask scenarios
+	@$(CARGO) build --locked $(AS_TESTED)
+	@"$(CARGO_TARGET_DIR)/debug/quorate" gen docs/reference
+	@"$(CARGO_TARGET_DIR)/debug/quorate" manifests manifests/overlays/three-node >/dev/null
 
 clean: ## Remove build output
 	@$(CARGO) clean

@@ -1,11 +1,20 @@
 //! Where the repository is and how its tools are called.
 
 use std::ffi::OsString;
+use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 
 use anyhow::Context as _;
+
+use crate::level::Level;
+
+/// The features of the benchmarks and compatibility runners.
+pub(crate) const OPTIONAL: &str = "quorate-chaos/bench,quorate-chaos/compat";
+
+/// Variables for the processes of tests.
+pub(crate) type Environment = Vec<(&'static str, OsString)>;
 
 /// Shared by all steps.
 #[derive(Debug)]
@@ -13,6 +22,9 @@ pub(crate) struct Context {
     root: PathBuf,
     cargo: OsString,
     quiet_stdout: bool,
+    level: Level,
+    /// Chosen by the user, or fresh. Without one, each run has the same cases.
+    seed: Option<u64>,
 }
 
 impl Context {
@@ -29,7 +41,58 @@ impl Context {
             root,
             cargo,
             quiet_stdout,
+            level: Level::Check,
+            seed: None,
         })
+    }
+
+    /// For a run of the gate. Below `verify` the seeds are fixed, so that a failure is caused by the change and not by chance.
+    pub(crate) fn at(self, level: Level, seed: Option<u64>) -> Self {
+        let fresh = (level == Level::Verify).then(|| RandomState::new().hash_one(()) % 1_000_000_000);
+        let seed = seed.or(fresh);
+        Self { level, seed, ..self }
+    }
+
+    pub(crate) const fn level(&self) -> Level {
+        self.level
+    }
+
+    pub(crate) fn seed(&self) -> u64 {
+        self.seed.unwrap_or(1)
+    }
+
+    /// Cargo's arguments for the features that this level builds.
+    pub(crate) fn features(&self) -> &'static [&'static str] {
+        if self.level == Level::Verify {
+            &["--features", OPTIONAL]
+        } else {
+            &[]
+        }
+    }
+
+    pub(crate) fn test_environment(&self) -> Environment {
+        let mut variables = vec![
+            ("PROPTEST_RNG_SEED", self.seed().to_string().into()),
+            // Labs on a busy machine would otherwise hold elections that no test has asked for.
+            ("QUORATE_LAB_RAFT_PROFILE", "tolerant".into()),
+        ];
+        variables.extend(self.seed.map(|seed| ("QUORATE_SEED", seed.to_string().into())));
+        variables
+    }
+
+    /// Where the results of the gate go.
+    pub(crate) fn results(&self) -> PathBuf {
+        self.target().join("test-results")
+    }
+
+    /// Builds `quorate` with the profile `verify`, and returns its path.
+    pub(crate) fn optimised_program(&self) -> anyhow::Result<PathBuf> {
+        let build = self.cargo(&["build", "--locked", "--package", "quorate", "--profile", "verify"]);
+        anyhow::ensure!(
+            self.run(build)?.success(),
+            "the optimised program does not build; see above"
+        );
+        Ok(self.target().join("verify/quorate"))
     }
 
     pub(crate) fn root(&self) -> &Path {
@@ -38,7 +101,8 @@ impl Context {
 
     /// Where build output goes.
     pub(crate) fn target(&self) -> PathBuf {
-        std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| self.root.join("target"), PathBuf::from)
+        self.root
+            .join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()))
     }
 
     pub(crate) fn cargo_path(&self) -> &OsString {
@@ -55,7 +119,9 @@ impl Context {
     /// Builds every program that tests and steps start, with the features of the tests. A package alone gets other features of its
     /// dependencies, and would compile them all again.
     pub(crate) fn build_programs(&self) -> anyhow::Result<ExitStatus> {
-        self.run(self.cargo(&["build", "--locked", "--workspace", "--bins", "--examples"]))
+        let mut build = self.cargo(&["build", "--locked", "--workspace", "--bins", "--examples"]);
+        build.args(self.features());
+        self.run(build)
     }
 
     /// One of these programs, freshly built.

@@ -1,24 +1,27 @@
-//! The read-only gate behind `make verify` and `make test`.
+//! The read-only gate behind `make check`, `make test` and `make verify`.
 //!
 //! ```text
-//!   main (arguments) ──► verify (runs the steps, prints, sums) ──► steps/* (one check per file)
-//!                                                                   │
-//!                             context (cargo, root) ◄───────────────┤
-//!                             source, comments (Rust files, lexed) ◄┘
+//!   main (arguments) ──► verify (order, selection) ──► steps/*   one check per file
+//!                           │                     └──► suites/*  the Rust tests
+//!                           └──► report (summary, JSON, scenarios), resume (what has passed)
 //! ```
 //!
-//! A step looks at the tree and never changes it; `scenarios` writes the one page that is made here, `image` the container image, `bundle` what goes to a site without internet access. Adding one means adding a file under `steps/` and a
-//! line in [`steps::ALL`]; start reading there.
+//! No stage changes the tree. A new step is a file under `steps/` and a line in [`steps::ALL`]; a new suite is a section of
+//! `chaos-tests/suites.txt`. `image` writes the container image, and `bundle` the archive for a site without internet access.
 
 mod bundle;
 mod comments;
 mod context;
 mod image;
+mod level;
 mod outcome;
+mod report;
+mod resume;
 mod scenarios;
 mod source;
 mod steps;
 mod stopwatch;
+mod suites;
 mod verify;
 
 use std::io::Write as _;
@@ -27,7 +30,7 @@ use std::process::ExitCode;
 use clap::{Args, Parser, Subcommand};
 
 use crate::context::Context;
-use crate::verify::Gate;
+use crate::level::Level;
 
 /// Checks of the Quorate repository.
 #[derive(Debug, Parser)]
@@ -39,26 +42,38 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Run every check of the gate; nothing is written outside the target directory.
-    Verify(Selection),
-    /// Run the gate without the long tests and close with one line: `N passed, N failed, N skipped`.
+    /// Format, lints and the tests that need no server.
+    Check(Selection),
+    /// The same, the simulation, and each engine on real servers.
     Test(Selection),
-    /// List the steps and what each one holds.
+    /// Everything, with an optimised program and fresh seeds. Skips the stages that have passed on this source tree.
+    Verify(Selection),
+    /// List the stages with their levels and topics.
     Steps,
     /// Write the container image: one static program, no container engine needed.
     Image(image::ImageOptions),
     /// Write everything that a site without internet access needs as one archive.
     Bundle(bundle::BundleOptions),
-    /// Write docs/scenarios.md from the tests and the results of their last run.
-    Scenarios,
 }
 
-/// Which steps to run and how to report them.
-#[derive(Debug, Args)]
+/// Which stages to run and how to report them.
+#[derive(Debug, Default, Args)]
 pub(crate) struct Selection {
-    /// Run only this step; may be given more than once.
-    #[arg(long, value_name = "STEP", value_parser = steps::names())]
+    /// Run only these stages or topics, separated by commas.
+    #[arg(long, value_name = "STAGE", value_delimiter = ',')]
     pub(crate) only: Vec<String>,
+    /// Run only the tests with this text in their names.
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) test: Option<String>,
+    /// Seed of the property tests, the simulation and the random faults.
+    #[arg(long)]
+    pub(crate) seed: Option<u64>,
+    /// Also run the stages that have passed on this source tree.
+    #[arg(long)]
+    pub(crate) fresh: bool,
+    /// Go on after a stage has failed.
+    #[arg(long)]
+    pub(crate) keep_going: bool,
     /// Leave out the steps that run tests.
     #[arg(long)]
     pub(crate) skip_tests: bool,
@@ -82,11 +97,15 @@ fn main() -> ExitCode {
 /// Whether everything that was asked for holds.
 fn run(verb: &Verb) -> anyhow::Result<bool> {
     match verb {
-        Verb::Verify(selection) => verify::run(&Context::discover(selection.json)?, selection, Gate::Verify),
-        Verb::Test(selection) => verify::run(&Context::discover(selection.json)?, selection, Gate::Test),
+        Verb::Check(selection) => gate(Level::Check, selection),
+        Verb::Test(selection) => gate(Level::Test, selection),
+        Verb::Verify(selection) => gate(Level::Verify, selection),
         Verb::Image(options) => image::image(&Context::discover(false)?, options).map(|()| true),
         Verb::Bundle(options) => bundle::bundle(&Context::discover(false)?, options).map(|()| true),
-        Verb::Scenarios => scenarios::write(&Context::discover(false)?).map(|()| true),
-        Verb::Steps => verify::list().map(|()| true).map_err(Into::into),
+        Verb::Steps => verify::list(&Context::discover(false)?).map(|()| true),
     }
+}
+
+fn gate(level: Level, selection: &Selection) -> anyhow::Result<bool> {
+    verify::run(&Context::discover(selection.json)?.at(level, selection.seed), selection)
 }

@@ -1,6 +1,9 @@
 //! What a step found.
 
+use std::fmt;
 use std::ops::AddAssign;
+
+use crate::suites::{Ending, TestResult};
 
 /// Counts of single checks: tests of a test run, or the step itself.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -8,6 +11,29 @@ pub(crate) struct Tally {
     pub(crate) passed: u64,
     pub(crate) failed: u64,
     pub(crate) skipped: u64,
+}
+
+impl Tally {
+    /// Reads a closing line such as `test result: ok. 3 passed; 0 failed; 1 ignored` or `1999 passed, 1 failed in 41 s`.
+    pub(crate) fn parse(line: &str) -> Option<Self> {
+        let words: Vec<&str> = line.split([' ', ';', ',']).filter(|word| !word.is_empty()).collect();
+        let before = |word| words.windows(2).find(|pair| pair[1] == word)?[0].parse().ok();
+        Some(Self {
+            passed: before("passed")?,
+            failed: before("failed")?,
+            skipped: before("ignored").unwrap_or(0),
+        })
+    }
+}
+
+impl fmt::Display for Tally {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{} passed, {} failed, {} skipped",
+            self.passed, self.failed, self.skipped
+        )
+    }
 }
 
 impl AddAssign for Tally {
@@ -35,6 +61,7 @@ pub(crate) struct Outcome {
     pub(crate) verdict: Verdict,
     pub(crate) tally: Tally,
     pub(crate) note: String,
+    pub(crate) tests: Vec<TestResult>,
 }
 
 impl Outcome {
@@ -46,6 +73,7 @@ impl Outcome {
                 ..Tally::default()
             },
             note: note.into(),
+            tests: Vec::new(),
         }
     }
 
@@ -57,6 +85,7 @@ impl Outcome {
                 ..Tally::default()
             },
             note: String::new(),
+            tests: Vec::new(),
         }
     }
 
@@ -72,6 +101,7 @@ impl Outcome {
                 ..Tally::default()
             },
             note: note.into(),
+            tests: Vec::new(),
         }
     }
 
@@ -86,11 +116,32 @@ impl Outcome {
         } else {
             Verdict::Failed(vec![format!("{} failed; the output above names them", tally.failed)])
         };
-        let note = format!(
-            "{} passed, {} failed, {} skipped",
-            tally.passed, tally.failed, tally.skipped
-        );
-        Self { verdict, tally, note }
+        Self {
+            verdict,
+            tally,
+            note: tally.to_string(),
+            tests: Vec::new(),
+        }
+    }
+
+    /// A suite, with each failed test as a finding.
+    pub(crate) fn from_results(tests: Vec<TestResult>, exit_ok: bool) -> Self {
+        let (mut tally, mut findings) = (Tally::default(), Vec::new());
+        for test in &tests {
+            match &test.ending {
+                Ending::Passed | Ending::Flaky => tally.passed += 1,
+                Ending::Skipped => tally.skipped += 1,
+                Ending::Failed(output) => {
+                    tally.failed += 1;
+                    findings.push(format!("{} {}: {output}", test.binary, test.name));
+                }
+            }
+        }
+        let mut outcome = Self::from_tests(tally, exit_ok);
+        if !findings.is_empty() {
+            outcome.verdict = Verdict::Failed(findings);
+        }
+        Self { tests, ..outcome }
     }
 }
 
@@ -116,6 +167,19 @@ mod tests {
             }
         );
         assert!(matches!(outcome.verdict, Verdict::Failed(_)));
+    }
+
+    #[test]
+    fn closing_lines_are_read_and_other_lines_are_not() {
+        let read = |line| Tally::parse(line).map(|tally| tally.to_string());
+        let libtest = "test result: FAILED. 10 passed; 2 failed; 1 ignored; 0 measured; 5 filtered out";
+        assert_eq!(read(libtest).unwrap(), "10 passed, 2 failed, 1 skipped");
+        assert_eq!(
+            read("1999 passed, 1 failed in 41 s").unwrap(),
+            "1999 passed, 1 failed, 0 skipped"
+        );
+        assert_eq!(read("seed 7 failed: repeat with --seed 7"), None);
+        assert_eq!(read("running 3 tests"), None);
     }
 
     #[test]

@@ -1,217 +1,188 @@
-//! Runs the chosen steps in order, goes on after a failure, and reports all of them at the end.
+//! Runs the stages of a level in order, and stops at the first one that fails.
 
-use std::io::{self, Write};
-use std::time::Duration;
+use std::fs;
+use std::io::{self, Write as _};
 
-use serde_json::json;
+use anyhow::ensure;
 
 use crate::Selection;
 use crate::context::Context;
-use crate::outcome::{Outcome, Tally, Verdict};
-use crate::steps::{self, Kind, Step};
+use crate::level::Level;
+use crate::outcome::{Outcome, Verdict};
+use crate::report::{Done, Report};
+use crate::resume::Progress;
+use crate::steps::{self, Step};
 use crate::stopwatch::Stopwatch;
+use crate::suites::{self, Catalog, Suite, Table};
 
-/// A step that has run.
-struct Done {
-    name: &'static str,
-    outcome: Outcome,
-    took: Duration,
+/// One part of the gate.
+#[derive(Debug, Clone, Copy)]
+enum Stage<'a> {
+    Step(&'static Step),
+    Suite(&'a Suite),
 }
 
-/// Who asks.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Gate {
-    /// Everything.
-    Verify,
-    /// What a build server has time for. The report ends with the sum of all checks.
-    Test,
-}
+impl<'a> Stage<'a> {
+    /// Level by level, the steps first.
+    fn all(suites: &'a [Suite]) -> Vec<Self> {
+        let mut all: Vec<Self> = steps::ALL.iter().map(Self::Step).collect();
+        all.extend(suites.iter().map(Self::Suite));
+        all.sort_by_key(|stage| (stage.level(), stage.topics().contains(&steps::SYSTEM)));
+        all
+    }
 
-/// True when no step failed.
-pub(crate) fn run(context: &Context, selection: &Selection, gate: Gate) -> anyhow::Result<bool> {
-    let mut done = Vec::new();
-    for step in steps::ALL.iter().filter(|step| chosen(step, selection)) {
-        if !selection.json {
-            writeln!(io::stdout(), "\n==> {}: {}", step.name, step.about)?;
+    fn name(self) -> &'a str {
+        match self {
+            Self::Step(step) => step.name,
+            Self::Suite(suite) => &suite.name,
         }
-        let watch = Stopwatch::start();
-        let left_out = step.kind == Kind::Long && gate == Gate::Test && selection.only.is_empty();
-        let run = if left_out { steps::left_out } else { step.run };
-        let outcome =
-            run(context).unwrap_or_else(|error| Outcome::from_findings(vec![format!("{error:#}")], "could not run"));
-        let entry = Done {
-            name: step.name,
-            outcome,
-            took: watch.elapsed(),
+    }
+
+    const fn level(self) -> Level {
+        match self {
+            Self::Step(step) => step.level,
+            Self::Suite(suite) => suite.level,
+        }
+    }
+
+    fn topics(self) -> Vec<&'a str> {
+        match self {
+            Self::Step(step) => step.topics.to_vec(),
+            Self::Suite(suite) => suite.topics.iter().map(String::as_str).collect(),
+        }
+    }
+
+    fn answers_to(self, word: &str) -> bool {
+        self.name() == word || self.topics().contains(&word)
+    }
+}
+
+/// True when no stage failed.
+pub(crate) fn run(context: &Context, selection: &Selection) -> anyhow::Result<bool> {
+    let table = Table::load(context)?;
+    let stages = choose(&table.suites, context.level(), selection)?;
+    fs::create_dir_all(context.results())?;
+    let progress = (context.level() == Level::Verify && selection.test.is_none())
+        .then(|| Progress::open(context.root(), context.results().join("passed")))
+        .transpose()?;
+    let (mut report, mut catalog) = (Report::new(context), None);
+    for stage in stages {
+        let (name, watch) = (stage.name(), Stopwatch::start());
+        let outcome = if report.has_failed() && !selection.keep_going {
+            Outcome::skipped("an earlier stage failed")
+        } else if !selection.fresh && progress.as_ref().is_some_and(|it| it.has_passed(name)) {
+            Outcome::skipped("passed earlier on this source tree")
+        } else {
+            writeln!(io::stderr(), "\n==> {name}")?;
+            let outcome = run_stage(context, stage, selection, &table, &mut catalog)
+                .unwrap_or_else(|error| Outcome::from_findings(vec![format!("{error:#}")], "could not run"));
+            if let Some(progress) = &progress {
+                progress.record(name, outcome.verdict == Verdict::Passed)?;
+            }
+            outcome
         };
-        if !selection.json {
-            report_step(&entry)?;
+        report.add(Done::new(name, outcome, watch.elapsed()))?;
+    }
+    if let (Some(catalog), true) = (&catalog, selection.only.is_empty() && selection.test.is_none()) {
+        let later = table.suites.iter().filter(|suite| suite.level > context.level());
+        report.leave_out(later.map(|suite| catalog.size(suite)).sum());
+    }
+    report.finish(selection.json)?;
+    if let Some(filter) = &selection.test {
+        ensure!(
+            report.has_failed() || report.sum().passed > 0,
+            "no test that `make {}` runs has `{filter}` in its name",
+            context.level().name()
+        );
+    }
+    Ok(!report.has_failed())
+}
+
+fn run_stage(
+    context: &Context,
+    stage: Stage<'_>,
+    selection: &Selection,
+    table: &Table,
+    catalog: &mut Option<Catalog>,
+) -> anyhow::Result<Outcome> {
+    match stage {
+        Stage::Step(step) => (step.run)(context),
+        Stage::Suite(suite) => {
+            let built = catalog.take().map_or_else(|| Catalog::build(context, table), Ok)?;
+            suites::run(
+                context,
+                catalog.insert(built),
+                suite,
+                selection.test.as_deref().unwrap_or(""),
+            )
         }
-        done.push(entry);
     }
-    if selection.json {
-        writeln!(io::stdout(), "{:#}", document(&done))?;
-    } else {
-        report_summary(&done, gate == Gate::Test)?;
-    }
-    Ok(!done
-        .iter()
-        .any(|entry| matches!(entry.outcome.verdict, Verdict::Failed(_))))
 }
 
-/// Prints the steps.
-pub(crate) fn list() -> io::Result<()> {
-    let mut out = io::stdout().lock();
-    for step in steps::ALL {
-        writeln!(out, "{:<14} {}", step.name, step.about)?;
-    }
-    Ok(())
-}
-
-fn chosen(step: &Step, selection: &Selection) -> bool {
-    if selection.only.is_empty() {
-        return match step.kind {
-            Kind::Static => true,
-            Kind::Test | Kind::Long => !selection.skip_tests,
-            Kind::Part => false,
+/// Prints the stages.
+pub(crate) fn list(context: &Context) -> anyhow::Result<()> {
+    let (table, mut out) = (Table::load(context)?, io::stdout().lock());
+    writeln!(out, "{:<20} {:<7} {:<26} checks", "stage", "level", "topics")?;
+    for stage in Stage::all(&table.suites) {
+        let about = match stage {
+            Stage::Step(step) => step.about,
+            Stage::Suite(_) => "see chaos-tests/suites.txt",
         };
-    }
-    selection.only.iter().any(|name| name == step.name)
-}
-
-fn report_step(entry: &Done) -> io::Result<()> {
-    let mut out = io::stdout().lock();
-    report_findings(&mut out, entry)?;
-    writeln!(out, "    {}", verdict_line(entry))
-}
-
-fn report_findings(out: &mut impl Write, entry: &Done) -> io::Result<()> {
-    if let Verdict::Failed(findings) = &entry.outcome.verdict {
-        for finding in findings {
-            writeln!(out, "    {finding}")?;
-        }
+        let (name, level, topics) = (stage.name(), stage.level().name(), stage.topics().join(" "));
+        writeln!(out, "{name:<20} {level:<7} {topics:<26} {about}")?;
     }
     Ok(())
 }
 
-fn report_summary(done: &[Done], closing_line: bool) -> io::Result<()> {
-    let mut out = io::stdout().lock();
-    writeln!(out, "\nSummary")?;
-    for entry in done {
-        writeln!(out, "  {:<14} {}", entry.name, verdict_line(entry))?;
-        // Once more: build servers keep only the end of a log.
-        report_findings(&mut out, entry)?;
+fn choose<'a>(suites: &'a [Suite], level: Level, selection: &Selection) -> anyhow::Result<Vec<Stage<'a>>> {
+    let mut stages = Stage::all(suites);
+    stages.retain(|stage| stage.level() <= level);
+    for word in &selection.only {
+        ensure!(
+            stages.iter().any(|stage| stage.answers_to(word)),
+            "`make {}` has no stage or topic `{word}`; `cargo xtask steps` lists them",
+            level.name()
+        );
     }
-    if closing_line {
-        let sum = sum(done);
-        writeln!(
-            out,
-            "\n{} passed, {} failed, {} skipped",
-            sum.passed, sum.failed, sum.skipped
-        )?;
-    }
-    Ok(())
-}
-
-fn verdict_line(entry: &Done) -> String {
-    let word = match &entry.outcome.verdict {
-        Verdict::Passed => "ok".to_owned(),
-        Verdict::Failed(findings) => format!("FAILED ({} finding(s))", findings.len()),
-        Verdict::Skipped(why) => format!("skipped: {why}"),
-    };
-    let note = if entry.outcome.note.is_empty() {
-        String::new()
-    } else {
-        format!("  {}", entry.outcome.note)
-    };
-    format!("{word}  {:.1} s{note}", entry.took.as_secs_f64())
-}
-
-fn sum(done: &[Done]) -> Tally {
-    let mut sum = Tally::default();
-    for entry in done {
-        sum += entry.outcome.tally;
-    }
-    sum
-}
-
-fn document(done: &[Done]) -> serde_json::Value {
-    let steps: Vec<_> = done
-        .iter()
-        .map(|entry| {
-            let (verdict, details) = match &entry.outcome.verdict {
-                Verdict::Passed => ("passed", Vec::new()),
-                Verdict::Failed(findings) => ("failed", findings.clone()),
-                Verdict::Skipped(why) => ("skipped", vec![why.clone()]),
-            };
-            json!({
-                "name": entry.name,
-                "verdict": verdict,
-                "details": details,
-                "note": entry.outcome.note,
-                "duration_ms": u64::try_from(entry.took.as_millis()).unwrap_or(u64::MAX),
-            })
-        })
-        .collect();
-    let sum = sum(done);
-    json!({ "version": 1, "steps": steps, "passed": sum.passed, "failed": sum.failed, "skipped": sum.skipped })
+    stages.retain(|stage| {
+        (selection.only.is_empty() || selection.only.iter().any(|word| stage.answers_to(word)))
+            && (!selection.skip_tests || stage.answers_to(steps::STATIC))
+            && (selection.test.is_none() || matches!(stage, Stage::Suite(_)))
+    });
+    ensure!(!stages.is_empty(), "these options select no stage");
+    Ok(stages)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn done(name: &'static str, outcome: Outcome) -> Done {
-        Done {
-            name,
-            outcome,
-            took: Duration::from_millis(1500),
-        }
+    fn chosen(level: Level, only: &[&str]) -> anyhow::Result<Vec<String>> {
+        let table = Table::parse("suite unit check 2\nsuite redis-chaos test 1 redis\nsuite healing verify 2 redis")?;
+        let selection = Selection {
+            only: only.iter().map(|word| (*word).to_owned()).collect(),
+            ..Selection::default()
+        };
+        let stages = choose(&table.suites, level, &selection)?;
+        Ok(stages.iter().map(|stage| stage.name().to_owned()).collect())
     }
 
     #[test]
-    fn the_document_names_every_step_and_sums_the_tally() {
-        let entries = [
-            done("fmt", Outcome::passed("")),
-            done("deny", Outcome::skipped("not installed")),
-            done("purity", Outcome::from_findings(vec!["a.rs:1: x".to_owned()], "1 file")),
-        ];
-        let document = document(&entries);
-        assert_eq!(document["steps"][2]["details"][0], "a.rs:1: x");
-        assert_eq!(document["steps"][0]["duration_ms"], 1500);
+    fn each_level_begins_with_the_one_before() {
+        let [check, test, verify] = [Level::Check, Level::Test, Level::Verify].map(|it| chosen(it, &[]).unwrap());
+        assert!(test.starts_with(&check) && verify.starts_with(&test));
+        assert_eq!((check[0].as_str(), check[check.len() - 1].as_str()), ("fmt", "unit"));
+        assert_eq!(test.last().unwrap(), "redis-chaos");
+        assert_eq!(verify.len(), steps::ALL.len() + 3);
+    }
+
+    #[test]
+    fn a_topic_selects_its_stages_and_an_unknown_word_is_an_error() {
+        assert_eq!(chosen(Level::Test, &["redis", "fmt"]).unwrap(), ["fmt", "redis-chaos"]);
         assert_eq!(
-            (&document["passed"], &document["failed"], &document["skipped"]),
-            (&json!(1), &json!(1), &json!(1))
+            chosen(Level::Verify, &["redis"]).unwrap(),
+            ["redis-chaos", "fuzz", "healing"]
         );
-    }
-
-    #[test]
-    fn skip_tests_leaves_out_test_steps_unless_named() {
-        let test_step = steps::ALL
-            .iter()
-            .find(|step| step.kind == Kind::Test)
-            .expect("there are test steps");
-        let mut selection = Selection {
-            only: Vec::new(),
-            skip_tests: true,
-            json: false,
-        };
-        assert!(!chosen(test_step, &selection));
-        selection.only.push(test_step.name.to_owned());
-        assert!(chosen(test_step, &selection));
-    }
-
-    #[test]
-    fn the_gate_does_not_run_a_part_of_a_step_twice() {
-        let part = steps::ALL.iter().find(|step| step.kind == Kind::Part);
-        let part = part.expect("`make check` names one");
-        let mut selection = Selection {
-            only: Vec::new(),
-            skip_tests: false,
-            json: false,
-        };
-        assert!(!chosen(part, &selection));
-        selection.only.push(part.name.to_owned());
-        assert!(chosen(part, &selection));
+        assert!(chosen(Level::Verify, &["reddis"]).is_err() && chosen(Level::Test, &["healing"]).is_err());
     }
 }

@@ -14,11 +14,11 @@ from .cluster import diagnose
 
 
 def keep(scenario, word):
-    """For docs/scenarios.md."""
-    file = Path(os.environ.get("CARGO_TARGET_DIR") or Path(__file__).parents[3] / "target") / "scenarios.json"
+    """Beside the results of `make test`."""
+    file = Path(os.environ.get("CARGO_TARGET_DIR") or Path(__file__).parents[3] / "target") / "test-results/kubernetes.json"
     kept = json.loads(file.read_text()) if file.exists() else {}
     kept[f"{sys.argv[1]}::{scenario.__name__}"] = f"{word} {time.strftime('%F')}, `make test-kubernetes SUITES={sys.argv[1]}`"
-    file.parent.mkdir(exist_ok=True)
+    file.parent.mkdir(parents=True, exist_ok=True)
     file.write_text(json.dumps(kept))
 
 

@@ -97,7 +97,7 @@ mod tests {
             "./usr/bin/quorate",
             "./usr/lib/systemd/system/quorate-agent.service",
             "./usr/share/bash-completion/completions/quorate",
-            "./usr/share/doc/quorate/operations.md",
+            "./usr/share/doc/quorate/install.md",
         ] {
             assert!(listed.contains(wanted), "{wanted} is missing: {listed}");
         }

@@ -23,15 +23,6 @@ pub(super) fn run(context: &Context) -> anyhow::Result<Outcome> {
         command.current_dir(&folder).args(args).stdin(Stdio::null());
         command
     };
-    let mut probe = promtool(&["--version"]);
-    probe.stdout(Stdio::null()).stderr(Stdio::null());
-    if !probe.status().is_ok_and(|status| status.success()) {
-        return Ok(if findings.is_empty() {
-            Outcome::skipped("no promtool (Debian package `prometheus`)")
-        } else {
-            Outcome::from_findings(findings, "")
-        });
-    }
     for args in [
         ["check", "rules", "quorate.rules.yaml"],
         ["test", "rules", "quorate.test.yaml"],

@@ -1,10 +1,12 @@
-//! Examples in the documentation.
+//! Examples in the documentation, which nextest does not run.
 
-use super::tests::cargo_test;
 use crate::context::Context;
-use crate::outcome::Outcome;
+use crate::outcome::{Outcome, Tally};
 
 pub(super) fn run(context: &Context) -> anyhow::Result<Outcome> {
-    let args = ["test", "--locked", "--workspace", "--no-fail-fast", "--doc"];
-    cargo_test(context, &args, "make test").map(|run| run.outcome)
+    let mut command = context.cargo(&["test", "--locked", "--quiet", "--workspace", "--no-fail-fast", "--doc"]);
+    command.args(context.features());
+    let mut tally = Tally::default();
+    let status = context.run_reading(command, |line| tally += Tally::parse(line).unwrap_or_default())?;
+    Ok(Outcome::from_tests(tally, status.success()))
 }

@@ -3,7 +3,6 @@
 use std::env;
 use std::time::Duration;
 
-use super::tests::result_line;
 use crate::context::Context;
 use crate::outcome::{Outcome, Tally};
 use crate::stopwatch::Stopwatch;
@@ -25,10 +24,7 @@ const TESTS: [&str; 8] = [
 
 pub(super) fn run(context: &Context) -> anyhow::Result<Outcome> {
     let number = |name, usual| env::var(name).map_or(Ok(usual), |text| text.parse::<u64>());
-    let (time, first) = (
-        Duration::from_secs(number("FUZZ_S", SECONDS)?),
-        number("PROPTEST_RNG_SEED", 1)?,
-    );
+    let (time, first) = (Duration::from_secs(number("FUZZ_S", SECONDS)?), context.seed());
     let watch = Stopwatch::start();
     let (mut seed, mut cases) = (first, 0);
     loop {
@@ -38,7 +34,7 @@ pub(super) fn run(context: &Context) -> anyhow::Result<Outcome> {
         let output = command.output()?;
         let said = String::from_utf8_lossy(&output.stdout);
         let mut tally = Tally::default();
-        said.lines().filter_map(result_line).for_each(|counts| tally += counts);
+        said.lines().filter_map(Tally::parse).for_each(|counts| tally += counts);
         if !output.status.success() || tally.passed == 0 {
             let again = format!("repeat with `make fuzz SEED={seed} MINUTES=0`");
             let errors = String::from_utf8_lossy(&output.stderr).into_owned();

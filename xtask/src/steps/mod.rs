@@ -1,11 +1,10 @@
-//! The steps of the gate, cheap ones first so that a typo is told in a second.
+//! The stages of the gate that are no suites of tests, cheap ones first.
 
 mod alerts;
 mod clippy;
 mod deny;
 mod dependencies;
 mod doctests;
-mod failures;
 mod file_size;
 mod fmt;
 mod function_size;
@@ -13,62 +12,47 @@ mod fuzz;
 mod generated;
 mod hygiene;
 mod links;
-mod long;
 mod purity;
 mod rustdoc;
 mod scenarios;
+mod scripts;
 mod simulation;
-mod tests;
-mod unit;
+mod system;
 
 use crate::context::Context;
+use crate::level::Level;
 use crate::outcome::Outcome;
 
-pub(crate) use long::left_out;
+/// Topic of the steps that run no test.
+pub(crate) const STATIC: &str = "static";
+/// Topic of the steps that run after all suites.
+pub(crate) const SYSTEM: &str = "system";
 
-/// What a step is; steps that run tests can be left out.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Kind {
-    Static,
-    Test,
-    /// Tests that `cargo xtask test` runs only if the step is named.
-    Long,
-    /// A part of another step, for whoever changes the code: it runs only if it is named.
-    Part,
-}
+type Run = fn(&Context) -> anyhow::Result<Outcome>;
 
 /// One check.
 #[derive(Debug)]
 pub(crate) struct Step {
     pub(crate) name: &'static str,
     pub(crate) about: &'static str,
-    pub(crate) kind: Kind,
-    pub(crate) run: fn(&Context) -> anyhow::Result<Outcome>,
+    pub(crate) level: Level,
+    /// Further words that select it.
+    pub(crate) topics: &'static [&'static str],
+    pub(crate) run: Run,
 }
 
-const fn check(name: &'static str, about: &'static str, run: fn(&Context) -> anyhow::Result<Outcome>) -> Step {
-    Step {
-        name,
-        about,
-        kind: Kind::Static,
-        run,
+impl Step {
+    const fn at(self, level: Level, topics: &'static [&'static str]) -> Self {
+        Self { level, topics, ..self }
     }
 }
 
-const fn test(name: &'static str, about: &'static str, run: fn(&Context) -> anyhow::Result<Outcome>) -> Step {
+const fn check(name: &'static str, about: &'static str, run: Run) -> Step {
     Step {
         name,
         about,
-        kind: Kind::Test,
-        run,
-    }
-}
-
-const fn part(name: &'static str, about: &'static str, run: fn(&Context) -> anyhow::Result<Outcome>) -> Step {
-    Step {
-        name,
-        about,
-        kind: Kind::Part,
+        level: Level::Check,
+        topics: &[STATIC],
         run,
     }
 }
@@ -104,40 +88,19 @@ pub(crate) const ALL: &[Step] = &[
     check("links", "links between pages lead somewhere", links::run),
     check(
         "scenarios",
-        "docs/scenarios.md is what the tests say of themselves",
+        "each test on the lab says what happens to the tier",
         scenarios::run,
     ),
     check("alerts", "alert rules do what their tests say", alerts::run),
+    check("scripts", "new Python, shell and JavaScript is lint-free", scripts::run),
     check("deny", "licences, sources and banned crates", deny::run),
     check("clippy", "no warning in any target", clippy::run),
-    check("rustdoc", "the documentation builds without a warning", rustdoc::run),
     check("generated", "docs/reference is what the code generates", generated::run),
-    part(
-        "unit",
-        "of the tests, those that start no server (only if named)",
-        unit::run,
-    ),
-    test(
-        "tests",
-        "unit and integration tests, real servers included, but for the long ones",
-        tests::run,
-    ),
-    test("fuzz", "a minute of generated input for the Redis parsers", fuzz::run),
-    test("doctests", "the examples in the documentation run", doctests::run),
-    test(
-        "simulation",
-        "seeded schedules of faults in the deterministic simulation",
-        simulation::run,
-    ),
-    Step {
-        name: "long-tests",
-        about: "the tests on real servers that `make test` has no time for",
-        kind: Kind::Long,
-        run: long::run,
-    },
+    check("doctests", "the examples in the documentation run", doctests::run).at(Level::Check, &[]),
+    check("simulation", "seeded faults in virtual time", simulation::run).at(Level::Test, &["mariadb"]),
+    check("rustdoc", "the documentation builds without a warning", rustdoc::run).at(Level::Verify, &[STATIC]),
+    check("clippy-variants", "no warning behind a feature", clippy::run_variants).at(Level::Verify, &[STATIC]),
+    check("fuzz", "a minute of generated input for the Redis parsers", fuzz::run).at(Level::Verify, &["redis"]),
+    check("upgrade", "upgrade and rollback under load", system::upgrade).at(Level::Verify, &[SYSTEM]),
+    check("kubernetes", "all suites on Kubernetes; needs root", system::kubernetes).at(Level::Verify, &[SYSTEM]),
 ];
-
-/// Names of all steps, for the command line.
-pub(crate) fn names() -> Vec<&'static str> {
-    ALL.iter().map(|step| step.name).collect()
-}
