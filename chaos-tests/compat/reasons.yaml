@@ -12,11 +12,11 @@
   lines: ['^[-+]\d+\t[A-Z ]+\t', '^[-+]Handler_mrr_(key|rowid)_refills\t\d$']
 - because: >-
     The row in an error about a procedure's argument is what the last statement of the connection has counted, and that may have been the
-    router's own (docs/mysql-router.md, "Differences to a server").
+    router's own (docs/mysql-router.md, "Differences from a single server").
   files: [sp-vars]
   lines: ['^[-+]ERROR \w+: .* at row \d+$']
 - because: >-
-    Without a `FLUSH STATUS` before, `SHOW STATUS` counts one of the session's connections (docs/mysql-router.md, "Differences to a server").
+    Without a `FLUSH STATUS` before, `SHOW STATUS` counts one of the session's connections (docs/mysql-router.md, "Differences from a single server").
   files: [empty_table]
   lines: ['^[-+]Empty_queries\t\d+$']
 - because: >-
