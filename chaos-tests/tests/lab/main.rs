@@ -22,6 +22,7 @@ mod order;
 mod outages;
 mod rebuild;
 mod redis;
+mod releases;
 mod supervisors;
 mod upgrade;
 mod versions;
@@ -34,6 +35,7 @@ use mysql_async::{Conn, OptsBuilder};
 use quorate_chaos::checkers::{lost_writes, stored_ids};
 use quorate_chaos::lab::{ClusterStatus, Lab, binary};
 use quorate_chaos::nemesis;
+use quorate_chaos::setup::set_up_test;
 use quorate_chaos::workloads::SetWorkload;
 
 /// Longest wait for the tier to be whole again; far above what it takes, since machines are shared.
@@ -59,10 +61,13 @@ impl Alone {
         Self::start(|binary| Lab::up_on_own_disks(binary, &[]))
     }
 
-    fn start(up: impl FnOnce(&Path) -> anyhow::Result<Lab>) -> Self {
+    fn start(up: impl Fn(&Path) -> anyhow::Result<Lab>) -> Self {
         let turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
-        let lab = up(&binary().unwrap()).unwrap();
-        lab.wait_healthy(RECOVERY).unwrap();
+        let healthy = || {
+            let lab = up(&binary()?)?;
+            lab.wait_healthy(RECOVERY).map(|_| lab)
+        };
+        let lab = set_up_test(healthy).unwrap();
         Self { lab, _turn: turn }
     }
 
