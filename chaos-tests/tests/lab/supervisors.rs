@@ -3,13 +3,11 @@
 use std::time::Duration;
 
 use quorate_chaos::bench::without_supervisors;
+use quorate_chaos::lab::Lab;
 use quorate_chaos::nemesis;
 use quorate_chaos::workloads::SetWorkload;
 
 use super::{Alone, RECOVERY, SUPERVISORS};
-
-/// How often a phase is waited for that may be over before it is seen.
-const ATTEMPTS: u32 = 5;
 
 /// Scenario: All three supervisors are gone.
 #[tokio::test(flavor = "multi_thread")]
@@ -71,43 +69,44 @@ async fn a_failover_whose_leader_dies_while_revoking_is_completed_by_the_next() 
 }
 
 /// With the old primary and the router frozen nobody confirms that its readers are gone, so an elected primary waits for the end
-/// of the lease: the second phase stands for about a second. A slow machine may miss it, hence the attempts.
+/// of the lease. A failpoint keeps the epoch from opening until the leader is dead, however slow the machine is.
 ///
 /// Scenario: The leading supervisor dies in the middle of a failover, after a new primary was chosen.
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(not(debug_assertions), ignore = "failpoints need a build with debug assertions")]
 async fn a_failover_whose_leader_dies_while_elected_is_completed_by_the_next() {
-    let alone = Alone::up(&[]);
-    let mut caught = false;
-    for _ in 0..ATTEMPTS {
-        let before = alone.lab.wait_healthy(RECOVERY).unwrap();
-        let old = before.primary.clone().unwrap();
-        nemesis::freeze_router(&alone.lab, "r1").unwrap();
-        nemesis::freeze(&alone.lab, &old).unwrap();
-        let seen = alone
-            .lab
-            .wait("an election", RECOVERY, |status| {
-                status.epoch > before.epoch && (status.phase == "elected" || status.phase == "open")
-            })
-            .unwrap();
-        if seen.phase == "elected" {
-            caught = true;
-            nemesis::kill_supervisor(&alone.lab, seen.leader().unwrap()).unwrap();
-        }
-        alone
-            .lab
-            .wait("the epoch to open", RECOVERY, |status| {
-                status.phase == "open" && status.epoch > before.epoch
-            })
-            .unwrap();
-        nemesis::thaw(&alone.lab, &old).unwrap();
-        nemesis::thaw_router(&alone.lab, "r1").unwrap();
-        let after = alone.lab.wait_healthy(RECOVERY).unwrap();
-        assert_ne!(after.primary, Some(old));
-        if caught {
-            return;
-        }
-    }
-    panic!("no leader was caught between its election of a primary and the opening in {ATTEMPTS} attempts");
+    let dir = quorate_testkit::scratch().unwrap();
+    let hold = dir.path().join("hold");
+    let failpoint = [("QUORATE_FAILPOINT_BEFORE_OPEN", hold.to_str().unwrap())];
+    let alone = Alone::start(|binary| Lab::up_where(binary, &["--restart-delay", "never"], &failpoint));
+    let lab = &alone.lab;
+    let before = lab.wait_healthy(RECOVERY).unwrap();
+    let old = before.primary.clone().unwrap();
+    std::fs::write(&hold, "").unwrap();
+    nemesis::freeze_router(lab, "r1").unwrap();
+    nemesis::freeze(lab, &old).unwrap();
+    let elected = lab
+        .wait("an election", RECOVERY, |status| {
+            status.epoch > before.epoch && status.phase == "elected" && status.leader().is_some()
+        })
+        .unwrap();
+
+    nemesis::kill_supervisor(lab, elected.leader().unwrap()).unwrap();
+    let taken_over = lab
+        .wait("another leader", RECOVERY, |status| {
+            status.epoch > before.epoch && status.leader().is_some_and(|leader| Some(leader) != elected.leader())
+        })
+        .unwrap();
+    assert_ne!(taken_over.phase, "open", "the failpoint did not hold");
+    std::fs::remove_file(&hold).unwrap();
+    lab.wait("the epoch to open", RECOVERY, |status| {
+        status.phase == "open" && status.epoch > before.epoch
+    })
+    .unwrap();
+    lab.must(&["lab", "restart", elected.leader().unwrap()]).unwrap();
+    nemesis::thaw(lab, &old).unwrap();
+    nemesis::thaw_router(lab, "r1").unwrap();
+    assert_ne!(lab.wait_healthy(RECOVERY).unwrap().primary, Some(old));
 }
 
 /// It called the cluster blocked, or forming, and advised restoring Raft logs. Asked together with a better informed one, it was believed.

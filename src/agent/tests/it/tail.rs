@@ -72,14 +72,19 @@ async fn a_killed_primary_loses_what_nobody_has_received() {
     );
 }
 
-/// A primary is killed with row 2 and a definition that nobody has received; whether it had both when it came back.
+/// The server cannot truncate a definition, and refuses to start if anything before it is to be truncated. The node is made anew, but it has to
+/// start and tell what it has.
 ///
-/// Behind a commit that waits for its replica the server logs only one more group of commits. On a busy machine that is the agent's heartbeat, and
-/// the definition is not logged at all.
-async fn keeps_a_definition() -> bool {
+/// Scenario: A primary is killed with a transaction and a definition in its binlog that nobody has received.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_killed_primary_starts_with_a_definition_that_nobody_has_received() {
     let cluster = Cluster::open(&["m1", "m2"]).await;
     let mut app = cluster.port("m1", 1).await.app().await.unwrap();
     let mut other = cluster.port("m1", 1).await.app().await.unwrap();
+    // Behind a commit that waits for its replica, the server logs only one more group of commits. The lock keeps the agent's
+    // heartbeats from taking either place.
+    let mut holder = cluster.admin("m1").await;
+    holder.query_drop("LOCK TABLES quorate.heartbeat READ").await.unwrap();
     app.query_drop("INSERT INTO app.t VALUES (1)").await.unwrap();
     cluster.supervisor.order("m2", 2, Task::Revoke).await;
     let received = cluster.revoked("m2", 2).await.received;
@@ -96,29 +101,11 @@ async fn keeps_a_definition() -> bool {
         .until("m1", "has a row more", more_than(received.clone()))
         .await;
     writers.spawn(async move { other.query_drop("CREATE TABLE app.later (id INT PRIMARY KEY)").await });
-    // If both groups were logged before the first was seen, nothing more ever is.
-    let both = supervisor.until("m1", "has a table more", more_than(one));
-    let Ok(both) = tokio::time::timeout(Duration::from_secs(5), both).await else {
-        return false;
-    };
-    comes_back(&cluster, received.clone()).await;
+    let both = supervisor.until("m1", "has a table more", more_than(one)).await;
+    comes_back(&cluster, received).await;
     let kept = facts(&supervisor.last("m1").unwrap()).unwrap().binlog_pos;
-    assert!(kept.covers(&both) || kept == received, "{kept} of {both}");
-    kept.covers(&both) && cluster.rows("m1").await == [1, 2]
-}
-
-/// The server cannot truncate a definition, and refuses to start if anything before it is to be truncated. The node is made anew, but it has to
-/// start and tell what it has.
-///
-/// Scenario: A primary is killed with a transaction and a definition in its binlog that nobody has received.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_killed_primary_starts_with_a_definition_that_nobody_has_received() {
-    for _ in 0..5 {
-        if keeps_a_definition().await {
-            return;
-        }
-    }
-    panic!("it never kept the definition");
+    assert!(kept.covers(&both), "{kept} of {both}");
+    assert_eq!(cluster.rows("m1").await, [1, 2]);
 }
 
 /// A commit whose session is killed while it waits is in the tables without an acknowledgement. No position shows it once its

@@ -17,6 +17,8 @@ const REPEAT_PAUSE: Duration = Duration::from_millis(50);
 
 /// Proposes until the outcome is known or the term is over. Repeating is harmless: the state machine knows the key.
 pub(super) async fn propose(node: Node, term: u64, command: Command, back: mpsc::Sender<Input>) {
+    #[cfg(debug_assertions)]
+    failpoint_before_open(&node, term, &command).await;
     let outcome = loop {
         match node.propose(&command).await {
             Ok((_, reply)) => break ProposalOutcome::Replied(reply),
@@ -39,4 +41,17 @@ pub(super) async fn propose(node: Node, term: u64, command: Command, back: mpsc:
             outcome,
         })
         .await;
+}
+
+/// For tests, and absent from release builds: holds back the opening of an epoch while the file named by
+/// `QUORATE_FAILPOINT_BEFORE_OPEN` exists.
+#[cfg(debug_assertions)]
+async fn failpoint_before_open(node: &Node, term: u64, command: &Command) {
+    if matches!(command.change, quorate_model::Change::Open { .. })
+        && let Some(file) = std::env::var_os("QUORATE_FAILPOINT_BEFORE_OPEN")
+    {
+        while std::path::Path::new(&file).exists() && lead::leads(node, term) {
+            sleep(REPEAT_PAUSE).await;
+        }
+    }
 }
