@@ -129,6 +129,8 @@ pub(super) fn has_reply(session: &Session) -> Result<bool> {
 
 /// Cuts the router's connections to a node as a network does, without a farewell from the other side.
 pub(super) fn cut(world: &World, node: &str) -> Result<()> {
+    quorate_testkit::require_root("close connections with `ss -K`")?;
+    let ss = quorate_testkit::program("ss", "iproute2")?;
     let info = world.info()?;
     let port = info
         .node(node)?
@@ -138,17 +140,23 @@ pub(super) fn cut(world: &World, node: &str) -> Result<()> {
         .1;
     let owner = format!("pid={},", info.router("r1")?.pid.context("the router is down")?);
     let filter = ["state", "established", "dst", &format!("127.0.0.1:{port}")];
-    let listed = Command::new("ss").args(["-tnHp"]).args(filter).output()?;
+    let listed = Command::new(&ss).args(["-tnHp"]).args(filter).output()?;
     for line in String::from_utf8(listed.stdout)?
         .lines()
         .filter(|line| line.contains(&owner))
     {
         let own = line.split_whitespace().nth(2).context("a socket without an address")?;
-        let done = Command::new("ss").args(["-K", "src", own]).output()?;
+        let done = Command::new(&ss).args(["-K", "src", own]).output()?;
         ensure!(
             done.status.success(),
             "{own}: {}",
             String::from_utf8_lossy(&done.stderr)
+        );
+        // `ss -K` also exits with 0 when the kernel refuses.
+        let left = Command::new(&ss).arg("-tnH").args(filter).args(["src", own]).output()?;
+        ensure!(
+            left.stdout.is_empty(),
+            "`ss -K` did not close {own}: it needs CAP_NET_ADMIN and a kernel with CONFIG_INET_DIAG_DESTROY"
         );
     }
     Ok(())
