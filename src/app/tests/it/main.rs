@@ -6,6 +6,7 @@ mod bad_start;
 mod browser;
 mod command_line;
 mod configuration;
+mod demo;
 mod generated;
 mod guides;
 mod lab;

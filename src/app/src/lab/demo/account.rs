@@ -51,6 +51,8 @@ pub(super) struct Document<'a> {
     reconnects: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     redis: Option<&'a super::redis::Account>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    seaweedfs: Option<&'a super::seaweedfs::Account>,
 }
 
 impl Account {
@@ -117,6 +119,7 @@ impl Account {
         primary: Option<String>,
         epoch: Option<u64>,
         redis: Option<&'a super::redis::Account>,
+        seaweedfs: Option<&'a super::seaweedfs::Account>,
     ) -> Document<'a> {
         Document {
             killed: &self.killed,
@@ -130,6 +133,7 @@ impl Account {
             refused: self.refused,
             reconnects: self.reconnects,
             redis,
+            seaweedfs,
         }
     }
 }
@@ -144,7 +148,7 @@ async fn read_back(opts: &Opts) -> anyhow::Result<BTreeSet<u64>> {
 }
 
 /// The longest time without an acknowledgement that ends after `moment`.
-fn gap_around(mut times: Vec<Instant>, moment: Instant) -> Duration {
+pub(super) fn gap_around(mut times: Vec<Instant>, moment: Instant) -> Duration {
     times.sort_unstable();
     times
         .windows(2)

@@ -1,10 +1,13 @@
 //! `lab demo`: a primary is killed before the user's eyes, and every write is accounted for.
 //!
 //! [`writers`] write through the router as any application would and note each outcome; [`account`] reads everything
-//! back from the new primary and compares. Where Redis is installed, one of its masters dies as well ([`redis`]).
+//! back from the new primary and compares. Where Redis is installed, one of its masters dies as well ([`redis`]),
+//! and where SeaweedFS is, one of its volume servers ([`seaweedfs`]).
 
 mod account;
+mod bucket;
 mod redis;
+mod seaweedfs;
 mod writers;
 
 use std::path::Path;
@@ -74,9 +77,11 @@ async fn perform(console: Console, dir: &LabDir, options: DemoOptions) -> anyhow
     } else {
         0
     };
-    let more = if servers > 0 { ", a Redis Cluster" } else { "" };
+    let volume_servers = seaweedfs::volume_servers(console, dir)?;
+    let cluster = if servers > 0 { ", a Redis Cluster" } else { "" };
+    let store = if volume_servers > 0 { ", SeaweedFS" } else { "" };
     console.remark(format_args!(
-        "starting three supervisors, three MariaDB servers with their agents{more} and a router in {} (10 to 30 s)",
+        "starting three supervisors, three MariaDB servers with their agents{cluster}{store} and a router in {} (10 to 60 s)",
         dir.path().display()
     ));
     let up = UpOptions {
@@ -85,7 +90,7 @@ async fn perform(console: Console, dir: &LabDir, options: DemoOptions) -> anyhow
         mariadb: 3,
         redis: servers,
         redis_tls: false,
-        seaweedfs: 0,
+        seaweedfs: volume_servers,
         seaweedfs_tls: false,
         encrypt_content: false,
         routers: 1,
@@ -96,21 +101,25 @@ async fn perform(console: Console, dir: &LabDir, options: DemoOptions) -> anyhow
     let runner = up::start(console, dir, &up, Until::WeEnd).await?;
     let failovers = async {
         let account = show_failover(console, dir).await?;
-        anyhow::Ok((account, redis::show_failover(console, dir).await?))
+        let keys = redis::show_failover(console, dir).await?;
+        // Boxed to keep this future small.
+        let objects = Box::pin(seaweedfs::show_failover(console, dir)).await?;
+        anyhow::Ok((account, keys, objects))
     };
-    let (account, keys) = tokio::select! {
+    let (account, keys, objects) = tokio::select! {
         accounts = failovers => accounts?,
         signal = up::interrupted() => {
             signal?;
             return Ok(Exit::Failure);
         }
     };
-    report(console, dir, &account, keys.as_ref()).await?;
+    report(console, dir, &account, keys.as_ref(), objects.as_ref()).await?;
     if !options.once {
         stay(console, dir, runner).await?;
     }
     let no_key_lost = keys.is_none_or(|keys| keys.lost == 0);
-    Ok(if account.lost.is_empty() && no_key_lost {
+    let no_object_lost = objects.is_none_or(|objects| objects.lost == 0);
+    Ok(if account.lost.is_empty() && no_key_lost && no_object_lost {
         Exit::Ok
     } else {
         Exit::Failure
@@ -223,6 +232,7 @@ async fn report(
     dir: &LabDir,
     account: &Account,
     keys: Option<&redis::Account>,
+    objects: Option<&seaweedfs::Account>,
 ) -> anyhow::Result<()> {
     let inventory = Inventory::require(dir)?;
     let mut progress = Progress::new(console);
@@ -234,7 +244,7 @@ async fn report(
     let primary = cluster.and_then(|cluster| cluster.primary.clone());
     let epoch = cluster.map(|cluster| cluster.epoch);
     if console.json {
-        return console.document(&account.document(primary, epoch, keys));
+        return console.document(&account.document(primary, epoch, keys, objects));
     }
     print_status(console, &status);
     console.line("");
@@ -246,6 +256,9 @@ async fn report(
     ));
     if let Some(keys) = keys {
         keys.print(console);
+    }
+    if let Some(objects) = objects {
+        objects.print(console);
     }
     Ok(())
 }

@@ -8,7 +8,7 @@ use rustix::process::Signal;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
-use super::AFTER_RECOVERY;
+use super::{AFTER_RECOVERY, RECOVERY_MAX};
 use crate::lab::dir::LabDir;
 use crate::lab::inventory::Inventory;
 use crate::lab::{process, show};
@@ -103,7 +103,13 @@ async fn write(application: &mut Application, until: Instant) -> Written {
     let mut written = Written::default();
     let mut last = Instant::now();
     for key in 0.. {
-        if Instant::now() >= until {
+        // On a busy machine the failover can outlast `until` before any write is confirmed.
+        let overtime = if written.confirmed.is_empty() {
+            RECOVERY_MAX
+        } else {
+            Duration::ZERO
+        };
+        if Instant::now() >= until + overtime {
             break;
         }
         if application.write(&name(key), key).await.is_err() {
