@@ -35,7 +35,7 @@ impl Sidecar {
     }
 
     /// Waits until it is the one that the next would take over from.
-    async fn has_taken_over(&self, conf: &Path) {
+    pub(super) async fn has_taken_over(&self, conf: &Path) {
         let config: quorate_router::Config = serde_saphyr::from_str(&std::fs::read_to_string(conf).unwrap()).unwrap();
         let path = format!("{}.handover", config.state_file.display());
         let owner = async || {
