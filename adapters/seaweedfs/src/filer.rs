@@ -360,3 +360,32 @@ async fn write(filer: &Server, (folder, name): (&str, &str), content: Vec<u8>, n
     let Created { error } = filer.ask(call, asked, LIMIT).await?;
     filer.accepted(call, error)
 }
+
+#[cfg(test)]
+mod tests {
+    use quorate_model::seaweedfs::{Apart, Policy};
+
+    use super::*;
+
+    #[test]
+    fn the_policies_and_rules_of_release_419b4bb8_load() {
+        let release = concat!(env!("CARGO_MANIFEST_DIR"), "/../../src/app/tests/releases/419b4bb8");
+        let stored = |(_, name): (&str, &str)| std::fs::read(format!("{release}/{name}")).unwrap();
+        let policy = |copies, minimum, apart, grace_s, rate_mib| Policy {
+            copies,
+            minimum,
+            apart,
+            grace_s,
+            rate_mib,
+        };
+        let expected = Policies::from([
+            ("photos".to_owned(), policy(3, 2, Apart::Racks, Some(120), Some(16))),
+            ("_data_logs".to_owned(), policy(2, 1, Apart::Servers, None, None)),
+        ]);
+        let kept: Kept = serde_json::from_slice(&stored(POLICIES)).unwrap();
+        assert_eq!(kept.buckets, expected);
+        let rules = Rules::parse(&stored(RULES)).unwrap();
+        assert_eq!(rules.replication("/buckets/photos/").as_deref(), Some("020"));
+        assert_eq!(rules.collection("/data/logs/").as_deref(), Some("_data_logs"));
+    }
+}

@@ -300,4 +300,20 @@ mod tests {
         };
         tokio::join!(keeper, witness);
     }
+
+    /// The fixture is from the primary that a failover elected.
+    #[test]
+    fn the_file_of_each_release_loads() {
+        for commit in ["c280cad", "419b4bb8"] {
+            let release = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../app/tests/releases/{commit}"));
+            let status = fs::read(release.join("raft-snapshot/status.json")).unwrap();
+            let status = &serde_json::from_slice::<serde_json::Value>(&status).unwrap()["clusters"][0];
+            let text = |field: &str| status[field].as_str().unwrap();
+            let memory = Memory::new(&release.join("agent"), text("cluster").into(), text("primary").into());
+            let loaded = memory.load_or_begin(true).unwrap();
+            let epoch = Epoch(status["epoch"].as_u64().unwrap());
+            assert_eq!((loaded.promised, loaded.led), (epoch, epoch), "{commit}");
+            assert!(loaded.boot > 0, "{commit}");
+        }
+    }
 }

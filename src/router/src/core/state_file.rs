@@ -187,4 +187,25 @@ mod tests {
         let error = StateFile::open(&dir.path().join("file/r1.routes"), &"lab".into()).unwrap_err();
         assert!(error.to_string().contains("state_file"), "{error}");
     }
+
+    #[test]
+    fn the_file_of_each_release_loads() {
+        for commit in ["c280cad", "419b4bb8"] {
+            let release = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../app/tests/releases/{commit}"));
+            let status = fs::read(release.join("raft-snapshot/status.json")).unwrap();
+            let status = &serde_json::from_slice::<serde_json::Value>(&status).unwrap()["clusters"][0];
+            // A copy, because a file that does not load is renamed.
+            let dir = tempfile::tempdir().unwrap();
+            let path = dir.path().join("routes.json");
+            fs::copy(release.join("router/routes.json"), &path).unwrap();
+            let cluster = status["cluster"].as_str().unwrap().into();
+            let table = StateFile::open(&path, &cluster).unwrap().1.unwrap();
+            assert_eq!(table.epoch.0, status["epoch"], "{commit}");
+            let primary = table.writable.unwrap();
+            assert_eq!(primary.node.as_str(), status["primary"], "{commit}");
+            let mut nodes = status["nodes"].as_array().unwrap().iter();
+            let node = nodes.find(|node| node["id"] == status["primary"]).unwrap();
+            assert_eq!(primary.door, node["door"], "{commit}");
+        }
+    }
 }

@@ -92,7 +92,7 @@ pub(super) fn collect(root: &Path, surface: &mut Surface) -> Result<()> {
 
 fn collect_privileges(files: &[File], surface: &mut Surface) -> Result<()> {
     let (list, name) = (
-        Regex::new(r"const AGENT_PRIVILEGES[^=]*=([^;]*);")?,
+        Regex::new(r"const AGENT_PRIVILEGES[^=]*=((?s:.*?))\];")?,
         Regex::new(r#""([A-Z_ ]+)""#)?,
     );
     let files = files.iter().filter(|file| file.path.starts_with("adapters/mariadb/"));
