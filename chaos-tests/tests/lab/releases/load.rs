@@ -78,6 +78,7 @@ pub(super) struct Load {
 
 impl Load {
     pub(super) async fn start(info: Info) -> Self {
+        let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
         let mut load = Self {
             sql: SetWorkload::options(&info, &info.routers[0].rw).unwrap(),
             info,
