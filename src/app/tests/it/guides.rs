@@ -83,7 +83,7 @@ fn typed(session: &str) -> Vec<String> {
 
 /// Runs a block as a person would paste it, and says which commands failed.
 fn paste(code: &str, folder: &Path, lab: &Path) -> String {
-    let program = assert_cmd::cargo::cargo_bin("quorate");
+    let program = crate::program();
     let path = format!("{}:{}", text(program.parent().unwrap()), std::env::var("PATH").unwrap());
     let script = format!("trap 'echo \"$?: $BASH_COMMAND\" >&3' ERR\n{code}\n");
     let failures = folder.join("failures");

@@ -125,7 +125,7 @@ fn a_lab_that_is_not_up_says_how_to_start_it() {
 fn a_lab_lives_survives_a_kill_and_leaves_nothing_behind() {
     let lab = Lab::new();
     let (open, tie) = io::pipe().unwrap();
-    let mut command = Process::new(env!("CARGO_BIN_EXE_quorate"));
+    let mut command = Process::new(crate::program());
     command.args([
         "lab",
         "up",
@@ -178,7 +178,7 @@ fn a_lab_lives_survives_a_kill_and_leaves_nothing_behind() {
 fn a_lab_in_the_foreground_stays_until_it_is_interrupted() {
     let lab = Lab::new();
     let path = lab.path();
-    let mut command = Process::new(env!("CARGO_BIN_EXE_quorate"));
+    let mut command = Process::new(crate::program());
     command.args(["lab", "up", "--timeout", "180", "--dir", text(&path)]);
     let mut up = command.stdout(Stdio::piped()).spawn().unwrap();
     // Its last word is the table of what runs.

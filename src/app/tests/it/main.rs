@@ -16,13 +16,18 @@ mod page;
 mod redis;
 mod shown;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use assert_cmd::Command;
 
+/// The binary under test. `make verify` names an optimised one.
+fn program() -> PathBuf {
+    std::env::var_os("QUORATE_BINARY").map_or_else(|| env!("CARGO_BIN_EXE_quorate").into(), PathBuf::from)
+}
+
 /// The binary, with nothing of the environment that could point it anywhere.
 fn quorate() -> Command {
-    let mut command = Command::cargo_bin("quorate").unwrap();
+    let mut command = Command::new(program());
     for name in [
         "QUORATE_LAB",
         "QUORATE_API",

@@ -169,11 +169,12 @@ impl Cluster {
         let server = &mut self.servers[nth];
         fs::remove_dir_all(server.dir.join("appendonlydir")).unwrap();
         let _ = fs::remove_file(server.dir.join("dump.rdb"));
+        let program = crate::program();
         let parent = [
             "setpriv",
             "--pdeathsig",
             "KILL",
-            env!("CARGO_BIN_EXE_quorate"),
+            program.to_str().unwrap(),
             "redis",
             "serve",
             "--",

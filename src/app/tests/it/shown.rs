@@ -136,7 +136,7 @@ fn a_router_that_is_there_twice(lab: &Lab) {
     });
     let copy = lab.path().join("conf/copy.yaml");
     fs::write(&copy, copied.collect::<String>()).unwrap();
-    let mut second = Command::new(assert_cmd::cargo::cargo_bin("quorate"))
+    let mut second = Command::new(crate::program())
         .args(["route", "--config", text(&copy)])
         .stderr(Stdio::null())
         .spawn()
