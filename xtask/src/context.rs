@@ -76,6 +76,7 @@ impl Context {
             // Labs on a busy machine would otherwise hold elections that no test has asked for.
             ("QUORATE_LAB_RAFT_PROFILE", "tolerant".into()),
         ];
+        variables.extend((self.level < Level::Verify).then(|| ("QUORATE_CASES_PERCENT", "20".into())));
         variables.extend(self.seed.map(|seed| ("QUORATE_SEED", seed.to_string().into())));
         variables
     }

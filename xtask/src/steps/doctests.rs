@@ -8,5 +8,8 @@ pub(super) fn run(context: &Context) -> anyhow::Result<Outcome> {
     command.args(context.features());
     let mut tally = Tally::default();
     let status = context.run_reading(command, |line| tally += Tally::parse(line).unwrap_or_default())?;
+    if status.success() && tally.passed == 0 {
+        return Ok(Outcome::skipped("the documentation has no example to run"));
+    }
     Ok(Outcome::from_tests(tally, status.success()))
 }

@@ -96,7 +96,7 @@ pub(crate) const ALL: &[Step] = &[
     check("deny", "licences, sources and banned crates", deny::run),
     check("clippy", "no warning in any target", clippy::run),
     check("generated", "docs/reference is what the code generates", generated::run),
-    check("doctests", "the examples in the documentation run", doctests::run).at(Level::Check, &[]),
+    check("doctests", "the examples in the documentation run", doctests::run).at(Level::Verify, &[]),
     check("simulation", "seeded faults in virtual time", simulation::run).at(Level::Test, &["mariadb"]),
     check("rustdoc", "the documentation builds without a warning", rustdoc::run).at(Level::Verify, &[STATIC]),
     check("clippy-variants", "no warning behind a feature", clippy::run_variants).at(Level::Verify, &[STATIC]),

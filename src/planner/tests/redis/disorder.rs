@@ -3,10 +3,11 @@
 //! What a client was told by `WAIT` is never lost, and once everybody is back the cluster heals without a person.
 
 use proptest::collection::vec;
-use proptest::prelude::{ProptestConfig, Strategy, any, prop_oneof, proptest};
+use proptest::prelude::{Strategy, any, prop_oneof, proptest};
 use proptest::test_runner::TestCaseError;
 use quorate_model::redis::SLOTS;
 
+use crate::cases::share_of;
 use crate::miniature::{Cluster, NODES, PIECES};
 
 const CASES: u32 = 2000;
@@ -104,7 +105,7 @@ fn play(events: &[Event]) -> Result<(), TestCaseError> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(CASES))]
+    #![proptest_config(share_of(CASES))]
 
     /// Scenario: Redis servers die, hang and come back in any order while clients write, Redis elects and supervisors mend: no write that `WAIT` confirmed is lost.
     #[test]
@@ -114,7 +115,7 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(MOVED_CASES))]
+    #![proptest_config(share_of(MOVED_CASES))]
 
     /// Scenario: The same while slots move from master to master.
     #[test]

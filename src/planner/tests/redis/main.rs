@@ -3,6 +3,8 @@
 #![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on stops")]
 
 mod addresses;
+#[path = "../shared/cases.rs"]
+mod cases;
 mod disorder;
 mod layout;
 mod loss;

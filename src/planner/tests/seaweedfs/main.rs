@@ -2,6 +2,8 @@
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on stops")]
 
+#[path = "../shared/cases.rs"]
+mod cases;
 mod irregular;
 mod lost;
 mod schedules;

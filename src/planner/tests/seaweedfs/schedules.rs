@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::collection::vec;
-use proptest::prelude::{Just, ProptestConfig, Strategy, any, prop_oneof, proptest};
+use proptest::prelude::{Just, Strategy, any, prop_oneof, proptest};
 use proptest::test_runner::TestCaseError;
 use proptest::{prop_assert, prop_assert_eq};
 use quorate_model::Moment;
@@ -440,7 +440,7 @@ fn start(server: &mut Server) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(10_000))]
+    #![proptest_config(crate::cases::share_of(10_000))]
 
     /// Scenario: SeaweedFS volume servers come and go with old copies while disks die, repairs break off and clients write: nothing that was confirmed is lost.
     #[test]

@@ -1,0 +1,9 @@
+//! How many cases the slow property tests generate.
+
+use proptest::prelude::ProptestConfig;
+
+/// `full` cases, or the percentage of them in `QUORATE_CASES_PERCENT`, which `make check` and `make test` set.
+pub(crate) fn share_of(full: u32) -> ProptestConfig {
+    let percent: u32 = std::env::var("QUORATE_CASES_PERCENT").map_or(100, |text| text.parse().unwrap());
+    ProptestConfig::with_cases((full * percent / 100).max(1))
+}
