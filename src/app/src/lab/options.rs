@@ -41,7 +41,8 @@ pub(crate) struct UpOptions {
     #[arg(long, value_name = "DELAY", default_value = "1s")]
     pub(crate) restart_delay: RestartDelay,
     /// The supervisors' election timeouts; tolerant avoids needless elections on a busy machine
-    #[arg(long, value_name = "PROFILE", env = "QUORATE_LAB_RAFT_PROFILE", default_value = "balanced", value_parser = raft_profile())]
+    #[arg(long, value_name = "PROFILE", default_value = "balanced", value_parser = raft_profile())]
+    #[arg(env = "QUORATE_LAB_RAFT_PROFILE", hide_env_values = true)]
     pub(crate) raft_profile: RaftProfile,
     /// How long to wait for the tier to open, in seconds
     #[arg(long, value_name = "SECONDS", default_value_t = 120)]
