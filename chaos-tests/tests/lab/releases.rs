@@ -1,5 +1,7 @@
 //! Upgrade from a real release and rollback to it, under load on all three engines.
 
+#![expect(clippy::print_stderr, reason = "progress of a test that takes minutes")]
+
 mod load;
 
 use std::fs;
