@@ -2,7 +2,7 @@
 
 use std::process::{Command, Stdio};
 
-use crate::context::Context;
+use crate::context::{Context, is_root};
 use crate::outcome::Outcome;
 
 pub(super) fn upgrade(context: &Context) -> anyhow::Result<Outcome> {
@@ -10,6 +10,9 @@ pub(super) fn upgrade(context: &Context) -> anyhow::Result<Outcome> {
 }
 
 pub(super) fn kubernetes(context: &Context) -> anyhow::Result<Outcome> {
+    if !is_root()? {
+        return Ok(Outcome::skipped("needs root"));
+    }
     let seed = format!("SEED={}", context.seed());
     make(context, &["test-kubernetes", "SUITES=tier engines gitops", &seed])
 }

@@ -1,7 +1,6 @@
 //! Every test of the workspace, built, and with its suite.
 
 use std::collections::BTreeMap;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 
 use anyhow::Context as _;
@@ -9,7 +8,7 @@ use serde_json::Value;
 
 use super::nextest;
 use super::table::{Suite, Table};
-use crate::context::Context;
+use crate::context::{Context, is_root};
 
 /// Programs whose tests share one lab, and therefore one process.
 const SHARED: [&str; 3] = ["quorate-chaos::router", "quorate-chaos::redis", "quorate-chaos::s3"];
@@ -77,7 +76,7 @@ impl Catalog {
             found.extend(cases.iter().map(|(name, case)| (id.as_str(), name.as_str(), case)));
         }
         let names: Vec<(&str, &str)> = found.iter().map(|(binary, name, _)| (*binary, *name)).collect();
-        let is_root = std::fs::metadata("/proc/self")?.uid() == 0;
+        let is_root = is_root()?;
         let tests = found.iter().zip(table.assign(&names)?);
         let tests = tests.map(|((binary, name, case), rule)| Test {
             binary: (*binary).to_owned(),
