@@ -71,6 +71,8 @@ missing_packages() { # missing_packages [--dev|--bench|--compat]
     { have java && have javac; } || printf 'default-jdk-headless\n'
     have mvn || printf 'maven\n'
     have strace || printf 'strace\n'
+    have curl || printf 'curl\n'
+    have ss || printf 'iproute2\n'
     # For the supervisors' page.
     have chromedriver || printf 'chromium-driver\n'
     # Of it only promtool is used, for the alert rules.
