@@ -107,8 +107,9 @@ async fn work(client: Client, nth: usize, pace: Arc<Pace>) -> Told {
         } else {
             SIZES[1]
         };
-        let mut content = told.writes.to_le_bytes().to_vec();
-        content.resize(size.max(8), 7);
+        // Unoptimised, `resize` fills a large object byte by byte.
+        let mut content = vec![7; size.max(8)];
+        content[..8].copy_from_slice(&told.writes.to_le_bytes());
         match client.put(&key, content.clone()).await {
             Ok(()) => drop(told.confirmed.insert(key.clone(), content.clone())),
             Err(error) => told.failures.push(format!("{error:#}")),
