@@ -43,7 +43,7 @@ setup: ## Install what is missing: compiler, MariaDB, Redis and SeaweedFS
 	@scripts/setup.sh
 
 demo: setup ## Start all three engines, kill a server of each under load, and count lost writes (ONCE=1: tear down at the end)
-	@[ -x "$(DEMO)" ] || echo "demo: first build, about five minutes on two cores; later runs take seconds"
+	@[ -x "$(DEMO)" ] || echo "demo: first build, up to ten minutes on two cores; later runs take seconds"
 	@$(CARGO) build --locked --profile demo --package quorate
 	@"$(DEMO)" lab demo $(if $(ONCE),--once)
 
