@@ -69,7 +69,8 @@ pub(crate) const ALL: &[Step] = &[
         "function-size",
         "no function over 70 lines of code without a reason",
         function_size::run,
-    ),
+    )
+    .at(Level::Verify, &[STATIC]),
     check(
         "hygiene",
         "no to-do marks, debug prints or unexplained ignored tests",
