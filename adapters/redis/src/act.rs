@@ -228,13 +228,10 @@ async fn follows(master: &mut Line) -> Result<(), StepError> {
 }
 
 async fn resolve(host: &str) -> Result<IpAddr, StepError> {
-    if let Ok(ip) = host.parse() {
-        return Ok(ip);
-    }
-    let found = tokio::net::lookup_host((host, 0))
+    let found = quorate_dns::resolve_host(host, 0, quorate_dns::Freshness::CURRENT)
         .await
         .ok()
-        .and_then(|mut all| all.next());
+        .and_then(|all| all.first().copied());
     found
         .map(|address| address.ip())
         .ok_or_else(|| StepError::Host { host: host.to_owned() })

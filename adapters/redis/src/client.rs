@@ -8,6 +8,7 @@ use std::{fmt, io};
 
 use futures_util::FutureExt as _;
 use futures_util::future::select_all;
+use quorate_dns::Freshness;
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, RedisConnectionInfo, RedisResult};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -131,7 +132,7 @@ impl Client {
 
     /// A bare connection.
     pub(crate) async fn dial(&self, address: &str) -> io::Result<TcpStream> {
-        let stream = timeout(CONNECT_MAX, TcpStream::connect(address))
+        let stream = timeout(CONNECT_MAX, quorate_dns::connect(address, Freshness::CURRENT))
             .await
             .map_err(late)??;
         stream.set_nodelay(true)?;

@@ -33,6 +33,7 @@ impl Client {
     /// By way of any of these masters: `host:port`, or `host:port.grpcport` where that is not ten thousand above.
     #[must_use]
     pub fn new(masters: Vec<String>, tls: Option<Tls>) -> Self {
+        quorate_dns::prefetch(&masters);
         let mut pool = Pool::default();
         pool.tls = tls.map(Arc::new);
         Self { masters, pool }
@@ -67,6 +68,7 @@ impl Client {
                 }
             }
         }
+        quorate_dns::prefetch(topology.servers.keys());
         Ok(topology)
     }
 

@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use quorate_dns::Freshness;
 use quorate_model::seaweedfs::{MasterRole, VolumeId};
 use serde::Deserialize;
-use tokio::net::lookup_host;
 use tokio::time::timeout;
 
 use crate::Error;
@@ -35,7 +35,11 @@ impl StatusClient {
     /// The HTTP client cannot be made.
     pub fn new(limit: Duration) -> Result<Self, Error> {
         let http = reqwest::Client::builder().no_proxy().tls_certs_only([]);
-        let http = http.timeout(limit).build().map_err(Error::Status)?;
+        let http = http
+            .dns_resolver(Freshness::CURRENT)
+            .timeout(limit)
+            .build()
+            .map_err(Error::Status)?;
         Ok(Self { http, limit })
     }
 
@@ -61,12 +65,13 @@ impl StatusClient {
     /// Where servers call this master over gRPC; nothing if its name cannot be looked up in time.
     pub async fn resolve(&self, master: &str) -> Vec<SocketAddr> {
         let found = async {
-            timeout(self.limit, lookup_host(grpc_address(master).ok()?))
+            let address = grpc_address(master).ok()?;
+            timeout(self.limit, quorate_dns::resolve(&address, Freshness::CURRENT))
                 .await
                 .ok()?
                 .ok()
         };
-        found.await.into_iter().flatten().collect()
+        found.await.unwrap_or_default()
     }
 }
 
@@ -89,6 +94,12 @@ pub fn named_peers(command: &[String]) -> Vec<String> {
 #[must_use]
 pub fn named_folders(command: &[String]) -> Vec<String> {
     [named(command, &["dir"]), named(command, &["dir.idx", "volume.dir.idx"])].concat()
+}
+
+/// The first data directory in the command line of a master or volume server.
+#[must_use]
+pub fn named_home(command: &[String]) -> Option<String> {
+    named(command, &["dir", "mdir"]).into_iter().next()
 }
 
 fn named(command: &[String], options: &[&str]) -> Vec<String> {

@@ -26,7 +26,7 @@ mod tls;
 mod watch;
 
 pub use client::Client;
-pub use cluster_status::{StatusClient, named_folders, named_masters, named_peers};
+pub use cluster_status::{StatusClient, named_folders, named_home, named_masters, named_peers};
 pub use error::Error;
 pub use filer::Wishes;
 pub use lock::Lock;

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use quorate_dns::Freshness;
 use quorate_model::seaweedfs::{Member, MemberKind};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::address::{grpc_address, http_address, port, with_grpc};
@@ -54,9 +55,10 @@ impl Client {
 /// The probe closes its half of the connection. A server of gRPC greets or closes then, with or without TLS, and logs nothing.
 /// One that has hung until now, at `hung_at`, need not take the connection: earlier probes fill its backlog. Nor need its name resolve.
 pub async fn probe_silence(member: &Member, limit: Duration, hung_at: Option<SocketAddr>) -> Option<[SocketAddr; 2]> {
-    let found = timeout(limit, lookup_host(grpc_address(&member.address).ok()?)).await;
+    let address = grpc_address(&member.address).ok()?;
+    let found = timeout(limit, quorate_dns::resolve(&address, Freshness::CURRENT)).await;
     let found: Vec<SocketAddr> = match found {
-        Ok(Ok(found)) => found.collect(),
+        Ok(Ok(found)) => found,
         _ => vec![hung_at?],
     };
     let grpc = match timeout(limit, TcpStream::connect(found.as_slice())).await {

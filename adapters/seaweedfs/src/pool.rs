@@ -1,13 +1,18 @@
 //! Connections, kept from one call to the next.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use hyper_util::rt::TokioIo;
+use quorate_dns::Freshness;
 use quorate_model::seaweedfs::Topology;
+use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::timeout;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::{Channel, Endpoint, Uri};
+use tower::service_fn;
 
 use crate::address::{grpc_address, with_grpc};
 use crate::call::Server;
@@ -90,7 +95,8 @@ impl Pool {
         if let Some(tls) = &self.tls {
             endpoint = endpoint.tls_config(tls.config()?).map_err(unreachable)?;
         }
-        let dialled = timeout(DIAL_MAX, endpoint.connect()).await.map_err(|_| Error::Silent {
+        let connecting = endpoint.connect_with_connector(service_fn(connect));
+        let dialled = timeout(DIAL_MAX, connecting).await.map_err(|_| Error::Silent {
             address: address.to_owned(),
             call: "a new connection",
             after: DIAL_MAX,
@@ -107,4 +113,12 @@ impl Pool {
     fn open(&self) -> MutexGuard<'_, Open> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// The transport of a channel, which also calls this to reconnect.
+async fn connect(uri: Uri) -> io::Result<TokioIo<TcpStream>> {
+    let address = uri.authority().ok_or(io::ErrorKind::InvalidInput)?;
+    let stream = quorate_dns::connect(address.as_str(), Freshness::CURRENT).await?;
+    stream.set_nodelay(true)?;
+    Ok(TokioIo::new(stream))
 }

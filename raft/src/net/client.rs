@@ -1,11 +1,11 @@
 //! Calls to peers. One connection per peer and purpose, dropped as soon as it looks dead.
 
 use std::collections::HashMap;
-use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use quorate_dns::Freshness;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::{Body, Client, redirect};
 use serde::Serialize;
@@ -162,12 +162,12 @@ impl Build {
     }
 }
 
-/// The URL names the role (for TLS), this says where it is: resolved at each connect, so a moved peer is found again.
+/// The URL names the role (for TLS), this says where it is: refreshed at each connect, so a moved peer is found again.
 impl Resolve for Build {
     fn resolve(&self, _name: Name) -> Resolving {
         let (host, port) = (Arc::clone(&self.host), self.port);
         Box::pin(async move {
-            let found: Vec<SocketAddr> = tokio::net::lookup_host((&*host, port)).await?.collect();
+            let found = quorate_dns::resolve_host(&host, port, Freshness::LastGood).await?;
             Ok(Box::new(found.into_iter()) as Addrs)
         })
     }

@@ -68,6 +68,7 @@ pub async fn run_with_build(config: Config, build: BuildInfo, shutdown: Cancella
         () = signals.asked(&shutdown) => return Ok(()),
     };
     tracing::info!(node = config.node, incarnation = %server.identity.incarnation, "agent starts");
+    quorate_dns::persist(config.server.home.join(quorate_dns::CACHE_FILE));
 
     let (events, inbox) = mpsc::channel(EVENTS_MAX);
     let agent = Agent {

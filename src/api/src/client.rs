@@ -6,6 +6,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use quorate_dns::Freshness;
 use reqwest::Method;
 
 use crate::rest::{
@@ -53,6 +54,7 @@ impl Client {
         let tls = error::tls(ca_pem)?;
         let http = reqwest::Client::builder()
             .tls_backend_preconfigured(tls)
+            .dns_resolver(Freshness::CURRENT)
             .connect_timeout(CONNECT_TIMEOUT)
             .build()
             .map_err(ClientError::Setup)?;

@@ -62,6 +62,7 @@ pub async fn run_with_build(config: Config, build: BuildInfo, shutdown: Cancella
     let certificates = Certificates::new(tls.clone(), config.renewer().map_err(Error::Renewal)?);
     let keys = Arc::new(Keys::load(config.tokens_file.clone())?);
     let claim = claim::Claim::take(&config)?;
+    start_resolver(&config);
     let links = bind("link", config.listen.link)?;
     let apis = bind("api", config.listen.api)?;
     let raft = raft::Raft::start(&config, &tls).await?;
@@ -120,6 +121,14 @@ pub async fn run_with_build(config: Config, build: BuildInfo, shutdown: Cancella
     drop(claim);
     info!(id = config.id, "supervisor ended");
     ended
+}
+
+/// A follower first dials some of these addresses at an election, when DNS may have been lost with the leader's machine.
+fn start_resolver(config: &Config) {
+    quorate_dns::persist(config.data_dir.join(quorate_dns::CACHE_FILE));
+    quorate_dns::prefetch(config.peers.iter().flat_map(|peer| [&peer.raft, &peer.link]));
+    quorate_dns::prefetch(config.redis.values().flat_map(|cluster| &cluster.nodes));
+    quorate_dns::prefetch(config.seaweedfs.values().flat_map(|store| &store.masters));
 }
 
 fn watch_redis(

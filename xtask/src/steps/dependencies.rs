@@ -14,22 +14,30 @@ use crate::context::Context;
 use crate::outcome::Outcome;
 
 /// A crate of the workspace and the crates of the workspace it may depend on.
-const ARROWS: [(&str, &[&str]); 13] = [
+const ARROWS: [(&str, &[&str]); 14] = [
     (TEST_KIT, &[]),
     ("quorate-model", &[]),
+    ("quorate-dns", &[]),
     ("quorate-planner", &["quorate-model"]),
-    ("quorate-api", &["quorate-model"]),
+    ("quorate-api", &["quorate-dns", "quorate-model"]),
     ("quorate-mariadb", &["quorate-model"]),
     ("quorate-kubernetes", &[]),
-    ("quorate-redis", &["quorate-model"]),
-    ("quorate-seaweedfs", &["quorate-model"]),
-    ("quorate-raft", &["quorate-model"]),
-    ("quorate-router", &["quorate-api", "quorate-model", "quorate-redis"]),
-    ("quorate-agent", &["quorate-api", "quorate-mariadb", "quorate-model"]),
+    ("quorate-redis", &["quorate-dns", "quorate-model"]),
+    ("quorate-seaweedfs", &["quorate-dns", "quorate-model"]),
+    ("quorate-raft", &["quorate-dns", "quorate-model"]),
+    (
+        "quorate-router",
+        &["quorate-api", "quorate-dns", "quorate-model", "quorate-redis"],
+    ),
+    (
+        "quorate-agent",
+        &["quorate-api", "quorate-dns", "quorate-mariadb", "quorate-model"],
+    ),
     (
         "quorate-supervisor",
         &[
             "quorate-api",
+            "quorate-dns",
             "quorate-kubernetes",
             "quorate-mariadb",
             "quorate-model",
@@ -44,6 +52,7 @@ const ARROWS: [(&str, &[&str]); 13] = [
         &[
             "quorate-agent",
             "quorate-api",
+            "quorate-dns",
             "quorate-kubernetes",
             "quorate-mariadb",
             "quorate-model",

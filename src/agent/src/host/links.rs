@@ -8,6 +8,7 @@ use quorate_api::BuildInfo;
 use quorate_api::backoff::Backoff;
 use quorate_api::link::{FromSupervisor, Hello, LinkError, PROTOCOL, Peer, Welcome, receive, receive_known, send};
 use quorate_api::tls::{Role, server_name};
+use quorate_dns::Freshness;
 use rustix::net::sockopt::set_tcp_user_timeout;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
@@ -113,6 +114,7 @@ impl Link {
                     }
                     FromSupervisor::Doors(mut doors) => {
                         doors.remove(&self.caller.node);
+                        quorate_dns::prefetch(doors.values());
                         self.peers.doors.send_replace(doors);
                         continue;
                     }
@@ -146,7 +148,9 @@ impl Link {
     }
 
     async fn greet(&self) -> Result<TlsStream<TcpStream>, LinkError> {
-        let stream = TcpStream::connect(&self.address).await.map_err(LinkError::Io)?;
+        let stream = quorate_dns::connect(&self.address, Freshness::LastGood)
+            .await
+            .map_err(LinkError::Io)?;
         let _best_effort = stream.set_nodelay(true);
         let _best_effort = set_tcp_user_timeout(&stream, STALLED_MS);
         let name = server_name(Role::Supervisor, None).map_err(|error| LinkError::Io(error.into()))?;

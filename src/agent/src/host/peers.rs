@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use quorate_api::clock::Clock;
 use quorate_api::dials::Dials;
+use quorate_dns::Freshness;
 use quorate_model::NodeId;
-use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -37,7 +37,7 @@ impl Peers {
         sleep(EVERY).await;
         let doors = self.doors.borrow().clone();
         let tries = doors.into_iter().map(|(node, door)| async move {
-            let connected = timeout(CONNECT_MAX, TcpStream::connect(&door)).await;
+            let connected = timeout(CONNECT_MAX, quorate_dns::connect(&door, Freshness::LastGood)).await;
             let error = connected.map_or_else(|late| Some(io::Error::from(late)), Result::err);
             (node, error.map(|error| format!("{door}: {error}")))
         });

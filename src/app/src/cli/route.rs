@@ -57,6 +57,9 @@ async fn run(
     build: BuildInfo,
     shutdown: CancellationToken,
 ) -> Result<(), Error> {
+    // Before enrolment, which dials the supervisors. Routers may share a directory, but not a state file.
+    quorate_dns::persist(config.state_file.with_added_extension(quorate_dns::CACHE_FILE));
+    quorate_dns::prefetch(config.redis.iter().flat_map(|redis| &redis.nodes));
     let config = tokio::select! {
         config = enrolled(config) => config,
         () = shutdown.cancelled() => return Ok(()),

@@ -14,6 +14,7 @@ use quorate_api::clock::Clock;
 use quorate_api::dials::Dials;
 use quorate_api::link::{self, FromSupervisor, Hello, LinkError, PROTOCOL, Peer, ToSupervisor, Welcome};
 use quorate_api::tls::{Role, Tls, TlsError, server_name};
+use quorate_dns::Freshness;
 use quorate_model::redis::PublishedMaps;
 use quorate_model::{ClusterId, RouteTable, RouterId, RouterReport, SupervisorId};
 use thiserror::Error;
@@ -213,7 +214,9 @@ impl Link {
 
     async fn greet(&self) -> Result<TlsStream<TcpStream>, Broken> {
         let name = server_name(Role::Supervisor, Some(self.supervisor.as_str())).map_err(Broken::Name)?;
-        let stream = TcpStream::connect(&self.address).await.map_err(Broken::Connect)?;
+        let stream = quorate_dns::connect(&self.address, Freshness::LastGood)
+            .await
+            .map_err(Broken::Connect)?;
         socket::tune_link(&stream, SILENCE_MAX).map_err(Broken::Connect)?;
         let mut stream = self.tls.connect(name, stream).await.map_err(Broken::Connect)?;
         link::send(&mut stream, &self.hello).await.map_err(Broken::Talk)?;

@@ -8,10 +8,10 @@ use quorate_api::clock::Clock;
 use quorate_api::dials::Dials;
 use quorate_api::link::{self, DoorHello, DoorWelcome, LinkError, LoginAs, PROTOCOL, Purpose, RefusalCode};
 use quorate_api::tls::{Role, TlsError, server_name};
+use quorate_dns::Freshness;
 use quorate_model::{ClusterId, Endpoint, Epoch, RouterId};
 use rustls::ClientConfig;
 use thiserror::Error;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::config::Live;
@@ -192,7 +192,9 @@ impl Visitor {
         at_door: Option<impl FnOnce()>,
     ) -> Result<Passed, DoorError> {
         let name = server_name(Role::Agent, Some(door.node.as_str())).map_err(DoorError::Name)?;
-        let stream = TcpStream::connect(&door.door).await.map_err(DoorError::Connect)?;
+        let stream = quorate_dns::connect(&door.door, Freshness::LastGood)
+            .await
+            .map_err(DoorError::Connect)?;
         socket::tune_door(&stream).map_err(DoorError::Connect)?;
         let mut stream = sealed::connect(self.tls.clone(), name, stream)
             .await

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use quorate_dns::Freshness;
 use quorate_redis::Tls;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 use zeroize::Zeroizing;
 
@@ -101,7 +101,7 @@ impl Alone {
     ) -> Result<Self, Lost> {
         let silent = || Lost::Gone(format!("no connection within {DIAL_MAX:?}"));
         let opening = async {
-            let connected = timeout(DIAL_MAX, TcpStream::connect(&node.address)).await;
+            let connected = timeout(DIAL_MAX, quorate_dns::connect(&node.address, Freshness::CURRENT)).await;
             let stream = connected.map_err(|_| silent())??;
             tune_door(&stream)?;
             tune_link(&stream, UNHEARD_MAX)?;

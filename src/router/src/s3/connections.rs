@@ -16,10 +16,10 @@ use hyper::client::conn::http1::{Builder, SendRequest};
 use hyper_util::rt::TokioIo;
 use quorate_api::clock::Clock;
 use quorate_api::tls::{Role, server_name};
+use quorate_dns::Freshness;
 use quorate_model::Moment;
 use rustls::ClientConfig;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tokio::runtime::{self, Handle};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
@@ -83,6 +83,7 @@ impl Connections {
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) -> Arc<Self> {
+        quorate_dns::prefetch([address]);
         Arc::new(Self {
             address: address.to_owned(),
             tls,
@@ -130,7 +131,7 @@ impl Connections {
     }
 
     async fn dial(&self) -> io::Result<Connection> {
-        let stream = timeout(DIAL_MAX, TcpStream::connect(&self.address)).await??;
+        let stream = timeout(DIAL_MAX, quorate_dns::connect(&self.address, Freshness::CURRENT)).await??;
         stream.set_nodelay(true)?;
         let Some(tls) = &self.tls else {
             return self.speak_http(stream).await;

@@ -9,6 +9,7 @@ use quorate_api::BuildInfo;
 use quorate_api::backoff::Backoff;
 use quorate_api::link::{Hello, LinkError, PROTOCOL, Peer, RefusalCode, ToSupervisor, Welcome, receive, send};
 use quorate_api::tls::{Role, Tls, TlsError, server_name};
+use quorate_dns::Freshness;
 use quorate_model::{ClusterId, SupervisorId, redis, seaweedfs};
 use rustix::net::sockopt::set_tcp_user_timeout;
 use tokio::net::TcpStream;
@@ -165,7 +166,9 @@ async fn connect(
     addr: &str,
 ) -> Result<tokio_rustls::client::TlsStream<TcpStream>, DialError> {
     let name = server_name(Role::Supervisor, Some(id))?;
-    let stream = TcpStream::connect(addr).await.map_err(DialError::Connect)?;
+    let stream = quorate_dns::connect(addr, Freshness::LastGood)
+        .await
+        .map_err(DialError::Connect)?;
     stream.set_nodelay(true).map_err(DialError::Connect)?;
     set_tcp_user_timeout(&stream, STALLED_MS).map_err(|error| DialError::Connect(error.into()))?;
     let connector = TlsConnector::from(dialler.tls.link_client());

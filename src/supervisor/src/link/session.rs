@@ -145,7 +145,8 @@ async fn write(to: &Arc<Outlet>, cluster: &ClusterId, sources: Sources) -> End {
             mut leases,
             directory,
         } => {
-            let mut due = interval_at(Instant::now() + DOORS_EVERY, DOORS_EVERY);
+            // At once: the agent must resolve its peers before a failover needs them.
+            let mut due = interval_at(Instant::now(), DOORS_EVERY);
             loop {
                 let news = tokio::select! {
                     biased;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quorate_api::link::{DoorHello, DoorWelcome, PROTOCOL, Purpose, RefusalCode, receive, send};
 use quorate_api::tls::{Role, server_name};
+use quorate_dns::Freshness;
 use rustix::net::sockopt::set_tcp_user_timeout;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -71,7 +72,7 @@ async fn attempt(
     target: &Target,
     purpose: Purpose,
 ) -> io::Result<(TlsStream<TcpStream>, DoorWelcome)> {
-    let stream = TcpStream::connect(&target.door).await?;
+    let stream = quorate_dns::connect(&target.door, Freshness::LastGood).await?;
     quicken(&stream);
     let name = server_name(Role::Agent, Some(target.node.as_str()))?;
     let mut tls = TlsConnector::from(caller.client.clone()).connect(name, stream).await?;

@@ -9,6 +9,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::os::fd::AsFd as _;
 use std::time::Duration;
 
+use quorate_dns::Freshness;
 use tokio::io::{
     AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader, copy_bidirectional_with_sizes,
 };
@@ -92,7 +93,7 @@ where
 async fn carry(near: TcpStream, limit: Duration, blocklist: Blocklist) -> io::Result<()> {
     let mut near = BufReader::new(near);
     let target = timeout(limit, target(&mut near)).await??;
-    let far = match async { timeout(limit, TcpStream::connect(target)).await? }.await {
+    let far = match async { timeout(limit, quorate_dns::connect(&target, Freshness::CURRENT)).await? }.await {
         Ok(far) => far,
         Err(error) => {
             return near

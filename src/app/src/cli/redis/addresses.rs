@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use futures_util::{StreamExt as _, stream};
+use quorate_dns::Freshness;
 use quorate_model::redis::Sights;
 use quorate_planner::redis::relocated;
 use quorate_redis::{Client, Home};
-use tokio::net::lookup_host;
 use tokio::time::timeout;
 
 use crate::output::Console;
@@ -58,7 +58,11 @@ pub(super) async fn refresh(console: Console, client: &Client, home: &Home, name
 
 /// All addresses of these names, as Redis writes them. The name of a pod that does not run has none.
 async fn resolve(names: &[String]) -> BTreeSet<String> {
-    let found = join_all(names.iter().map(|name| timeout(LOOKUP_MAX, lookup_host(name)))).await;
+    let freshness = Freshness::Wait(LOOKUP_MAX / 2);
+    let lookups = names
+        .iter()
+        .map(|name| timeout(LOOKUP_MAX, quorate_dns::resolve(name, freshness)));
+    let found = join_all(lookups).await;
     let found = found.into_iter().filter_map(|found| found.ok()?.ok()).flatten();
     found.map(|it| format!("{}:{}", it.ip(), it.port())).collect()
 }

@@ -15,7 +15,7 @@ use anyhow::Context as _;
 use clap::Args;
 use futures_util::future::try_join_all;
 use quorate_api::clock::Clock;
-use quorate_seaweedfs::{named_folders, named_masters, named_peers};
+use quorate_seaweedfs::{named_folders, named_home, named_masters, named_peers};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -100,6 +100,9 @@ impl ServeOptions {
 
 /// Runs the server until it ends or is told to.
 pub(super) async fn serve(console: Console, mut options: ServeOptions) -> anyhow::Result<Exit> {
+    if let Some(home) = named_home(&options.command).filter(|_| options.runs(&["master", "volume", "server"])) {
+        quorate_dns::persist(PathBuf::from(home).join(quorate_dns::CACHE_FILE));
+    }
     let limit = Duration::from_secs(options.peer_timeout.into());
     options
         .target
