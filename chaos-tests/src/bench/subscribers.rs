@@ -250,6 +250,7 @@ async fn follow(router: RouterId, stream: TlsStream<TcpStream>, arrivals: Arc<Ar
         unreachable: [].into(),
         disk_fault: None,
         login_fault: None,
+        alternatives: None,
     };
     let newest = Mutex::new(None::<Arc<RouteTable>>);
     let (newest, awaited) = (|| newest.lock().unwrap_or_else(PoisonError::into_inner), Notify::new());

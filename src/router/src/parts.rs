@@ -38,6 +38,7 @@ use crate::mysql::door::Visitor;
 use crate::mysql::fleet::monitor::Monitor;
 use crate::mysql::fleet::positions::Fleet;
 use crate::mysql::fleet::registry::Registry;
+use crate::mysql::reach::probe_alternatives;
 use crate::mysql::split::Split;
 use crate::mysql::split::start::{Around, ClientFiles, start};
 use crate::mysql::stranded::watch_doors;
@@ -156,6 +157,7 @@ impl Parts {
         let (to_disk, for_disk) = watch::channel(None);
         let (written, on_disk) = watch::channel(Epoch::ZERO);
         let (fault, disk_fault) = watch::channel(None);
+        let alternatives = watch::Sender::default();
         let mut driver = Driver {
             machine: Machine::new(config.router.clone(), config.cluster.clone()),
             clock: self.clock,
@@ -167,6 +169,7 @@ impl Parts {
             to_disk,
             disk_fault,
             login_fault: self.login_fault.subscribe(),
+            alternatives: alternatives.subscribe(),
         };
         if let Some(table) = start.on_disk {
             tracing::info!(epoch = %table.epoch, "following the table on disk until a supervisor sends a newer one");
@@ -202,6 +205,8 @@ impl Parts {
             build: start.build,
         };
         self.outward.spawn(links.run(self.yielded.clone()));
+        let probing = probe_alternatives(self.visitor.clone(), self.route.clone(), alternatives);
+        self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(probing));
         let watching = watch_doors(self.visitor.clone(), self.route.clone());
         self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(watching));
     }

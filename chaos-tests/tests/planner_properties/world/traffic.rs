@@ -203,6 +203,7 @@ impl World {
             unreachable: [].into(),
             disk_fault: None,
             login_fault: None,
+            alternatives: None,
         };
         let at = self.now;
         for leader in &mut self.leaders {

@@ -1,7 +1,7 @@
 //! What routers follow.
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -35,6 +35,9 @@ pub struct RouteTable {
     pub elected: Option<Endpoint>,
     /// Where reads may go, best first; empty means the primary.
     pub readable: Vec<Endpoint>,
+    /// The replicas that serve no reads. A failover may still promote one, so routers resolve their names in advance.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub standby: Vec<Endpoint>,
     /// There are too many routers to wait for each by name: their next regular report is confirmation enough.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub nobody_waits: bool,
@@ -70,6 +73,9 @@ pub struct RouterReport {
     /// Why it has not been able to read the servers' accounts for seconds, until somebody acts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub login_fault: Option<String>,
+    /// While the primary is unreachable, the nodes that accept its new connections. None from older routers, which do not probe.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub alternatives: Option<BTreeSet<NodeId>>,
 }
 
 impl RouterReport {

@@ -1,12 +1,13 @@
 //! Handovers that nobody has to ask for: before a planned stop, back to the older version while a tier is upgraded, and away from a
 //! primary that no router reaches.
 
+use std::iter::once;
 use std::time::Duration;
 
 use quorate_model::{Cause, Change, Evidence, NodeId};
 
 use super::draft::Draft;
-use super::reach::{UNREACHED_FOR, unheard_router, unreachable, unreached_since};
+use super::reach::{UNREACHED_FOR, is_alternative, unheard_router, unreachable, unreached_since};
 use super::switchover::precheck;
 use super::versions::{older, outdated};
 use super::view::{View, ms};
@@ -67,7 +68,8 @@ pub(crate) fn hand_back(view: &View<'_>, draft: &mut Draft) {
         return;
     };
     let leaving = view.report(target).is_none_or(|report| report.wants_handover);
-    if leaving || precheck(view, Some(target)).is_err() {
+    let is_cut_off = unreachable(view, primary).is_some() && !is_alternative(view, target);
+    if leaving || is_cut_off || precheck(view, Some(target)).is_err() {
         return;
     }
     let why = format!(
@@ -113,12 +115,16 @@ pub(crate) fn to_reachable(view: &View<'_>, draft: &mut Draft) {
     let patience = if again { UNREACHED_AGAIN_FOR } else { UNREACHED_FOR };
     let due = since.after(patience);
     let what = format!("handover, since {why}");
-    match precheck(view, None) {
+    let target = precheck(view, None).map(|best| {
+        let eligible = view.others().filter(|node| precheck(view, Some(node)).is_ok());
+        once(best).chain(eligible).find(|node| is_alternative(view, node))
+    });
+    match target {
         _ if view.state.paused.is_some() => draft.hold(what, "resume: the cluster is paused", None),
         Err(refused) => draft.hold(what, format!("this to be mended: {}", refused.why), None),
-        Ok(target) if unreachable(view, target).is_some() => draft.hold(what, "a replica that the routers reach", None),
+        Ok(None) => draft.hold(what, "a replica that the routers reach", None),
         Ok(_) if view.now < due => draft.hold(what, "certainty that it does not pass by itself", Some(due)),
-        Ok(target) => {
+        Ok(Some(target)) => {
             let fact = format!("{why} ({})", unreachable(view, primary).unwrap_or_default());
             draft.because(primary, format!("{fact}: {target} takes over"));
             draft.change(Change::Begin {

@@ -44,6 +44,16 @@ pub(crate) fn unreachable<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a str>
     (missed_by(view, node) * 2 > asked(view).count()).then_some(why)
 }
 
+/// Whether at least half of the routers have connected to the node while the primary is unreachable.
+///
+/// The absence of a failure is no evidence, since a router may not have dialled the node. It counts only for routers too old to probe.
+pub(crate) fn is_alternative(view: &View<'_>, node: &NodeId) -> bool {
+    let reaches = |report: &&RouterReport| {
+        !report.unreachable.contains_key(node) && report.alternatives.as_ref().is_none_or(|nodes| nodes.contains(node))
+    };
+    asked(view).filter(reaches).count() * 2 >= asked(view).count()
+}
+
 /// Whether there are routers, and each of them is heard and cannot reach the node.
 pub(crate) fn is_beyond_all_routers(view: &View<'_>, node: &NodeId) -> bool {
     let mut routers = view.seen.routers.values();

@@ -20,7 +20,7 @@ pub(crate) fn table(view: &View<'_>) -> RouteTable {
         primary.and_then(endpoint)
     };
     let nobody_waits = view.state.routers == Admission::Any;
-    let readers = view.others().filter(|node| readable(view, node));
+    let (readers, standby): (Vec<_>, Vec<_>) = view.others().partition(|node| readable(view, node));
     RouteTable {
         cluster: view.spec.cluster.clone(),
         epoch: view.epoch(),
@@ -29,7 +29,8 @@ pub(crate) fn table(view: &View<'_>) -> RouteTable {
         writable: leader(Phase::Open),
         // To wait at its door saves a millisecond; one more table for ten thousand routers costs a hundred.
         elected: leader(Phase::Elected).filter(|_| !nobody_waits),
-        readable: readers.filter_map(endpoint).collect(),
+        readable: readers.into_iter().filter_map(endpoint).collect(),
+        standby: standby.into_iter().filter_map(endpoint).collect(),
         nobody_waits,
     }
 }

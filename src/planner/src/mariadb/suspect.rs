@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_model::{AgentReport, Cause, Evidence, Moment, NodeId, Progress, ServerState};
 
 use super::draft::Draft;
-use super::reach::{UNREACHED_FOR, unreachable, unreached_since};
+use super::reach::{UNREACHED_FOR, is_alternative, unreached_since};
 use super::view::{View, facts, ms};
 
 /// Commits that are stuck for so many times the limit, with everything received by all who may acknowledge, wait for an
@@ -167,7 +167,7 @@ fn silent(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> Option<Vec<Ev
         return Some(evidence);
     }
     // Replication may have a network of its own. A primary that is not heard cannot hand over.
-    let is_another_reached = replicas.iter().any(|node| unreachable(view, node).is_none());
+    let is_another_reached = replicas.iter().any(|node| is_alternative(view, node));
     if let Some(since) = unreached_since(view, primary).filter(|_| is_another_reached) {
         let due = since.after(UNREACHED_FOR);
         if view.now < due {

@@ -69,6 +69,49 @@ fn a_primary_that_no_router_reaches_hands_over() {
     assert!(matches!(plan.begins(), Some(Cause::Switchover { target, .. }) if *target == Some(node("m3"))));
 }
 
+fn routers_probed(scene: &mut Scene, reached: &[&str]) {
+    for router in scene.seen.routers.values_mut() {
+        router.value.alternatives = Some(reached.iter().map(|name| node(name)).collect());
+    }
+}
+
+/// Routers that could open no new connection at all reported only the primary, because they had not dialled the replicas.
+#[test]
+fn a_handover_needs_a_replica_that_routers_have_connected_to() {
+    let mut scene = Scene::open();
+    routers_miss(&mut scene, 0, [&["m1"]; 2]);
+    routers_miss(&mut scene, 100_000, [&["m1"]; 2]);
+    routers_probed(&mut scene, &[]);
+    assert!(scene.plan().begins().is_none() && scene.plan().waits_for("a replica that the routers reach"));
+    for reached in ["m2", "m3"] {
+        routers_probed(&mut scene, &[reached]);
+        let plan = scene.plan();
+        assert!(matches!(plan.begins(), Some(Cause::Switchover { target, .. }) if *target == Some(node(reached))));
+    }
+}
+
+#[test]
+fn a_silent_primary_that_feeds_its_replicas_stays_until_routers_connect_to_one() {
+    let mut scene = Scene::open();
+    routers_miss(&mut scene, 0, [&["m1"]; 2]);
+    scene.pass(60_000);
+    scene.refresh_except(&["m1"]);
+    scene.witness("m1", 60_000);
+    routers_say(&mut scene, [&["m1"]; 2]);
+    routers_probed(&mut scene, &[]);
+    assert_eq!(scene.plan().begins(), None);
+    routers_probed(&mut scene, &["m2"]);
+    assert_eq!(scene.plan().begins(), Some(&Cause::PrimarySilent));
+}
+
+#[test]
+fn routers_learn_the_address_of_a_replica_that_serves_no_reads() {
+    let mut scene = Scene::open();
+    scene.facts("m3", |facts| facts.lag_ms = Some(60_000));
+    let standby = scene.plan().routes.unwrap().standby;
+    assert_eq!(standby.into_iter().map(|it| it.node).collect::<Vec<_>>(), [node("m3")]);
+}
+
 /// Nobody wrote for a minute, and `explain` held nothing back.
 #[test]
 fn a_handover_that_waits_for_a_silent_router_says_so() {

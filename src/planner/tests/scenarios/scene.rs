@@ -260,6 +260,7 @@ impl Scene {
                     unreachable: [].into(),
                     disk_fault: None,
                     login_fault: None,
+                    alternatives: None,
                 },
             },
         );

@@ -115,6 +115,7 @@ mod tests {
             revision: 0,
             writable: writable.map(endpoint),
             elected: elected.map(endpoint),
+            standby: Vec::new(),
             nobody_waits: false,
             readable: readable.iter().map(|node| endpoint(node)).collect(),
         };

@@ -1,10 +1,11 @@
 //! Runs the [`Machine`]: the only task that decides.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::clock::Clock;
-use quorate_model::{Epoch, RouteTable, RouterReport};
+use quorate_model::{Epoch, NodeId, RouteTable, RouterReport};
 use tokio::sync::{mpsc, watch};
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
@@ -39,6 +40,8 @@ pub(crate) struct Driver {
     pub(crate) disk_fault: watch::Receiver<Option<String>>,
     /// From the reader of the servers' accounts.
     pub(crate) login_fault: watch::Receiver<Option<String>>,
+    /// From the probes that run while the primary is unreachable.
+    pub(crate) alternatives: watch::Receiver<BTreeSet<NodeId>>,
 }
 
 /// What the driver listens to.
@@ -94,6 +97,8 @@ impl Driver {
                     if let Some(primary) = &table.writable {
                         tracing::debug!(epoch = %table.epoch, primary = %primary.node, "primary is open");
                     }
+                    let nodes = table.writable.iter().chain(&table.readable).chain(&table.standby);
+                    quorate_dns::prefetch(nodes.map(|node| &node.door));
                     self.metrics.epoch.set(gauge_value(table.epoch.0));
                     self.routes.replace(table, self.clock.now());
                 }
@@ -105,6 +110,7 @@ impl Driver {
                     self.reports.send_replace(Some(RouterReport {
                         disk_fault: self.disk_fault.borrow().clone(),
                         login_fault: self.login_fault.borrow().clone(),
+                        alternatives: Some(self.alternatives.borrow().clone()),
                         ..report
                     }));
                 }

@@ -188,6 +188,7 @@ impl Machine {
             unreachable: [].into(),
             disk_fault: None,
             login_fault: None,
+            alternatives: None,
         };
         // Ten thousand that confirm within the same instant would keep the supervisor from sending the next table.
         let awaited = self.table.as_ref().is_none_or(|table| !table.nobody_waits);

@@ -16,6 +16,7 @@ fn table(epoch: u64, index: u64, writable: Option<&str>) -> RouteTable {
             door: format!("{node}:3310"),
         }),
         elected: None,
+        standby: Vec::new(),
         nobody_waits: false,
         readable: Vec::new(),
     }

@@ -147,6 +147,7 @@ mod tests {
             revision: 1,
             writable: None,
             elected: None,
+            standby: Vec::new(),
             nobody_waits: false,
             readable: Vec::new(),
         }

@@ -88,7 +88,7 @@ pub(crate) enum DoorError {
 
 impl DoorError {
     /// Whether it says that this router cannot use the door, whatever the epoch. The supervisors are told of that.
-    const fn shuts_out(&self) -> bool {
+    pub(crate) const fn shuts_out(&self) -> bool {
         match self {
             Self::Refused { code, .. } => code.is_lasting(),
             Self::OtherEpoch(_) => false,

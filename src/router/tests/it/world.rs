@@ -179,6 +179,7 @@ pub(crate) fn table(epoch: u64, index: u64, writable: Option<&Door>, readable: &
         revision: 0,
         writable: writable.map(Door::endpoint),
         elected: None,
+        standby: Vec::new(),
         nobody_waits: false,
         readable: readable.iter().map(|door| door.endpoint()).collect(),
     }

@@ -123,6 +123,7 @@ mod tests {
             writable: None,
             elected: None,
             readable: Vec::new(),
+            standby: Vec::new(),
             nobody_waits: true,
         };
         Issued::new(table).ok()

@@ -44,7 +44,7 @@ impl Published {
             return true;
         }
         let may_wait = table.nobody_waits && now.since(self.at) < READERS_EVERY;
-        last.readable != table.readable && !may_wait
+        (last.readable != table.readable || last.standby != table.standby) && !may_wait
     }
 }
 

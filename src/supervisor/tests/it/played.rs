@@ -362,6 +362,7 @@ pub(crate) async fn route(
                 unreachable: [].into(),
                 disk_fault: None,
                 login_fault: None,
+                alternatives: None,
             };
             if send(&mut to, &ToSupervisor::Router(report)).await.is_err() {
                 return;

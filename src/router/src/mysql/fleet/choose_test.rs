@@ -21,6 +21,7 @@ fn fleet(primary: Option<&str>, replicas: &[&str]) -> Arc<Fleet> {
         revision: 0,
         writable: primary.map(endpoint),
         elected: None,
+        standby: Vec::new(),
         nobody_waits: false,
         readable: replicas.iter().map(|node| endpoint(node)).collect(),
     });

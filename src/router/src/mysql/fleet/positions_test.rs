@@ -17,6 +17,7 @@ fn table(epoch: u64, writable: Option<&str>, readable: &[&str]) -> RouteTable {
         revision: 0,
         writable: writable.map(endpoint),
         elected: None,
+        standby: Vec::new(),
         nobody_waits: false,
         readable: readable.iter().map(|node| endpoint(node)).collect(),
     }

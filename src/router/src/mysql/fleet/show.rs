@@ -212,6 +212,7 @@ mod tests {
             revision: 0,
             writable: Some(endpoint("m1")),
             elected: None,
+            standby: Vec::new(),
             nobody_waits: false,
             readable: vec![endpoint("m2")],
         });

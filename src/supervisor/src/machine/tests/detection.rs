@@ -174,6 +174,7 @@ fn the_silence_of_the_last_router_is_remembered() {
         unreachable: [].into(),
         disk_fault: None,
         login_fault: None,
+        alternatives: None,
     }));
     rig.wait(Duration::from_secs(600));
     rig.run(Duration::from_secs(1), &["m1", "m2", "m3"]);
@@ -198,6 +199,7 @@ fn the_door_of_a_silent_primary_counts_while_it_feeds_a_replica() {
             unreachable: [("m1".into(), "timed out".to_owned())].into(),
             disk_fault: None,
             login_fault: None,
+            alternatives: None,
         }));
         assert_eq!(rig.machine.unreachable_doors(rig.now).len(), told);
     }
@@ -216,6 +218,7 @@ fn routers_with_a_full_disk_are_named_for_as_long_as_they_say_so() {
             unreachable: [].into(),
             disk_fault: fault.map(str::to_owned),
             login_fault: None,
+            alternatives: None,
         }));
     }
     let said = rig.machine.router_disks(rig.now).unwrap();

@@ -195,6 +195,7 @@ fn routers_that_are_gone_are_forgotten() {
             unreachable: [].into(),
             disk_fault: None,
             login_fault: None,
+            alternatives: None,
         }));
     }
     assert_eq!(rig.machine.observations().routers.len(), 1000);

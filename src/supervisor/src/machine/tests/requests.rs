@@ -253,6 +253,7 @@ fn a_cluster_whose_agents_are_silent_is_not_removed_while_it_has_clients() {
             unreachable: [].into(),
             disk_fault: None,
             login_fault: None,
+            alternatives: None,
         }));
         let effects = ask(&mut rig, Request::Remove { why: "test".to_owned() });
         assert_eq!(

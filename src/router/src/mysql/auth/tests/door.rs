@@ -86,6 +86,7 @@ impl Door {
             revision: 1,
             writable: Some(self.endpoint()),
             elected: None,
+            standby: Vec::new(),
             nobody_waits: false,
             readable: Vec::new(),
         }

@@ -152,6 +152,7 @@ impl Router {
                 revision: 2,
                 writable: None,
                 elected: None,
+                standby: Vec::new(),
                 nobody_waits: false,
                 readable: Vec::new(),
             });
