@@ -160,7 +160,7 @@ impl Resolver {
             let last_good = record.borrow().addresses.clone();
             match (had_failed, failure) {
                 (false, Some(failure)) => {
-                    tracing::warn!(host, reason = failure.reason(), ?last_good, "DNS lookup failed")
+                    tracing::warn!(host, reason = failure.reason(), ?last_good, "DNS lookup failed");
                 }
                 (true, None) => tracing::info!(host, addresses = ?last_good, "DNS lookup succeeds again"),
                 _ => {}
