@@ -14,11 +14,13 @@ use tempfile::TempDir;
 use crate::wait::TimedOut;
 
 mod disk;
+mod dns;
 mod info;
 mod status;
 
 use disk::Disk;
 pub use disk::{fill, free};
+pub use dns::Dns;
 
 pub use info::{Account, Info, Node, Router, Seaweedfs, Server, Supervisor};
 pub use status::{ClusterStatus, ForecastStatus, NodeStatus, RebuildStatus, SupervisorStatus};
@@ -41,6 +43,16 @@ pub struct Lab {
     cluster: Option<String>,
     /// Held open by this process alone: however it ends, its lab ends with it.
     tie: Option<PipeWriter>,
+    dns: Option<Dns>,
+}
+
+/// What a lab needs for certain faults. Each option requires root.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Setup {
+    /// A small file system for the data of each node and supervisor.
+    pub own_disks: bool,
+    /// Components dial each other by name, through the lab's own [`Dns`].
+    pub by_name: bool,
 }
 
 /// The `quorate` that `QUORATE_BINARY` names, or else the one that was built with the test or program that calls this.
@@ -80,6 +92,12 @@ impl Lab {
     /// # Errors
     /// If the lab does not come up.
     pub fn up_where(binary: &Path, arguments: &[&str], environment: &[(&str, &str)]) -> Result<Self> {
+        let mut lab = Self::create(binary)?;
+        lab.start(arguments, environment)?;
+        Ok(lab)
+    }
+
+    fn create(binary: &Path) -> Result<Self> {
         ensure!(
             binary.exists(),
             "no binary at {}: build it with `cargo build -p quorate`",
@@ -87,16 +105,15 @@ impl Lab {
         );
         let folder = tempfile::Builder::new().prefix("quorate-lab-").tempdir()?;
         let dir = folder.path().join("lab");
-        let mut lab = Self {
+        Ok(Self {
             binary: binary.to_owned(),
             dir,
             disks: Vec::new(),
             folder: Some(folder),
             cluster: None,
             tie: None,
-        };
-        lab.start(arguments, environment)?;
-        Ok(lab)
+            dns: None,
+        })
     }
 
     /// As [`Lab::up_with`], with a small file system for the data of each node and supervisor. Needs root, for mounting.
@@ -104,17 +121,48 @@ impl Lab {
     /// # Errors
     /// If the lab does not come up or a file system cannot be made.
     pub fn up_on_own_disks(binary: &Path, arguments: &[&str]) -> Result<Self> {
-        let mut lab = Self::up_with(binary, arguments)?;
-        let info = lab.info()?;
+        let setup = Setup {
+            own_disks: true,
+            ..Setup::default()
+        };
+        Self::up_as(binary, arguments, setup)
+    }
+
+    /// As [`Lab::up_with`], prepared for disk or DNS faults.
+    ///
+    /// # Errors
+    /// If the lab does not come up, or `setup` needs root.
+    pub fn up_as(binary: &Path, arguments: &[&str], setup: Setup) -> Result<Self> {
+        let mut lab = Self::create(binary)?;
+        lab.dns = setup.by_name.then(Dns::start).transpose()?;
+        lab.start(arguments, &[])?;
+        if setup.own_disks {
+            lab.move_to_own_disks(arguments)?;
+        }
+        if setup.by_name {
+            dns::address_by_name(&lab)?;
+        }
+        Ok(lab)
+    }
+
+    /// The lab's DNS server.
+    ///
+    /// # Errors
+    /// If the lab was started without [`Setup::by_name`].
+    pub fn dns(&self) -> Result<&Dns> {
+        self.dns.as_ref().context("this lab has no DNS server")
+    }
+
+    fn move_to_own_disks(&mut self, arguments: &[&str]) -> Result<()> {
+        let info = self.info()?;
         let nodes = info.mariadb.iter().map(|node| &node.id);
-        lab.must(&["lab", "down"])?;
+        self.must(&["lab", "down"])?;
         for id in nodes.chain(info.supervisors.iter().map(|supervisor| &supervisor.id)) {
-            let data = lab.dir.join("data");
-            lab.disks
+            let data = self.dir.join("data");
+            self.disks
                 .push(Disk::under(&data.join(id), &data.join(format!("{id}.img")))?);
         }
-        lab.start(arguments, &[])?;
-        Ok(lab)
+        self.start(arguments, &[])
     }
 
     fn start(&mut self, arguments: &[&str], environment: &[(&str, &str)]) -> Result<()> {
@@ -123,11 +171,11 @@ impl Lab {
         all.extend_from_slice(arguments);
         let (open, tie) = std::io::pipe()?;
         let begun = Clock.now();
-        let output = self
-            .command(&all)
-            .stdin(open)
-            .envs(environment.iter().copied())
-            .output()?;
+        let mut command = self.command(&all);
+        if let Some(dns) = &self.dns {
+            command = dns.wrap(&command, &self.dir.with_file_name("resolv.conf"))?;
+        }
+        let output = command.stdin(open).envs(environment.iter().copied()).output()?;
         self.tie = Some(tie);
         if output.status.success() {
             return Ok(());
@@ -152,6 +200,7 @@ impl Lab {
             folder: None,
             cluster: None,
             tie: None,
+            dns: None,
         }
     }
 

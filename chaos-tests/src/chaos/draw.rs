@@ -44,6 +44,10 @@ pub enum Kind {
     Switchover,
     /// A failure while automatic action is paused, then `resume`.
     Pause,
+    /// DNS stops answering, and the cluster must recover from a failure without it.
+    Dns,
+    /// Commits that wait for a replica are cancelled with `KILL QUERY`, then the primary is lost.
+    Cancel,
 }
 
 /// Kinds that cost a node or the writes in every round, with the reason. A run leaves them out unless they are asked for.
@@ -100,6 +104,12 @@ pub enum Fault {
     Switchover,
     /// `quorate pause`, a killed server, and `quorate resume` after that long.
     KillWhilePaused(Place, Duration),
+    /// The DNS server drops all queries.
+    StopDns,
+    /// DNS returns, but only after the cluster is healthy and takes writes.
+    RestoreDns,
+    /// So many rounds of `KILL QUERY` while the replicas are frozen; then they restart, and the primary is lost.
+    CancelCommits(u64),
 }
 
 /// A fault and how long after the one before it begins.
@@ -151,7 +161,26 @@ fn steps(kind: Kind, rng: &mut Rng) -> Vec<Step> {
         Kind::Double => vec![step(Duration::ZERO, hit(rng)), step(millis(rng, 50, 4_000), hit(rng))],
         Kind::Switchover => switchovers(rng),
         Kind::Pause => one(Fault::KillWhilePaused(place(rng), millis(rng, 1_000, 3_000))),
+        Kind::Dns => dns_outage(rng),
+        Kind::Cancel => one(Fault::CancelCommits(rng.range(2, 6))),
     }
+}
+
+fn dns_outage(rng: &mut Rng) -> Vec<Step> {
+    let failure = match rng.below(3) {
+        0 => Fault::KillServer(Place::Primary),
+        1 => Fault::KillAgent(place(rng)),
+        _ => Fault::PowerCut(place(rng), supervisor(rng)),
+    };
+    let mut steps = vec![
+        step(Duration::ZERO, Fault::StopDns),
+        step(millis(rng, 0, 4_000), failure),
+    ];
+    if rng.chance(500) {
+        steps.push(step(millis(rng, 0, 4_000), Fault::Restart(part(rng))));
+    }
+    steps.push(step(Duration::ZERO, Fault::RestoreDns));
+    steps
 }
 
 fn switchovers(rng: &mut Rng) -> Vec<Step> {
@@ -241,6 +270,9 @@ impl fmt::Display for Fault {
             Self::Restart(part) => write!(f, "restart {part}"),
             Self::Switchover => f.write_str("switchover"),
             Self::KillWhilePaused(place, span) => write!(f, "kill server of {place} while paused for {span:?}"),
+            Self::StopDns => f.write_str("stop DNS"),
+            Self::RestoreDns => f.write_str("restore DNS after recovery"),
+            Self::CancelCommits(times) => write!(f, "cancel waiting commits {times} times and lose the primary"),
         }
     }
 }

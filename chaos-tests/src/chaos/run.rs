@@ -16,7 +16,7 @@ use super::judge::{Finding, judge};
 use super::ledger::Clerk;
 use super::strike;
 use super::watch::{Watch, wait_caught_up, wait_whole};
-use crate::lab::{ClusterStatus, Lab};
+use crate::lab::{ClusterStatus, Lab, Setup};
 
 /// What to run.
 #[derive(Debug, Clone)]
@@ -126,11 +126,11 @@ impl Stage {
     fn set(binary: &Path, options: &Options) -> Result<Self> {
         // Machines that lost power are back after a while, not at once.
         let arguments = ["--restart-delay", "3s"];
-        let lab = if options.kinds.contains(&Kind::DiskFull) {
-            Lab::up_on_own_disks(binary, &arguments)?
-        } else {
-            Lab::up_with(binary, &arguments)?
+        let setup = Setup {
+            own_disks: options.kinds.contains(&Kind::DiskFull),
+            by_name: options.kinds.contains(&Kind::Dns),
         };
+        let lab = Lab::up_as(binary, &arguments, setup)?;
         wait_whole(&lab, options.heal)?;
         let clerk = Clerk::start(&lab)?;
         Ok(Self { clerk, lab })

@@ -1,5 +1,6 @@
 //! Makes faults happen, as a user would: with signals, a MariaDB client and the operator's verbs.
 
+use std::net::Ipv4Addr;
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -15,6 +16,9 @@ use crate::nemesis;
 const AIM_MAX: Duration = Duration::from_secs(5);
 /// Between a restart in good order and the next step that needs the node.
 const BACK_MAX: Duration = Duration::from_secs(90);
+
+/// How long the primary stays away after cancelled commits, if no replica can be promoted without it.
+const PROMOTION_MAX: Duration = Duration::from_secs(20);
 
 /// What a statement that others shall wait for is ahead of them.
 const AHEAD: Duration = Duration::from_millis(200);
@@ -174,8 +178,43 @@ fn one(lab: &Lab, aim: &Aim, fault: &Fault) -> Result<()> {
             sleep(*span);
             lab.must(&["resume", "--why", "chaos"])?;
         }
+        Fault::StopDns => lab.dns()?.stop(),
+        Fault::RestoreDns => restore_dns(lab)?,
+        Fault::CancelCommits(times) => cancel_commits(lab, aim, *times)?,
     }
     Ok(())
+}
+
+fn restore_dns(lab: &Lab) -> Result<()> {
+    let write = |()| sql::must(lab, Way::Rw, "INSERT INTO app.chaos_rows VALUES (0, 0)");
+    let recovered = wait_whole(lab, BACK_MAX).and_then(write);
+    lab.dns()?.answer(Ipv4Addr::LOCALHOST);
+    recovered.context("no recovery without DNS")
+}
+
+/// `KILL QUERY` ends the semi-sync wait of the ledger's writers. A write that returns OK because of it exists only on the primary.
+fn cancel_commits(lab: &Lab, aim: &Aim, times: u64) -> Result<()> {
+    for replica in &aim.replicas {
+        nemesis::freeze(lab, replica)?;
+    }
+    let cancel = |_| {
+        sleep(AHEAD);
+        sql::must(lab, Way::Server(&aim.primary), "KILL QUERY USER app")
+    };
+    // One success is enough: the agent may fence its server in response.
+    let cancelled = (0..times).map(cancel).reduce(Result::or);
+    sleep(AHEAD);
+    // Frozen rather than killed, or it would be back in time to serve its binlog. Its server may be down already.
+    let _ = nemesis::freeze(lab, &aim.primary);
+    // This discards the events in the replicas' socket buffers.
+    for replica in &aim.replicas {
+        nemesis::kill_agent(lab, replica)?;
+    }
+    let replaced = |status: &ClusterStatus| status.phase == "open" && status.primary.as_ref() != Some(&aim.primary);
+    // A failover that blocks for lack of proof is correct too.
+    let _ = lab.wait("another primary", PROMOTION_MAX, replaced);
+    nemesis::kill_agent(lab, &aim.primary)?;
+    cancelled.unwrap_or(Ok(()))
 }
 
 /// Both locks fail if the primary is replaced meanwhile, which is what the round is about.

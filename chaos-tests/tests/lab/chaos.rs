@@ -8,20 +8,29 @@ use super::{ONE_AT_A_TIME, binary};
 /// Scenario: Anything of it at random, one after the other: crashes, freezes, power cuts, locks, restarts, two failures at once.
 #[test]
 fn random_faults_lose_nothing_and_heal_by_themselves() {
+    // Full disks and DNS need root and have their own tests; the minutes that replicas need for a large update are not for each run.
+    chaos(&["--rounds", "8", "--without", "disk-full,dns,update"]);
+}
+
+#[test]
+fn random_faults_heal_without_dns() {
+    chaos(&["--rounds", "2", "--only", "dns"]);
+}
+
+#[test]
+fn cancelled_commits_lose_no_acknowledged_write() {
+    chaos(&["--rounds", "1", "--only", "cancel"]);
+}
+
+fn chaos(arguments: &[&str]) {
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let json = tempfile::NamedTempFile::new().unwrap();
     // Its exit code says whether something was lost or a node needs a person. Times are printed and not judged.
     let status = Command::new(env!("CARGO_BIN_EXE_chaos"))
-        // Full disks have a test of their own; the minutes that replicas need for a large update are not for each run.
-        .args([
-            "--rounds",
-            "8",
-            "--seed",
-            &std::env::var("QUORATE_SEED").unwrap_or_else(|_| "41".to_owned()),
-            "--without",
-            "disk-full,update",
-            "--binary",
-        ])
+        .args(arguments)
+        .arg("--seed")
+        .arg(std::env::var("QUORATE_SEED").unwrap_or_else(|_| "41".to_owned()))
+        .arg("--binary")
         .arg(binary().unwrap())
         .arg("--json")
         .arg(json.path())

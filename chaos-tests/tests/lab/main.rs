@@ -10,6 +10,7 @@ mod certificates;
 mod chaos;
 mod clusters;
 mod disks;
+mod dns;
 mod doors;
 mod epochs;
 mod events;
