@@ -3,6 +3,8 @@
 //! The file is the whole configuration (`--defaults-file`). A file of the operator's is included *before* ours, so that
 //! it can tune the server but not weaken the contract.
 
+mod include;
+
 use std::fmt::Write as _;
 use std::io;
 use std::path::PathBuf;
@@ -11,6 +13,8 @@ use std::time::Duration;
 use crate::contract;
 use crate::durable;
 use crate::layout::{Layout, RELAY_LOG};
+
+pub use include::{Include, IncludeError};
 
 /// Sizes and limits that no promise rests on.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,6 +29,8 @@ pub struct Tuning {
     pub binlog_mib: u32,
     /// How long binlogs are kept for replicas that are away.
     pub binlog_kept: Duration,
+    /// Those of [`ServerConfig::defaults`] that the included file replaces.
+    pub overridden: Vec<&'static str>,
 }
 
 impl Tuning {
@@ -37,6 +43,7 @@ impl Tuning {
             connections_max: 500,
             binlog_mib: 64,
             binlog_kept: Duration::from_secs(7 * 24 * 3600),
+            overridden: Vec::new(),
         }
     }
 }
@@ -64,11 +71,19 @@ impl ServerConfig {
     pub fn render(&self) -> String {
         let mut text =
             String::from("# Written by the agent at every start. Changes are overwritten and found by the doctor.\n");
+        let defaults = self.defaults().into_iter();
+        let (overridden, defaults): (Vec<_>, Vec<_>) =
+            defaults.partition(|(name, _)| self.tuning.overridden.contains(name));
+        // The last value of an option counts. These still apply if the included file disappears.
+        text.push_str("[mariadbd]\n");
+        for (name, value) in overridden {
+            let _infallible = writeln!(text, "{name} = {value}");
+        }
         if let Some(include) = &self.include {
             let _infallible = writeln!(text, "!include {}", include.display());
         }
         text.push_str("[mariadbd]\n");
-        for (name, value) in self.own_settings() {
+        for (name, value) in [defaults, self.sizes(), self.managed()].concat() {
             let _infallible = writeln!(text, "{name} = {value}");
         }
         text.push_str("# The contract: see the doctor's findings for what each line guarantees.\n");
@@ -107,14 +122,37 @@ impl ServerConfig {
         durable::replace(&self.layout.config_file(), text.as_bytes(), 0o640)
     }
 
-    fn own_settings(&self) -> Vec<(&'static str, String)> {
-        let path = |path: &std::path::Path| path.display().to_string();
+    /// Options other than sizes that the included file may replace.
+    #[must_use]
+    pub fn defaults(&self) -> Vec<(&'static str, String)> {
         let text = str::to_owned;
+        vec![
+            // Not the shared temporary folder: every starting server deletes the temporary tables it finds there.
+            ("tmpdir", self.layout.datadir().display().to_string()),
+            ("performance_schema", text("OFF")),
+            ("character_set_server", text("utf8mb4")),
+            ("feedback", text("OFF")),
+        ]
+    }
+
+    fn sizes(&self) -> Vec<(&'static str, String)> {
         let tuning = &self.tuning;
         vec![
+            ("max_binlog_size", format!("{}M", tuning.binlog_mib)),
+            ("binlog_expire_logs_seconds", tuning.binlog_kept.as_secs().to_string()),
+            ("max_connections", tuning.connections_max.to_string()),
+            ("innodb_buffer_pool_size", format!("{}M", tuning.buffer_pool_mib)),
+            ("innodb_log_file_size", format!("{}M", tuning.redo_log_mib)),
+        ]
+    }
+
+    /// Options that the agent depends on, besides those of the contract.
+    #[must_use]
+    pub fn managed(&self) -> Vec<(&'static str, String)> {
+        let path = |path: &std::path::Path| path.display().to_string();
+        let text = str::to_owned;
+        vec![
             ("datadir", path(&self.layout.datadir())),
-            // Not the shared temporary folder: every starting server deletes the temporary tables it finds there.
-            ("tmpdir", path(&self.layout.datadir())),
             ("socket", path(self.layout.socket())),
             ("pid_file", path(&self.layout.pid_file())),
             ("log_error", path(&self.layout.error_log())),
@@ -127,8 +165,6 @@ impl ServerConfig {
             ("log_bin_index", text("binlog.index")),
             ("relay_log", text(RELAY_LOG)),
             ("relay_log_index", text("relay.index")),
-            ("max_binlog_size", format!("{}M", tuning.binlog_mib)),
-            ("binlog_expire_logs_seconds", tuning.binlog_kept.as_secs().to_string()),
             // The agent flushes the relay logs once for many events, before it lets an acknowledgement out.
             ("sync_relay_log", text("0")),
             // One applier, as a salvage needs; attaching raises it.
@@ -138,14 +174,8 @@ impl ServerConfig {
             ("skip_name_resolve", text("1")),
             // Lets a router tell whose connection it carries. Through the socket only; nobody else comes this way.
             ("proxy_protocol_networks", text("localhost")),
-            ("max_connections", tuning.connections_max.to_string()),
-            ("innodb_buffer_pool_size", format!("{}M", tuning.buffer_pool_mib)),
-            ("innodb_log_file_size", format!("{}M", tuning.redo_log_mib)),
-            ("performance_schema", text("OFF")),
             // Names who holds up the commits. A server without it starts all the same.
             ("plugin_load_add", text("metadata_lock_info")),
-            ("character_set_server", text("utf8mb4")),
-            ("feedback", text("OFF")),
         ]
     }
 }

@@ -102,7 +102,8 @@ pub struct Server {
     /// The system user that runs the server; the agent's own unless set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run_as: Option<String>,
-    /// A configuration file that is read before the agent's own.
+    /// A MariaDB option file, absolute or relative to `home`. Its values apply unless they conflict with `sizes`, the memory limit or
+    /// an option that failover depends on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub include: Option<PathBuf>,
     /// A freshly initialised data directory (same secrets, never started) to copy instead of initialising again.
@@ -113,32 +114,25 @@ pub struct Server {
     pub sizes: Sizes,
 }
 
-/// Sizes of the server.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+/// Sizes of the server. One that is not set comes from `include`, or else has its default.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Sizes {
-    /// `innodb_buffer_pool_size` in MiB.
-    pub buffer_pool_mib: u32,
-    /// `innodb_log_file_size` in MiB.
-    pub redo_log_mib: u32,
-    /// `max_connections`.
-    pub connections_max: u32,
-    /// `max_binlog_size` in MiB.
-    pub binlog_mib: u32,
-    /// Days that binlogs are kept for replicas that are away.
-    pub binlog_days: u32,
-}
-
-impl Default for Sizes {
-    fn default() -> Self {
-        Self {
-            buffer_pool_mib: 48,
-            redo_log_mib: 32,
-            connections_max: 500,
-            binlog_mib: 64,
-            binlog_days: 7,
-        }
-    }
+    /// `innodb_buffer_pool_size` in MiB. Default: 48.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub buffer_pool_mib: Option<u32>,
+    /// `innodb_log_file_size` in MiB. Default: 32.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub redo_log_mib: Option<u32>,
+    /// `max_connections`. Default: 500.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub connections_max: Option<u32>,
+    /// `max_binlog_size` in MiB. Default: 64.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub binlog_mib: Option<u32>,
+    /// Days that binlogs are kept for replicas that are away. Default: 7.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub binlog_days: Option<u32>,
 }
 
 /// Copies of whole data directories, from and to other nodes.

@@ -19,8 +19,10 @@ mod mariadb;
 mod prepare;
 mod run;
 mod shell;
+mod tuning;
 
 pub use config::{Config, Door, Metrics, Rebuild, Relay, Server, Sizes, Supervisor, Timing};
 pub use error::{Error, MemoryError};
 pub use mariadb::machine;
 pub use run::{run, run_with_build};
+pub use tuning::check_include;

@@ -3,9 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use quorate_mariadb::Layout;
 use quorate_mariadb::binaries::Binaries;
-use quorate_mariadb::config::{ServerConfig, Tuning};
+use quorate_mariadb::config::ServerConfig;
 use quorate_mariadb::identity::Identity;
 use quorate_mariadb::install::{InstallError, InstallSpec, clone_initialised, prepare, restore};
 use quorate_mariadb::process::Launch;
@@ -18,6 +17,7 @@ use crate::config::Config;
 use crate::error::Error;
 use crate::host::memory::Memory;
 use crate::mariadb::machine::Durable;
+use crate::tuning;
 
 /// `mariadbd --version`.
 const VERSION_MAX: Duration = Duration::from_secs(20);
@@ -36,10 +36,8 @@ pub(crate) struct Prepared {
 pub(crate) async fn prepare_server(config: &Config, secrets: &Secrets) -> Result<Prepared, Error> {
     let binaries = find_binaries(config).await?;
     let server = &config.server;
-    let mut layout = Layout::below(&server.home);
-    if let Some(socket) = &server.socket {
-        layout = layout.with_socket(socket);
-    }
+    let mut server_config = tuning::server_config(config);
+    let layout = server_config.layout.clone();
     if !layout.socket_fits() {
         return Err(Error::SocketPath(layout.socket().to_owned()));
     }
@@ -69,21 +67,13 @@ pub(crate) async fn prepare_server(config: &Config, secrets: &Secrets) -> Result
     }
     let durable = memory.load_or_begin(datadir.exists()).map_err(Error::Memory)?;
     let identity = install(config, &binaries, secrets, &datadir).await?;
-    let sizes = &server.sizes;
-    let server_config = ServerConfig {
-        layout: layout.clone(),
-        server_id: identity.server_id,
-        report_host: config.node.clone(),
-        tuning: Tuning {
-            buffer_pool_mib: sizes.buffer_pool_mib,
-            redo_log_mib: sizes.redo_log_mib,
-            connections_max: sizes.connections_max,
-            binlog_mib: sizes.binlog_mib,
-            binlog_kept: Duration::from_secs(u64::from(sizes.binlog_days) * 24 * 3600),
-        },
-        include: server.include.clone(),
-        at_start: restore(secrets),
-    };
+    server_config.server_id = identity.server_id;
+    server_config.at_start = restore(secrets);
+    // Only a warning: released versions start with a file that the server ignores.
+    let conflicts = tuning::apply_include(config, &binaries.server, &mut server_config).await;
+    for warning in conflicts.unwrap_or_else(|error| vec![error.to_string()]) {
+        tracing::warn!("server.include: {warning}");
+    }
     let launch = Launch {
         binaries,
         layout,

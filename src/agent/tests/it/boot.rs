@@ -1,3 +1,4 @@
+use mysql_async::prelude::Queryable as _;
 use quorate_model::{DoorState, Epoch, Progress, ServerState, Task};
 
 use crate::support::{Cluster, LIMIT, timed};
@@ -108,4 +109,46 @@ async fn a_primary_that_is_asked_to_stop_hands_over_first() {
     let ready = |report: &quorate_model::AgentReport| matches!(report.progress, Progress::Ready { .. }).then_some(());
     cluster.supervisor.until("m2", "ready", ready).await;
     cluster.open_under("m2", 2, &["m3"]).await;
+}
+
+/// Starts a node whose `server.include` has `options`, or is missing, and returns the values of `variables`.
+async fn variables_with_include(options: Option<&str>, variables: &str) -> String {
+    let dir = quorate_testkit::scratch().unwrap();
+    let include = dir.path().join("my.cnf");
+    if let Some(options) = options {
+        std::fs::write(&include, options).unwrap();
+    }
+    let mut cluster = Cluster::gated(&[]).await;
+    let mut config = cluster.config("m1", 1);
+    config.server.include = Some(include);
+    config.server.sizes = serde_json::from_str(r#"{"binlog_mib": 2}"#).unwrap();
+    cluster.start(config);
+    cluster
+        .supervisor
+        .until("m1", "starts", |report| report.vouch.then_some(()))
+        .await;
+    let query = format!("SELECT CONCAT_WS(' ', {variables})");
+    cluster.admin("m1").await.query_first(query).await.unwrap().unwrap()
+}
+
+/// Scenario: The operator tunes the server in `server.include`.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn include_overrides_defaults_but_not_explicit_sizes_or_guarantees() {
+    let options = "[mysqld]\ninnodb-buffer-pool-size = 256M\nmax_connections=2000\nexpire_logs_days=1\n\
+                   character-set-server=latin1\nmax_binlog_size=1G\nsync_binlog=0\n";
+    let variables = "@@innodb_buffer_pool_size >> 20, @@max_connections, @@binlog_expire_logs_seconds, \
+                     @@global.character_set_server, @@max_binlog_size >> 20, @@sync_binlog";
+    assert_eq!(
+        variables_with_include(Some(options), variables).await,
+        "256 2000 86400 latin1 2 1"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn include_mistakes_that_releases_tolerated_still_start() {
+    let unusable = "[mysqld]\ninnodb_buffer_pool_size=900T\ntmpdir=/nonexistent\ncharacter_set_server=utf-8\n";
+    for options in [None, Some(unusable)] {
+        let variables = "@@innodb_buffer_pool_size >> 20, @@global.character_set_server";
+        assert_eq!(variables_with_include(options, variables).await, "48 utf8mb4");
+    }
 }

@@ -118,7 +118,7 @@ async fn filled() -> Cluster {
     for (id, node) in [(1, "m1"), (2, "m2")] {
         let mut config = cluster.config(node, id);
         config.rebuild.bandwidth_mib = 0;
-        config.server.sizes.binlog_mib = 1024;
+        config.server.sizes.binlog_mib = Some(1024);
         cluster.start(config);
     }
     for node in ["m1", "m2"] {

@@ -153,8 +153,8 @@ pub(super) fn agent(
             include: None,
             template: None,
             sizes: agent::Sizes {
-                buffer_pool_mib: pool,
-                redo_log_mib: (pool / 4).clamp(32, 4096),
+                buffer_pool_mib: Some(pool),
+                redo_log_mib: Some((pool / 4).clamp(32, 4096)),
                 ..agent::Sizes::default()
             },
         },

@@ -14,7 +14,7 @@ mod refill;
 mod room;
 mod schedule;
 mod size;
-mod sizes;
+pub(crate) mod sizes;
 mod start;
 mod steps;
 

@@ -34,7 +34,7 @@ pub(super) fn judge(tuning: &Tuning, memory_mib: u64) -> Option<Finding> {
 }
 
 /// The memory of this machine, or of this container if it has a limit.
-pub(super) fn memory_mib() -> Option<u64> {
+pub(crate) fn memory_mib() -> Option<u64> {
     let machine = fs::read_to_string("/proc/meminfo").ok()?;
     let limit = LIMITS.iter().find_map(|path| fs::read_to_string(path).ok());
     memory(&machine, &limit.unwrap_or_default())

@@ -136,7 +136,7 @@ impl Cluster {
                 include: None,
                 template: Some(template.datadir),
                 sizes: Sizes {
-                    buffer_pool_mib: 16,
+                    buffer_pool_mib: Some(16),
                     ..Sizes::default()
                 },
             },
