@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_model::{Endpoint, Epoch};
 use thiserror::Error;
 use tokio::time::timeout;
-use zeroize::{Zeroize as _, Zeroizing};
+use zeroize::Zeroizing;
 
 use super::flags::{DEPRECATE_EOF, PHASE};
 use super::login::{Accepted, Login, LoginError, login};
@@ -154,10 +154,10 @@ impl ServiceLogin {
             path: self.password_file.clone(),
             why,
         };
-        let mut text = std::fs::read(&self.password_file).map_err(|error| failed(error.to_string()))?;
-        let line = text.strip_suffix(b"\n").unwrap_or(&text);
-        let line = Zeroizing::new(line.strip_suffix(b"\r").unwrap_or(line).to_vec());
-        text.zeroize();
+        let text = std::fs::read(&self.password_file).map_err(|error| failed(error.to_string()))?;
+        // The agent, which sets this password, drops all trailing line breaks.
+        let mut line = Zeroizing::new(text);
+        while line.pop_if(|byte| matches!(*byte, b'\r' | b'\n')).is_some() {}
         if line.is_empty() {
             return Err(failed("it is empty".to_owned()));
         }
