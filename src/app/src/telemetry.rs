@@ -4,8 +4,10 @@ use std::io::{self, IsTerminal as _};
 
 use anyhow::Context as _;
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::field::RecordFields;
+use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 
-use crate::output::Problem;
+use crate::output::{Problem, escape};
 
 /// How log lines look.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
@@ -34,6 +36,17 @@ pub(crate) struct LogOptions {
     log_format: LogFormat,
 }
 
+/// Keeps each event on one line, whatever its message and fields contain.
+struct EscapedFields;
+
+impl<'writer> FormatFields<'writer> for EscapedFields {
+    fn format_fields<R: RecordFields>(&self, mut writer: Writer<'writer>, fields: R) -> std::fmt::Result {
+        let mut text = String::new();
+        DefaultFields::new().format_fields(Writer::new(&mut text), fields)?;
+        writer.write_str(&escape(&text))
+    }
+}
+
 /// Starts logging to stderr. Call once.
 pub(crate) fn start(options: &LogOptions) -> anyhow::Result<()> {
     let filter = EnvFilter::try_new(&options.log).map_err(|error| {
@@ -47,7 +60,10 @@ pub(crate) fn start(options: &LogOptions) -> anyhow::Result<()> {
         .with_env_filter(filter)
         .with_writer(io::stderr);
     match options.log_format {
-        LogFormat::Human => log.with_ansi(io::stderr().is_terminal()).try_init(),
+        LogFormat::Human => log
+            .with_ansi(io::stderr().is_terminal())
+            .fmt_fields(EscapedFields)
+            .try_init(),
         LogFormat::Json => log.json().flatten_event(true).try_init(),
     }
     .map_err(anyhow::Error::from_boxed)

@@ -39,13 +39,15 @@ pub(super) fn client(global: &Global) -> anyhow::Result<Client> {
 }
 
 fn read(path: &Path) -> Result<String, Problem> {
-    fs::read_to_string(path).map_err(|error| {
-        Problem::usage(
-            format!("cannot read `{}`", path.display()),
-            "check the path and its permissions",
-        )
-        .because(error)
-    })
+    fs::read(path)
+        .and_then(|bytes| crate::config::decode(&bytes))
+        .map_err(|error| {
+            Problem::usage(
+                format!("cannot read `{}`", path.display()),
+                "check the path and its permissions",
+            )
+            .because(error)
+        })
 }
 
 /// A failed call, with what to do next and the right exit code.

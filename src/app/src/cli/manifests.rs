@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use quorate_kubernetes::Kubernetes;
 
+use crate::config::decode;
 use crate::manifests::{self, Custody};
 use crate::output::{Console, Exit, Problem};
 
@@ -52,6 +53,9 @@ pub(super) fn manifests(console: Console, options: &ManifestsOptions) -> anyhow:
         }
         return Ok(Exit::Ok);
     }
+    for warning in manifests::warnings(&options.dir)? {
+        console.remark(format_args!("warning: {warning}"));
+    }
     let answers = manifests::write(&options.dir)?;
     if console.json {
         console.document(&answers)?;
@@ -75,20 +79,21 @@ pub(super) fn manifests(console: Console, options: &ManifestsOptions) -> anyhow:
 
 /// Prints the manifests with a router beside each application.
 pub(super) fn inject(console: Console, options: &InjectOptions) -> anyhow::Result<Exit> {
-    let text = if options.filename == Path::new("-") {
-        let mut text = String::new();
-        io::stdin()
-            .read_to_string(&mut text)
-            .context("reading standard input")?;
-        text
+    let bytes = if options.filename == Path::new("-") {
+        let mut bytes = Vec::new();
+        io::stdin().read_to_end(&mut bytes).map(|_| bytes)
     } else {
-        fs::read_to_string(&options.filename).map_err(|error| {
-            let shown = options.filename.display();
-            Problem::usage(format!("cannot read `{shown}`"), "check the path given to --filename").because(error)
-        })?
+        fs::read(&options.filename)
     };
-    let injected = manifests::inject(&options.manifests, options.cluster.as_deref(), &text)?;
-    console.line(injected.trim_end());
+    let text = bytes.and_then(|bytes| decode(&bytes)).map_err(|error| {
+        let shown = options.filename.display();
+        Problem::usage(format!("cannot read `{shown}`"), "check the file given to --filename").because(error)
+    })?;
+    console.verbatim(&manifests::inject(
+        &options.manifests,
+        options.cluster.as_deref(),
+        &text,
+    )?);
     if manifests::written(&options.manifests)?.secrets == Custody::Cluster {
         console.remark(format_args!(
             "once for each namespace: quorate secrets share {} NAMESPACE",

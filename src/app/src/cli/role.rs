@@ -25,7 +25,7 @@ pub(super) struct RoleOptions {
     /// The role's configuration (YAML)
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
-    /// Only check the configuration and the certificates in it: names the line and the field that is wrong
+    /// Only check the configuration and the files that it names: names the line and the field that is wrong
     #[arg(long)]
     check_config: bool,
     /// Be killed when the process that started this one ends
@@ -79,8 +79,7 @@ where
     R: FnOnce(C, CancellationToken) -> F,
 {
     if options.check_config {
-        let config: C = config::read_with_certificates(&options.config)?;
-        for warning in config.deprecations() {
+        for warning in config::check::<C>(&options.config)? {
             console.remark(format_args!("warning: {}: {warning}", options.config.display()));
         }
         console.remark(format_args!(
@@ -89,9 +88,9 @@ where
         ));
         return Ok(Exit::Ok);
     }
-    let config: C = config::read_checked(&options.config)?;
+    let (config, warnings) = config::read_with_warnings::<C>(&options.config)?;
     telemetry::start(&options.log)?;
-    for warning in config.deprecations() {
+    for warning in warnings {
         tracing::warn!(file = %options.config.display(), "{warning}");
     }
     if options.exit_with_parent {

@@ -1,7 +1,16 @@
 //! Configuration files: one YAML file per role; a mistake is named by line and field.
 
 mod check;
+mod explain;
+mod files;
 mod read;
+mod roles;
+mod spelling;
+mod text;
+pub(crate) mod yaml;
 
-pub(crate) use check::{RoleConfig, read_checked, read_with_certificates};
+pub(crate) use check::{check, read_checked, read_with_warnings};
+pub(crate) use files::password as check_password_file;
 pub(crate) use read::read_answers;
+pub(crate) use roles::RoleConfig;
+pub(crate) use text::decode;

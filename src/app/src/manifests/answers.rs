@@ -8,7 +8,9 @@ use std::path::Path;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::config::read_answers;
+use super::files::{ADMIN_TOKEN, PASSWORDS};
+use super::{redis, seaweedfs};
+use crate::config::{check_password_file, read_answers};
 use crate::output::Problem;
 
 /// Name of the answer file in the folder.
@@ -261,14 +263,53 @@ impl Answers {
 
 /// The answers in the folder; the usual ones if there are none.
 pub(crate) fn answers(dir: &Path) -> anyhow::Result<Answers> {
+    read(dir).map(|(answers, _)| answers)
+}
+
+/// Likely mistakes in the folder's `quorate.yaml` and password files.
+pub(crate) fn warnings(dir: &Path) -> anyhow::Result<Vec<String>> {
+    let (answers, mut warnings) = read(dir)?;
+    let files = answers
+        .clusters
+        .keys()
+        .flat_map(|cluster| PASSWORDS.map(|account| format!("{cluster}/{account}")));
+    let files = files.chain([redis::PASSWORD, seaweedfs::PASSWORD, seaweedfs::KEY, ADMIN_TOKEN].map(str::to_owned));
+    let files = files
+        .map(|name| dir.join("secrets").join(name))
+        .filter(|path| path.exists());
+    warnings.extend(files.filter_map(|path| check_password_file(&path).err()));
+    Ok(warnings)
+}
+
+fn read(dir: &Path) -> anyhow::Result<(Answers, Vec<String>)> {
     let path = dir.join(FILE);
-    let answers: Answers = if path.exists() {
-        read_answers(&path)?
-    } else {
-        Answers::default()
-    };
+    if !path.exists() {
+        return Ok((Answers::default(), Vec::new()));
+    }
+    let parsed = read_answers::<Answers>(&path)?;
+    // Kubernetes accepts no name with such characters.
+    if let Some(mistake) = parsed.pasted_values().first() {
+        return Err(Problem::usage(format!("{FILE}: {mistake}"), "").into());
+    }
+    let bare_keys = parsed.ignored_keys();
+    let (mut answers, mut warnings) = (parsed.value, Vec::new());
+    for key in bare_keys {
+        match key.as_str() {
+            "redis" => answers.redis = Some(Redis::default()),
+            "seaweedfs" => answers.seaweedfs = Some(Seaweedfs::default()),
+            _ => {
+                warnings.push(format!(
+                    "{FILE}: {key} has no value and is ignored. Set it, or remove the line"
+                ));
+                continue;
+            }
+        }
+        warnings.push(format!(
+            "{FILE}: `{key}:` without a value installs it with the defaults. Write `{key}: {{}}` to confirm, or remove the line"
+        ));
+    }
     answers.check()?;
-    Ok(answers)
+    Ok((answers, warnings))
 }
 
 /// The answers in a folder that must have some: a mistyped path is not the usual tier.

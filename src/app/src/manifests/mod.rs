@@ -20,6 +20,7 @@ pub(crate) mod custody;
 mod databases;
 mod files;
 mod folder;
+pub(crate) mod kubectl_yaml;
 mod objects;
 mod redis;
 mod routers;
@@ -28,7 +29,7 @@ mod secrets;
 mod sidecar;
 mod supervisors;
 
-pub(crate) use answers::{Answers, Custody, answers, written};
+pub(crate) use answers::{Answers, Custody, answers, warnings, written};
 pub(crate) use folder::{is_current, write};
 pub(crate) use objects::PART_OF;
 pub(crate) use objects::yaml;

@@ -1,6 +1,5 @@
 //! What the parts' Kubernetes objects have in common.
 
-use anyhow::Context as _;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
@@ -207,7 +206,7 @@ pub(super) fn pod_host(answers: &Answers, pod: &str, service: &str) -> String {
 
 /// Objects as one file.
 pub(crate) fn yaml(objects: &[Value]) -> anyhow::Result<String> {
-    serde_saphyr::to_string_multiple(objects).context("writing YAML")
+    super::kubectl_yaml::render(objects)
 }
 
 /// Service account of those who have a router beside them.

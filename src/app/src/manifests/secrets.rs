@@ -65,7 +65,7 @@ impl Secrets {
             let path = self.dir.join(redis::PASSWORD);
             ensure(&path)?;
             let password = fs::read_to_string(&path).context("reading Redis's password")?;
-            let login = format!("requirepass {0}\nmasterauth {0}\n", password.trim());
+            let login = format!("requirepass {0}\nmasterauth {0}\n", redis_argument(password.trim()));
             replace_private(&self.dir.join(redis::LOGIN), login.as_bytes())?;
         }
         if let Some(config) = &answers.seaweedfs {
@@ -106,6 +106,15 @@ impl Secrets {
             sha256: token_hash(token.trim()),
         };
         replace_private(&records, &serde_json::to_vec_pretty(&[record])?)
+    }
+}
+
+/// One argument in redis.conf. It is quoted only if necessary, so that existing Secrets stay unchanged.
+fn redis_argument(text: &str) -> String {
+    if text.contains(|c: char| c.is_ascii_whitespace() || matches!(c, '"' | '\'')) {
+        format!("\"{}\"", text.as_bytes().escape_ascii())
+    } else {
+        text.to_owned()
     }
 }
 

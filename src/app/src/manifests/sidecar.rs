@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 use super::answers::{Answers, Custody, Sidecar, written};
 use super::files::{CA, ROUTER};
 use super::objects::yaml;
-use super::redis;
 use super::routers::{container, secret, volumes};
+use super::{kubectl_yaml, redis};
 use crate::output::Problem;
 
 /// Label by which the component finds the workloads that get a router; its value is the cluster.
@@ -97,8 +97,12 @@ pub(super) fn patches(answers: &Answers, cluster: &str) -> impl Iterator<Item = 
 pub(crate) fn inject(dir: &Path, cluster: Option<&str>, manifests: &str) -> anyhow::Result<String> {
     let answers = written(dir)?;
     let cluster = answers.cluster(cluster)?;
-    let parsed: Vec<Value> = serde_saphyr::from_multiple(manifests)
-        .map_err(|error| Problem::usage("the manifests are not YAML", "check the file").because(error))?;
+    let parsed = kubectl_yaml::parse(manifests).map_err(|error| {
+        Problem::usage(
+            format!("the manifests, line {error}"),
+            "correct the file given to --filename",
+        )
+    })?;
     // `kubectl get` prints several objects as one list.
     let parsed = parsed.into_iter().flat_map(|object| match object["items"].as_array() {
         Some(items) if object["kind"] == "List" => items.clone(),

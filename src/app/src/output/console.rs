@@ -5,7 +5,19 @@ use std::io::{self, IsTerminal as _, Write as _};
 
 use serde::Serialize;
 
-use super::problem;
+use super::{escape, escape_json, problem};
+
+/// What [`Console::line`] prints.
+pub(crate) trait Printable {
+    /// The text, whose only control characters are those of its own layout.
+    fn printable(&self) -> String;
+}
+
+impl<T: Display> Printable for T {
+    fn printable(&self) -> String {
+        escape(&self.to_string())
+    }
+}
 
 /// When to use colours.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
@@ -47,29 +59,35 @@ impl Console {
         }
     }
 
-    /// A line of the result. A reader that went away (`| head`) is no error.
+    /// A line of the result, or a table. Control characters are escaped, including newlines.
+    #[expect(clippy::needless_pass_by_value, reason = "callers pass temporaries")]
+    pub(crate) fn line(self, line: impl Printable) {
+        self.verbatim(&(line.printable() + "\n"));
+    }
+
+    /// A result in a format with its own escaping, such as YAML. A reader that went away (`| head`) is no error.
     #[expect(clippy::unused_self, reason = "whoever prints must hold the console")]
-    pub(crate) fn line(self, line: impl Display) {
-        let _ = writeln!(io::stdout().lock(), "{line}");
+    pub(crate) fn verbatim(self, text: &str) {
+        let _ = io::stdout().lock().write_all(text.as_bytes());
     }
 
     /// The result as one JSON document.
     pub(crate) fn document(self, value: &impl Serialize) -> anyhow::Result<()> {
-        self.line(serde_json::to_string_pretty(value)?);
+        self.verbatim(&(escape_json(&serde_json::to_string_pretty(value)?) + "\n"));
         Ok(())
     }
 
     /// One JSON document per line, for streams.
     pub(crate) fn record(self, value: &impl Serialize) -> anyhow::Result<()> {
-        self.line(serde_json::to_string(value)?);
+        self.line(escape_json(&serde_json::to_string(value)?));
         Ok(())
     }
 
-    /// A remark that is no part of the result.
+    /// A remark that is no part of the result, escaped like a line.
     #[expect(clippy::unused_self, reason = "whoever prints must hold the console")]
     pub(crate) fn remark(self, remark: impl Display) {
         // In one write: a server that is this process's child writes to the same file.
-        let _ = io::stderr().write_all(format!("{remark}\n").as_bytes());
+        let _ = io::stderr().write_all((remark.printable() + "\n").as_bytes());
     }
 
     /// An error with its causes and what to do next.
@@ -79,15 +97,23 @@ impl Console {
             let document = serde_json::json!({
                 "error": error.to_string(), "causes": causes, "hints": problem::remedies(error),
             });
-            self.remark(document);
+            self.remark(escape_json(&document.to_string()));
             return;
         }
-        self.remark(format_args!("error: {error}"));
+        self.paragraph(&format!("error: {error}"));
         for cause in error.chain().skip(1) {
-            self.remark(format_args!("  because: {cause}"));
+            self.paragraph(&format!("  because: {cause}"));
         }
         for remedy in problem::remedies(error) {
             self.remark(format_args!("  hint: {remedy}"));
+        }
+    }
+
+    /// An error may quote a server's log. Its further lines are marked, so that none passes for a message of its own.
+    fn paragraph(self, text: &str) {
+        for (index, line) in text.lines().enumerate() {
+            let margin = if index == 0 { "" } else { "     | " };
+            self.remark(format_args!("{margin}{line}"));
         }
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
 
-use super::Console;
+use super::{Console, escape};
 
 /// Shows what is going on now.
 #[derive(Debug)]
@@ -40,7 +40,7 @@ impl Progress {
             return;
         }
         match &self.spinner {
-            Some(spinner) => spinner.set_message(stage.clone()),
+            Some(spinner) => spinner.set_message(escape(&stage)),
             None if self.console.json => {}
             None => self.console.remark(format_args!("... {stage}")),
         }
@@ -53,7 +53,7 @@ impl Progress {
             return;
         }
         match &self.spinner {
-            Some(spinner) => spinner.println(text.to_string()),
+            Some(spinner) => spinner.println(escape(&text.to_string())),
             None => self.console.remark(text),
         }
     }

@@ -3,7 +3,18 @@
 use comfy_table::presets::UTF8_FULL_CONDENSED;
 use comfy_table::{Attribute, Cell, Color, ContentArrangement, Table};
 
-use super::Console;
+use super::console::Printable;
+use super::{Console, escape};
+
+/// A table whose cells are escaped.
+#[derive(Debug)]
+pub(crate) struct EscapedTable(Table);
+
+impl Printable for EscapedTable {
+    fn printable(&self) -> String {
+        self.0.to_string()
+    }
+}
 
 /// What a cell's colour says.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,7 +32,7 @@ pub(crate) enum Tone {
 }
 
 /// A table with a header; `rows` are cells with their tone.
-pub(crate) fn table(console: Console, header: &[&str], rows: Vec<Vec<(String, Tone)>>) -> Table {
+pub(crate) fn table(console: Console, header: &[&str], rows: Vec<Vec<(String, Tone)>>) -> EscapedTable {
     let mut table = Table::new();
     table
         .load_style(UTF8_FULL_CONDENSED)
@@ -42,13 +53,13 @@ pub(crate) fn table(console: Console, header: &[&str], rows: Vec<Vec<(String, To
             .map(|title| Cell::new(title).add_attribute(Attribute::Bold)),
     );
     for row in rows {
-        table.add_row(row.into_iter().map(|(text, tone)| cell(text, tone)));
+        table.add_row(row.into_iter().map(|(text, tone)| cell(&text, tone)));
     }
-    table
+    EscapedTable(table)
 }
 
-fn cell(text: String, tone: Tone) -> Cell {
-    let cell = Cell::new(text);
+fn cell(text: &str, tone: Tone) -> Cell {
+    let cell = Cell::new(escape(text));
     match tone {
         Tone::Plain => cell,
         Tone::Strong => cell.add_attribute(Attribute::Bold),

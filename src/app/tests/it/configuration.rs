@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::{run, text};
 
-const ROUTER: &str = "\
+pub(crate) const ROUTER: &str = "\
 router: r1
 cluster: lab
 supervisors:
@@ -19,7 +19,7 @@ limits:
   hold_max: 10
 ";
 
-const AGENT: &str = "\
+pub(crate) const AGENT: &str = "\
 node: m1
 cluster: lab
 supervisors:
@@ -38,7 +38,7 @@ tls:
 secrets_dir: secrets
 ";
 
-const SUPERVISOR: &str = "\
+pub(crate) const SUPERVISOR: &str = "\
 id: s1
 clusters:
   main:
@@ -63,8 +63,15 @@ tls:
 tokens_file: tokens.json
 ";
 
+fn write_passwords(dir: &Path) {
+    fs::create_dir(dir).unwrap();
+    for account in ["agent", "replication", "admin", "app"] {
+        fs::write(dir.join(account), "password\r\n").unwrap();
+    }
+}
+
 /// Checks a configuration whose certificates are in `dir`.
-fn check(dir: &Path, verb: &str, yaml: &str) -> (i32, String) {
+pub(crate) fn check(dir: &Path, verb: &str, yaml: &str) -> (i32, String) {
     let path = dir.join("config.yaml");
     let pki = dir.join("pki");
     let yaml = ["  ca: ", "  cert: ", "  key: "]
@@ -81,7 +88,7 @@ fn check(dir: &Path, verb: &str, yaml: &str) -> (i32, String) {
         );
     fs::write(&path, yaml).unwrap();
     if !pki.exists() {
-        fs::create_dir(&secrets).unwrap();
+        write_passwords(&secrets);
         fs::write(&tokens, "[]").unwrap();
         let parts = ["--supervisor", "s1", "--agent", "m1", "--agent", "m2", "--router", "r1"];
         let init = ["pki", "init", text(&pki), "--cluster", "lab"];
@@ -127,7 +134,7 @@ fn certificates_made_without_a_cluster_are_usable_and_come_with_a_warning() {
         assert_eq!(code, 0, "{err}");
         assert!(err.contains("warning") && err.contains("--cluster"), "{err}");
     }
-    fs::create_dir(dir.path().join("secrets")).unwrap();
+    write_passwords(&dir.path().join("secrets"));
     fs::write(dir.path().join("tokens.json"), "[]").unwrap();
     for (verb, yaml) in [("route", ROUTER), ("agent", AGENT), ("supervise", SUPERVISOR)] {
         let (code, err) = check(dir.path(), verb, yaml);

@@ -15,6 +15,7 @@ mod operator;
 mod page;
 mod redis;
 mod shown;
+mod user_input;
 
 use std::path::{Path, PathBuf};
 

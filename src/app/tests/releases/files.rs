@@ -56,7 +56,9 @@ fn configs_pass_check_config() {
         let authority = Authority::create(&dir.path().join("pki"), &cluster).unwrap();
         let authority = authority.naming(&cluster);
         fs::create_dir(dir.path().join("secrets")).unwrap();
-        fs::write(dir.path().join("secrets/router"), "password").unwrap();
+        for account in ["agent", "replication", "admin", "app", "router"] {
+            fs::write(dir.path().join("secrets").join(account), "password").unwrap();
+        }
         fs::write(dir.path().join("secrets/tokens.json"), read(commit, "tokens.json")).unwrap();
         for (verb, role, id) in [
             ("supervise", Role::Supervisor, "s1"),

@@ -110,5 +110,5 @@ fn shortened(steps: &[Step]) -> String {
     if let Some(more @ 1..) = steps.len().checked_sub(STEPS_SHOWN) {
         lines.push(format!("and {more} more such steps"));
     }
-    lines.join("\n")
+    lines.join("; ")
 }

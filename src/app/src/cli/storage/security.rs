@@ -59,6 +59,7 @@ pub(super) fn print(console: Console, options: SecurityOptions) -> anyhow::Resul
         .map(|id| Role::Seaweedfs.dns_name(&id));
     let supervisors = options.supervisor.iter().map(|id| Role::Supervisor.dns_name(id));
     let callers: Vec<String> = servers.chain(supervisors).collect();
-    console.line(security(&files, &callers, options.encrypt_content).trim_end());
+    let toml = security(&files, &callers, options.encrypt_content);
+    console.verbatim(&format!("{}\n", toml.trim_end()));
     Ok(Exit::Ok)
 }

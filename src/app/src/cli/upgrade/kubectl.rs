@@ -40,7 +40,7 @@ impl Kubectl {
     pub(super) async fn render(&self, dir: &Path) -> anyhow::Result<Vec<Value>> {
         let dir = dir.to_str().context("the folder's name is not UTF-8")?;
         let text = self.run(&["kustomize", dir], &[]).await?;
-        serde_saphyr::from_multiple(&text).context("reading what `kubectl kustomize` says")
+        manifests::kubectl_yaml::parse(&text).context("reading what `kubectl kustomize` says")
     }
 
     /// An object as it is; none if there is none.

@@ -10,6 +10,21 @@ use crate::output::Problem;
 
 /// Servers need room beside the buffer pool: connections, the copy of a rebuild, the agent.
 const MEMORY_MIN_MIB: u32 = 384;
+/// No Redis or SeaweedFS pod starts with less; such a number was meant as GiB.
+const POD_MEMORY_MIN_MIB: u32 = 16;
+/// The values of Redis's `maxmemory-policy`. Only recent versions have the last two.
+const EVICTION_POLICIES: [&str; 10] = [
+    "noeviction",
+    "allkeys-lru",
+    "allkeys-lfu",
+    "allkeys-random",
+    "volatile-lru",
+    "volatile-lfu",
+    "volatile-random",
+    "volatile-ttl",
+    "allkeys-lrm",
+    "volatile-lrm",
+];
 /// Names of other files and objects, which a cluster's would overwrite.
 const TAKEN: [&str; 13] = [
     "answers",
@@ -32,6 +47,7 @@ impl Answers {
     pub(in crate::manifests) fn check(&self) -> Result<(), Problem> {
         self.check_together()?;
         self.check_disks()?;
+        self.check_pods()?;
         let label = |text: &str| {
             let letters = text.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-'));
             letters && text.starts_with(|first: char| first.is_ascii_lowercase()) && text.len() <= 40
@@ -68,11 +84,10 @@ impl Answers {
                     "use an even number of 6 or more: three masters can replace one that is lost",
                 );
             }
-            let word = |byte: u8| byte.is_ascii_lowercase() || byte == b'-';
-            if !redis.maxmemory_policy.bytes().all(word) || redis.maxmemory_policy.is_empty() {
+            if !EVICTION_POLICIES.contains(&redis.maxmemory_policy.as_str()) {
                 return wrong(
                     format!("redis.maxmemory_policy is `{}`", redis.maxmemory_policy),
-                    "use one of Redis's own, for example `noeviction` or `allkeys-lru`",
+                    &format!("use one of {}", EVICTION_POLICIES.join(", ")),
                 );
             }
         }
@@ -93,11 +108,34 @@ impl Answers {
         }
     }
 
+    fn check_pods(&self) -> Result<(), Problem> {
+        let redis = self.redis.iter().map(|it| ("redis", it.memory_mib));
+        let mut memory = redis.chain(self.seaweedfs.iter().map(|it| ("seaweedfs", it.memory_mib)));
+        if let Some((section, mib)) = memory.find(|(_, mib)| *mib < POD_MEMORY_MIN_MIB) {
+            return wrong(
+                format!("{section}.memory_mib is {mib}, too little to start"),
+                "the unit is MiB: write 1024 or `1Gi`",
+            );
+        }
+        match self
+            .images()
+            .into_iter()
+            .find(|image| image.is_empty() || image.contains(char::is_whitespace))
+        {
+            Some(image) => wrong(format!("image `{image}` is not an image name"), "write REPOSITORY:TAG"),
+            None => Ok(()),
+        }
+    }
+
     fn check_disks(&self) -> Result<(), Problem> {
-        let mut disks = vec![&self.supervisor_disk];
-        disks.extend(self.clusters.values().map(|it| &it.disk));
-        disks.extend(self.redis.iter().map(|it| &it.disk));
-        disks.extend(self.seaweedfs.iter().map(|it| &it.disk));
+        let mut disks = vec![("supervisor_disk".to_owned(), &self.supervisor_disk)];
+        disks.extend(
+            self.clusters
+                .iter()
+                .map(|(name, it)| (format!("clusters.{name}.disk"), &it.disk)),
+        );
+        disks.extend(self.redis.iter().map(|it| ("redis.disk".to_owned(), &it.disk)));
+        disks.extend(self.seaweedfs.iter().map(|it| ("seaweedfs.disk".to_owned(), &it.disk)));
         let number = |size: &str| {
             size.trim_end_matches('i')
                 .strip_suffix(['M', 'G', 'T', 'P'])?
@@ -106,10 +144,10 @@ impl Answers {
         };
         match disks
             .into_iter()
-            .find(|disk| !number(&disk.size).is_some_and(|it| it > 0.0))
+            .find(|(_, disk)| !number(&disk.size).is_some_and(|it| it > 0.0))
         {
-            Some(disk) => wrong(
-                format!("a disk's size is `{}`", disk.size),
+            Some((field, disk)) => wrong(
+                format!("{field}.size is `{}`", disk.size),
                 "write it as Kubernetes does: 500Mi, 200Gi, 2Ti",
             ),
             None => Ok(()),
