@@ -40,6 +40,11 @@ impl Packets {
         self.next = 0;
     }
 
+    /// The reply to a command of one packet begins.
+    pub(super) fn begin_reply(&mut self) {
+        self.next = 1;
+    }
+
     /// Sends one packet, in as many parts as it takes.
     pub(super) fn send(&mut self, payload: &[u8]) -> Result<()> {
         let mut bytes = Vec::with_capacity(payload.len() + 8);

@@ -79,6 +79,15 @@ impl Session {
         self.reader(false, &[]).reply().map(|(reply, _)| reply)
     }
 
+    /// Reads the next reply of a pipeline whose commands each fit one packet.
+    ///
+    /// # Errors
+    /// As [`Session::reply`].
+    pub fn pipelined_reply(&mut self) -> Result<Reply> {
+        self.packets.begin_reply();
+        self.reply()
+    }
+
     fn reader<'a>(&'a mut self, binary: bool, known: &'a [Column]) -> Reader<'a> {
         Reader {
             packets: &mut self.packets,

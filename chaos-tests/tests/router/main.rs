@@ -3,6 +3,7 @@
 //! ```text
 //!   scenarios/   s50 … s74, each a promise of its own
 //!   differ       random statements, directly and through the router, packet by packet
+//!   pacing       random sizes and pacing, on a plain server and through the router
 //!   clients      the same suite by real clients of several languages
 //! ```
 //! One lab serves all tests, one after the other; those that kill come last. Nothing here asserts a time.
@@ -11,6 +12,7 @@
 mod cases;
 mod clients;
 mod differ;
+mod pacing;
 mod scenarios;
 mod sidecar;
 mod world;
@@ -27,7 +29,7 @@ type Case = (&'static str, fn(&World) -> Result<()>);
 
 fn main() -> ExitCode {
     let cases = Cases {
-        quiet: &[scenarios::QUIET, &[differ::CASES, clients::CASES]].concat(),
+        quiet: &[scenarios::QUIET, &[differ::CASES, pacing::CASES, clients::CASES]].concat(),
         faults: scenarios::KILLING,
         alone: &[],
     };
