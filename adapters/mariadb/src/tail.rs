@@ -6,17 +6,26 @@
 //!
 //! A commit whose session was killed while it waited is in the engine without an acknowledgement. It cannot be cut, and no position
 //! would show it. The engine says at each start up to which place of the binlog it had committed; [`engine_end`] reads that.
+//! The removed transactions are saved until then, and the committed ones are kept for the quarantine note.
 
-use std::fs::OpenOptions;
-use std::io;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Read as _, Seek as _, SeekFrom};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use quorate_model::{GtidSet, HISTORY_DOMAIN};
 
+use crate::durable::sync_parent;
 use crate::parse::LogError;
 use crate::parse::event::{EventReader, Kind};
 use crate::parse::groups::{Place, torn_at};
 use crate::parse::index::log_files;
+
+/// A binlog file in the data directory with the transactions that [`cut`] removed.
+pub(crate) const SAVED_TAIL: &str = "quorate-binlog-tail";
+
+/// The mark on a data directory whose binlog was cut, until [`engine_end`] clears it. It is stored on disk, so it must not change.
+pub const UNPROVEN: &str = "may have a commit in its tables that nobody acknowledged: that is being looked at";
 
 /// What could be done about the end of a binlog.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,9 +50,58 @@ pub fn cut(index: &Path, kept: &GtidSet) -> Result<Tail, LogError> {
     };
     let tail = end_of(&file, kept.seq(HISTORY_DOMAIN).unwrap_or_default())?;
     if let Tail::Cut(place) = &tail {
+        // A full disk must not prevent the start. Without the copy, the quarantine note reports an unknown count.
+        if let Err(error) = save(place) {
+            tracing::warn!(%error, "cannot save the end of the binlog before truncating it");
+            let _may_not_exist = fs::remove_file(place.file.with_file_name(SAVED_TAIL));
+        }
         truncate(place)?;
     }
     Ok(tail)
+}
+
+/// Copies the file's header events and everything after `cut`.
+fn save(cut: &Place) -> io::Result<()> {
+    let path = cut.file.with_file_name(SAVED_TAIL);
+    let mut saved = OpenOptions::new()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(0o600)
+        .open(&path)?;
+    let mut binlog = File::open(&cut.file)?;
+    io::copy(&mut (&binlog).take(header_len(&cut.file)?), &mut saved)?;
+    binlog.seek(SeekFrom::Start(cut.offset))?;
+    io::copy(&mut binlog, &mut saved)?;
+    saved.sync_all()?;
+    sync_parent(&path)
+}
+
+/// The offset of a file's first transaction.
+fn header_len(file: &Path) -> io::Result<u64> {
+    let mut reader = EventReader::open(file).map_err(io::Error::other)?;
+    while let Some(event) = reader.next_event().map_err(io::Error::other)? {
+        if matches!(event.kind, Kind::Begin { .. }) {
+            return Ok(event.offset);
+        }
+    }
+    Ok(reader.offset())
+}
+
+/// Drops the saved transactions that crash recovery has rolled back. `engine` is the result of [`engine_end`].
+///
+/// # Errors
+/// If the saved file cannot be read or changed.
+pub fn discard_rolled_back(cut: &Place, engine: &Place) -> io::Result<()> {
+    let file = cut.file.with_file_name(SAVED_TAIL);
+    if is_within(engine, cut) {
+        return fs::remove_file(file);
+    }
+    if engine.file.file_name() != cut.file.file_name() {
+        return Ok(());
+    }
+    let offset = header_len(&file)?.saturating_add(engine.offset.saturating_sub(cut.offset));
+    truncate(&Place { file, offset }).map_err(io::Error::other)
 }
 
 /// Cuts off a transaction that was written in part, on a full disk or as the power failed, and says where. The server must be dead.
@@ -116,7 +174,7 @@ fn end_of(file: &Path, last: u64) -> Result<Tail, LogError> {
 /// # Errors
 /// The log cannot be read.
 pub fn engine_end(error_log: &Path, from: u64) -> io::Result<Option<Place>> {
-    let log = std::fs::read(error_log)?;
+    let log = fs::read(error_log)?;
     let since = usize::try_from(from).ok().and_then(|from| log.get(from..));
     Ok(said(&String::from_utf8_lossy(since.unwrap_or_default())))
 }

@@ -17,6 +17,7 @@ use crate::layout::{BINLOG, RELAY_LOG};
 use crate::parse::LogError;
 use crate::parse::event::{EventReader, Kind};
 use crate::parse::index::log_files;
+use crate::tail::SAVED_TAIL;
 
 const PROGRAM: &str = "mariadb-binlog";
 
@@ -49,6 +50,11 @@ pub fn find_lost(datadir: &Path, agreed: &GtidSet) -> Result<Lost, LogError> {
     let logs = |name: &str| log_files(&datadir.join(name).with_extension("index"));
     for file in unlisted(logs(BINLOG)?, agreed)? {
         search(&file, agreed, &mut lost)?;
+    }
+    // Committed without an acknowledgement, and then truncated from the binlog.
+    let tail = datadir.join(SAVED_TAIL);
+    if tail.exists() {
+        search(&tail, agreed, &mut lost)?;
     }
     // Received and not applied: in no binlog of this server.
     for file in logs(RELAY_LOG)? {

@@ -2,10 +2,12 @@
 
 use std::fs::OpenOptions;
 use std::io::Write as _;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use mysql_async::prelude::Queryable as _;
 use quorate_mariadb::Layout;
+use quorate_mariadb::backup::{Tools, find_lost, write_lost};
 use quorate_mariadb::parse::index::log_files;
 use quorate_mariadb::tail::cut;
 use quorate_model::{AgentReport, GtidSet, ServerState, Task};
@@ -26,6 +28,10 @@ async fn one_received(writers: &TaskTracker) -> (Cluster, GtidSet) {
     cluster.supervisor.order("m2", 2, Task::Revoke).await;
     let received = cluster.revoked("m2", 2).await.received;
     (cluster, received)
+}
+
+fn datadir(cluster: &Cluster) -> PathBuf {
+    Layout::below(&cluster.agents["m1"].config.server.home).datadir()
 }
 
 /// The primary is killed, and started with what `received` says that others have; returns what only it carried out.
@@ -63,6 +69,7 @@ async fn a_killed_primary_loses_what_nobody_has_received() {
     cluster.supervisor.until("m1", "has more than m2", more).await;
     assert_eq!(comes_back(&cluster, received.clone()).await, None);
     assert_eq!(cluster.rows("m1").await, [1]);
+    assert_eq!(find_lost(&datadir(&cluster), &received).unwrap().count, 0);
     assert_eq!(
         cluster
             .supervisor
@@ -130,9 +137,15 @@ async fn a_commit_that_was_let_go_without_an_acknowledgement_marks_the_node() {
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    let only_here = comes_back(&cluster, received).await;
+    let only_here = comes_back(&cluster, received.clone()).await;
     assert_eq!(cluster.rows("m1").await, [1, 2, 3]);
     assert!(only_here.is_some_and(|why| why.contains("nobody acknowledged")));
+
+    let lost = find_lost(&datadir(&cluster), &received).unwrap();
+    let path = cluster.home.path().join("lost.sql");
+    write_lost(&Tools::discover().unwrap(), &lost, &path).await.unwrap();
+    let sql = std::fs::read_to_string(path).unwrap();
+    assert!(sql.contains("VALUES (3)") && !sql.contains("VALUES (2)"), "{sql}");
 }
 
 /// The server kept the half event, and ended the stream of the replica there again and again. The epoch never opened.

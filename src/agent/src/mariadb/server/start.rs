@@ -65,9 +65,8 @@ async fn settle(site: &Site, binlog: Binlog) -> (bool, Option<Place>) {
         Binlog::KeptUpTo(end) => end,
     };
     // On disk before the cut: should this process die before the proof, the next one does not take the data for sound.
-    let why = "may have a commit in its tables that nobody acknowledged: that is being looked at";
     let log = site.connector.local_log();
-    if !matches!(log.suspect(why).await, Ok(true)) {
+    if !matches!(log.suspect(tail::UNPROVEN).await, Ok(true)) {
         return (false, None);
     }
     let index = site.config.layout.binlog_index();
@@ -111,7 +110,15 @@ pub(super) fn has_data(datadir: &Path) -> io::Result<bool> {
 /// waited is such a one; then the node needs a rebuild, and stays marked.
 pub(super) async fn prove(site: &Site, doubt: Doubt) {
     let log = site.config.layout.error_log();
-    let found = tokio::task::spawn_blocking(move || engine_end(&log, doubt.log_from)).await;
+    let cut = doubt.cut.clone();
+    let found = tokio::task::spawn_blocking(move || {
+        let engine = engine_end(&log, doubt.log_from)?;
+        if let Some(Err(error)) = engine.as_ref().map(|engine| tail::discard_rolled_back(&cut, engine)) {
+            tracing::warn!(%error, "cannot drop rolled-back transactions from the saved end of the binlog");
+        }
+        io::Result::Ok(engine)
+    })
+    .await;
     match found {
         Ok(Ok(Some(engine))) if is_within(&engine, &doubt.cut) => acquit(site).await,
         found => tracing::error!(?found, cut = ?doubt.cut, "the tables may hold a commit that nobody acknowledged"),
