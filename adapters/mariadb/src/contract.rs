@@ -174,6 +174,12 @@ pub const RULES: &[Rule] = &[
         "a dump of all databases that is loaded through the primary takes from this node the table in which it notes its position",
     ),
     rule(
+        "replicate_events_marked_for_skip",
+        "REPLICATE",
+        Scope::Always,
+        "this node misses the writes of sessions that set skip_replication",
+    ),
+    rule(
         "slave_skip_errors",
         "OFF",
         Scope::Always,

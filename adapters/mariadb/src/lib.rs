@@ -24,6 +24,7 @@
 
 pub mod accounts;
 pub mod act;
+pub mod active_binlog;
 pub mod applier;
 pub mod backup;
 pub mod binaries;

@@ -1,5 +1,8 @@
 //! Only members of the ack set acknowledge, whatever the way in.
 
+mod cancelled;
+mod unlogged;
+
 use std::io::copy;
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::net::UnixStream;

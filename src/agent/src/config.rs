@@ -61,6 +61,10 @@ pub struct Door {
     /// about reads.
     #[serde(default)]
     pub direct_clients: bool,
+    /// Let clients set `sql_log_bin=0`. Their writes reach no replica and are lost at the next change of primary; `doctor` reports
+    /// the nodes on which it was used.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_unlogged_writes: bool,
     /// The routers that may connect; unless set, every one with a certificate for this cluster. The supervisors have the same setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routers: Option<BTreeSet<String>>,

@@ -1,6 +1,7 @@
 //! The agent's work on MariaDB: its decisions, the server process, the door, replication and rebuilds.
 
 pub(crate) mod door;
+pub(crate) mod durability;
 pub(crate) mod feed;
 pub mod machine;
 pub(crate) mod memory_tables;

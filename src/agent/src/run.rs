@@ -26,6 +26,7 @@ use crate::host::memory;
 use crate::host::peers::Peers;
 use crate::host::signals::Signals;
 use crate::mariadb::door::{Gate, Listener, Passwords, Searches, room_to_wait};
+use crate::mariadb::durability::Durability;
 use crate::mariadb::feed::{Answers, Caller, OwnServer, Relay, Stream};
 use crate::mariadb::machine;
 use crate::mariadb::machine::{Event, Job, Machine, Target};
@@ -215,6 +216,7 @@ impl Agent {
         Arc::new(Site {
             node: self.caller.node.clone(),
             connector: Connector::new(&server.launch.layout, &secrets.agent),
+            durability: Durability::new(&server.launch.layout, self.config.door.allow_unlogged_writes),
             launch: server.launch,
             config: server.config,
             source: Source {

@@ -2,6 +2,7 @@
 
 mod accounts;
 mod alike;
+mod binlog_filter;
 mod connections;
 mod data;
 mod events;
@@ -10,6 +11,7 @@ mod tables;
 mod traps;
 mod variables;
 
+pub use binlog_filter::binlog_filter;
 pub use connections::Connections;
 pub use traps::{PREPARED, give_back};
 pub use variables::restore;

@@ -22,3 +22,4 @@ mod refusals;
 mod searches;
 mod support;
 mod tail;
+mod unlogged;

@@ -115,6 +115,7 @@ impl<'a> Configs<'a> {
             door: agent::Door {
                 listen: own.door.parse()?,
                 direct_clients: true,
+                allow_unlogged_writes: false,
                 routers: None,
                 connections_max: CONNECTIONS_MAX.into(),
             },

@@ -139,6 +139,7 @@ pub(super) fn agent(
         door: agent::Door {
             listen: any(databases::DOOR),
             direct_clients: false,
+            allow_unlogged_writes: false,
             routers: None,
             connections_max: 4096,
         },

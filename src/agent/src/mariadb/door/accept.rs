@@ -149,7 +149,7 @@ impl Listener {
             return Ok(());
         };
         let server = UnixStream::connect(&self.socket).await?;
-        client::relay(stream, server, &pass, Terms::DIRECT).await
+        client::relay(stream, server, &pass, Terms::DIRECT, &self.site.durability).await
     }
 
     async fn serve(&self, mut tls: TlsStream<TcpStream>, peer: &PeerName, hello: DoorHello) -> io::Result<()> {
@@ -181,14 +181,14 @@ impl Listener {
                 let Some((pass, server)) = entered else {
                     return Ok(());
                 };
-                client::relay(tls, server, &pass, Terms::of(login.as_ref())).await
+                client::relay(tls, server, &pass, Terms::of(login.as_ref()), &self.site.durability).await
             }
             Purpose::Replicate { node } => {
                 let guest = Guest::Replica { node, epoch };
                 let Some((pass, server)) = self.enter(&mut tls, guest, PATIENCE).await? else {
                     return Ok(());
                 };
-                replica::relay(tls, server, pass).await
+                replica::relay(tls, server, pass, &self.site.durability.barrier).await
             }
             Purpose::Failsafe { node } => self.failsafe(tls, node, epoch).await,
             Purpose::Backup { node } => self.backup(tls, &node).await,
@@ -207,7 +207,7 @@ impl Listener {
             Ok(pass) => {
                 let welcome = DoorWelcome::Searches { epoch: pass.epoch };
                 send(&mut tls, &welcome).await.map_err(broken)?;
-                self.searches.serve(tls, &self.socket, &pass, router).await
+                self.searches.serve(tls, &self.site, &pass, router).await
             }
             Err(Refusal { code, epoch, why }) => refuse(&mut tls, code, epoch, why).await,
         }

@@ -1,7 +1,8 @@
-//! A client's bytes: as they are, but for what would let it acknowledge commits.
+//! Relays a client connection. The client cannot acknowledge commits, disable replication, or see OK before a replica has its commit.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::UnixStream;
@@ -11,7 +12,9 @@ use super::gate::Pass;
 use super::login::{greet, payload_len};
 use super::pump::Buffer;
 use super::reader::{Answers, Request, serve};
+use super::requests::Sent;
 use super::terms::{Denied, Terms};
+use crate::mariadb::durability::{Durability, REFUSAL, Replies};
 
 /// Longest request for the binlog: a file's name and a few numbers.
 const REQUEST_MAX: usize = 4096;
@@ -23,11 +26,12 @@ pub(super) async fn relay(
     server: UnixStream,
     pass: &Pass,
     terms: Terms,
+    durability: &Durability,
 ) -> io::Result<()> {
     tokio::select! {
         biased;
         () = pass.cut.cancelled() => Ok(()),
-        ended = converse(client, server, pass, terms) => ended,
+        ended = converse(client, server, pass, terms, durability) => ended,
     }
 }
 
@@ -37,19 +41,54 @@ enum Asked {
     Forbidden(Denied),
 }
 
+/// The state that both directions of a connection share.
+struct Connection<'a> {
+    durability: &'a Durability,
+    replies: Mutex<Replies>,
+    /// The client has requested the binlog.
+    asking: AtomicBool,
+}
+
+impl Connection<'_> {
+    fn replies(&self) -> MutexGuard<'_, Replies> {
+        self.replies.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Takes note of commands before the server receives their last byte.
+    async fn register(&self, sent: &mut Vec<Sent>) -> io::Result<()> {
+        if sent.is_empty() {
+            return Ok(());
+        }
+        if sent.iter().any(|command| command.unlogged) {
+            self.durability.unlogged.record().await?;
+        }
+        let since = self.durability.barrier.mark();
+        let mut replies = self.replies();
+        for command in sent.drain(..) {
+            replies.expect(command.effect, command.sequence, since);
+        }
+        Ok(())
+    }
+}
+
 async fn converse(
     client: impl AsyncRead + AsyncWrite + Unpin,
     server: UnixStream,
     pass: &Pass,
     terms: Terms,
+    durability: &Durability,
 ) -> io::Result<()> {
     let (mut from_client, mut to_client) = tokio::io::split(client);
     let (mut from_server, mut to_server) = server.into_split();
     greet(&mut from_server, &mut to_client).await?;
-    let asking = AtomicBool::new(false);
+    let connection = Connection {
+        durability,
+        replies: Mutex::default(),
+        asking: AtomicBool::new(false),
+    };
     let (asked, answers) = {
-        let mut up = std::pin::pin!(up(&mut from_client, &mut to_server, pass, (&asking, terms)));
-        let mut down = std::pin::pin!(down(&mut from_server, &mut to_client, pass, &asking));
+        let mut up = std::pin::pin!(up(&mut from_client, &mut to_server, pass, &connection, terms));
+        let mut down = std::pin::pin!(down(&mut from_server, &mut to_client, pass, &connection));
         tokio::select! {
             biased;
             asked = &mut up => match asked? {
@@ -78,6 +117,7 @@ async fn converse(
         from: &mut from_server,
         bytes,
         buffer: Buffer::new(),
+        barrier: &durability.barrier,
     };
     serve(client, &request, server, &mut to_server, pass).await
 }
@@ -87,9 +127,11 @@ async fn up(
     from: &mut (impl AsyncRead + Unpin),
     to: &mut (impl AsyncWrite + Unpin),
     pass: &Pass,
-    (asking, terms): (&AtomicBool, Terms),
+    connection: &Connection<'_>,
+    terms: Terms,
 ) -> io::Result<Option<Asked>> {
     let mut commands = Commands::new(terms);
+    commands.requests.allow_unlogged = connection.durability.unlogged.allowed;
     let mut outdated = None;
     let mut buffer = Buffer::new();
     loop {
@@ -97,22 +139,34 @@ async fn up(
         if bytes.is_empty() || !pass.holds() {
             return Ok(None);
         }
-        let seen = commands.look(bytes);
-        if commands.outdated_router && outdated.is_none() {
-            outdated = pass.track_outdated();
-        }
-        to.write_all(&bytes[..seen.pass]).await?;
-        match seen.rest {
-            Rest::Unclear => buffer.keep_from(seen.pass),
-            Rest::Denied(denied) => return Ok(Some(Asked::Forbidden(denied))),
-            Rest::Dump => {
-                let request = Request::new(whole(bytes[seen.pass..].to_vec(), from).await?);
-                // First: whoever sees an answer to them must know.
-                asking.store(true, Ordering::Release);
-                to.write_all(&request.questions()).await?;
-                return Ok(Some(Asked::Binlog(request)));
+        commands.requests.no_backslash_escapes = connection.replies().no_backslash_escapes;
+        let mut at = 0;
+        loop {
+            let seen = commands.look(&mut bytes[at..]);
+            if commands.outdated_router && outdated.is_none() {
+                outdated = pass.track_outdated();
+            }
+            connection.register(&mut commands.requests.sent).await?;
+            to.write_all(&bytes[at..at + seen.pass]).await?;
+            at += seen.pass;
+            match seen.rest {
+                Rest::Unclear => break,
+                Rest::Replaced { len, by } => {
+                    pass.denied(REFUSAL);
+                    to.write_all(&by).await?;
+                    at += len;
+                }
+                Rest::Denied(denied) => return Ok(Some(Asked::Forbidden(denied))),
+                Rest::Dump => {
+                    let request = Request::new(whole(bytes[at..].to_vec(), from).await?);
+                    // First: whoever sees an answer to them must know.
+                    connection.asking.store(true, Ordering::Release);
+                    to.write_all(&request.questions()).await?;
+                    return Ok(Some(Asked::Binlog(request)));
+                }
             }
         }
+        buffer.keep_from(at);
     }
 }
 
@@ -138,16 +192,32 @@ async fn down(
     from: &mut (impl AsyncRead + Unpin),
     to: &mut (impl AsyncWrite + Unpin),
     pass: &Pass,
-    asking: &AtomicBool,
+    connection: &Connection<'_>,
 ) -> io::Result<Option<Vec<u8>>> {
+    let Durability { barrier, unlogged } = connection.durability;
     let mut buffer = Buffer::new();
     loop {
         let bytes = buffer.read(from).await?;
+        let asking = connection.asking.load(Ordering::Acquire);
+        let release = connection.replies().inspect(bytes);
+        if let Some(since) = release.since.filter(|_| !asking) {
+            barrier.wait(since, release.last_gtid).await;
+        }
+        if release.binlog_disabled_at.is_some() {
+            unlogged.record().await?;
+        }
         if bytes.is_empty() || !pass.holds() {
             return Ok(None);
         }
-        if asking.load(Ordering::Acquire) {
+        if asking {
             return Ok(Some(bytes.to_vec()));
+        }
+        if let Some(at) = release.binlog_disabled_at.filter(|_| !unlogged.allowed) {
+            // A stored procedure or computed SQL did it. Closing the session prevents further unlogged writes.
+            pass.denied(REFUSAL);
+            to.write_all(&[&bytes[..at], &Denied::unlogged(0).packet()].concat())
+                .await?;
+            return Ok(None);
         }
         to.write_all(bytes).await?;
         to.flush().await?;
@@ -160,6 +230,7 @@ mod tests {
     use std::sync::Arc;
 
     use quorate_api::link::LoginAs;
+    use quorate_mariadb::Layout;
     use quorate_model::{Admission, DoorState, Epoch, Finding, Moment, Severity};
     use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
     use tokio::io::AsyncReadExt as _;
@@ -224,11 +295,12 @@ mod tests {
             epoch,
         };
         let pass = gate.admit(guest, None).unwrap();
+        let durability = Durability::new(&Layout::below("unused"), false);
         let (client, outside) = UnixStream::pair().unwrap();
         let (inside, server) = UnixStream::pair().unwrap();
         tokio::select! {
             () = talk(client, server) => {}
-            ended = relay(outside, inside, &pass, Terms::DIRECT) => panic!("{ended:?}"),
+            ended = relay(outside, inside, &pass, Terms::DIRECT, &durability) => panic!("{ended:?}"),
         }
     }
 
@@ -248,6 +320,7 @@ mod tests {
             epoch,
         };
         let pass = gate.admit(guest, None).unwrap();
+        let durability = Durability::new(&Layout::below("unused"), false);
         let (mut client, outside) = UnixStream::pair().unwrap();
         let (inside, mut server) = UnixStream::pair().unwrap();
         let mut packet = vec![u8::try_from(32 + user.len() + 1).unwrap(), 0, 0, 1, 0, 2];
@@ -261,7 +334,7 @@ mod tests {
         };
         tokio::select! {
             finding = log_in => finding,
-            ended = relay(outside, inside, &pass, Terms::of(login)) => panic!("{ended:?}"),
+            ended = relay(outside, inside, &pass, Terms::of(login), &durability) => panic!("{ended:?}"),
         }
     }
 

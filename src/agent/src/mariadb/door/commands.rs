@@ -1,7 +1,8 @@
-//! What a client sends, looked at in passing: who logs in, and where each command begins. Of these only a request for the binlog
-//! and a change of the user are of interest.
+//! What a client sends, looked at in passing: who logs in, and where each command begins. Binlog requests and user changes are
+//! handled here; [`Requests`] inspects the payloads.
 
 use super::login::{payload_len, withhold_wishes};
+use super::requests::{Requests, replacement};
 use super::terms::{Denied, Terms};
 
 /// Command byte of the request for the binlog.
@@ -12,6 +13,8 @@ const COM_CHANGE_USER: u8 = 0x11;
 const FULL: usize = 0xff_ffff;
 /// Size of a packet's header.
 const HEADER: usize = 4;
+/// A command up to this size is buffered, so that it can be refused without closing the connection. Half of the relay's buffer.
+const BUFFERED_MAX: usize = 32 * 1024;
 /// Bytes of the login that hold capabilities.
 const CAPABILITIES: usize = 4;
 /// Longer than any user's name: 80 characters, in whatever character set.
@@ -35,11 +38,13 @@ pub(super) enum Rest {
     Unclear,
     /// A request for the binlog.
     Dump,
+    /// A refused command of `len` bytes, and the packet to send instead.
+    Replaced { len: usize, by: Vec<u8> },
     /// What ends the connection.
     Denied(Denied),
 }
 
-/// Follows the packets of a connection. Payloads are skipped, not read.
+/// Follows the packets of a connection.
 #[derive(Debug)]
 pub(super) struct Commands {
     terms: Terms,
@@ -52,10 +57,13 @@ pub(super) struct Commands {
     commanded: bool,
     /// The login was that of an [outdated](super::outdated) router.
     pub(super) outdated_router: bool,
+    /// The present packet belongs to a command that is too long to buffer.
+    streaming: bool,
+    pub(super) requests: Requests,
 }
 
 impl Commands {
-    pub(super) const fn new(terms: Terms) -> Self {
+    pub(super) fn new(terms: Terms) -> Self {
         Self {
             terms,
             left: 0,
@@ -63,6 +71,8 @@ impl Commands {
             login_seen: false,
             commanded: false,
             outdated_router: false,
+            streaming: false,
+            requests: Requests::new(),
         }
     }
 
@@ -73,6 +83,10 @@ impl Commands {
         loop {
             let skipped = self.left.min(bytes.len() - at);
             self.left -= skipped;
+            if self.streaming && !self.stream(&bytes[at..at + skipped]) {
+                // The server discards a command whose end does not arrive.
+                return seen(0, Rest::Denied(Denied::unlogged(self.last.0)));
+            }
             at += skipped;
             let rest = &mut bytes[at..];
             if rest.is_empty() {
@@ -94,13 +108,43 @@ impl Commands {
                 return seen(at, Rest::Unclear);
             };
             let (len, seq) = (payload_len(header), header[3]);
-            if let Some(rest) = self.judge(seq, len, payload) {
+            if let Some(rest) = self
+                .judge(seq, len, payload)
+                .or_else(|| self.inspect(seq, len, payload))
+            {
                 return seen(at, rest);
             }
             self.last = (seq, len);
             self.left = len;
             at += HEADER;
         }
+    }
+
+    /// Inspects a short command as a whole, or starts to stream a long one.
+    fn inspect(&mut self, seq: u8, len: usize, payload: &[u8]) -> Option<Rest> {
+        if self.streaming || !self.begins_command(seq) {
+            return None;
+        }
+        if len > BUFFERED_MAX {
+            self.streaming = true;
+            return None;
+        }
+        let Some(payload) = payload.get(..len) else {
+            return Some(Rest::Unclear);
+        };
+        self.requests.feed(payload);
+        (!self.requests.finish(seq)).then(|| Rest::Replaced {
+            len: HEADER + len,
+            by: replacement(payload),
+        })
+    }
+
+    /// Inspects a part of a long command. Returns whether it may pass.
+    fn stream(&mut self, part: &[u8]) -> bool {
+        let (seq, len) = self.last;
+        self.requests.feed(part);
+        self.streaming = self.left > 0 || len == FULL;
+        self.streaming || self.requests.finish(seq)
     }
 
     /// What keeps a packet from passing, by its beginning.
@@ -249,6 +293,21 @@ mod tests {
             let mut with_dump = all.clone();
             with_dump.extend(packet(0, b"\x12"));
             assert!(run(&with_dump, 60_000) == (all, true));
+        }
+    }
+
+    #[test]
+    fn a_long_command_that_disables_the_binlog_never_arrives_whole() {
+        for len in [BUFFERED_MAX + 1, FULL, FULL + 5] {
+            let end = b"'; SET sql_log_bin=0";
+            let mut sql = b"\x03DO '".to_vec();
+            sql.resize(len - end.len(), b'x');
+            sql.extend(end);
+            let mut all = [login(b"admin"), packet(0, &sql[..len.min(FULL)])].concat();
+            all.extend(sql.get(FULL..).map(|rest| packet(1, rest)).unwrap_or_default());
+            let (passed, rest) = under(Terms::DIRECT, &all, 10_000);
+            assert_eq!(rest, Rest::Denied(Denied::unlogged(u8::from(len >= FULL))));
+            assert!(passed.len() < all.len());
         }
     }
 

@@ -19,6 +19,7 @@ mod passwords;
 mod pump;
 mod reader;
 mod replica;
+mod requests;
 mod searches;
 mod terms;
 

@@ -1,5 +1,7 @@
 //! The upstream half of a replication connection, packet by packet: what passes, and which acknowledgements wait.
 
+use quorate_mariadb::active_binlog::Position;
+
 use super::login::withhold_wishes;
 
 /// Longest packet that a replica sends after it asked for the stream; an acknowledgement is far below.
@@ -28,6 +30,8 @@ pub(super) struct Upstream {
     /// So much of the first packet, which is the login, has passed.
     login: usize,
     logged_in: bool,
+    /// The position in the last acknowledgement that passed.
+    pub(super) acked: Position,
 }
 
 impl Upstream {
@@ -59,7 +63,17 @@ impl Upstream {
 
     /// The acknowledgement that waited, now that it may pass.
     pub(super) fn release(&mut self) -> Option<Vec<u8>> {
-        self.kept.take()
+        self.kept.take().inspect(|packet| self.note_ack(packet))
+    }
+
+    fn note_ack(&mut self, packet: &[u8]) {
+        if let [_, _, _, _, ACK_MAGIC, rest @ ..] = packet
+            && let Some((offset, name)) = rest.split_first_chunk()
+            && let Ok(name) = std::str::from_utf8(name)
+            && let Some(position) = Position::new(name.trim_end_matches('\0'), u64::from_le_bytes(*offset))
+        {
+            self.acked = position;
+        }
     }
 
     fn begin(&mut self) -> Result<(), Oversized> {
@@ -99,6 +113,7 @@ impl Upstream {
             packet.append(&mut self.late);
             if able {
                 self.kept = None;
+                self.note_ack(&packet);
                 out.extend_from_slice(&packet);
             } else if packet.get(4) == Some(&ACK_MAGIC) {
                 self.kept = Some(packet);

@@ -11,6 +11,7 @@
 use std::io;
 use std::time::Duration;
 
+use quorate_mariadb::active_binlog::Position;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::timeout;
 
@@ -18,6 +19,7 @@ use super::events::Events;
 use super::gate::Pass;
 use super::login::payload_len;
 use super::pump::Buffer;
+use crate::mariadb::durability::Barrier;
 
 /// What a client sent before its request may still be answered meanwhile; longer than any of that takes.
 const ANSWERS_MAX: Duration = Duration::from_secs(30);
@@ -71,6 +73,7 @@ pub(super) struct Answers<'a, R> {
     pub(super) from: &'a mut R,
     pub(super) bytes: Vec<u8>,
     pub(super) buffer: Buffer,
+    pub(super) barrier: &'a Barrier,
 }
 
 impl<R: AsyncRead + Unpin> Answers<'_, R> {
@@ -88,6 +91,9 @@ impl<R: AsyncRead + Unpin> Answers<'_, R> {
         loop {
             let found = self.bytes.windows(first.len()).position(|bytes| bytes == first);
             let theirs = found.unwrap_or_else(|| (self.bytes.len() + 1).saturating_sub(first.len()));
+            if theirs > 0 {
+                self.barrier.wait(Position::START, None).await;
+            }
             to.write_all(&self.bytes[..theirs]).await?;
             to.flush().await?;
             self.bytes.drain(..theirs);

@@ -12,9 +12,15 @@ use super::gate::Pass;
 use super::login::greet;
 use super::packets::Upstream;
 use super::pump::{Buffer, pump};
+use crate::mariadb::durability::Barrier;
 
 /// Relays until either side ends or the pass is cut.
-pub(super) async fn relay(replica: TlsStream<TcpStream>, server: UnixStream, pass: Pass) -> io::Result<()> {
+pub(super) async fn relay(
+    replica: TlsStream<TcpStream>,
+    server: UnixStream,
+    pass: Pass,
+    barrier: &Barrier,
+) -> io::Result<()> {
     let (mut from_replica, mut to_replica) = tokio::io::split(replica);
     let (mut from_server, mut to_server) = server.into_split();
     greet(&mut from_server, &mut to_replica).await?;
@@ -22,7 +28,7 @@ pub(super) async fn relay(replica: TlsStream<TcpStream>, server: UnixStream, pas
     tokio::select! {
         biased;
         () = pass.cut.cancelled() => Ok(()),
-        ended = upward(&mut from_replica, &mut to_server, acks) => ended,
+        ended = upward(&mut from_replica, &mut to_server, acks, barrier) => ended,
         ended = pump(&mut from_server, &mut to_replica, || !pass.cut.is_cancelled()) => ended,
     }
 }
@@ -31,6 +37,7 @@ async fn upward(
     from: &mut ReadHalf<TlsStream<TcpStream>>,
     to: &mut OwnedWriteHalf,
     mut acks: watch::Receiver<bool>,
+    barrier: &Barrier,
 ) -> io::Result<()> {
     let mut upstream = Upstream::default();
     let mut buffer = Buffer::new();
@@ -55,6 +62,8 @@ async fn upward(
                 upstream.pass(piece, able, &mut out).map_err(io::Error::other)?;
             }
         }
+        // First, so that the replies which the server now sends are not held.
+        barrier.acknowledge(upstream.acked);
         to.write_all(&out).await?;
     }
 }

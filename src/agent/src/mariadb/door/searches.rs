@@ -2,12 +2,12 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use quorate_api::binlog::{KEYS_MAX, Search, dump_after, refusal, show};
 use quorate_api::link::{LinkError, receive};
+use quorate_mariadb::active_binlog::Position;
 use quorate_mariadb::raw::Raw;
 use quorate_mariadb::secrets::Account;
 use quorate_model::RouterId;
@@ -16,6 +16,7 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::gate::Pass;
+use crate::mariadb::server::Site;
 
 /// Searches of one router at once: it has one, and so has its next version while both run. More wait.
 const SEARCHES_MAX: usize = 2;
@@ -47,11 +48,11 @@ impl Searches {
     pub(super) async fn serve(
         &self,
         router_side: impl AsyncRead + AsyncWrite + Unpin,
-        socket: &Path,
+        site: &Site,
         pass: &Pass,
         router: RouterId,
     ) -> io::Result<()> {
-        let search = self.answer(router_side, socket, pass, router);
+        let search = self.answer(router_side, site, pass, router);
         tokio::select! {
             biased;
             () = pass.cut.cancelled() => Ok(()),
@@ -73,10 +74,11 @@ impl Searches {
     async fn answer(
         &self,
         mut router_side: impl AsyncRead + AsyncWrite + Unpin,
-        socket: &Path,
+        site: &Site,
         pass: &Pass,
         router: RouterId,
     ) -> io::Result<()> {
+        let socket = site.config.layout.socket();
         // Routers connect ahead of their question, and those whose writes were lost wait for the answer.
         let (server, search) = tokio::join!(Raw::log_in(socket, &self.account), receive(&mut router_side));
         let Search { after, keys } = match search {
@@ -91,6 +93,8 @@ impl Searches {
         }
         let turn = self.turn(router);
         let _turn = turn.acquire().await;
+        // The router returns OK for a commit that it finds.
+        site.durability.barrier.wait(Position::START, None).await;
         let (sql, command) = dump_after(after);
         let binlog = async { server?.ask(&sql, &command).await };
         match binlog.await {

@@ -8,6 +8,12 @@ use quorate_api::link::LoginAs;
 use quorate_mariadb::secrets::{AGENT_USER, REPLICATION_USER, ROUTER_USER};
 
 use super::reader::packet;
+use crate::mariadb::durability::REFUSAL;
+
+/// The start of an error packet with ER_ACCESS_DENIED_ERROR.
+const ACCESS_DENIED: &[u8] = b"\xff\x15\x04#28000";
+/// The same with ER_SPECIFIC_ACCESS_DENIED_ERROR.
+const OPERATION_DENIED: &[u8] = b"\xff\xcb\x04#42000";
 
 /// The terms of one connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,6 +31,7 @@ pub(super) struct Terms {
 pub(super) struct Denied {
     /// Number of the packet that the client waits for.
     sequence: u8,
+    error: &'static [u8],
     pub(super) why: String,
 }
 
@@ -72,6 +79,7 @@ impl Terms {
         let user = denied.into_iter().find(|denied| denied.as_bytes() == plain)?;
         Some(Denied {
             sequence: sequence.wrapping_add(1),
+            error: ACCESS_DENIED,
             why: format!("Access denied for user '{user}': the account is Quorate's own, and not for clients"),
         })
     }
@@ -82,14 +90,24 @@ impl Denied {
     pub(super) fn header() -> Self {
         Self {
             sequence: 2,
+            error: ACCESS_DENIED,
             why: "Access denied: a PROXY header is accepted from addresses in the router's `listen.proxy_from` only"
                 .to_owned(),
         }
     }
 
-    /// What the client is told: ER_ACCESS_DENIED_ERROR.
+    /// For a command that disables replication. `sequence` is the number of its last packet.
+    pub(super) fn unlogged(sequence: u8) -> Self {
+        Self {
+            sequence: sequence.wrapping_add(1),
+            error: OPERATION_DENIED,
+            why: REFUSAL.to_owned(),
+        }
+    }
+
+    /// The error packet for the client.
     pub(super) fn packet(&self) -> Vec<u8> {
-        packet(self.sequence, b"\xff\x15\x04#28000", self.why.as_bytes())
+        packet(self.sequence, self.error, self.why.as_bytes())
     }
 }
 

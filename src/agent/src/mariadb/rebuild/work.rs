@@ -11,6 +11,7 @@ use quorate_mariadb::backup::{Adoption, BackupError, Lost, Tools, adopt, find_lo
 use quorate_mariadb::config::ServerConfig;
 use quorate_mariadb::identity::{IDENTITY_FILE, Identity};
 use quorate_mariadb::process::Launch;
+use quorate_mariadb::tail::UNPROVEN;
 use quorate_model::{GtidSet, RebuildProgress, RebuildStep};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
@@ -216,9 +217,10 @@ impl Worker {
         let found = tokio::task::spawn_blocking(move || find_lost(&old, &agreed)).await;
         // What its binlog does not have is not found there.
         let strayed = self.site.connector.local_log().strayed().await;
-        let is_unlogged = matches!(strayed, Ok(Some(why)) if why == UNLOGGED);
+        let is_unlogged =
+            matches!(&strayed, Ok(Some(why)) if why == UNLOGGED) || self.site.durability.unlogged.occurred();
+        let was_cut = matches!(&strayed, Ok(Some(why)) if why == UNPROVEN);
         let lost = match found {
-            Ok(Ok(_)) if is_unlogged => None,
             Ok(Ok(lost)) => Some(lost),
             Ok(Err(error)) => {
                 tracing::error!(error = %chain(&error), "cannot tell what only the old data directory has; it is kept");
@@ -231,6 +233,7 @@ impl Worker {
         {
             tracing::error!(error = %chain(&error), "cannot write out what only the old data directory has; it is kept");
         }
+        let lost = lost.filter(|lost| !(is_unlogged || (was_cut && lost.is_empty())));
         let at = Clock.unix();
         let note = Note {
             why: why(job, lost.as_ref()),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_mariadb::Session;
-use quorate_mariadb::doctor::{Connections, PREPARED, Role, examine, give_back, restore, settings};
+use quorate_mariadb::doctor::{Connections, PREPARED, Role, binlog_filter, examine, give_back, restore, settings};
 use quorate_mariadb::identity::Identity;
 use quorate_mariadb::locks::Culprit;
 use quorate_mariadb::metadata_locks::blocker;
@@ -35,6 +35,7 @@ pub(super) async fn work(site: Arc<Site>) {
     // Nothing was told of this boot: what an earlier one found may be mended.
     let (mut told, mut alike) = (None, BTreeMap::new());
     let (mut session, mut prepared): (Option<Session>, _) = (None, None);
+    let filter = read_filter(&site).await;
     sleep(FIRST_AFTER).await;
     loop {
         let role = site.mood.role();
@@ -62,6 +63,7 @@ pub(super) async fn work(site: Arc<Site>) {
                     found.extend(kept_waiting(open, &site.secrets.agent.user).await);
                 }
                 found.extend(unreachable(&site));
+                found.extend(site.durability.unlogged.finding().into_iter().chain(filter.clone()));
                 found.extend(given_up(&site).await);
                 // Once is their normal life.
                 let now = found.iter().find(|finding| finding.code == PREPARED).cloned();
@@ -98,6 +100,15 @@ pub(super) async fn work(site: Arc<Site>) {
         session = open.filter(|open| !open.is_broken());
         rest(&site, role, if mended { AFTER_MENDING } else { EVERY }).await;
     }
+}
+
+async fn read_filter(site: &Site) -> Option<Finding> {
+    let mut session = site.connector.connect(LIMIT).await.ok()?;
+    let found = binlog_filter(&mut session, LIMIT).await;
+    session.close(LIMIT).await;
+    found
+        .inspect_err(|error| tracing::warn!(%error, "cannot read the binlog filters"))
+        .ok()?
 }
 
 /// What a statement of somebody's took from the server, and no failover could do without.
@@ -155,7 +166,12 @@ async fn kept_waiting(session: &mut Session, own: &str) -> Option<Finding> {
 async fn rest(site: &Site, role: Role, span: Duration) {
     let until = Instant::now() + span;
     while Instant::now() < until && site.mood.role() == role {
-        sleep(AFTER_MENDING).await;
+        if timeout(AFTER_MENDING, site.durability.unlogged.recorded.notified())
+            .await
+            .is_ok()
+        {
+            return;
+        }
     }
 }
 

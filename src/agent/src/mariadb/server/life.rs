@@ -128,6 +128,7 @@ impl Life {
         tasks: &CancellationToken,
     ) {
         let (site, boot) = (&self.site, self.boot);
+        site.durability.barrier.reset();
         let facts = facts.report(None);
         self.tell(Event::ServerUp { boot, facts }).await;
         let spawn = |work: std::pin::Pin<Box<dyn Future<Output = ()> + Send>>| {
@@ -141,6 +142,7 @@ impl Life {
         };
         spawn(Box::pin(steps::work(site.clone(), session, jobs)));
         spawn(Box::pin(watching::facts(site.clone(), boot)));
+        spawn(Box::pin(poll_commits(site.clone())));
         spawn(Box::pin(watching::lag(site.clone())));
         spawn(Box::pin(binlog::work(site.clone(), self.kill.clone())));
         spawn(Box::pin(crowd::work(site.clone(), self.kill.clone())));
@@ -153,6 +155,10 @@ impl Life {
         spawn(Box::pin(schedule::work(site.clone())));
         spawn(Box::pin(refill::work(site.clone())));
     }
+}
+
+async fn poll_commits(site: Arc<Site>) {
+    site.durability.barrier.run(&site.connector).await;
 }
 
 /// Beside the start, which does not wait for it: packages are upgraded while their old program still runs.

@@ -35,6 +35,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use self::kill::Kill;
+use crate::mariadb::durability::Durability;
 use crate::mariadb::feed::{Caller, OwnServer};
 use crate::mariadb::machine::{Binlog, Event, Probe, Step, Target};
 
@@ -61,6 +62,7 @@ pub(crate) struct Site {
     pub(crate) mood: Mood,
     /// Whether the server still writes its binlog.
     pub(crate) binlog: Arc<BinlogWatch>,
+    pub(crate) durability: Durability,
     /// Whether no other machine can reach this node: then its small sizes are meant.
     pub(crate) laboratory: bool,
     pub(crate) caller: Caller,

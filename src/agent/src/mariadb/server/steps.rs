@@ -139,6 +139,7 @@ impl Worker {
                 ..
             } => self.attach(source_local, expendable).await?,
             Step::Arm => {
+                self.site.durability.barrier.enforce(true);
                 if self.strict {
                     set_strict(self.session().await?, true, LIMIT).await?;
                 }
@@ -157,6 +158,7 @@ impl Worker {
                 return Ok(StepResult::Written(gtid));
             }
             Step::Protect { on } => {
+                self.site.durability.barrier.enforce(on);
                 protect(self.session().await?, on, LIMIT).await?;
                 self.protected = on;
             }

@@ -120,6 +120,7 @@ impl Cluster {
             door: Door {
                 listen: free_address().unwrap(),
                 direct_clients: false,
+                allow_unlogged_writes: false,
                 routers: None,
                 connections_max: 300,
             },

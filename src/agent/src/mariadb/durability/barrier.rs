@@ -1,0 +1,142 @@
+//! Holds a reply until the ack set has every commit that the reply can report.
+//!
+//! If a semi-sync wait is interrupted, MariaDB commits the whole commit group and returns OK to all of its sessions. So the agent
+//! compares the binlog with the acknowledgements that it has relayed. See docs/decisions/mariadb-fencing.md.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use quorate_mariadb::active_binlog::{ActiveBinlog, Position, committed};
+use quorate_mariadb::{Connector, Layout, Session, SqlError};
+use quorate_model::Gtid;
+use tokio::sync::{Notify, watch};
+use tokio::task::spawn_blocking;
+use tokio::time::{sleep, timeout};
+
+/// Timeout for reading the commit position. An acknowledgement releases replies without it.
+const QUERY_MAX: Duration = Duration::from_secs(5);
+/// Pause after a failed query, and between polls for a reply that is still held.
+const RETRY_AFTER: Duration = Duration::from_millis(100);
+
+/// The acknowledged part of a primary's binlog.
+#[derive(Debug)]
+pub(crate) struct Barrier {
+    binlog: Arc<ActiveBinlog>,
+    progress: watch::Sender<Progress>,
+    /// Number of the last poll of the commit position that has started.
+    polls: AtomicU64,
+    poll_wanted: Notify,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct Progress {
+    /// False on a replica, and on a primary that the supervisors allow to commit unprotected.
+    enforced: bool,
+    /// The ack set has every transaction before this position.
+    acked: Position,
+    /// Number and result of the last successful poll.
+    poll: u64,
+    committed: Position,
+}
+
+impl Barrier {
+    pub(super) fn new(layout: &Layout) -> Self {
+        Self {
+            binlog: Arc::new(ActiveBinlog::new(layout)),
+            progress: watch::Sender::default(),
+            polls: AtomicU64::new(0),
+            poll_wanted: Notify::new(),
+        }
+    }
+
+    /// Forgets the previous server process, whose binlog may have been truncated or replaced.
+    pub(crate) fn reset(&self) {
+        self.binlog.close();
+        self.progress.send_replace(Progress::default());
+    }
+
+    /// Sets whether replies wait for the ack set.
+    pub(crate) fn enforce(&self, enforced: bool) {
+        self.progress.send_modify(|progress| progress.enforced = enforced);
+    }
+
+    /// Records that the ack set has every transaction before `position`.
+    pub(crate) fn acknowledge(&self, position: Position) {
+        self.progress.send_if_modified(|progress| {
+            let advanced = position > progress.acked;
+            progress.acked = progress.acked.max(position);
+            advanced
+        });
+    }
+
+    /// A position before every commit of a command that is sent now.
+    pub(crate) fn mark(&self) -> Position {
+        if !self.progress.borrow().enforced {
+            return Position::START;
+        }
+        self.binlog.end().unwrap_or(Position::START)
+    }
+
+    /// Waits until the ack set has every transaction after `since` that is committed by now, or has `last_gtid`, the last commit
+    /// of the session. Like the semi-sync wait, it has no timeout: the end of the connection or of the epoch cancels it.
+    pub(crate) async fn wait(&self, since: Position, last_gtid: Option<Gtid>) {
+        let Progress { enforced, acked, .. } = *self.progress.borrow();
+        if !enforced {
+            return;
+        }
+        let mut until = self.binlog.end().unwrap_or(Position::MAX);
+        if until <= since.max(acked) || last_gtid.is_some_and(|gtid| self.binlog.precedes(gtid, acked)) {
+            return;
+        }
+        // Usually the rest of the binlog belongs to commits that are still waiting. Only a poll that starts now can prove that.
+        let started = self.polls.load(Ordering::SeqCst);
+        let mut progress = self.progress.subscribe();
+        let mut released = |progress: &Progress| {
+            if progress.poll > started {
+                until = until.min(progress.committed);
+            }
+            !progress.enforced || until <= since.max(progress.acked)
+        };
+        loop {
+            self.poll_wanted.notify_one();
+            if timeout(RETRY_AFTER, progress.wait_for(&mut released)).await.is_ok() {
+                return;
+            }
+        }
+    }
+
+    /// Polls the commit position on demand. All replies that are waiting share one query.
+    pub(crate) async fn run(&self, connector: &Connector) {
+        let mut session = None;
+        loop {
+            self.poll_wanted.notified().await;
+            let polled = self.poll(connector, &mut session).await;
+            let Progress { acked, committed, .. } = *self.progress.borrow();
+            if polled.is_err() || committed > acked {
+                // Replicas do not acknowledge rotations and checkpoints.
+                let binlog = self.binlog.clone();
+                if let Ok(position) = spawn_blocking(move || binlog.next_transaction(acked)).await {
+                    self.acknowledge(position);
+                }
+            }
+            if let Err(error) = polled {
+                tracing::debug!(%error, "cannot read the commit position; replies wait for the next acknowledgement");
+                sleep(RETRY_AFTER).await;
+            }
+        }
+    }
+
+    async fn poll(&self, connector: &Connector, idle: &mut Option<Session>) -> Result<(), SqlError> {
+        let mut session = match idle.take() {
+            Some(session) => session,
+            None => connector.connect(QUERY_MAX).await?,
+        };
+        let poll = self.polls.fetch_add(1, Ordering::SeqCst) + 1;
+        let position = committed(&mut session, QUERY_MAX).await?;
+        *idle = Some(session);
+        self.progress
+            .send_modify(|progress| (progress.poll, progress.committed) = (poll, position));
+        Ok(())
+    }
+}
