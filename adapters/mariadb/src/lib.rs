@@ -56,6 +56,7 @@ pub mod secrets;
 mod session;
 mod sql;
 pub mod tail;
+pub mod visibility;
 
 pub use connect::Connector;
 pub use error::SqlError;

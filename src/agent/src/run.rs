@@ -25,7 +25,7 @@ use crate::host::links::{Frame, Link};
 use crate::host::memory;
 use crate::host::peers::Peers;
 use crate::host::signals::Signals;
-use crate::mariadb::door::{Gate, Listener, Passwords, Searches, room_to_wait};
+use crate::mariadb::door::{Gate, Listener, Passwords, Positions, Searches, room_to_wait};
 use crate::mariadb::durability::Durability;
 use crate::mariadb::feed::{Answers, Caller, OwnServer, Relay, Stream};
 use crate::mariadb::machine;
@@ -159,6 +159,7 @@ impl Agent {
             donor: donor.clone(),
             waiting: room_to_wait(),
             passwords: Passwords::new(site.clone()),
+            positions: Positions::default(),
             searches: Searches::new(site.secrets.replication.clone()),
             site: site.clone(),
         };

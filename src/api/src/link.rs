@@ -183,6 +183,9 @@ pub enum Purpose {
         /// Wants to ask about accounts. Agents that know of it answer [`DoorWelcome::Accounts`]; for the others it is a login.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         accounts: bool,
+        /// Sends [`PositionRequest`]s. Agents that support them answer [`DoorWelcome::Positions`]; for the others it is a login.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        positions: bool,
     },
     /// A replica's receiving thread.
     Replicate {
@@ -233,6 +236,11 @@ pub enum DoorWelcome {
         /// The door's epoch.
         epoch: Epoch,
     },
+    /// The peer sends [`PositionRequest`]s, and gets a [`PositionReply`] to each.
+    Positions {
+        /// The door's epoch.
+        epoch: Epoch,
+    },
     /// The peer sends a [`Search`](crate::binlog::Search), and what it may see of the binlog follows.
     Searches {
         /// The door's epoch.
@@ -247,6 +255,23 @@ pub enum DoorWelcome {
         /// Why, for people.
         why: String,
     },
+}
+
+/// A router's request for a server's position.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum PositionRequest {
+    /// The end of a primary's binlog, returned once its clients can see everything up to there.
+    Committed,
+    /// The last transaction that a replica has received.
+    Received,
+}
+
+/// Answer to [`PositionRequest`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PositionReply {
+    /// The GTID sequence number; none if the server did not answer.
+    pub sequence: Option<u64>,
 }
 
 /// A primary asks one ack-set member to confirm no revocation for a while.

@@ -21,3 +21,4 @@ mod salvage;
 mod schedule;
 mod support;
 mod tail;
+mod visibility;

@@ -18,11 +18,28 @@ pub struct Reads {
     /// How often each server's position is read.
     #[schemars(range(min = 10, max = 60_000))]
     pub monitor_ms: u64,
-    /// What reads are sure to see unless the session says otherwise (`SET @quorate_causal_reads`).
+    /// What reads are sure to see unless the session says otherwise (`SET @quorate_causal_reads`). The default is `cluster`.
+    #[serde(skip_serializing_if = "is_default_level")]
     pub causal: CausalLevel,
-    /// Longest wait of a read for a replica to catch up with the session; then it goes to the primary.
+    /// Longest wait of a read for a replica to catch up with the session; then it goes to the primary. Also how long a read
+    /// at level `cluster` waits for a failover.
     #[schemars(range(min = 1, max = 60_000))]
     pub causal_wait_ms: u64,
+    /// At the levels `cluster` and `strict`, statements that usually take less than this run on the primary, which is faster than
+    /// waiting for a replica. The default is 2; 0 sends them to replicas too.
+    #[serde(skip_serializing_if = "is_default_light")]
+    pub light_ms: u64,
+}
+
+const LIGHT_MS: u64 = 2;
+
+// Generated files omit these defaults, so that the previous release can still read them after a rollback.
+fn is_default_level(level: &CausalLevel) -> bool {
+    *level == CausalLevel::default()
+}
+
+const fn is_default_light(light_ms: &u64) -> bool {
+    *light_ms == LIGHT_MS
 }
 
 /// What reads are sure to see.
@@ -31,11 +48,15 @@ pub struct Reads {
 pub enum CausalLevel {
     /// Whatever a replica has.
     None,
-    /// Everything that their session was told is committed.
-    #[default]
+    /// Everything that their session was told is committed, or has already read.
     Session,
     /// Everything that any session of this router was told is committed.
     Global,
+    /// Every write acknowledged before the read began, through any router. Falls back to `session` while there is no primary.
+    #[default]
+    Cluster,
+    /// As `cluster`, but reads wait while there is no primary.
+    Strict,
 }
 
 /// Whether the primary takes reads outside of transactions.
@@ -58,8 +79,9 @@ impl Default for Reads {
             max_lag_ms: 1000,
             primary: ReadPrimary::Fallback,
             monitor_ms: 100,
-            causal: CausalLevel::Session,
+            causal: CausalLevel::default(),
             causal_wait_ms: 1000,
+            light_ms: LIGHT_MS,
         }
     }
 }
@@ -75,6 +97,10 @@ impl Reads {
 
     pub(crate) const fn causal_wait(&self) -> Duration {
         Duration::from_millis(self.causal_wait_ms)
+    }
+
+    pub(crate) const fn light(&self) -> Duration {
+        Duration::from_millis(self.light_ms)
     }
 
     /// Field and problem, if there is one.

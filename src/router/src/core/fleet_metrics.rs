@@ -6,7 +6,7 @@ use metrics::{Counter, Gauge, counter, describe_counter, describe_gauge, gauge};
 
 /// Handles, made once.
 pub(crate) struct FleetMetrics {
-    reads_on_primary: [Counter; 4],
+    reads_on_primary: [Counter; 6],
     replicas: [Gauge; 4],
     lag_max: Gauge,
     monitor_failures: [Counter; 3],
@@ -24,6 +24,10 @@ pub(crate) enum OnPrimary {
     Lag,
     Failed,
     Shared,
+    /// Faster than waiting for a replica.
+    Light,
+    /// No replica could satisfy the consistency level.
+    Consistency,
 }
 
 /// Why a position could not be read.
@@ -66,7 +70,7 @@ impl FleetMetrics {
     /// Registers with the recorder that is in place.
     pub(crate) fn new() -> Self {
         Self {
-            reads_on_primary: ["no_replicas", "lag", "failed", "shared"]
+            reads_on_primary: ["no_replicas", "lag", "failed", "shared", "light", "consistency"]
                 .map(|why| counter!("quorate_router_reads_on_primary_total", "because" => why)),
             replicas: ["fit", "lagging", "unknown", "failed"]
                 .map(|state| gauge!("quorate_router_replicas", "state" => state)),
@@ -84,12 +88,14 @@ impl FleetMetrics {
 
     /// A read went to the primary.
     pub(crate) fn read_on_primary(&self, because: OnPrimary) {
-        let [none, lag, failed, shared] = &self.reads_on_primary;
+        let [none, lag, failed, shared, light, consistency] = &self.reads_on_primary;
         match because {
             OnPrimary::NoReplicas => none.increment(1),
             OnPrimary::Lag => lag.increment(1),
             OnPrimary::Failed => failed.increment(1),
             OnPrimary::Shared => shared.increment(1),
+            OnPrimary::Light => light.increment(1),
+            OnPrimary::Consistency => consistency.increment(1),
         }
     }
 

@@ -5,6 +5,7 @@ use metrics::{Counter, counter, describe_counter};
 /// Handles, made once.
 pub(crate) struct SessionMetrics {
     causal_fallbacks: Counter,
+    downgraded: Counter,
     resolved: [Counter; 2],
     replayed: [Counter; 2],
 }
@@ -14,6 +15,7 @@ impl SessionMetrics {
     pub(crate) fn new() -> Self {
         Self {
             causal_fallbacks: counter!("quorate_router_causal_fallbacks_total"),
+            downgraded: counter!("quorate_router_reads_downgraded_total"),
             resolved: ["committed", "not_committed"]
                 .map(|outcome| counter!("quorate_router_outcomes_resolved_total", "outcome" => outcome)),
             replayed: ["done", "refused"]
@@ -24,6 +26,11 @@ impl SessionMetrics {
     /// A replica did not catch up in time with what the session has seen.
     pub(crate) fn causal_fallback(&self) {
         self.causal_fallbacks.increment(1);
+    }
+
+    /// A read ran below its consistency level.
+    pub(crate) fn read_downgraded(&self) {
+        self.downgraded.increment(1);
     }
 
     /// A write's outcome was found out after its server was lost.
@@ -41,6 +48,10 @@ impl SessionMetrics {
 
 /// Help texts.
 pub(crate) fn describe() {
+    describe_counter!(
+        "quorate_router_reads_downgraded_total",
+        "Reads that ran below their consistency level because no primary reported its position."
+    );
     describe_counter!(
         "quorate_router_causal_fallbacks_total",
         "Reads that went to the primary since their replica did not catch up within `reads.causal_wait_ms`."

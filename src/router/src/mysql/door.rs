@@ -44,6 +44,8 @@ enum Errand {
     Search,
     /// Likewise.
     Accounts(Access),
+    /// Likewise.
+    Positions(Access),
 }
 
 /// Who speaks next at the other end.
@@ -51,7 +53,7 @@ enum Errand {
 pub(crate) enum Passed {
     /// The server, with its greeting.
     ToServer(DoorStream),
-    /// Its agent, which waits for a search or a question about accounts.
+    /// Its agent, which waits for a search, a question about accounts or a position request.
     ToAgent(DoorStream),
 }
 
@@ -132,6 +134,12 @@ impl Visitor {
             .await
     }
 
+    /// One attempt, for position requests.
+    pub(crate) async fn positions(&self, door: &Endpoint, epoch: Epoch, access: Access) -> Result<Passed, DoorError> {
+        self.within_limit(door, self.pass(door, epoch, Errand::Positions(access), None::<fn()>))
+            .await
+    }
+
     /// As [`Visitor::knock`], for an application; `announced` if a PROXY header goes first. A writer who comes before the door is open waits for it, and must leave when the epoch ends.
     /// `at_door` is called when everything is done that costs somebody work, and only the door's answer is missing.
     pub(crate) async fn wait_at(
@@ -201,9 +209,10 @@ impl Visitor {
             .map_err(DoorError::Tls)?;
         let searches = matches!(errand, Errand::Search);
         let accounts = matches!(errand, Errand::Accounts(_));
+        let positions = matches!(errand, Errand::Positions(_));
         let (access, login) = match errand {
             Errand::Login(access, login) => (access, login),
-            Errand::Accounts(access) => (access, LoginAs::Router),
+            Errand::Accounts(access) | Errand::Positions(access) => (access, LoginAs::Router),
             Errand::Search => (Access::Write, LoginAs::Router),
         };
         let purpose = Purpose::Client {
@@ -214,6 +223,7 @@ impl Visitor {
             login: Some(login),
             searches,
             accounts,
+            positions,
         };
         let hello = DoorHello {
             protocol: PROTOCOL,
@@ -227,12 +237,17 @@ impl Visitor {
         }
         match link::receive(&mut stream).await.map_err(DoorError::Talk)? {
             DoorWelcome::Admitted { epoch: theirs } if theirs == epoch => Ok(Passed::ToServer(stream)),
-            DoorWelcome::Searches { epoch: theirs } | DoorWelcome::Accounts { epoch: theirs } if theirs == epoch => {
+            DoorWelcome::Searches { epoch: theirs }
+            | DoorWelcome::Accounts { epoch: theirs }
+            | DoorWelcome::Positions { epoch: theirs }
+                if theirs == epoch =>
+            {
                 Ok(Passed::ToAgent(stream))
             }
             DoorWelcome::Admitted { epoch: theirs }
             | DoorWelcome::Searches { epoch: theirs }
-            | DoorWelcome::Accounts { epoch: theirs } => Err(DoorError::OtherEpoch(theirs)),
+            | DoorWelcome::Accounts { epoch: theirs }
+            | DoorWelcome::Positions { epoch: theirs } => Err(DoorError::OtherEpoch(theirs)),
             DoorWelcome::Refused { code, epoch, why } => Err(DoorError::Refused { code, epoch, why }),
         }
     }

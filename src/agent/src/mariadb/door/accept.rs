@@ -20,6 +20,7 @@ use tokio_util::task::TaskTracker;
 
 use super::gate::{Gate, Guest, Pass, Refusal};
 use super::passwords::Passwords;
+use super::positions::Positions;
 use super::searches::Searches;
 use super::terms::Terms;
 use super::{client, failsafe, replica};
@@ -72,6 +73,7 @@ pub(crate) struct Listener {
     /// Shows routers what became of their statements.
     pub(crate) searches: Searches,
     pub(crate) passwords: Passwords,
+    pub(crate) positions: Positions,
     pub(crate) site: Arc<Site>,
 }
 
@@ -165,6 +167,7 @@ impl Listener {
                 login,
                 searches,
                 accounts,
+                positions,
             } => {
                 if accounts {
                     return self.accounts(tls, router, write, epoch).await;
@@ -174,6 +177,9 @@ impl Listener {
                 }
                 let router = Some(router);
                 let guest = Guest::Client { router, write, epoch };
+                if positions {
+                    return self.positions(tls, guest).await;
+                }
                 let room = self.waiting.try_acquire().ok().filter(|_| waits);
                 let patience = room.as_ref().map_or(Duration::ZERO, |_| CLIENT_PATIENCE);
                 let entered = self.enter(&mut tls, guest, patience).await?;
@@ -235,6 +241,20 @@ impl Listener {
             .map_err(broken)?;
         tokio::select! {
             served = timeout(QUESTION_MAX, Box::pin(self.passwords.serve(tls, router))) => served?.map_err(broken),
+            () = pass.cut.cancelled() => Ok(()),
+        }
+    }
+
+    /// Under the same conditions as a client.
+    async fn positions(&self, mut tls: TlsStream<TcpStream>, guest: Guest) -> io::Result<()> {
+        let pass = match self.gate.admit(guest, None) {
+            Ok(pass) => pass,
+            Err(Refusal { code, epoch, why }) => return refuse(&mut tls, code, epoch, why).await,
+        };
+        let welcome = DoorWelcome::Positions { epoch: pass.epoch };
+        send(&mut tls, &welcome).await.map_err(broken)?;
+        tokio::select! {
+            served = Box::pin(self.positions.serve(tls, &self.site.connector)) => served.map_err(broken),
             () = pass.cut.cancelled() => Ok(()),
         }
     }

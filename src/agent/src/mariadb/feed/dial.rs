@@ -59,9 +59,11 @@ pub(crate) async fn dial(
     match timeout(ATTEMPT_MAX, attempt(caller, target, purpose)).await {
         Ok(Ok((stream, DoorWelcome::Admitted { .. }))) => Ok(stream),
         Ok(Ok((_, DoorWelcome::Refused { code, why, .. }))) => Err(DialError::Refused { code, why }),
-        Ok(Ok((_, DoorWelcome::Searches { .. } | DoorWelcome::Accounts { .. }))) => Err(DialError::Io(
-            io::Error::other("the door answers what it was not asked"),
-        )),
+        Ok(Ok((_, DoorWelcome::Searches { .. } | DoorWelcome::Accounts { .. } | DoorWelcome::Positions { .. }))) => {
+            Err(DialError::Io(io::Error::other(
+                "the door answers what it was not asked",
+            )))
+        }
         Ok(Err(error)) => Err(DialError::Io(error)),
         Err(_) => Err(DialError::Silent),
     }

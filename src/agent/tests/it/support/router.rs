@@ -58,6 +58,7 @@ impl MiniRouter {
                 waits: false,
                 login: Some(LoginAs::Application { announced: false }),
                 searches: false,
+                positions: false,
                 accounts: false,
             },
         }

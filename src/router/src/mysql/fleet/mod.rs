@@ -7,6 +7,7 @@
 //!                   session ──► registry: who is here, doing what, pinned by what
 //! ```
 
+mod agent_positions;
 pub(crate) mod card;
 pub(crate) mod choose;
 pub(crate) mod credits;
@@ -18,6 +19,7 @@ mod pooled;
 pub(crate) mod position;
 pub(crate) mod positions;
 pub(crate) mod pulse;
+pub(crate) mod read_index;
 pub(crate) mod registry;
 pub(crate) mod replays;
 pub(crate) mod rights;

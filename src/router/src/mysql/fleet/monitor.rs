@@ -8,6 +8,7 @@
 //! Without an account of its own the router reads no positions; then no replica's lag is known and none is read.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ use tokio_util::task::TaskTracker;
 
 use super::choose::{Ask, Unfit, judge};
 use super::lag::Reference;
-use super::position::{Answer, QUESTION, Role, parse};
+use super::position::{Answer, INDEX_QUERY, QUESTION, Role, parse, parse_index};
 use super::positions::{Fleet, Server};
 use super::registry::Registry;
 use crate::config::{Config, Live};
@@ -124,6 +125,7 @@ impl Shared {
         } else {
             self.reference().closed(now);
         }
+        self.monitor.fleet.index.follow(table, now);
         self.monitor.fleet.follow(table);
         let watch = |endpoint: &Endpoint, role| Watch {
             endpoint: endpoint.clone(),
@@ -174,6 +176,10 @@ impl Shared {
                 trouble = self.watch(&watch, &mut pause) => trouble,
             };
             drop(seat);
+            if watch.role == Role::Primary {
+                let now = self.monitor.clock.now();
+                self.monitor.fleet.index.failed(watch.epoch, !trouble.is_silence, now);
+            }
             if trouble.is_silence {
                 self.give_up_silent(&watch, pause, &mut silent_since);
             } else {
@@ -309,10 +315,29 @@ impl Shared {
             heart.get_or_insert_with(|| server.load.pulse.begin()).beats(asked);
             self.learn(watch, &server, answer);
             *pause = PAUSE.0;
-            tokio::select! {
-                () = sleep(monitor.config.load().reads.monitor()) => {}
-                () = server.load.pulse.wanted() => {}
+            if let Err(error) = self.until_next_poll(watch, &server, &mut service).await {
+                return failed(MonitorFailure::Query, &error);
             }
+        }
+    }
+
+    /// Serves requests for the read index until the next poll is due.
+    async fn until_next_poll(&self, watch: &Watch, server: &Server, service: &mut Service) -> Result<(), ServiceError> {
+        let (index, clock) = (&self.monitor.fleet.index, self.monitor.clock);
+        let mut due = pin!(sleep(self.monitor.config.load().reads.monitor()));
+        loop {
+            tokio::select! {
+                biased;
+                () = &mut due => return Ok(()),
+                () = server.load.pulse.wanted() => return Ok(()),
+                () = index.requested(), if watch.role == Role::Primary => {}
+            }
+            let sent = clock.now();
+            // The poll reports a reply without a position.
+            let Some(sequence) = parse_index(&service.rows(INDEX_QUERY, ANSWER_MAX).await?) else {
+                return Ok(());
+            };
+            index.sampled(watch.epoch, sent, sequence, clock.now());
         }
     }
 
@@ -323,6 +348,8 @@ impl Shared {
             Role::Primary => {
                 self.reference().read(watch.epoch, reading);
                 self.monitor.fleet.acknowledged(reading.sequence);
+                let index = &self.monitor.fleet.index;
+                index.sampled(watch.epoch, reading.asked, reading.sequence, now);
                 self.monitor.fleet.set_globals(answer.globals);
                 Some(Duration::ZERO)
             }

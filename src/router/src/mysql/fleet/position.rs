@@ -8,7 +8,9 @@ use super::lag::{Beat, Reading};
 /// One row: applied from a primary, logged, newest heartbeat, and what new sessions begin with.
 pub(crate) const QUESTION: &str = "SELECT @@GLOBAL.gtid_slave_pos, @@GLOBAL.gtid_binlog_pos, \
     (SELECT CONCAT(epoch, ':', beat) FROM quorate.heartbeat WHERE id = 1), \
-    FIND_IN_SET('ANSI_QUOTES', @@GLOBAL.sql_mode) > 0, @@GLOBAL.sql_auto_is_null";
+    FIND_IN_SET('ANSI_QUOTES', @@GLOBAL.sql_mode) > 0, @@GLOBAL.sql_auto_is_null, @@GLOBAL.tx_isolation";
+/// The query for the [read index](super::read_index).
+pub(crate) const INDEX_QUERY: &str = "SELECT @@GLOBAL.gtid_binlog_pos";
 
 /// What a node is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,6 +26,8 @@ pub(crate) struct Globals {
     pub(crate) ansi_quotes: bool,
     /// Whether `IS NULL` may mean the last id.
     pub(crate) auto_is_null: bool,
+    /// See [`is_read_committed`].
+    pub(crate) read_committed: bool,
 }
 
 /// What the answer says.
@@ -38,7 +42,7 @@ pub(crate) fn parse(rows: &[Vec<Option<Bytes>>], role: Role, asked: Moment) -> O
     let [row] = rows else {
         return None;
     };
-    let [applied, logged, beat, ansi_quotes, auto_is_null] = row.as_slice() else {
+    let [applied, logged, beat, ansi_quotes, auto_is_null, isolation] = row.as_slice() else {
         return None;
     };
     let position = match role {
@@ -55,8 +59,19 @@ pub(crate) fn parse(rows: &[Vec<Option<Bytes>>], role: Role, asked: Moment) -> O
         globals: Globals {
             ansi_quotes: text(ansi_quotes.as_ref())? == "1",
             auto_is_null: text(auto_is_null.as_ref())? == "1",
+            read_committed: is_read_committed(isolation.as_ref()?),
         },
     })
+}
+
+/// The reply to [`INDEX_QUERY`].
+pub(crate) fn parse_index(rows: &[Vec<Option<Bytes>>]) -> Option<u64> {
+    text(rows.first()?.first()?.as_ref()).map(sequence)
+}
+
+/// Whether a transaction at this isolation level sees commits made after its first read.
+pub(crate) fn is_read_committed(isolation: &[u8]) -> bool {
+    matches!(isolation, b"READ-COMMITTED" | b"READ-UNCOMMITTED")
 }
 
 /// The sequence number of domain 0 in a list such as `0-1-1000000000042,7-3-9`; 0 if it has none.
@@ -84,7 +99,8 @@ mod tests {
     use super::*;
 
     fn row(cells: [Option<&'static str>; 5]) -> Vec<Vec<Option<Bytes>>> {
-        vec![cells.map(|cell| cell.map(Bytes::from)).to_vec()]
+        let cells = cells.into_iter().chain([Some("READ-COMMITTED")]);
+        vec![cells.map(|cell| cell.map(Bytes::from)).collect()]
     }
 
     #[test]
@@ -101,7 +117,7 @@ mod tests {
         let beat = of(Role::Replica).beat.unwrap();
         assert_eq!((beat.epoch, beat.written_ms), (Epoch(2), 1234));
         let globals = parse(&rows, Role::Primary, Moment::ZERO).unwrap().globals;
-        assert!(globals.ansi_quotes && !globals.auto_is_null);
+        assert!(globals.ansi_quotes && !globals.auto_is_null && globals.read_committed);
     }
 
     #[test]

@@ -13,8 +13,10 @@ use arc_swap::{ArcSwap, Guard};
 use quorate_model::{Endpoint, Epoch, Moment, NodeId, RouteTable};
 use tokio::sync::watch;
 
+use super::agent_positions::AgentPositions;
 use super::position::Globals;
 use super::pulse::Pulse;
+use super::read_index::ReadIndex;
 
 /// How long a server that failed is chosen last. The supervisors take it off the table in about the same time.
 const SHUN: Duration = Duration::from_secs(1);
@@ -28,6 +30,7 @@ const LAG_BITS: u32 = 24;
 #[derive(Debug)]
 pub(crate) struct Fleet {
     view: ArcSwap<View>,
+    pub(crate) index: ReadIndex,
     /// Highest sequence number acknowledged to any session, or read on the primary.
     acknowledged: AtomicU64,
     /// What sessions begin with on the primary now.
@@ -54,6 +57,7 @@ pub(crate) struct Server {
     pub(crate) endpoint: Endpoint,
     /// What outlives the stay.
     pub(crate) load: Arc<Load>,
+    pub(crate) agent: AgentPositions,
     applied: AtomicU64,
     /// Lag in the low bits, the millisecond of the reading in the others; 0 means never read.
     lag: AtomicU64,
@@ -84,6 +88,7 @@ impl Fleet {
     pub(crate) fn new() -> Arc<Self> {
         Arc::new(Self {
             view: ArcSwap::default(),
+            index: ReadIndex::default(),
             acknowledged: AtomicU64::new(0),
             globals: ArcSwap::default(),
             changes: watch::Sender::new(0),
@@ -229,6 +234,7 @@ impl Server {
         Arc::new(Self {
             endpoint,
             load,
+            agent: AgentPositions::default(),
             applied: AtomicU64::new(0),
             lag: AtomicU64::new(0),
         })

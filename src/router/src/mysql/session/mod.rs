@@ -5,9 +5,11 @@
 //!   statement ─► sql::classify ─────────────────────────────────┴─► route::decide ─► target and reason
 //! ```
 
+pub(crate) mod consistency;
 pub(crate) mod holdings;
 pub(crate) mod journal;
 pub(crate) mod needs;
+pub(crate) mod observed;
 pub(crate) mod pins;
 pub(crate) mod route;
 pub(crate) mod several;

@@ -102,6 +102,8 @@ pub(crate) struct Needs {
     /// How it will show in the binlog if its marker is put before it.
     pub(crate) mark: Mark,
     pub(crate) facts: Facts,
+    /// See [`Verdict::sees_data`].
+    pub(crate) sees_data: bool,
     /// Says something of the next transaction.
     pub(crate) next_transaction: bool,
     /// Starts a transaction that only reads.
@@ -128,6 +130,7 @@ impl Needs {
         effect: Effect::Unknown,
         mark: Mark::None,
         facts: Facts::NONE,
+        sees_data: true,
         next_transaction: false,
         read_only: false,
         within: Within::Part,
@@ -162,6 +165,7 @@ impl Needs {
             effect,
             mark,
             facts: verdict.facts,
+            sees_data: verdict.sees_data,
             next_transaction: matches!(verdict.class, Class::SetNextTransaction),
             read_only,
             within: within(verdict),
@@ -303,6 +307,8 @@ impl From<CausalLevel> for Causal {
             CausalLevel::None => Self::None,
             CausalLevel::Session => Self::Session,
             CausalLevel::Global => Self::Global,
+            CausalLevel::Cluster => Self::Cluster,
+            CausalLevel::Strict => Self::Strict,
         }
     }
 }

@@ -62,6 +62,7 @@ impl Session {
             replica,
             forward,
             split,
+            state,
             ..
         } = self;
         let backend = match side {
@@ -87,6 +88,7 @@ impl Session {
                 Swallowed::Refused(why) => return Ok(Answer::StateRefused(why)),
             }
         }
+        state.running_since = split.clock.now();
         if job.shape() == ReplyShape::None {
             return Ok(Answer::Silent);
         }

@@ -4,6 +4,7 @@ use bytes::BytesMut;
 
 use super::reader::choice;
 use super::session::{End, Session};
+use crate::core::fleet_metrics::OnPrimary;
 use crate::mysql::fleet::choose::{Choice, findings};
 use crate::mysql::fleet::show;
 use crate::mysql::session::route::{Side, decide};
@@ -141,7 +142,16 @@ impl Session {
         if let Some(refused) = verdict.hint.and_then(|hint| hint.refused) {
             row("hint", refused.to_owned());
         }
+        let preferred = self.prefers_primary(&needs);
+        let preferred =
+            preferred.filter(|_| view.primary.is_some() && self.stays_on_replica(&decision, &needs).is_none());
         let target = match &choice {
+            Some(Choice::Replica { .. }) if preferred == Some(OnPrimary::Light) => {
+                "primary, since that is faster than waiting for a replica (`reads.light_ms`)".to_owned()
+            }
+            Some(Choice::Replica { .. }) if preferred.is_some() => {
+                "primary, since the isolation level is below REPEATABLE READ".to_owned()
+            }
             Some(Choice::Replica { server, covers }) => {
                 let wait = if *covers {
                     ""

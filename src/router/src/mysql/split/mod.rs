@@ -15,6 +15,7 @@ mod backend;
 mod client;
 mod codes;
 mod compose;
+mod consistent_read;
 mod ended;
 mod exchange;
 mod hold;

@@ -36,6 +36,7 @@ impl Session {
             // The rest may hold anything, further statements included.
             needs = Needs {
                 place: Place::Primary,
+                sees_data: true,
                 effect: if needs.is_marked() {
                     needs.effect
                 } else {

@@ -5,10 +5,11 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_model::Epoch;
+use quorate_model::{Epoch, Moment};
 use tokio::time::sleep;
 
 use super::backend::Backend;
+use super::ended::{ended, idle};
 use super::job::Job;
 use super::session::{End, Session};
 use crate::config::{Config, ReadPrimary};
@@ -72,12 +73,11 @@ impl Session {
         decision.node.or_else(last)
     }
 
-    /// The sequence number that a read must see.
+    /// The sequence number that a read must see, apart from the read index.
     pub(super) fn must_see(&self, needs: &Needs) -> u64 {
-        let level = needs.wish.causal.unwrap_or(self.state.causal);
-        let seen = match level {
+        let seen = match self.level(needs) {
             Causal::None => 0,
-            Causal::Session => self.state.token,
+            Causal::Session | Causal::Cluster | Causal::Strict => self.state.token,
             Causal::Global => self.state.token.max(self.split.fleet.watermark()),
         };
         seen.max(needs.wish.token.unwrap_or_default())
@@ -91,7 +91,11 @@ impl Session {
             max_lag: needs.wish.max_lag.unwrap_or_else(|| live.reads.max_lag()),
             monitor: live.reads.monitor(),
             primary: live.reads.primary,
-            attached: self.replica.as_ref().map(|backend| &backend.node),
+            attached: self
+                .replica
+                .as_ref()
+                .map(|backend| &backend.node)
+                .or_else(|| self.state.observed.replica().map(Server::node)),
             turn,
         }
     }
@@ -101,14 +105,21 @@ impl Session {
         if self.rights == Rights::Nothing {
             return Ok(Reader::Primary);
         }
-        match self.attach_fit(decision, job).await {
+        let (began, grace) = (self.split.clock.now(), self.failover_grace());
+        match self.attach_consistent(decision, job, began, grace).await {
             Some(reader) => Ok(reader),
-            None => Box::pin(self.wait_for_reader(decision, job)).await,
+            None => Box::pin(self.wait_for_reader(decision, job, began)).await,
         }
     }
 
-    /// As [`Self::attach_reader`]; none if nobody may take the read now.
-    async fn attach_fit(&mut self, decision: &Decision, job: &Job) -> Option<Reader> {
+    /// How long a read waits for a failover before it falls back to level `session`. It ends well before the read would fail.
+    fn failover_grace(&self) -> Duration {
+        let live = self.split.live();
+        live.reads.causal_wait().min(live.limits.hold_wait() / 2)
+    }
+
+    /// Attaches a server by lag, load and the session's token; none if no server may take the read now.
+    pub(super) async fn attach_fit(&mut self, decision: &Decision, job: &Job) -> Option<Reader> {
         for _ in 0..REPLICAS_MAX {
             let (server, epoch, wait) = match self.pick(decision, &job.needs) {
                 Picked::Attached { wait } => return Some(Reader::Replica { wait }),
@@ -125,9 +136,12 @@ impl Session {
     }
 
     /// Holds a read until somebody may take it, as long as any statement may be held.
-    async fn wait_for_reader(&mut self, decision: &Decision, job: &Job) -> Result<Reader, End> {
+    async fn wait_for_reader(&mut self, decision: &Decision, job: &Job, began: Moment) -> Result<Reader, End> {
         let split = self.split.clone();
         let Some(ticket) = split.hold.enter() else {
+            if let Some(reader) = self.attach_consistent(decision, job, began, Duration::ZERO).await {
+                return Ok(reader);
+            }
             split.metrics.refused(Refused::HoldFull);
             let why = format!("{} sessions wait already (`hold_max`)", split.hold.max());
             self.no_server::<()>(&why).await?;
@@ -138,13 +152,21 @@ impl Session {
             let mut changes = split.fleet.changes();
             let mut seek = pin!(async {
                 loop {
+                    self.leave_ended();
+                    // The next epoch opens only after the router has closed its connections of this one.
+                    if self.primary.as_deref().is_some_and(Backend::is_over) {
+                        self.drop_backend(Side::Primary);
+                        self.lost_between();
+                    }
+                    let grace = self.failover_grace();
+                    if let Some(reader) = self.attach_consistent(decision, job, began, grace).await {
+                        return reader;
+                    }
                     tokio::select! {
                         Ok(()) = changes.changed() => {}
+                        () = ended(self.primary.as_deref()) => {}
+                        () = ended(idle(self.replica.as_deref())) => {}
                         () = sleep(UNFIT) => {}
-                    }
-                    self.leave_ended();
-                    if let Some(reader) = self.attach_fit(decision, job).await {
-                        return reader;
                     }
                 }
             });
@@ -183,6 +205,12 @@ impl Session {
         if found.is_empty() {
             return self.split.visitor.why_closed(&self.split.routes.borrow());
         }
+        if found.iter().any(|finding| finding.unfit.is_none()) && self.split.fleet.index.state().outage.is_some() {
+            let level = self.level(needs).name();
+            return format!(
+                "a read at consistency level `{level}` needs the primary's position, and no primary answers"
+            );
+        }
         let found: Vec<_> = found.iter().map(ToString::to_string).collect();
         let found = found.join("; ");
         let primary = if self.only_replicas(needs) {
@@ -220,7 +248,7 @@ impl Session {
     }
 
     /// Changes to another replica.
-    async fn attach_replica(&mut self, server: &Arc<Server>, epoch: Epoch) -> bool {
+    pub(super) async fn attach_replica(&mut self, server: &Arc<Server>, epoch: Epoch) -> bool {
         self.release(Side::Replica);
         self.drop_backend(Side::Replica);
         match self.connect(server, epoch, Access::Read).await {

@@ -225,6 +225,10 @@ impl Session {
             let Some((side, wait)) = self.attach(&decision, job).await? else {
                 return Ok(None);
             };
+            if side == Side::Primary {
+                self.await_primary(job).await;
+            }
+            let had_primary = wait.is_some() && self.split.fleet.index.state().outage.is_none();
             let seen = self.split.fleet.watermark();
             let _under_way = self.backend(side).map(|backend| backend.server.load.begin());
             let answer = match self.compose(side, job, wait).await? {
@@ -235,6 +239,7 @@ impl Session {
             };
             match answer {
                 Ok(Answer::Passed(outcome, sum)) => {
+                    self.observe(job, side, &outcome);
                     self.learn(job, side, &outcome, sum, started.elapsed());
                     self.conclude(job, side, &outcome).await?;
                     return Ok(Some((side, outcome)));
@@ -242,6 +247,8 @@ impl Session {
                 Ok(Answer::Silent) => return Ok(None),
                 // Another attempt, perhaps elsewhere, where the primary takes no reads.
                 Ok(Answer::Behind) if self.only_replicas(&job.needs) => behind = true,
+                // The primary was lost during the wait, perhaps with a transaction that no replica will get.
+                Ok(Answer::Behind) if had_primary && self.split.fleet.index.state().outage.is_some() => {}
                 Ok(Answer::Behind) => {
                     self.split.metrics.sessions.causal_fallback();
                     only_primary = true;

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use quorate_api::binlog::Key;
 use quorate_api::login::native::Scramble;
+use quorate_model::Moment;
 use thiserror::Error;
 use tokio::time::{Sleep, sleep};
 use tokio_util::sync::WaitForCancellationFutureOwned;
@@ -26,6 +27,7 @@ use crate::mysql::recover::transaction::TransactionLog;
 use crate::mysql::session::holdings::Holdings;
 use crate::mysql::session::journal::Journal;
 use crate::mysql::session::needs::{Needs, Place};
+use crate::mysql::session::observed::Observed;
 use crate::mysql::session::pins::{Pin, Pins};
 use crate::mysql::session::route::{Side, Standing};
 use crate::mysql::session::statements::Statements;
@@ -102,6 +104,11 @@ pub(super) struct State {
     pub(super) causal: Causal,
     /// Highest sequence number that this session was told is committed.
     pub(super) token: u64,
+    pub(super) observed: Observed,
+    /// The isolation level is `READ COMMITTED` or weaker.
+    pub(super) read_committed: bool,
+    /// When the server started the last command, after any wait for a position.
+    pub(super) running_since: Moment,
     /// The server's flags after the last command, whichever server it was.
     pub(super) status: Status,
     /// Where the last statement ran.
@@ -233,6 +240,9 @@ impl State {
             dialect: SqlDialect::default(),
             causal,
             token: 0,
+            observed: Observed::default(),
+            read_committed: false,
+            running_since: Moment::ZERO,
             status,
             last: Side::Primary,
             held: None,
@@ -347,6 +357,7 @@ impl Session {
     pub(super) fn begin_anew(&mut self) {
         self.state.dialect = self.first_dialect();
         self.state.auto_is_null = self.split.fleet.globals().auto_is_null;
+        self.state.read_committed = self.split.fleet.globals().read_committed;
     }
 
     /// How long a connection to a server is kept while the client is silent.

@@ -4,6 +4,7 @@ use super::backend::Role;
 use super::job::{Job, find};
 use super::session::{LastId, Session};
 use super::setup::{ROLE_KEY, read_only};
+use crate::mysql::fleet::position::is_read_committed;
 use crate::mysql::session::journal::{changes_results, set_variable};
 use crate::mysql::session::needs::Effect;
 use crate::mysql::session::pins::Pin;
@@ -52,6 +53,9 @@ impl Session {
                     match &*name {
                         "sql_mode" => self.state.dialect = self.state.dialect.with_sql_mode(value),
                         "sql_auto_is_null" => self.state.auto_is_null = &**value == b"ON",
+                        "tx_isolation" | "transaction_isolation" => {
+                            self.state.read_committed = is_read_committed(value)
+                        }
                         "profiling" if &**value == b"ON" => self.measures(job),
                         "optimizer_trace" if value.starts_with(b"enabled=on") => self.measures(job),
                         "completion_type" => self.state.chains = &**value != b"NO_CHAIN",

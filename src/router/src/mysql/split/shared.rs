@@ -25,6 +25,7 @@ use crate::mysql::fleet::registry::Registry;
 use crate::mysql::fleet::replays::Replays;
 use crate::mysql::fleet::rights::Grants;
 use crate::mysql::recover::resolve::Resolver;
+use crate::mysql::stats::costs::Costs;
 use crate::mysql::stats::digests::Digests;
 use crate::mysql::stats::slow::SlowStatements;
 
@@ -44,6 +45,7 @@ pub(crate) struct Split {
     pub(crate) grants: Grants,
     pub(crate) resolver: Resolver,
     pub(crate) digests: Digests,
+    pub(crate) costs: Costs,
     pub(crate) slow: SlowStatements,
     /// Replicas by the numbers that the statistics know them by.
     pub(crate) replicas: Mutex<Vec<NodeId>>,

@@ -31,6 +31,7 @@ use crate::mysql::fleet::replays::Replays;
 use crate::mysql::fleet::rights::Grants;
 use crate::mysql::recover::primary::Limits;
 use crate::mysql::recover::resolve::Resolver;
+use crate::mysql::stats::costs::Costs;
 use crate::mysql::stats::digests::{DIGESTS_MAX_DEFAULT, Digests};
 use crate::mysql::stats::slow::SlowStatements;
 use crate::mysql::wire::capabilities::Capabilities;
@@ -134,6 +135,7 @@ pub(crate) fn start(config: &Config, service: &ServiceAccount, files: ClientFile
         grants: Grants::default(),
         resolver,
         digests: Digests::new(config.threads, DIGESTS_MAX_DEFAULT),
+        costs: Costs::new(),
         slow: SlowStatements::default(),
         replicas: Mutex::default(),
         front: Arc::new(front(config, accounts, files, around)),

@@ -24,8 +24,21 @@ pub(crate) fn classify(text: &[u8], dialect: Dialect) -> Verdict<'_> {
         class,
         why,
         facts: scan.facts,
+        sees_data: sees_data(&class, &scan),
         hint: scan.hint,
         shape: scan.shape,
+    }
+}
+
+fn sees_data(class: &Class<'_>, scan: &Scan<'_>) -> bool {
+    let by_text = scan.froms > 0 || scan.facts.has(Facts::MAY_WRITE) || scan.facts.has(Facts::TAKES_USER_LOCK);
+    match class {
+        Class::Read | Class::ReadPrimary => by_text || scan.verb != SELECT,
+        Class::ReadLast | Class::Session => by_text,
+        Class::Use(_) | Class::SetNextTransaction | Class::Commit(_) | Class::Rollback(_) | Class::Savepoint(_) => {
+            false
+        }
+        _ => true,
     }
 }
 

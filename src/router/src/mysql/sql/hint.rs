@@ -3,7 +3,7 @@
 //! ```text
 //! -- maxscale route to master|slave|server NAME|last      /* quorate route to primary|replica|node NAME|last */
 //! -- maxscale max_slave_replication_lag=5 (seconds)       /* quorate max_lag_ms=200 */
-//!                                                         /* quorate causal=none|session|global token=0-1-42 */
+//!                                                         /* quorate causal=none|session|global|cluster|strict token=0-1-42 */
 //! ```
 //!
 //! MaxScale's named and stacked hints (`NAME prepare …`, `begin`, `end`) are state over statements and are refused with a
@@ -48,8 +48,12 @@ pub(crate) enum Causal {
     None,
     /// The session's own writes.
     Session,
-    /// Every write acknowledged before the read started.
+    /// Every write acknowledged through this router before the read started.
     Global,
+    /// Every write acknowledged through any router; `Session` while there is no primary.
+    Cluster,
+    /// As `Cluster`, but waits for a primary.
+    Strict,
 }
 
 impl Causal {
@@ -59,9 +63,16 @@ impl Causal {
             ("NONE", Self::None),
             ("SESSION", Self::Session),
             ("GLOBAL", Self::Global),
+            ("CLUSTER", Self::Cluster),
+            ("STRICT", Self::Strict),
         ]
         .into_iter()
         .find_map(|(known, level)| is(name, known).then_some(level))
+    }
+
+    /// Whether it covers writes through other routers.
+    pub(crate) const fn spans_routers(self) -> bool {
+        matches!(self, Self::Cluster | Self::Strict)
     }
 
     /// The level's name.
@@ -70,6 +81,8 @@ impl Causal {
             Self::None => "none",
             Self::Session => "session",
             Self::Global => "global",
+            Self::Cluster => "cluster",
+            Self::Strict => "strict",
         }
     }
 }
@@ -141,7 +154,10 @@ impl<'a> Hint<'a> {
             self.refuse_unless(self.max_lag.is_some(), "max_slave_replication_lag: a number of seconds");
         } else if is(name, "CAUSAL") {
             self.causal = Causal::parse(value);
-            self.refuse_unless(self.causal.is_some(), "causal: none, session or global");
+            self.refuse_unless(
+                self.causal.is_some(),
+                "causal: none, session, global, cluster or strict",
+            );
         } else if is(name, "TOKEN") {
             self.token = parse_token(value);
             self.refuse_unless(self.token.is_some(), "token: a position such as 0-1-42");

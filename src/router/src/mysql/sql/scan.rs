@@ -19,6 +19,8 @@ pub(super) struct Scan<'a> {
     pub(super) last: Option<&'static str>,
     /// Key and text of the first word, parentheses before it left out.
     pub(super) verb: u64,
+    /// How often the word `FROM` occurs.
+    pub(super) froms: u32,
     /// Calls `CONNECTION_ID()`.
     pub(super) connection_id: bool,
     /// Tokens follow a semicolon.
@@ -87,6 +89,7 @@ const SELECT: u64 = constant("SELECT");
 const CREATE: u64 = constant("CREATE");
 const DROP: u64 = constant("DROP");
 const FOR: u64 = constant("FOR");
+const FROM: u64 = constant("FROM");
 const IN: u64 = constant("IN");
 const INTO: u64 = constant("INTO");
 const MODE: u64 = constant("MODE");
@@ -182,6 +185,7 @@ impl<'a> Pass<'a> {
         match key {
             SELECT if self.depth == 0 => self.main = true,
             OUTFILE | DUMPFILE if after == INTO => self.writes(),
+            FROM => self.found.froms = self.found.froms.saturating_add(1),
             INTO => self.primary("SELECT … INTO"),
             UPDATE if after == FOR => self.primary("SELECT … FOR UPDATE"),
             SHARE if after == FOR => self.primary("SELECT … FOR SHARE"),

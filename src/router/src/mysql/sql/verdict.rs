@@ -11,6 +11,8 @@ pub(crate) struct Verdict<'a> {
     pub(crate) why: &'static str,
     /// What the text touches besides tables.
     pub(crate) facts: Facts,
+    /// Whether it can observe tables, or synchronise with a session that changed them. False for `SELECT 1`.
+    pub(crate) sees_data: bool,
     /// The first comment, when it is a routing hint.
     pub(crate) hint: Option<Hint<'a>>,
     /// Hash of the statement's shape; [`super::digest::text`] makes it readable.

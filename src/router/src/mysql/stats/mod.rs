@@ -6,6 +6,7 @@
 //! DIGESTS` ever contends for; uncontended it costs about 20 ns, less than the atomics of a shared table would. The
 //! shards are merged when somebody looks.
 
+pub(crate) mod costs;
 pub(crate) mod digests;
 pub(crate) mod histogram;
 pub(crate) mod slow;
