@@ -11,6 +11,7 @@
 
 mod bulk;
 mod client;
+mod consistency;
 mod cost;
 mod failover;
 mod haproxy;
@@ -23,6 +24,7 @@ mod storm;
 mod sysbench;
 
 pub use bulk::bulk_rate;
+pub use consistency::consistency_cost;
 pub use cost::{Plan, cpu_per_query};
 pub use failover::failovers;
 pub use idle::idle_sessions;

@@ -76,7 +76,7 @@ impl Stage {
         let primary = lab.status()?.primary.context("nobody leads")?;
         must(&lab, sql::Way::Server(&primary), UNCONFIRMED)?;
         let router = info.routers.first().context("no router in the lab")?;
-        see_everything(&lab, &router.id)?;
+        use_replicas(&lab, &router.id)?;
         let account = info.accounts.get("admin").context("no account `admin` in lab.json")?;
         let login = |address: &str| Login {
             address: address.to_owned(),
@@ -179,12 +179,12 @@ fn apply_settings(lab: &Lab) -> Result<()> {
     Ok(())
 }
 
-/// Files of the suite write in one session and read in another, which on several servers is asked for with this.
-fn see_everything(lab: &Lab, router: &str) -> Result<()> {
+/// The suite's statements are light, and would otherwise mostly run on the primary.
+fn use_replicas(lab: &Lab, router: &str) -> Result<()> {
     let path = lab.dir().join("conf").join(format!("{router}.yaml"));
     let before = std::fs::read_to_string(&path)?;
-    let after = before.replace("causal: session", "causal: global");
-    ensure!(before != after, "no `causal: session` in {}", path.display());
+    let after = before.replace("\nreads:\n", "\nreads:\n  light_ms: 0\n");
+    ensure!(before != after, "no `reads` in {}", path.display());
     std::fs::write(&path, after)?;
     nemesis::reload_router(lab, router)
 }

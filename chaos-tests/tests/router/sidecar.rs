@@ -1,7 +1,8 @@
 //! Routers that tests start beside the lab's, with what only a start can change.
 
 use std::fs::{self, File};
-use std::net::TcpStream;
+use std::io::{Read as _, Write as _};
+use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::thread;
@@ -24,6 +25,7 @@ pub(crate) struct Sidecar {
     binary: PathBuf,
     config: PathBuf,
     log: PathBuf,
+    admin: SocketAddr,
     /// `host:port` of the split port.
     pub(crate) rw: String,
     /// The authority that signed its certificate.
@@ -38,10 +40,11 @@ impl Sidecar {
         config.router = id.into();
         config.tls = Authority::load(&dir.join("pki"))?.issue(Role::Router, id, &[])?;
         config.state_file = dir.join("data").join(id).join("routes.json");
-        let (rw, ro) = (free_address()?, free_address()?);
+        let (rw, ro, admin) = (free_address()?, free_address()?, free_address()?);
         config.listen = Listen {
             rw,
             ro,
+            admin: Some(admin),
             ..Listen::default()
         };
         change(&mut config);
@@ -54,6 +57,7 @@ impl Sidecar {
             binary: world.lab.binary().to_owned(),
             config: path,
             log,
+            admin,
             rw: rw.to_string(),
             authority: config.tls.ca,
         };
@@ -72,6 +76,16 @@ impl Sidecar {
     pub(crate) fn take_over(&mut self) -> Result<Helper> {
         let next = spawn(&self.binary, &self.config, &self.log, true)?;
         Ok(std::mem::replace(&mut self.process, next))
+    }
+
+    /// The value of a counter, by its name and labels.
+    pub(crate) fn metric(&self, name: &str) -> Result<u64> {
+        let mut stream = TcpStream::connect(self.admin)?;
+        stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n")?;
+        let mut page = String::new();
+        stream.read_to_string(&mut page)?;
+        let value = page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+        Ok(value.with_context(|| format!("no metric {name}"))?.parse()?)
     }
 
     /// A line of what the system says of its memory, in KiB.

@@ -44,6 +44,12 @@ impl World {
             lab,
         };
         world.lab.wait_healthy(RECOVERY)?;
+        // These tests are about reads on replicas, and their statements are light. `scenarios/consistency.rs` covers the default.
+        for router in ["r1", "r2"] {
+            if !std::fs::read_to_string(world.configuration(router))?.contains("light_ms") {
+                world.reconfigure(router, &[("\nreads:\n", "\nreads:\n  light_ms: 0\n")])?;
+            }
+        }
         let mut admin = world.admin()?;
         for sql in [
             "CREATE DATABASE IF NOT EXISTS compat CHARACTER SET utf8mb4",

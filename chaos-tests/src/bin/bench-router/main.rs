@@ -40,6 +40,8 @@ enum Part {
     Latency,
     /// sysbench: CPU per query, throughput.
     Sysbench,
+    /// Throughput at the default read consistency level, relative to `session`.
+    Consistency,
     /// A result of 1 GiB.
     Bulk,
     /// Ten thousand idle sessions.
@@ -89,6 +91,12 @@ async fn measure(arguments: &Arguments, binary: &Path, report: &mut Report) -> R
         say("running sysbench; mean latency and CPU per query of each path:");
         let figures = router::cpu_per_query(&mut stage, &arguments.plan(), say)?;
         report.figures.extend(figures);
+    }
+    if arguments.wants(Part::Consistency) {
+        say("reading beside writers; queries at each consistency level:");
+        report
+            .figures
+            .extend(router::consistency_cost(&stage, &arguments.plan(), say)?);
     }
     if arguments.wants(Part::Bulk) {
         say("fetching a gibibyte on each path:");

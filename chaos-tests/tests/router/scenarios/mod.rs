@@ -4,6 +4,7 @@ mod abuse;
 mod accounts;
 mod between;
 mod connection;
+mod consistency;
 mod ended;
 mod errors;
 mod failover;
@@ -29,6 +30,7 @@ use crate::Case;
 pub(crate) const QUIET: &[&[Case]] = &[
     packets::CASES,
     reads::CASES,
+    consistency::CASES,
     transactions::CASES,
     state::CASES,
     connection::CASES,
@@ -46,6 +48,7 @@ pub(crate) const KILLING: &[&[Case]] = &[
     between::CASES,
     killed::CASES,
     isolation::CASES,
+    consistency::FAULTS,
     storm::CASES,
     restored::CASES,
     failover::CASES,

@@ -131,7 +131,7 @@ fn s50_kinds(world: &World) -> Result<()> {
 }
 
 /// Keeps a replica from applying anything, while it goes on receiving and acknowledging.
-fn hold_back(world: &World, node: &str) -> Result<Helper> {
+pub(super) fn hold_back(world: &World, node: &str) -> Result<Helper> {
     // The lock lives as long as the client, and the client as long as it may still be told something.
     let mut client = world.client(node)?;
     let mut child = client.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
@@ -144,7 +144,7 @@ fn hold_back(world: &World, node: &str) -> Result<Helper> {
     Ok(helper)
 }
 
-fn hold_all_back(world: &World) -> Result<Vec<Helper>> {
+pub(super) fn hold_all_back(world: &World) -> Result<Vec<Helper>> {
     world.replicas()?.iter().map(|node| hold_back(world, node)).collect()
 }
 
@@ -255,7 +255,7 @@ fn s52_tokens(world: &World) -> Result<()> {
 }
 
 /// Waits until `EXPLAIN ROUTE` of a read says `what` of an item.
-fn wait_for_route(session: &mut Session, item: &str, what: &str) -> Result<()> {
+pub(super) fn wait_for_route(session: &mut Session, item: &str, what: &str) -> Result<()> {
     let mut found = None;
     for _ in 0..1000 {
         let rows = session.rows("EXPLAIN ROUTE SELECT 1")?;
