@@ -179,6 +179,7 @@ fn true_errors(_: &World) -> Result<()> {
     admin.must("MULTI", "OK")?;
     admin.must_fail("SELECT 1", "ERR")?;
     admin.must_fail("EXEC", "EXECABORT")?;
+    admin.must("SELECT 0", "OK")?;
     for code in [
         "MOVED",
         "ASK",

@@ -39,6 +39,7 @@ impl Session {
                 self.subscriptions = None;
                 self.name = Bytes::new();
                 self.read_only = None;
+                self.wrong_database = false;
                 self.hub = self.hubs.of(&Login::default());
                 Bytes::from_static(b"+RESET\r\n")
             }

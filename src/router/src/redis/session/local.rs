@@ -29,9 +29,11 @@ impl Session {
         let reply = match special {
             Special::Ping => self.ping(&request),
             Special::Echo if request.len() == 2 => value_reply(request.get(1).unwrap_or_default()),
-            Special::Echo | Special::Select if request.len() != 2 => wrong_number(&request),
-            Special::Select if request.says(1, "0") => OK,
-            Special::Echo | Special::Select => error(ONE_DATABASE),
+            Special::Select if request.len() == 2 => {
+                self.wrong_database = !request.says(1, "0");
+                if self.wrong_database { error(ONE_DATABASE) } else { OK }
+            }
+            Special::Echo | Special::Select => wrong_number(&request),
             Special::Quit => {
                 self.ending = true;
                 OK

@@ -83,6 +83,8 @@ pub(crate) struct Session {
     transaction: Transaction,
     subscriptions: Option<Subscriptions>,
     patience: Option<Patience>,
+    /// The last `SELECT` was refused, so the client may believe that it uses another database.
+    wrong_database: bool,
     /// The last reply is on its way.
     ending: bool,
 }
@@ -130,6 +132,7 @@ impl Session {
                 Manner::Store { .. } => None,
                 Manner::Cache { wait, .. } => Some(Patience::new(wait)),
             },
+            wrong_database: false,
             ending: false,
         }
     }

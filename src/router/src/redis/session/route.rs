@@ -17,6 +17,8 @@ use crate::redis::wire::request::Request;
 use crate::redis::wire::slot;
 
 const CROSSSLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot";
+const WRONG_DATABASE: &str = "ERR the last SELECT on this connection was refused: a cluster has database 0 only. \
+    Send SELECT 0, or use database 0 in the client's URL";
 
 /// What a request is sent as.
 struct Way {
@@ -47,7 +49,13 @@ impl Session {
                 None => Asked::Later(request),
             };
         };
-        let Some(known) = commands.find(request.name()) else {
+        let known = commands.find(request.name());
+        if self.wrong_database && known.is_none_or(|known| uses_database(known.command(&request))) {
+            self.transaction.spoil();
+            self.replies.say(error(WRONG_DATABASE));
+            return Asked::Done(request);
+        }
+        let Some(known) = known else {
             // The server says what is wrong with it.
             if self.transaction.is_open() {
                 self.transaction.spoil();
@@ -287,6 +295,11 @@ impl Session {
             ))
         })
     }
+}
+
+/// Scripts are flagged neither as reads nor as writes, but they have a key specification.
+const fn uses_database(command: &Command) -> bool {
+    command.reads || command.writes || !command.keys.is_empty()
 }
 
 /// `XREAD` waits only if it is told to.

@@ -128,6 +128,7 @@ impl Session {
         }
         // A Valkey may have further databases, and the connection is shared.
         if known.special == Some(Special::Select) && !request.says(1, "0") {
+            self.wrong_database = true;
             return Some(error(ONE_DATABASE));
         }
         let possible = matches!(
