@@ -25,6 +25,10 @@ pub(crate) enum Miss {
     Stored,
     /// It cannot be pretended.
     Away,
+    /// A conditional write or an invalidation. It is never faked, and waits longer for a slow master.
+    Strict,
+    /// It cannot be faked, and timed out after it was sent.
+    Uncertain,
 }
 
 impl Miss {
@@ -33,20 +37,39 @@ impl Miss {
         let keys = request.len().saturating_sub(1);
         let known = lowered(request.name(), |name| {
             Some(match name {
-                b"get" | b"hget" | b"getex" | b"getdel" | b"lindex" | b"zscore" | b"dump" => Self::Nil,
+                b"set" if !request.from(3).all(is_ttl_option) => Self::Strict,
+                b"zadd"
+                    if ["NX", "XX", "GT", "LT", "CH", "INCR"]
+                        .iter()
+                        .any(|option| request.says(2, option)) =>
+                {
+                    Self::Strict
+                }
+                b"getex" if request.len() > 2 => Self::Strict,
+                b"setnx" | b"msetnx" | b"hsetnx" | b"getset" | b"getdel" | b"del" | b"unlink" | b"hdel" | b"srem"
+                | b"zrem" | b"expire" | b"pexpire" | b"expireat" | b"pexpireat" | b"persist" | b"flushdb"
+                | b"flushall" => Self::Strict,
+                b"get" | b"hget" | b"getex" | b"lindex" | b"zscore" | b"dump" => Self::Nil,
                 b"mget" => Self::Nils(keys),
                 b"hmget" => Self::Nils(keys.saturating_sub(1)),
                 b"hgetall" => Self::NoMap,
                 b"hkeys" | b"hvals" | b"lrange" | b"smembers" | b"zrange" | b"keys" => Self::NoList,
-                b"exists" | b"strlen" | b"hexists" | b"hlen" | b"llen" | b"scard" | b"zcard" | b"del" | b"unlink"
-                | b"touch" | b"expire" | b"pexpire" | b"expireat" | b"pexpireat" | b"persist" | b"hset" | b"hdel"
-                | b"sadd" | b"srem" | b"zadd" | b"zrem" | b"setnx" | b"sismember" => Self::Zero,
+                b"exists" | b"strlen" | b"hexists" | b"hlen" | b"llen" | b"scard" | b"zcard" | b"touch" | b"hset"
+                | b"sadd" | b"zadd" | b"sismember" => Self::Zero,
                 b"ttl" | b"pttl" | b"expiretime" | b"pexpiretime" => Self::NoKey,
                 b"set" | b"setex" | b"psetex" | b"mset" | b"hmset" => Self::Stored,
                 _ => return None,
             })
         });
         known.unwrap_or(Self::Away)
+    }
+
+    /// The reply after a timeout. The master may still execute the request.
+    pub(crate) const fn after_timeout(self) -> Self {
+        match self {
+            Self::Away | Self::Strict => Self::Uncertain,
+            other => other,
+        }
     }
 
     /// Its bytes.
@@ -64,9 +87,18 @@ impl Miss {
             Self::Zero => Bytes::from_static(b":0\r\n"),
             Self::NoKey => Bytes::from_static(b":-2\r\n"),
             Self::Stored => OK,
-            Self::Away => Bytes::from_static(b"-CLUSTERDOWN the cache cannot be asked now\r\n"),
+            Self::Uncertain => Bytes::from_static(
+                b"-UNCERTAIN the cache did not reply in time; the command may or may not be executed\r\n",
+            ),
+            Self::Away | Self::Strict => Bytes::from_static(b"-CLUSTERDOWN the cache cannot be asked now\r\n"),
         }
     }
+}
+
+/// Any other option of `SET` counts as a condition, because newer servers add some, such as `IFEQ`.
+pub(crate) fn is_ttl_option(word: &[u8]) -> bool {
+    let mut options = ["EX", "PX", "EXAT", "PXAT", "KEEPTTL"].iter();
+    word.iter().all(u8::is_ascii_digit) || options.any(|option| word.eq_ignore_ascii_case(option.as_bytes()))
 }
 
 #[cfg(test)]

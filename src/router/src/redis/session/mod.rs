@@ -176,6 +176,7 @@ impl Session {
             None => (store, side.replica_reads),
             Some(patience) => {
                 patience.wait = side.cache_wait();
+                patience.strict_wait = side.wait().max(patience.wait);
                 (cache, side.cache_replica_reads)
             }
         };
@@ -264,7 +265,10 @@ impl Session {
                     self.next = Some(request);
                     break;
                 }
-                self.large = large;
+                // A cache write that timed out is still queued, and holds a reference. A `DEL` must not overtake it.
+                if self.patience.is_none() || Arc::strong_count(&self.replies) == 1 {
+                    self.large = large;
+                }
             }
             match self.dispatch(request, idle, now) {
                 Asked::Done(request) => {

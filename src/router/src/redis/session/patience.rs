@@ -20,9 +20,12 @@ const STORED_PER_US: u64 = 50;
 #[derive(Debug)]
 pub(super) struct Patience {
     pub(super) wait: Duration,
+    /// The timeout for [`Miss::Strict`] requests.
+    pub(super) strict_wait: Duration,
     asked: VecDeque<Asked>,
     timer: Pin<Box<Sleep>>,
-    set: bool,
+    /// When the timer fires, if it runs.
+    deadline: Option<Moment>,
 }
 
 /// A request that is not answered.
@@ -39,16 +42,22 @@ impl Patience {
     pub(super) fn new(wait: Duration) -> Self {
         Self {
             wait,
+            strict_wait: wait,
             asked: VecDeque::new(),
             timer: Box::pin(sleep_until(Instant::now())),
-            set: false,
+            deadline: None,
         }
     }
 
     /// A request was sent.
     pub(super) fn asked(&mut self, number: u64, now: Moment, miss: Miss, place: Option<Place>, bytes: usize) {
         let storing = Duration::from_micros(u64::try_from(bytes).unwrap_or_default() / STORED_PER_US);
-        let until = now.after(self.wait + storing);
+        let wait = if miss == Miss::Strict {
+            self.strict_wait
+        } else {
+            self.wait
+        };
+        let until = now.after(wait + storing);
         self.asked.push_back(Asked {
             number,
             until,
@@ -69,7 +78,7 @@ impl Session {
         }
         loop {
             let Some(first) = patience.asked.front_mut() else {
-                patience.set = false;
+                patience.deadline = None;
                 return;
             };
             let now = self.hub.clock.now();
@@ -84,21 +93,21 @@ impl Session {
             }
             let (number, until, miss) = (first.number, first.until, first.miss);
             if now < until {
-                if !patience.set {
-                    patience.set = true;
+                if patience.deadline.is_none_or(|deadline| until < deadline) {
+                    patience.deadline = Some(until);
                     patience.timer.as_mut().reset(Instant::now() + now.until(until));
                 }
                 if patience.timer.as_mut().poll(cx).is_pending() {
                     return;
                 }
                 // For an earlier request that was answered.
-                patience.set = false;
+                patience.deadline = None;
                 continue;
             }
             if let Some(place) = patience.asked.pop_front().and_then(|asked| asked.place) {
                 self.hub.miss(&place);
             }
-            self.hub.have_nothing(&self.replies, number, miss);
+            self.hub.have_nothing(&self.replies, number, miss.after_timeout());
         }
     }
 }

@@ -9,7 +9,7 @@ use super::local::wrong_number;
 use super::{Asked, Manner, Session};
 use crate::redis::commands::{Known, Special, lowered};
 use crate::redis::gather::Gather;
-use crate::redis::miss::Miss;
+use crate::redis::miss::{Miss, is_ttl_option};
 use crate::redis::scan;
 use crate::redis::ticket::{Again, Place, Recipient, Ticket};
 use crate::redis::wire::compose::{Protocol, command, error};
@@ -141,7 +141,10 @@ impl Session {
         };
         let mut ticket = self.ticket(request.bytes.clone(), way, now, to);
         let slot = ticket.slot();
-        if self.patience.is_some() && slot.is_some_and(|slot| self.hub.is_absent(slot, now)) {
+        if self.patience.is_some()
+            && slot.is_some_and(|slot| self.hub.is_absent(slot, now))
+            && Miss::of(request) != Miss::Strict
+        {
             return self.hub.have_nothing(&self.replies, number, Miss::of(request));
         }
         ticket.miss = self.expect(number, request, slot.and(Some(&way.place)), now);
@@ -310,8 +313,7 @@ fn may_block(request: &Request) -> bool {
 
 /// Only known ones: newer servers add conditions, such as `IFEQ`.
 fn is_plain_set_option(word: &[u8]) -> bool {
-    let mut known = ["EX", "PX", "EXAT", "PXAT", "KEEPTTL", "XX"].iter();
-    word.iter().all(u8::is_ascii_digit) || known.any(|option| word.eq_ignore_ascii_case(option.as_bytes()))
+    is_ttl_option(word) || word.eq_ignore_ascii_case(b"XX")
 }
 
 /// Whether a command does the same once more.
