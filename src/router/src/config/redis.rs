@@ -39,7 +39,7 @@ pub struct RedisSide {
     #[serde(default = "usual_cache_wait_ms")]
     #[schemars(range(min = 1))]
     pub cache_wait_ms: u64,
-    /// What is stored through `cache` without an end of its own ends after so many seconds; 0: never.
+    /// TTL in seconds for keys that are created through `cache` without one; 0: none.
     #[serde(default)]
     pub cache_keep_s: u64,
     /// Whose reads at `listen` replicas may answer.

@@ -250,7 +250,7 @@ impl Hub {
     pub(super) fn park_for(&self, mut ticket: Ticket, cause: Cause) {
         ticket.cause = cause;
         if let Some(miss) = ticket.miss {
-            self.metrics.missed.increment(1);
+            self.metrics.missed.increment(ticket.to.replies().is_some().into());
             self.cluster.hint();
             return ticket.answer(Reply::Large(miss.reply(self.login.protocol)));
         }

@@ -17,6 +17,7 @@ mod cluster;
 mod commands;
 mod dial;
 mod entry;
+mod expiry;
 mod gather;
 mod hub;
 mod hubs;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_model::Moment;
 
+use super::expiry::{Expiry, Probe};
 use super::gather::Gather;
 use super::map::Node;
 use super::miss::Miss;
@@ -38,6 +39,8 @@ pub(crate) struct Ticket {
     pub(crate) large: bool,
     /// Said at once when nobody can answer; none waits.
     pub(crate) miss: Option<Miss>,
+    /// Keys that get a TTL once it has been executed.
+    pub(crate) expiry: Option<Box<Expiry>>,
     /// It waits for a master, and its client with it.
     held: bool,
     /// Why it was parked last.
@@ -94,6 +97,8 @@ pub(crate) enum Recipient {
         number: u64,
         shard: scan::Shard,
     },
+    /// The router, which checks the TTL of a key before a write.
+    Probe(Arc<Probe>),
     /// Nobody: it was the router's own question.
     Nobody,
 }
@@ -103,7 +108,7 @@ impl Recipient {
         match self {
             Self::Client { replies, .. } | Self::Scan { replies, .. } => Some(replies),
             Self::Part { gather, .. } => Some(gather.replies()),
-            Self::Nobody => None,
+            Self::Probe(_) | Self::Nobody => None,
         }
     }
 }
@@ -121,6 +126,7 @@ impl Ticket {
             before: 0,
             large: false,
             miss: None,
+            expiry: None,
             held: false,
             cause: Cause::NoMaster,
         }
@@ -164,6 +170,7 @@ impl Ticket {
                 let translated = shard.translate(reply.bytes());
                 replies.give(*number, translated.map_or(reply, Reply::Large));
             }
+            Recipient::Probe(probe) => probe.record(reply.bytes()),
             Recipient::Nobody => {}
         }
     }

@@ -28,6 +28,7 @@ impl Hub {
                 return self.lost(ticket, true, &Lost::Replaced);
             }
             self.note_writer(&ticket, by);
+            self.set_ttls(&ticket);
             return ticket.answer(reply);
         }
         let line = reply.bytes().get(1..).unwrap_or_default();
@@ -40,7 +41,7 @@ impl Hub {
                 self.ask(ticket, address.unwrap_or_default());
             }
             // A store's writes wait in `refused.rs`.
-            b"NOREPLICAS" if ticket.miss.is_some() => self.park(ticket),
+            b"NOREPLICAS" if ticket.miss.is_some() || ticket.to.replies().is_none() => self.park(ticket),
             b"NOSCRIPT" => match self.scripts.whole(&ticket.request) {
                 Some(request) => {
                     ticket.request = request;
@@ -51,6 +52,7 @@ impl Hub {
             _ if replaced => self.lost(ticket, true, &Lost::Replaced),
             b"NOPERM" if ticket.before > 0 && words.any(|word| word == b"'multi'") => {
                 self.note_writer(&ticket, by);
+                self.set_ttls(&ticket);
                 ticket.refuse(
                     "UNCERTAIN this user may not run MULTI, so the commands ran one by one; allow it +@transaction",
                 );
@@ -58,6 +60,7 @@ impl Hub {
             _ => {
                 // A script may have written before it failed.
                 self.note_writer(&ticket, by);
+                self.set_ttls(&ticket);
                 ticket.answer(reply);
             }
         }
@@ -75,6 +78,13 @@ impl Hub {
             Cause::NoMaster
         };
         self.park_for(ticket, cause);
+    }
+
+    /// Applies `cache_keep_s` after a request that may have been executed.
+    fn set_ttls(self: &Arc<Self>, ticket: &Ticket) {
+        if let Some(expiry) = &ticket.expiry {
+            expiry.apply(self, ticket.large);
+        }
     }
 
     /// Remembers for `WAIT` who has carried out a write, with the claim that it has now.
@@ -132,6 +142,9 @@ impl Hub {
     pub(crate) fn lost(self: &Arc<Self>, mut ticket: Ticket, sent: bool, why: &Lost) {
         if let Lost::Refused(said) = why {
             return ticket.refuse(said);
+        }
+        if sent {
+            self.set_ttls(&ticket);
         }
         if matches!(why, Lost::Silent) && ticket.again != Again::Never {
             return ticket.refuse(&format!("CLUSTERDOWN {why}; `quorate status` says more"));

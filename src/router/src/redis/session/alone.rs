@@ -11,10 +11,11 @@ use tokio::time::{sleep, timeout};
 use super::{Manner, Session};
 use crate::redis::blocking::{Timeout, last_id, open_ends};
 use crate::redis::dial::{Alone, Lost, SILENCE_MAX};
+use crate::redis::expiry::Expiry;
 use crate::redis::map::Node;
 use crate::redis::ticket::Place;
-use crate::redis::wire::compose::{command, error};
-use crate::redis::wire::frame::{integer, is_elsewhere, lacks_replicas};
+use crate::redis::wire::compose::{command, error, nil, no_list};
+use crate::redis::wire::frame::{integer, is_elsewhere, is_error, lacks_replicas};
 use crate::redis::wire::request::Request;
 use crate::redis::wire::slot;
 
@@ -145,6 +146,7 @@ impl Session {
         let place = slot.map_or_else(|| self.anybody(), Place::Slot);
         let (began, limit) = (self.hub.clock.now(), Timeout::of(request));
         let (mut pinned, mut waited, mut refused_until, mut first_lost) = (request.clone(), None, None, None);
+        let expiry = self.expiry(request);
         loop {
             let node = self.hub.node(&place);
             let waiting = async {
@@ -153,12 +155,14 @@ impl Session {
                 };
                 let mut alone = self.open_master(&node).await?;
                 self.pin_stream_ends(&mut alone, &mut pinned).await?;
+                self.probe_ttls(&mut alone, expiry.as_deref()).await?;
                 let rest = limit.zip(waited).map(|(limit, waited)| limit.rest(&pinned, waited));
                 let bytes = rest.unwrap_or_else(|| pinned.bytes.clone());
                 // What it has taken out of a queue is gone at its successor too (docs/decisions/redis-replies.md).
-                let (Answer::Current(reply) | Answer::Overtaken(reply)) =
-                    self.await_master(&mut alone, &bytes, Duration::MAX).await?;
-                Ok(reply)
+                let answer = self.await_master(&mut alone, &bytes, Duration::MAX).await;
+                let reply = answer.map(|(Answer::Current(reply) | Answer::Overtaken(reply))| reply);
+                self.set_ttls(expiry.as_deref(), reply.as_ref().ok());
+                reply
             };
             let reply = tokio::select! {
                 reply = waiting => reply,
@@ -198,6 +202,24 @@ impl Session {
                 }
                 waited = Some(now.since(began));
             }
+        }
+    }
+
+    /// Finds the persistent keys before a write on a dedicated connection.
+    pub(super) async fn probe_ttls(&self, alone: &mut Alone, expiry: Option<&Expiry>) -> Result<(), Lost> {
+        for (request, probe) in expiry.map(Expiry::probes).unwrap_or_default() {
+            probe.record(&self.ask_master(alone, &request, SILENCE_MAX).await?);
+        }
+        Ok(())
+    }
+
+    /// Applies `cache_keep_s` after such a write, unless its reply shows that nothing was written.
+    pub(super) fn set_ttls(&self, expiry: Option<&Expiry>, reply: Option<&Bytes>) {
+        let is_nil = |reply| [nil(self.protocol()), no_list(self.protocol())].contains(reply);
+        if let Some(expiry) = expiry
+            && !reply.is_some_and(|reply| is_error(reply) || is_nil(reply))
+        {
+            expiry.apply(&self.hub, self.large);
         }
     }
 

@@ -35,7 +35,7 @@ use super::hub::Hub;
 use super::hubs::Hubs;
 use super::map::Map;
 use super::replies::{Replies, Standing};
-use super::ticket::Ticket;
+use super::ticket::{Again, Recipient, Ticket};
 use super::wire::compose::{Protocol, error};
 use super::wire::outgoing::Outgoing;
 use super::wire::request::{Reader, Request};
@@ -294,6 +294,14 @@ impl Session {
 
     fn send(&mut self, ticket: Ticket) {
         let map = self.map.get_or_insert_with(|| Arc::clone(&self.hub.cluster.map()));
+        if let Some(expiry) = &ticket.expiry {
+            for (request, probe) in expiry.probes() {
+                let to = Recipient::Probe(probe);
+                let mut probe = Ticket::new(request, ticket.place.clone(), Again::Harmless, ticket.until, to);
+                (probe.large, probe.miss) = (ticket.large, ticket.miss);
+                self.hub.send(map, probe);
+            }
+        }
         self.hub.send(map, ticket);
     }
 

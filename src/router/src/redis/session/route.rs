@@ -8,8 +8,10 @@ use quorate_model::redis::{Asks, Command, Joins};
 use super::local::wrong_number;
 use super::{Asked, Manner, Session};
 use crate::redis::commands::{Known, Special, lowered};
+use crate::redis::expiry::Expiry;
 use crate::redis::gather::Gather;
 use crate::redis::miss::{Miss, is_ttl_option};
+use crate::redis::replies::Reply;
 use crate::redis::scan;
 use crate::redis::ticket::{Again, Place, Recipient, Ticket};
 use crate::redis::wire::compose::{Protocol, command, error};
@@ -114,7 +116,6 @@ impl Session {
             (Some(slot), _) if together => {
                 let way = Way::new(self.place(command, slot, keys.len()), again);
                 self.one(request, &way, now);
-                self.limit(command, request, slot, &keys, now);
             }
             (Some(_), Asks::Owners) => self.split(command, request, &keys, again, now),
             (Some(_), _) => self.replies.say(error(CROSSSLOT)),
@@ -148,6 +149,7 @@ impl Session {
             return self.hub.have_nothing(&self.replies, number, Miss::of(request));
         }
         ticket.miss = self.expect(number, request, slot.and(Some(&way.place)), now);
+        ticket.expiry = self.expiry(request);
         self.send(ticket);
     }
 
@@ -201,7 +203,15 @@ impl Session {
                 part,
             };
             let mut ticket = self.ticket(command(words), &way, now, to);
-            ticket.miss = miss.map(|_| Miss::of(&Request::of(words)));
+            if let Some(part) = miss.and_then(|_| Request::read(&ticket.request)) {
+                let miss = Miss::of(&part);
+                if miss != Miss::Strict && ticket.slot().is_some_and(|slot| self.hub.is_absent(slot, now)) {
+                    self.hub.metrics.missed.increment(1);
+                    ticket.answer(Reply::Large(miss.reply(self.protocol())));
+                    continue;
+                }
+                (ticket.miss, ticket.expiry) = (Some(miss), self.expiry(&part));
+            }
             self.send(ticket);
         }
     }
@@ -266,22 +276,13 @@ impl Session {
         self.everywhere(&any, request, now);
     }
 
-    /// What is stored in a cache ends by itself, if it is to.
-    fn limit(&mut self, rules: &Command, request: &Request, slot: u16, keys: &[usize], now: Moment) {
+    /// The keys of a request to which `cache_keep_s` applies.
+    pub(super) fn expiry(&self, request: &Request) -> Option<Box<Expiry>> {
         let Manner::Cache { keep: Some(keep), .. } = self.manner else {
-            return;
+            return None;
         };
-        if !rules.writes || !matches!(Miss::of(request), Miss::Stored) {
-            return;
-        }
-        let seconds = keep.as_secs().max(1).to_string();
-        for key in keys.iter().filter_map(|at| request.get(*at)) {
-            let way = Way::new(Place::Slot(slot), Again::Harmless);
-            let expire = command(&[b"EXPIRE", key, seconds.as_bytes(), b"NX"]);
-            let mut ticket = self.ticket(expire, &way, now, Recipient::Nobody);
-            ticket.miss = Some(Miss::Zero);
-            self.send(ticket);
-        }
+        let commands = self.hub.cluster.commands();
+        Expiry::of(commands.as_ref()?.find(request.name())?.command(request), request, keep)
     }
 
     /// With version 2 of the protocol, messages and replies cannot be told apart: so there are no replies.

@@ -14,6 +14,7 @@ use super::local::{ONE_DATABASE, is_for_all, wrong_number};
 use super::route::repeatable;
 use crate::redis::commands::{Known, Special};
 use crate::redis::dial::{Alone, Lost, SILENCE_MAX};
+use crate::redis::expiry::Expiry;
 use crate::redis::ticket::{Again, Place, Recipient, Ticket};
 use crate::redis::wire::compose::{OK, error, no_list};
 use crate::redis::wire::frame::{is_elsewhere, is_error, lacks_replicas};
@@ -47,6 +48,7 @@ struct Queue {
     harmless: bool,
     /// One of them reads. Repeated, it would see what the later ones wrote.
     reads: bool,
+    expiry: Option<Box<Expiry>>,
 }
 
 #[derive(Debug)]
@@ -108,6 +110,7 @@ impl Session {
     /// A command between `MULTI` and `EXEC`.
     pub(super) fn queue(&mut self, known: &Known, request: &Request) {
         let reply = self.refused_in_transaction(known, request);
+        let expiry = self.expiry(request);
         let Some(queue) = &mut self.transaction.open else {
             return;
         };
@@ -117,6 +120,11 @@ impl Session {
         }
         queue.bytes.extend_from_slice(&request.bytes);
         queue.commands += 1;
+        match (&mut queue.expiry, expiry) {
+            (Some(all), Some(more)) => all.merge(*more),
+            (None, first) => queue.expiry = first,
+            (Some(_), None) => {}
+        }
         queue.note(repeatable(known.command(request), request));
         self.replies.say(QUEUED.clone());
     }
@@ -179,6 +187,7 @@ impl Session {
         let before = queue.commands + 1;
         let mut ticket = Ticket::new(whole(&queue.bytes), place, again, self.until(now), to);
         (ticket.before, ticket.large) = (before, self.large);
+        ticket.expiry = queue.expiry;
         self.send(ticket);
     }
 
@@ -244,7 +253,12 @@ impl Session {
         if alone.has_ended() || !self.hub.cluster.map().has_master(&alone.node) {
             return changed;
         }
-        match self.execute(&mut alone, &queue).await {
+        if self.probe_ttls(&mut alone, queue.expiry.as_deref()).await.is_err() {
+            return changed;
+        }
+        let executed = self.execute(&mut alone, &queue).await;
+        self.set_ttls(queue.expiry.as_deref(), executed.as_ref().ok());
+        match executed {
             Ok(reply) if lacks_replicas(&reply) => self.wait_for_writes(&mut alone, &queue).await.unwrap_or(changed),
             Ok(reply) if is_elsewhere(&reply) => changed,
             Ok(reply) if is_error(&reply) => reply,
