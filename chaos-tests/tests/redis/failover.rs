@@ -27,7 +27,7 @@ pub(crate) const CASES: &[Case] = &[
     ("s06_a_master_and_its_replica_hang", both_hang),
     ("a_replica_that_stood_still_wakes_up_as_its_master_dies", stood_still),
     ("s50_a_master_dies_amid_a_transaction", transaction),
-    ("s51_channels_outlive_their_server", channels),
+    ("s51_subscribers_of_a_dead_master_reconnect", channels),
     ("s52_a_queue_is_waited_for_at_the_next_master", queue),
     ("s53_a_walk_over_all_keys_goes_on", walk),
     ("s58_replicas_answer_who_agreed_to_it", near),
@@ -312,15 +312,21 @@ fn transaction(world: &World) -> Result<()> {
     world.whole()
 }
 
-/// Scenario: A client listens to Redis channels while every master is killed, one after the other.
+/// Scenario: The master of a subscriber's channel is killed, three times. The subscriber is disconnected, subscribes again and receives messages.
 fn channels(world: &World) -> Result<()> {
-    let mut listener = Wire::open(&world.router()?)?;
-    listener.ask("SUBSCRIBE news")?;
-    listener.ask("SSUBSCRIBE shard")?;
+    let subscribe = || {
+        let mut listener = Wire::open(&world.router()?)?;
+        listener.ask("SUBSCRIBE news")?;
+        listener.ask("SSUBSCRIBE shard")?;
+        anyhow::Ok(listener)
+    };
+    let mut listener = subscribe()?;
     let mut speaker = Wire::open(&world.router()?)?;
     for key in ["a", "b", "c"] {
-        world.kill(&world.master(key)?)?;
+        world.kill(&world.master("shard")?)?;
+        world.until("a disconnect", || Ok(listener.ask("PING").is_err()))?;
         world.whole()?;
+        listener = subscribe()?;
         for (verb, channel) in [("NUMSUB", "news"), ("SHARDNUMSUB", "shard")] {
             let one = Value::Array(vec![text(channel), Value::Int(1)]);
             world.until("a listener", || {

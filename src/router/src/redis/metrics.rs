@@ -16,6 +16,8 @@ pub(crate) struct RedisMetrics {
     pub(crate) uncertain: Counter,
     /// Replies of a cache that could not be asked.
     pub(crate) missed: Counter,
+    /// Subscribers that may have missed messages.
+    pub(crate) subscriptions_lost: Counter,
 }
 
 impl std::fmt::Debug for RedisMetrics {
@@ -34,6 +36,7 @@ impl RedisMetrics {
             parked: counter!("quorate_router_redis_waited_total"),
             uncertain: counter!("quorate_router_redis_uncertain_total"),
             missed: counter!("quorate_router_redis_missed_total"),
+            subscriptions_lost: counter!("quorate_router_redis_subscriptions_lost_total"),
         }
     }
 }
@@ -44,6 +47,10 @@ pub(crate) fn describe() {
     describe_gauge!(
         "quorate_router_redis_slots",
         "Slots of the Redis Cluster that have a master, of 16384."
+    );
+    describe_counter!(
+        "quorate_router_redis_subscriptions_lost_total",
+        "Pub/Sub connections to Redis nodes that were lost. Their clients were disconnected."
     );
     describe_counter!(
         "quorate_router_redis_redirected_total",

@@ -1,4 +1,6 @@
-//! One connection that listens to channels for one client, and subscribes again at the next server when its own is lost.
+//! One connection that listens to channels for one client.
+//!
+//! If it is lost, messages may be missed. The client is then disconnected, which is the only signal that makes libraries catch up.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -7,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, interval_at, sleep};
+use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};
 
 use crate::redis::dial::{Alone, Lost};
 use crate::redis::hub::Hub;
@@ -49,7 +51,7 @@ impl Kind {
     }
 }
 
-/// A message; or the server's refusal to go on, after which the client is disconnected, as a server would do it.
+/// A message, or the last bytes before the client is disconnected: the server's refusal, or nothing after a gap.
 pub(super) type Heard = Result<Bytes, Bytes>;
 
 pub(super) type Names = BTreeMap<Kind, BTreeSet<Bytes>>;
@@ -102,8 +104,6 @@ pub(super) struct Feed {
     names: Names,
     /// What is not confirmed yet, and how many confirmations are missing.
     pending: Option<(Order, usize)>,
-    /// Missing confirmations of `names` on a new connection. The client has had them before.
-    restoring: usize,
 }
 
 /// Why a feed begins anew, or ends.
@@ -125,7 +125,6 @@ impl Feed {
             messages,
             names: Names::new(),
             pending: None,
-            restoring: 0,
         };
         let stop = hub.stop.clone();
         hub.tasks
@@ -141,6 +140,13 @@ impl Feed {
                 () = messages.closed() => return,
             };
             match end {
+                End::Lost if self.has_subscribed() => {
+                    self.hub.cluster.hint();
+                    self.hub.metrics.subscriptions_lost.increment(1);
+                    // No error of the router's own: Celery reconnects after a closed connection, but raises an error reply.
+                    let refusal = timeout(BEAT, self.refusal()).await.ok().flatten();
+                    return drop(messages.send(Err(refusal.unwrap_or_default())).await);
+                }
                 End::Lost => self.hub.cluster.look_again().await,
                 End::Left => return,
                 End::Refused(said) => return drop(messages.send(Err(said)).await),
@@ -149,31 +155,49 @@ impl Feed {
         }
     }
 
-    /// Connects, and subscribes to everything again.
-    async fn connect(&mut self) -> Result<Alone, End> {
-        let node = self.hub.node(&self.place).ok_or(End::Lost)?;
-        let opened = Alone::open(self.hub.cluster.tls().as_ref(), &node, &self.hub.login, CONFIRM_MAX).await;
-        let mut alone = opened.map_err(|why| match why {
-            Lost::Refused(said) if said.starts_with("WRONGPASS") => End::Refused(error(&said)),
-            _ => End::Lost,
-        })?;
-        self.restoring = 0;
+    /// Whether the client relies on this connection for any channel.
+    fn has_subscribed(&self) -> bool {
+        let is_partly_confirmed = |(order, missing): &(Order, usize)| *missing < order.names.len();
+        self.names.values().any(|names| !names.is_empty()) || self.pending.as_ref().is_some_and(is_partly_confirmed)
+    }
+
+    /// The server's error, if it closed the connection because the user was deleted or lost a channel.
+    async fn refusal(&self) -> Option<Bytes> {
         for (kind, names) in self.names.iter().filter(|(_, names)| !names.is_empty()) {
             let mut words = vec![kind.subscribe()];
             words.extend(names.iter().map(AsRef::as_ref));
-            self.restoring += names.len();
-            alone.tell(&command(&words)).await.map_err(|_| End::Lost)?;
+            let reply = match self.connect().await {
+                Ok(mut alone) => alone.ask(&command(&words)).await.ok()?,
+                Err(End::Refused(reply)) => return Some(reply),
+                Err(End::Lost | End::Left) => return None,
+            };
+            if reply.starts_with(b"-NOPERM") || reply.starts_with(b"-NOAUTH") {
+                return Some(reply);
+            }
         }
-        if let Some((order, missing)) = &self.pending {
-            self.restoring += order.names.len() - missing;
-            alone.tell(&order.command()).await.map_err(|_| End::Lost)?;
-        }
-        Ok(alone)
+        None
+    }
+
+    async fn connect(&self) -> Result<Alone, End> {
+        let node = self.hub.node(&self.place).ok_or(End::Lost)?;
+        let opened = Alone::open(self.hub.cluster.tls().as_ref(), &node, &self.hub.login, CONFIRM_MAX).await;
+        opened.map_err(|why| match why {
+            Lost::Refused(said) if said.starts_with("WRONGPASS") => End::Refused(error(&said)),
+            _ => {
+                self.hub.avoid(&node);
+                End::Lost
+            }
+        })
     }
 
     async fn listen(&mut self) -> Result<Infallible, End> {
         let mut alone = self.connect().await?;
+        if let Some((order, _)) = &self.pending {
+            alone.tell(&order.command()).await.map_err(|_| End::Lost)?;
+        }
         let mut beat = interval_at(Instant::now() + BEAT, BEAT);
+        // Time spent waiting for the session is not the server's silence.
+        beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut silent = 0_u8;
         loop {
             tokio::select! {
@@ -196,6 +220,7 @@ impl Feed {
                         Place::Anybody(_) | Place::Node(_) => true,
                     };
                     if silent > 2 || !is_there || alone.tell(&command(&[b"PING"])).await.is_err() {
+                        self.hub.avoid(&alone.node);
                         return Err(End::Lost);
                     }
                 }
@@ -212,18 +237,10 @@ impl Feed {
             return Err(End::Lost);
         }
         if is_error(&message) {
-            return match self.restoring {
-                0 => Ok(self.pending.take().map(|_| message)),
-                _ if message.starts_with(b"-NOPERM") || message.starts_with(b"-NOAUTH") => Err(End::Refused(message)),
-                _ => Err(End::Lost),
-            };
+            return Ok(self.pending.take().map(|_| message));
         }
         if !is_confirmation(&message) {
             return Ok(Some(message));
-        }
-        if let Some(rest) = self.restoring.checked_sub(1) {
-            self.restoring = rest;
-            return Ok(None);
         }
         let is_expected = |(order, _): &&mut (Order, usize)| order.listen != says_leaving(&message);
         // Otherwise the slot has moved away.

@@ -1,4 +1,4 @@
-//! Channels. A client that listens to some keeps doing so when the server that told it is lost.
+//! Channels. A subscriber receives every message that reaches its server, or is disconnected.
 //!
 //! Messages on plain channels reach every node, so one connection to any of them is enough. Those on sharded channels are told by the owner
 //! of the channel's slot alone: each slot has a connection of its own.
