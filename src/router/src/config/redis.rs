@@ -8,6 +8,11 @@ use quorate_api::redis::RedisTls;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+/// Half of the memory limit of a router in the manifests.
+const TOTAL_BUFFER_MIB: usize = 128;
+/// One client cannot take all of it.
+const CLIENT_BUFFER_MIB: usize = 64;
+
 /// A Redis Cluster or a Valkey cluster, which looks like one server here.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -42,6 +47,20 @@ pub struct RedisSide {
     /// TTL in seconds for keys that are created through `cache` without one; 0: none.
     #[serde(default)]
     pub cache_keep_s: u64,
+    /// Most MiB of requests, replies and messages buffered for one client (64), and so the largest value. A client beyond it is disconnected.
+    #[serde(
+        default = "mib::<CLIENT_BUFFER_MIB>",
+        skip_serializing_if = "is_mib::<CLIENT_BUFFER_MIB>"
+    )]
+    #[schemars(range(min = 1))]
+    pub client_buffer_mib: usize,
+    /// Most MiB buffered for all Redis clients together (128). Beyond it, the clients that hold the most are disconnected.
+    #[serde(
+        default = "mib::<TOTAL_BUFFER_MIB>",
+        skip_serializing_if = "is_mib::<TOTAL_BUFFER_MIB>"
+    )]
+    #[schemars(range(min = 1))]
+    pub total_buffer_mib: usize,
     /// Whose reads at `listen` replicas may answer.
     #[serde(default, skip_serializing_if = "ReplicaReads::is_default")]
     pub replica_reads: ReplicaReads,
@@ -79,6 +98,15 @@ const fn usual_listen() -> SocketAddr {
     SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 6379)
 }
 
+const fn mib<const DEFAULT: usize>() -> usize {
+    DEFAULT
+}
+
+/// Defaults are left out of generated files, which older releases must be able to read.
+const fn is_mib<const DEFAULT: usize>(value: &usize) -> bool {
+    *value == DEFAULT
+}
+
 const fn usual_wait_ms() -> u64 {
     3000
 }
@@ -102,6 +130,8 @@ impl RedisSide {
             wait_ms: usual_wait_ms(),
             cache_wait_ms: usual_cache_wait_ms(),
             cache_keep_s: 0,
+            client_buffer_mib: CLIENT_BUFFER_MIB,
+            total_buffer_mib: TOTAL_BUFFER_MIB,
             replica_reads: ReplicaReads::OptIn,
             cache_replica_reads: ReplicaReads::OptIn,
         }
@@ -140,6 +170,11 @@ impl RedisSide {
                 format!("{} is `redis.listen` too; give each a port", self.listen),
             ));
         }
+        let (client, total) = (self.client_buffer_mib, self.total_buffer_mib);
+        if !(1..=total).contains(&client) {
+            let problem = format!("is {client}; it must be between 1 and `redis.total_buffer_mib`, which is {total}");
+            return Some(("redis.client_buffer_mib", problem));
+        }
         (self.cache_wait_ms == 0).then(|| {
             let problem = "is 0; no cache could ever answer".to_owned();
             ("redis.cache_wait_ms", problem)
@@ -160,6 +195,13 @@ mod tests {
         assert_eq!(side(&["db1:6379"]).wrong(), None);
         assert_eq!(side(&[]).wrong().unwrap().0, "redis.nodes");
         assert_eq!(side(&["db1"]).wrong().unwrap().0, "redis.nodes");
+        for client_buffer_mib in [0, TOTAL_BUFFER_MIB + 1] {
+            let side = RedisSide {
+                client_buffer_mib,
+                ..side(&["db1:6379"])
+            };
+            assert_eq!(side.wrong().unwrap().0, "redis.client_buffer_mib");
+        }
         let mut twice = side(&["db1:6379"]);
         twice.cache = Some(twice.listen);
         assert_eq!(twice.wrong().unwrap().0, "redis.cache");

@@ -4,14 +4,18 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use quorate_model::Moment;
 use tokio::io::AsyncReadExt as _;
 
+use super::budget::MIB;
 use super::dial::{Alone, Lost};
 use super::map::{Map, Node};
 use super::refused::Refused;
 use super::ticket::Ticket;
+use super::wire::Extent;
+use super::wire::compose::error;
+use super::wire::frame::{Framer, Skipper};
 use super::wire::outgoing::Outgoing;
 use super::wire::socket::READ;
 
@@ -42,6 +46,8 @@ pub(super) struct Carrier {
     pub(super) used: Moment,
     pub(super) map: Arc<Map>,
     pub(super) replaced: Option<Moment>,
+    /// Set while a reply that is too large is dropped.
+    oversized: Option<Skipper>,
 }
 
 impl Carrier {
@@ -59,6 +65,7 @@ impl Carrier {
             used: now,
             map: Arc::default(),
             replaced: None,
+            oversized: None,
         }
     }
 
@@ -73,6 +80,38 @@ impl Carrier {
         } else if self.replaced.is_none() {
             self.replaced = Some(now);
         }
+    }
+
+    /// The length of the first reply in the input, once it is complete. One that exceeds `limit` bytes is replaced by an error.
+    #[inline]
+    pub(super) fn next_reply(&mut self, limit: usize) -> Result<Option<usize>, Lost> {
+        if self.oversized.is_none() {
+            match self.alone.framer.measure(&self.alone.input)? {
+                Extent::Whole(length) if length <= limit => return Ok(Some(length)),
+                Extent::Missing(more) if self.alone.input.len() + more <= limit => {
+                    self.alone.input.reserve(more);
+                    return Ok(None);
+                }
+                Extent::Whole(_) | Extent::Missing(_) => self.alone.framer = Framer::default(),
+            }
+        }
+        self.skip_reply(limit)
+    }
+
+    #[cold]
+    fn skip_reply(&mut self, limit: usize) -> Result<Option<usize>, Lost> {
+        if !self.oversized.get_or_insert_default().skip(&mut self.alone.input)? {
+            return Ok(None);
+        }
+        let reply = error(&format!(
+            "ERR the command was executed, but its reply exceeds the router's limit of {} MiB \
+             (`redis.client_buffer_mib`). Read less at once, or raise the limit",
+            limit / MIB
+        ));
+        let mut input = BytesMut::from(&reply[..]);
+        input.extend_from_slice(&self.alone.input);
+        (self.alone.input, self.oversized) = (input, None);
+        Ok(Some(reply.len()))
     }
 
     pub(super) fn write(&mut self, cx: &mut Context<'_>) -> Result<bool, Lost> {

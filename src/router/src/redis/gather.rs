@@ -6,6 +6,7 @@ use bytes::{Bytes, BytesMut};
 use quorate_model::redis::Joins;
 use rand::seq::IteratorRandom as _;
 
+use super::budget::Charge;
 use super::replies::{Replies, Reply};
 use super::wire::compose;
 use super::wire::frame::{elements_of, integer};
@@ -25,6 +26,8 @@ pub(crate) struct Gather {
 struct Parts {
     got: Vec<Option<Bytes>>,
     left: usize,
+    bytes: usize,
+    charge: Charge,
 }
 
 impl Gather {
@@ -42,6 +45,8 @@ impl Gather {
             parts: Mutex::new(Parts {
                 got: vec![None; parts],
                 left: parts,
+                bytes: 0,
+                charge: replies.new_charge(),
             }),
             replies,
             number,
@@ -56,14 +61,21 @@ impl Gather {
     /// One part is there. The last one makes the reply.
     pub(crate) fn give(&self, part: usize, reply: Reply<'_>) {
         let mut parts = self.parts.lock().unwrap_or_else(PoisonError::into_inner);
+        if parts.charge.account().eviction().is_some() {
+            parts.got.clear();
+            return parts.charge.set(0);
+        }
+        let bytes = parts.bytes + reply.bytes().len();
         match parts.got.get_mut(part) {
             Some(place @ None) => *place = Some(reply.keep()),
             _ => return,
         }
         parts.left -= 1;
         if parts.left > 0 {
-            return;
+            parts.bytes = bytes;
+            return parts.charge.set(bytes);
         }
+        parts.charge.set(0);
         let got: Vec<Bytes> = std::mem::take(&mut parts.got).into_iter().flatten().collect();
         drop(parts);
         self.replies.give(self.number, Reply::Large(self.join(&got)));
@@ -150,7 +162,7 @@ mod tests {
     use crate::redis::wire::outgoing::Outgoing;
 
     fn joined(joins: Joins, order: Option<Vec<usize>>, parts: &[&'static [u8]]) -> Bytes {
-        let replies = Replies::new();
+        let replies = Replies::unlimited();
         let gather = Gather::new(parts.len(), joins, order, replies.clone(), replies.ask());
         for (nth, part) in parts.iter().enumerate().rev() {
             assert!(!replies.collect(&mut Outgoing::default(), Waker::noop()).idle);

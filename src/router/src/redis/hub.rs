@@ -19,6 +19,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
 use super::absent::Absent;
+use super::budget::Budget;
 use super::cluster::Cluster;
 use super::dial::Login;
 use super::line::{Lane, Line, Role};
@@ -50,6 +51,7 @@ pub(crate) struct Hub {
     pub(crate) tasks: TaskTracker,
     pub(crate) scripts: Arc<Scripts>,
     pub(crate) metrics: Arc<RedisMetrics>,
+    pub(crate) budget: Arc<Budget>,
     pub(crate) pool: Pool,
     lines: Mutex<Vec<Arc<Line>>>,
     parked: Mutex<VecDeque<Ticket>>,
@@ -64,6 +66,7 @@ pub(crate) struct Hub {
 /// What every hub needs.
 #[derive(Debug, Clone)]
 pub(crate) struct Around {
+    pub(crate) budget: Arc<Budget>,
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) replicas: Arc<Replicas>,
     pub(crate) scripts: Arc<Scripts>,
@@ -87,6 +90,7 @@ impl Hub {
             tasks: around.tasks,
             scripts: around.scripts,
             metrics: around.metrics,
+            budget: around.budget,
             pool: Pool::default(),
             lines: Mutex::default(),
             parked: Mutex::default(),

@@ -16,6 +16,10 @@ pub(crate) struct RedisMetrics {
     pub(crate) uncertain: Counter,
     /// Replies of a cache that could not be asked.
     pub(crate) missed: Counter,
+    /// Clients that exceeded a buffer limit.
+    pub(crate) evicted: Counter,
+    /// Bytes that count towards the limits.
+    pub(crate) buffered: Gauge,
     /// Subscribers that may have missed messages.
     pub(crate) subscriptions_lost: Counter,
 }
@@ -36,6 +40,8 @@ impl RedisMetrics {
             parked: counter!("quorate_router_redis_waited_total"),
             uncertain: counter!("quorate_router_redis_uncertain_total"),
             missed: counter!("quorate_router_redis_missed_total"),
+            evicted: counter!("quorate_router_redis_evicted_clients_total"),
+            buffered: gauge!("quorate_router_redis_buffered_bytes"),
             subscriptions_lost: counter!("quorate_router_redis_subscriptions_lost_total"),
         }
     }
@@ -47,6 +53,14 @@ pub(crate) fn describe() {
     describe_gauge!(
         "quorate_router_redis_slots",
         "Slots of the Redis Cluster that have a master, of 16384."
+    );
+    describe_gauge!(
+        "quorate_router_redis_buffered_bytes",
+        "Bytes that count towards `redis.total_buffer_mib`."
+    );
+    describe_counter!(
+        "quorate_router_redis_evicted_clients_total",
+        "Redis clients that were disconnected for exceeding a buffer limit."
     );
     describe_counter!(
         "quorate_router_redis_subscriptions_lost_total",

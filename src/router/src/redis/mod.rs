@@ -12,6 +12,7 @@
 mod absent;
 mod access;
 mod blocking;
+mod budget;
 mod carrier;
 mod cluster;
 mod commands;
@@ -50,6 +51,7 @@ use crate::core::client_tls::ClientTls;
 use crate::core::listener::Slot;
 use crate::{Config, Error};
 use access::{Access, wrong};
+use budget::Budget;
 use cluster::{Cluster, Watcher};
 use entry::admit;
 use hub::Around;
@@ -119,6 +121,7 @@ impl Redis {
             cluster,
             replicas,
             scripts: Arc::new(Scripts::default()),
+            budget: Budget::new(metrics.buffered.clone()),
             metrics,
             clock: Clock,
             stop: stop.clone(),

@@ -6,28 +6,32 @@ use std::task::Waker;
 
 use bytes::Bytes;
 
+use super::budget::{Account, Charge};
 use super::map::Node;
 use super::wire::compose::OK;
 use super::wire::outgoing::{LARGE, Outgoing};
 
 /// Replies that may wait for a slow client. Beyond it nothing new is asked for.
-const READY_MAX: usize = 256 * 1024;
+pub(crate) const READY_MAX: usize = 256 * 1024;
 /// Requests of one client that may be on their way.
 const ASKED_MAX: usize = 1024;
 /// How many of them may be so before anything is known of their replies' size.
 const ASKED_FIRST: usize = 32;
 
 /// One client's replies.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Replies(Mutex<Inner>);
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Inner {
     /// The number of the request whose reply is next.
     next: u64,
     /// From that one on: replies that came early, and gaps.
     waiting: VecDeque<Option<Bytes>>,
+    /// Bytes in `waiting`.
+    early: usize,
     ready: Outgoing,
+    charge: Charge,
     /// Requests that wait for a master. What comes after them must not overtake them.
     held: usize,
     /// Size of the largest reply of late, in bytes.
@@ -36,6 +40,12 @@ struct Inner {
     answered: usize,
     writers: Vec<Writer>,
     waker: Option<Waker>,
+}
+
+impl Inner {
+    fn update_charge(&mut self) {
+        self.charge.set(self.early + self.ready.len());
+    }
 }
 
 /// A master that has carried out writes of a client.
@@ -85,8 +95,38 @@ impl Reply<'_> {
 }
 
 impl Replies {
-    pub(crate) fn new() -> Arc<Self> {
-        Arc::default()
+    pub(crate) fn new(account: &Arc<Account>) -> Arc<Self> {
+        Arc::new(Self(Mutex::new(Inner {
+            next: 0,
+            waiting: VecDeque::new(),
+            early: 0,
+            ready: Outgoing::default(),
+            charge: account.charge(0),
+            held: 0,
+            largest: 0,
+            answered: 0,
+            writers: Vec::new(),
+            waker: None,
+        })))
+    }
+
+    #[cfg(test)]
+    pub(crate) fn unlimited() -> Arc<Self> {
+        Self::new(&super::budget::Budget::new(metrics::Gauge::noop()).open_account())
+    }
+
+    /// An empty charge on the same client's account.
+    pub(crate) fn new_charge(&self) -> Charge {
+        self.lock().charge.account().charge(0)
+    }
+
+    /// Moves what can be sent to `out` and drops all other replies, future ones too. Returns how many those are.
+    pub(crate) fn abandon(&self, out: &mut Outgoing) -> usize {
+        let mut inner = self.lock();
+        out.take(&mut inner.ready);
+        inner.early = 0;
+        inner.update_charge();
+        std::mem::take(&mut inner.waiting).len()
     }
 
     /// The number under which the next request is answered.
@@ -110,18 +150,24 @@ impl Replies {
             inner.next += 1;
             inner.ready.push(reply);
         } else {
+            inner.early += reply.len();
             inner.waiting.push_back(Some(reply));
         }
     }
 
     /// Tells what belongs to no request: a message on a channel.
     pub(crate) fn tell(&self, message: Bytes) {
-        self.lock().ready.push(message);
+        let mut inner = self.lock();
+        inner.ready.push(message);
+        inner.update_charge();
     }
 
     /// Answers a request. Who has answered already is not asked again: then it is nothing.
     pub(crate) fn give(&self, number: u64, reply: Reply<'_>) {
         let mut inner = self.lock();
+        if inner.charge.account().eviction().is_some() {
+            return;
+        }
         let size = reply.bytes().len();
         inner.largest = size.max(inner.largest - inner.largest / 8);
         inner.answered = inner.answered.saturating_add(1).min(ASKED_MAX);
@@ -132,6 +178,8 @@ impl Replies {
             let place = usize::try_from(ahead).ok().and_then(|at| inner.waiting.get_mut(at));
             if let Some(place) = place.filter(|place| place.is_none()) {
                 *place = Some(reply.keep());
+                inner.early += size;
+                inner.update_charge();
             }
             return;
         }
@@ -146,9 +194,11 @@ impl Replies {
         while let Some(Some(_)) = inner.waiting.front() {
             inner.next += 1;
             if let Some(Some(early)) = inner.waiting.pop_front() {
+                inner.early -= early.len();
                 inner.ready.push(early);
             }
         }
+        inner.update_charge();
         let waker = inner.waker.take();
         drop(inner);
         if let Some(waker) = waker {
@@ -211,15 +261,15 @@ impl Replies {
     pub(crate) fn collect(&self, out: &mut Outgoing, waker: &Waker) -> Standing {
         let mut inner = self.lock();
         out.take(&mut inner.ready);
+        inner.update_charge();
         if inner.waker.as_ref().is_none_or(|known| !known.will_wake(waker)) {
             inner.waker = Some(waker.clone());
         }
         // Of large replies only a few are under way: they cannot be stopped any more once they are asked for.
         let fit = (READY_MAX / inner.largest.max(1)).clamp(1, ASKED_FIRST + inner.answered);
-        let stopped = inner.held > 0 || out.len() >= READY_MAX;
         Standing {
             idle: inner.waiting.is_empty(),
-            room: if stopped {
+            room: if inner.held > 0 {
                 0
             } else {
                 fit.saturating_sub(inner.waiting.len())
@@ -264,7 +314,7 @@ mod tests {
 
     #[test]
     fn replies_keep_the_order_of_the_requests() {
-        let replies = Replies::new();
+        let replies = Replies::unlimited();
         let numbers = [replies.ask(), replies.ask(), replies.ask()];
         replies.say(Bytes::from_static(b"+dddd\r\n"));
         replies.give(numbers[2], Reply::Small(b"+c\r\n"));
@@ -280,7 +330,7 @@ mod tests {
 
     #[test]
     fn what_nobody_vouches_for_is_forgotten_with_the_next_write() {
-        let replies = Replies::new();
+        let replies = Replies::unlimited();
         let map = super::super::map::example(&["a", "b"]);
         let [first, second] = map.masters() else { panic!() };
         replies.wrote(first);
@@ -296,7 +346,7 @@ mod tests {
 
     #[test]
     fn of_large_replies_few_are_asked_for() {
-        let replies = Replies::new();
+        let replies = Replies::unlimited();
         let first = replies.ask();
         assert!(sent(&replies).1.room > 0);
         replies.give(first, Reply::Large(Bytes::from(vec![0; READY_MAX])));
@@ -306,7 +356,7 @@ mod tests {
 
     #[test]
     fn nothing_overtakes_a_request_that_waits_for_a_master() {
-        let replies = Replies::new();
+        let replies = Replies::unlimited();
         replies.ask();
         replies.hold(true);
         assert!(sent(&replies).1.room == 0);

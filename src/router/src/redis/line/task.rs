@@ -15,7 +15,6 @@ use crate::redis::dial::{Alone, Lost, SILENCE_MAX};
 use crate::redis::hub::Hub;
 use crate::redis::replies::{Reply, is_large};
 use crate::redis::ticket::{Again, Place, Recipient, Ticket};
-use crate::redis::wire::Extent;
 use crate::redis::wire::frame::is_error;
 
 /// Between questions on a silent line.
@@ -28,6 +27,8 @@ const LAST_WORDS: Duration = Duration::from_millis(250);
 const REPLICA_SILENCE: Duration = Duration::from_millis(200);
 /// A line that no client has used for so long is closed.
 const IDLE_MAX: Duration = Duration::from_secs(30);
+/// After this many bytes of replies the task yields, so that sessions can send them before they reach a buffer limit.
+const BURST_MAX: usize = 1024 * 1024;
 
 static PING: Bytes = Bytes::from_static(b"*1\r\n$4\r\nPING\r\n");
 
@@ -132,6 +133,7 @@ impl Line {
 
     /// Writes and reads as long as there is something.
     fn pump(&self, carrier: &mut Carrier, hub: &Arc<Hub>, cx: &mut Context<'_>) -> Poll<Pause> {
+        let mut delivered = 0;
         loop {
             self.fetch(carrier, cx.waker());
             // What was held back while the master was in doubt.
@@ -166,8 +168,14 @@ impl Line {
                 carrier.asked.iter_mut().for_each(|(_, asked)| asked.ticket.renew(now));
                 return Poll::Ready(Pause::Doubt);
             }
+            let received = carrier.alone.input.len();
             if let Err(why) = self.deliver(carrier, hub) {
                 return Poll::Ready(Pause::Ended(why));
+            }
+            delivered += received.saturating_sub(carrier.alone.input.len());
+            if delivered >= BURST_MAX {
+                cx.waker().wake_by_ref();
+                return Poll::Pending;
             }
         }
     }
@@ -191,14 +199,11 @@ impl Line {
         if self.lane.role == Role::Master {
             carrier.look_at_map(&self.node, &hub.cluster.map(), hub.clock.now());
         }
+        let limit = hub.budget.client_limit();
         loop {
-            let length = match carrier.alone.framer.measure(&carrier.alone.input)? {
-                Extent::Whole(length) => length,
-                Extent::Missing(more) => {
-                    carrier.alone.input.reserve(more);
-                    carrier.refused.park(hub, &carrier.asked);
-                    return Ok(());
-                }
+            let Some(length) = carrier.next_reply(limit)? else {
+                carrier.refused.park(hub, &carrier.asked);
+                return Ok(());
             };
             // A push that belongs to no request.
             if carrier.alone.input.first() == Some(&b'>') {

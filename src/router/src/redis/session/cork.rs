@@ -28,6 +28,11 @@ impl Cork {
         *self = Self { end, timer: None };
     }
 
+    /// Whether replies are being held back.
+    pub(super) const fn is_holding(&self) -> bool {
+        self.timer.is_some()
+    }
+
     /// Whether `bytes` of replies wait for more. `next` is the number of the first request that is not answered.
     pub(super) fn holds(&mut self, next: u64, bytes: usize, cx: &mut Context<'_>) -> bool {
         if bytes == 0 {

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};
 
+use crate::redis::budget::{Account, Charge};
 use crate::redis::dial::{Alone, Lost};
 use crate::redis::hub::Hub;
 use crate::redis::ticket::Place;
@@ -52,7 +53,7 @@ impl Kind {
 }
 
 /// A message, or the last bytes before the client is disconnected: the server's refusal, or nothing after a gap.
-pub(super) type Heard = Result<Bytes, Bytes>;
+pub(super) type Heard = Result<(Bytes, Charge), Bytes>;
 
 pub(super) type Names = BTreeMap<Kind, BTreeSet<Bytes>>;
 
@@ -97,6 +98,7 @@ impl Order {
 /// A connection that listens.
 pub(super) struct Feed {
     hub: Arc<Hub>,
+    account: Arc<Account>,
     place: Place,
     orders: mpsc::Receiver<Order>,
     messages: mpsc::Sender<Heard>,
@@ -116,10 +118,16 @@ enum End {
 
 impl Feed {
     /// Starts one; it ends when `messages` is closed.
-    pub(super) fn start(hub: &Arc<Hub>, place: Place, messages: mpsc::Sender<Heard>) -> mpsc::Sender<Order> {
+    pub(super) fn start(
+        hub: &Arc<Hub>,
+        account: &Arc<Account>,
+        place: Place,
+        messages: mpsc::Sender<Heard>,
+    ) -> mpsc::Sender<Order> {
         let (sender, orders) = mpsc::channel(1);
         let feed = Self {
             hub: hub.clone(),
+            account: account.clone(),
             place,
             orders,
             messages,
@@ -210,7 +218,11 @@ impl Feed {
                 message = alone.reply() => {
                     silent = 0;
                     if let Some(message) = self.sort(message.map_err(|_| End::Lost)?)? {
-                        self.messages.send(Ok(message)).await.map_err(|_| End::Left)?;
+                        let charge = self.account.charge(message.len());
+                        if self.account.eviction().is_some() {
+                            return Err(End::Left);
+                        }
+                        self.messages.send(Ok((message, charge))).await.map_err(|_| End::Left)?;
                     }
                 }
                 _ = beat.tick() => {

@@ -73,6 +73,8 @@ impl Session {
                 }
                 return Asked::Done(request);
             }
+            // Nothing is written while it blocks.
+            Special::Wait if !self.is_flushed() => return Asked::Later(request),
             Special::Exec
             | Special::Script
             | Special::Reset
@@ -103,7 +105,7 @@ impl Session {
     }
 
     fn ping(&self, request: &Request) -> Bytes {
-        let listens = self.subscriptions.as_ref().is_some_and(|it| !it.is_empty());
+        let listens = self.is_subscribed();
         match (request.get(1), listens && self.protocol() == Protocol::Resp2) {
             _ if request.len() > 2 => wrong_number(request),
             (text, true) => {

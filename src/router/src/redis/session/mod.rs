@@ -11,8 +11,11 @@
 
 mod alone;
 mod aside;
+mod backlog;
 mod cork;
+mod eviction;
 mod feed;
+mod in_flight;
 mod local;
 mod near;
 mod patience;
@@ -21,27 +24,31 @@ mod subscribe;
 mod transaction;
 mod wait;
 
+use std::future::poll_fn;
 use std::io::ErrorKind;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use quorate_model::Moment;
 use tokio_util::sync::CancellationToken;
 
+use super::budget::Charge;
 use super::dial::Login;
 use super::hub::Hub;
 use super::hubs::Hubs;
 use super::map::Map;
-use super::replies::{Replies, Standing};
+use super::replies::{READY_MAX, Replies, Standing};
 use super::ticket::{Again, Recipient, Ticket};
 use super::wire::compose::{Protocol, error};
 use super::wire::outgoing::Outgoing;
 use super::wire::request::{Reader, Request};
 use super::wire::socket::Socket;
 use crate::config::ReplicaReads;
+use backlog::Backlog;
 use cork::Cork;
+use in_flight::InFlight;
 use near::NearReads;
 use patience::Patience;
 use subscribe::Subscriptions;
@@ -60,6 +67,10 @@ pub(crate) enum Manner {
 pub(crate) struct Session {
     stream: Socket,
     input: BytesMut,
+    backlog: Backlog,
+    in_flight: InFlight,
+    /// For all buffers that the session itself holds.
+    charge: Charge,
     reader: Reader,
     out: Outgoing,
     cork: Cork,
@@ -107,13 +118,17 @@ enum Asked {
 impl Session {
     pub(crate) fn new(stream: Socket, hubs: Arc<Hubs>, manner: Manner, id: u64) -> Self {
         let hub = hubs.of(&Login::default());
+        let account = hub.budget.open_account();
         Self {
             stream,
+            backlog: Backlog::default(),
+            in_flight: InFlight::default(),
+            charge: account.charge(0),
             input: BytesMut::new(),
             reader: Reader::default(),
             out: Outgoing::default(),
             cork: Cork::default(),
-            replies: Replies::new(),
+            replies: Replies::new(&account),
             hubs,
             hub,
             manner,
@@ -139,11 +154,14 @@ impl Session {
 
     /// Serves until the client leaves, or until `stopping` once it has no request under way.
     pub(crate) async fn run(mut self, stopping: CancellationToken, stopped: CancellationToken) {
+        let account = self.charge.account().clone();
+        // The task's waker is registered once, so that a turn only has to read a flag.
+        let _ = poll_fn(|cx| Poll::Ready(account.poll_eviction(cx.waker()))).await;
         let serving = async {
             loop {
                 let pause = tokio::select! {
                     biased;
-                    pause = std::future::poll_fn(|cx| self.turn(cx)) => pause,
+                    pause = poll_fn(|cx| self.turn(cx)) => pause,
                     () = stopping.cancelled(), if !self.ending => {
                         // Whoever reconnects now finds the router that took over, or waits for the next one.
                         self.ending = true;
@@ -153,7 +171,13 @@ impl Session {
                 match pause {
                     Pause::Over => return,
                     Pause::Aside(request) => {
-                        if self.aside(request).await.is_err() {
+                        let done = tokio::select! {
+                            done = self.aside(request) => done,
+                            _ = poll_fn(|cx| account.poll_eviction(cx.waker())) => Err(()),
+                        };
+                        if done.is_err() {
+                            // It counts as unanswered.
+                            self.replies.ask();
                             return;
                         }
                     }
@@ -161,6 +185,13 @@ impl Session {
             }
         };
         stopped.run_until_cancelled(serving).await;
+        if let Some(reason) = account.eviction() {
+            stopping
+                .run_until_cancelled(Box::pin(eviction::disconnect(self, reason)))
+                .await;
+        } else {
+            self.replies.abandon(&mut self.out);
+        }
     }
 
     fn protocol(&self) -> Protocol {
@@ -171,6 +202,9 @@ impl Session {
     fn reload(&mut self) {
         let config = self.hub.cluster.config.load();
         let Some(side) = &config.redis else { return };
+        self.hub
+            .budget
+            .set_limits(side.client_buffer_mib, side.total_buffer_mib);
         let (store, cache) = super::manners(side);
         (self.manner, self.replica_reads) = match &mut self.patience {
             None => (store, side.replica_reads),
@@ -187,19 +221,20 @@ impl Session {
         self.reload();
         loop {
             // In this order, or messages would overtake the confirmation of their subscription.
-            let standing = self.replies.collect(&mut self.out, cx.waker());
+            let mut standing = self.replies.collect(&mut self.out, cx.waker());
             self.hear(cx);
             let Ok(wrote) = self.write(standing, cx) else {
                 return Poll::Ready(Pause::Over);
             };
+            self.account(&mut standing, wrote);
+            if self.charge.account().eviction().is_some() {
+                return Poll::Ready(Pause::Over);
+            }
             if self.ending {
-                if standing.idle && self.out.is_empty() {
+                if (standing.idle && self.is_flushed()) || (!wrote && ready!(self.read_ahead(cx)).is_err()) {
                     return Poll::Ready(Pause::Over);
                 }
-                if wrote {
-                    continue;
-                }
-                return Poll::Pending;
+                continue;
             }
             self.lose_patience(standing, cx);
             match self.ask(standing) {
@@ -214,10 +249,10 @@ impl Session {
             }
             if self.next.is_some() || standing.room == 0 {
                 // More is read when there is room again; whoever makes it wakes this.
-                if wrote {
-                    continue;
+                if !wrote && ready!(self.read_ahead(cx)).is_err() {
+                    return Poll::Ready(Pause::Over);
                 }
-                return Poll::Pending;
+                continue;
             }
             match self.read(cx) {
                 Ok(true) => {}
@@ -231,6 +266,33 @@ impl Session {
                 Err(_) => return Poll::Ready(Pause::Over),
             }
         }
+    }
+
+    /// Charges the session's buffers, and holds back further requests while they are full.
+    fn account(&mut self, standing: &mut Standing, wrote: bool) {
+        if wrote {
+            self.backlog.note_progress();
+        }
+        self.in_flight.release_before(standing.next);
+        let next = self.next.as_ref().map_or(0, |request| request.bytes.len());
+        let unsent = self.backlog.bytes() + self.input.len() + next + self.transaction.size();
+        self.charge.set(unsent + self.in_flight.bytes() + self.out.len());
+        // A subscriber that lags must still be able to unsubscribe.
+        if (self.out.len() >= READY_MAX && !self.is_subscribed()) || self.in_flight.is_full(&self.hub.budget) {
+            standing.room = 0;
+        }
+    }
+
+    fn is_flushed(&self) -> bool {
+        self.out.is_empty() && self.stream.is_flushed()
+    }
+
+    /// Reads requests that cannot be sent yet, if the session waits for the client and not just for a server.
+    fn read_ahead(&mut self, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
+        if self.is_flushed() || self.cork.is_holding() {
+            return Poll::Pending;
+        }
+        self.backlog.poll_fill(&mut self.stream, self.charge.account(), cx)
     }
 
     /// Sends on what was read. None: nothing whole is there, or it must wait.
@@ -253,7 +315,9 @@ impl Session {
                 None => match self.reader.next(&mut self.input)? {
                     Ok(request) => request,
                     Err(missing) => {
-                        self.input.reserve(missing);
+                        if self.charge.account().admit(self.input.len() + missing) {
+                            self.input.reserve(missing);
+                        }
                         break;
                     }
                 },
@@ -293,6 +357,7 @@ impl Session {
     }
 
     fn send(&mut self, ticket: Ticket) {
+        self.in_flight.add(ticket.request.len(), || self.replies.end());
         let map = self.map.get_or_insert_with(|| Arc::clone(&self.hub.cluster.map()));
         if let Some(expiry) = &ticket.expiry {
             for (request, probe) in expiry.probes() {
@@ -318,6 +383,9 @@ impl Session {
 
     /// Whether something was read. After a short read the socket is known to be empty, and is not asked again.
     fn read(&mut self, cx: &mut Context<'_>) -> std::io::Result<bool> {
+        if self.backlog.pop_into(&mut self.input) {
+            return Ok(true);
+        }
         match self.stream.receive(&mut self.input, cx) {
             Poll::Pending => Ok(false),
             Poll::Ready(Ok(0)) => Err(ErrorKind::UnexpectedEof.into()),

@@ -89,7 +89,8 @@ impl Session {
             return self.special(special, Some(known), request, idle, now);
         }
         if command.blocks && may_block(&request) {
-            return if idle {
+            // Nothing is written while it blocks.
+            return if idle && self.is_flushed() {
                 Asked::Aside(request)
             } else {
                 Asked::Later(request)
@@ -287,7 +288,7 @@ impl Session {
 
     /// With version 2 of the protocol, messages and replies cannot be told apart: so there are no replies.
     fn refused_while_subscribed(&self, request: &Request, special: Option<Special>) -> Option<bytes::Bytes> {
-        let listens = self.subscriptions.as_ref().is_some_and(|it| !it.is_empty());
+        let listens = self.is_subscribed();
         let allowed = matches!(
             special,
             Some(Special::Subscribe | Special::Unsubscribe | Special::Ping | Special::Quit | Special::Reset)

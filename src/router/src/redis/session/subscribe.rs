@@ -19,10 +19,9 @@ use crate::redis::wire::compose::{Protocol, error, integer, list, value};
 use crate::redis::wire::frame::is_error;
 use crate::redis::wire::request::Request;
 use crate::redis::wire::slot;
-use crate::redis::wire::socket::READ;
 
-/// Messages that wait for a slow client. Beyond it the server keeps them, as long as it likes.
-const MESSAGES_MAX: usize = 1024;
+/// Messages on their way to the session. Those for a slow client wait in its output buffer.
+const MESSAGES_MAX: usize = 64;
 /// Connections of one client for sharded channels.
 const SHARDS_MAX: usize = 64;
 
@@ -85,17 +84,22 @@ impl Subscriptions {
 }
 
 impl Session {
-    /// Passes on messages as long as the client takes them.
+    /// Moves all messages to the output buffer. Only polling an empty channel registers the waker for the next one.
     pub(super) fn hear(&mut self, cx: &mut Context<'_>) {
         let Some(subscriptions) = &mut self.subscriptions else {
             return;
         };
-        while self.out.len() < READ
+        while !self.ending
             && let Poll::Ready(Some(heard)) = subscriptions.messages.poll_recv(cx)
         {
-            self.ending |= heard.is_err();
-            self.out.push(heard.unwrap_or_else(|refusal| refusal));
+            self.ending = heard.is_err();
+            self.out
+                .push(heard.map_or_else(|refusal| refusal, |(message, _)| message));
         }
+    }
+
+    pub(super) fn is_subscribed(&self) -> bool {
+        self.subscriptions.as_ref().is_some_and(|it| !it.is_empty())
     }
 
     /// Any of the six commands. Its confirmations are the server's.
@@ -141,14 +145,15 @@ impl Session {
             return Err(error("ERR sharded channels of too many slots for one client"));
         }
         let feed = subscriptions.feeds.entry(slot);
-        let feed = feed.or_insert_with(|| Feed::start(&self.hub, place, subscriptions.inbox.clone()));
+        let feed =
+            feed.or_insert_with(|| Feed::start(&self.hub, self.charge.account(), place, subscriptions.inbox.clone()));
         let _ = feed.send(order.clone()).await;
         let mut unconfirmed = order.names.iter().peekable();
         while let Some(name) = unconfirmed.peek()
             && let Ok(Some(heard)) = timeout(CONFIRM_MAX, subscriptions.messages.recv()).await
         {
             self.ending |= heard.is_err();
-            let message = heard?;
+            let (message, _) = heard?;
             // A server refuses all names of a command, or none.
             if is_error(&message) {
                 return Err(message);

@@ -77,6 +77,11 @@ impl Transaction {
         self.watching.is_some()
     }
 
+    /// Bytes of queued commands.
+    pub(super) fn size(&self) -> usize {
+        self.open.as_ref().map_or(0, |queue| queue.bytes.len())
+    }
+
     pub(super) fn spoil(&mut self) {
         if let Some(queue) = &mut self.open {
             queue.spoilt = true;
@@ -149,7 +154,7 @@ impl Session {
         let transaction = &mut self.transaction;
         let together = slots.all(|slot| *transaction.slot.get_or_insert(slot) == slot);
         self.keys = keys;
-        let size = self.transaction.open.as_ref().map_or(0, |queue| queue.bytes.len());
+        let size = self.transaction.size();
         // `FUNCTION LOAD` and its like must reach every master.
         let is_plain = known.special.is_none() || request.says(0, "function");
         if !possible || (is_plain && self.keys.is_empty() && is_for_all(command.asks)) {

@@ -1,5 +1,7 @@
 //! Where one reply ends and the next begins.
 
+use bytes::{Buf as _, BytesMut};
+
 use super::{Extent, Malformed, line, number};
 
 /// Longest single value, as Redis allows it (`proto-max-bulk-len`).
@@ -76,6 +78,45 @@ impl Framer {
     fn pass(&mut self, next: usize, more: u64) {
         self.at = next;
         self.open = (self.open - 1).saturating_add(more);
+    }
+}
+
+/// Drops a frame of any size as it arrives.
+#[derive(Debug, Default)]
+pub(crate) struct Skipper {
+    framer: Framer,
+    /// Bytes of a bulk string that are still to be dropped.
+    left: usize,
+}
+
+impl Skipper {
+    /// Removes what `input` has of the frame. Returns true at its end; the next call begins another one.
+    pub(crate) fn skip(&mut self, input: &mut BytesMut) -> Result<bool, Malformed> {
+        loop {
+            if self.left > 0 {
+                let present = self.left.min(input.len());
+                input.advance(present);
+                self.left -= present;
+                if self.left > 0 || self.framer.open == 0 {
+                    return Ok(self.left == 0);
+                }
+            }
+            let missing = match self.framer.measure(input)? {
+                Extent::Whole(length) => {
+                    input.advance(length);
+                    return Ok(true);
+                }
+                Extent::Missing(missing) => missing,
+            };
+            let measured = std::mem::take(&mut self.framer.at);
+            input.advance(measured);
+            self.framer.searched = self.framer.searched.saturating_sub(measured);
+            if !matches!(input.first(), Some(b'$' | b'!' | b'=')) || line(input, 1)?.is_none() {
+                return Ok(false);
+            }
+            self.left = input.len() + missing;
+            self.framer.pass(0, 0);
+        }
     }
 }
 
@@ -191,6 +232,22 @@ mod tests {
             followed.extend(b"+next\r\n");
             let extent = Framer::default().measure(&followed);
             assert_eq!(extent, Ok(Extent::Whole(reply.len())), "{}", reply.escape_ascii());
+        }
+    }
+
+    #[test]
+    fn skipping_ends_with_the_frame_however_it_is_split() {
+        let mut skipper = Skipper::default();
+        for reply in REPLIES {
+            for size in 1..=reply.len() {
+                let stream = [reply, b"+next\r\n"].concat();
+                let (mut chunks, mut input) = (stream.chunks(size), BytesMut::new());
+                while !skipper.skip(&mut input).unwrap() {
+                    input.extend_from_slice(chunks.next().unwrap());
+                }
+                input.extend(chunks.flatten());
+                assert_eq!(input, "+next\r\n", "{} in chunks of {size}", reply.escape_ascii());
+            }
         }
     }
 

@@ -14,6 +14,8 @@ const AT_ONCE: usize = 32;
 const KEPT: usize = 12 * 1024;
 /// The same for a connection that clients share. There are few, and they would grow anew for each write.
 const KEPT_SHARED: usize = 256 * 1024;
+/// Copied bytes are split into pieces of about this size, so that a long queue is freed as it is sent.
+const PIECE: usize = 256 * 1024;
 
 /// A queue of bytes.
 #[derive(Debug)]
@@ -57,7 +59,25 @@ impl Outgoing {
     /// Adds a copy.
     pub(crate) fn copy(&mut self, bytes: &[u8]) {
         self.length += bytes.len();
+        self.extend_tail(bytes);
+    }
+
+    fn extend_tail(&mut self, bytes: &[u8]) {
+        if self.tail.len() + bytes.len() > PIECE && !self.tail.is_empty() {
+            self.pieces.push_back(std::mem::take(&mut self.tail).freeze());
+        }
         self.tail.extend_from_slice(bytes);
+    }
+
+    /// Removes and returns all pieces but the first, which may be partly sent. Bytes that were added together are in one piece.
+    pub(crate) fn split_off_unsent(&mut self) -> VecDeque<Bytes> {
+        if self.pieces.is_empty() {
+            return VecDeque::new();
+        }
+        let mut unsent = self.pieces.split_off(1);
+        unsent.push_back(std::mem::take(&mut self.tail).freeze());
+        self.length = self.first().len();
+        unsent
     }
 
     /// Adds bytes; copies them if they are few.
@@ -84,7 +104,7 @@ impl Outgoing {
             }
             self.pieces.push_back(piece);
         }
-        self.tail.extend_from_slice(&other.tail);
+        self.extend_tail(&other.tail);
         other.tail.clear();
         self.length += std::mem::take(&mut other.length);
     }

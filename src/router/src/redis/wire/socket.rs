@@ -50,6 +50,11 @@ impl Socket {
         }
     }
 
+    /// Whether the kernel has everything that [`Self::send`] has taken.
+    pub(crate) fn is_flushed(&self) -> bool {
+        !matches!(self, Self::Tls(tls) if tls.unsent)
+    }
+
     /// Whether the other side has closed it, as far as is known here.
     pub(crate) fn has_ended(&self) -> bool {
         match self {
