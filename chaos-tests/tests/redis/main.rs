@@ -14,9 +14,15 @@
 //!   control    a planned handover and a Raft leader change under load
 //!   failover   the same while masters are killed and frozen
 //!   healing    several failures at once, restarts, and damaged files
+//!   sessions   a refused SELECT, a lost subscription (no lab)
+//!   cache      locks, invalidation and TTLs on the cache port (no lab)
+//!   buffers    stalls and memory limits (no lab)
+//!   pacing     random sizes and pacing, compared with one server (no lab)
 //! ```
-//! One lab serves all tests, one after the other; those that kill come last. Nothing here asserts a time.
+//! One lab serves the other tests, one after the other; those that kill come last. Nothing here asserts a time.
 
+mod buffers;
+mod cache;
 #[path = "../shared/cases.rs"]
 mod cases;
 mod clients;
@@ -29,7 +35,9 @@ mod libraries;
 mod live;
 mod load;
 mod members;
+mod pacing;
 mod refusals;
+mod sessions;
 mod suite;
 mod tls;
 mod users;
@@ -64,7 +72,7 @@ fn main() -> ExitCode {
             healing::CASES,
             tls::CASES,
         ],
-        alone: &[],
+        alone: &[sessions::CASES, cache::CASES, buffers::CASES, pacing::CASES],
     };
     cases::run(&cases, World::up)
 }
