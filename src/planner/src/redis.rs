@@ -7,9 +7,11 @@
 //! Nothing is concluded from one node's view, and nothing is done by whoever sees less than half of the nodes: then it is the
 //! one that is cut off. Steps of one examination are safe together; after them look again, since one repair shows the next.
 
+mod acl;
 mod addresses;
 mod agreement;
 mod candidate;
+mod capacity;
 mod creation;
 mod disks;
 mod examine;
@@ -27,22 +29,28 @@ mod offsets;
 mod ownership;
 mod picture;
 mod placement;
+mod recovery;
 mod replicas;
 mod stalls;
 mod trouble;
 mod users;
 
+pub use acl::{AclState, UserChanges, UserRules};
 pub use addresses::relocated;
 pub use agreement::{Grace, agree, due, due_at};
+pub use capacity::migration_capacity;
 pub use creation::create;
 pub use disks::{has_room, is_nearly_full};
 pub use examine::{examine, examine_declared};
 pub use fence::may_write_alone;
 pub use gate::{
-    Gate, Standstill, believe, deserted, gate, is_expendable, is_given_away, standstill, successor, successor_of,
+    Gate, Standstill, believe, deserted, gate, is_expendable, is_given_away, is_replaced, standstill, successor,
+    successor_of,
 };
 pub use joining::{dismiss, emptied, follow, invite, outsider, replaced_by};
 pub use layout::{Wanted, find, rebalance, reshard, resume, vacate};
 pub use map::is_still_there;
+pub use migrations::open_migrations;
 pub use offsets::{Gap, Offsets};
+pub use recovery::{AofExtent, RestartGrace, has_stalled_replica, replicas_of};
 pub use stalls::Stalls;

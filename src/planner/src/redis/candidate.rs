@@ -56,7 +56,7 @@ pub(super) fn is_stale(picture: &Picture<'_>, master: &NodeId, replica: &View) -
 }
 
 /// One whose process is there: it may have confirmed what the others lack.
-fn silent_replica<'a>(picture: &Picture<'a>, master: &NodeId) -> Option<&'a NodeId> {
+pub(super) fn silent_replica<'a>(picture: &Picture<'a>, master: &NodeId) -> Option<&'a NodeId> {
     let follows = |id: &NodeId| picture.most_say(id, |line| line.master() == Some(master));
     picture
         .known()
@@ -112,7 +112,7 @@ fn objection(picture: &Picture<'_>, master: &NodeId, view: &View) -> Option<Stri
     if replication.barred && replication.behind_bytes.is_none() {
         return Some("is barred from elections: it was found that it may lack writes".to_owned());
     }
-    // A mover has seen a later offset than anybody else, and marks only the replica that it waits for.
+    // A mover or an agent has seen a later offset than anybody else. A mover marks only the replica that it waits for.
     let marked = picture
         .views
         .values()
@@ -120,7 +120,7 @@ fn objection(picture: &Picture<'_>, master: &NodeId, view: &View) -> Option<Stri
         .map(|it| &it.replication);
     let mut marked = marked.filter(|it| it.awaited_bytes > 0 && it.history == replication.history);
     if marked.any(|it| replication.offset < it.offset.saturating_add(it.awaited_bytes)) {
-        return Some("lacks old keys that have moved to its master".to_owned());
+        return Some("lacks writes or migrated keys that only its master has".to_owned());
     }
     let lacks = |ms: u64, why: &str| format!("lacks the last {} s: {why}", ms.div_ceil(1000));
     if let Some(behind) = replication.behind_ms.filter(|behind| *behind > STALE_MAX_MS) {

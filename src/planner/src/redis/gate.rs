@@ -103,6 +103,12 @@ pub fn successor_of(own: &NodeLine, sights: &Sights) -> Option<NodeId> {
     (leads && owners.all(|owner| owner == Some(first))).then(|| first.clone())
 }
 
+/// Whether any slot of a stopped master has a newer owner, even one that does not answer. Its start would delete those keys.
+#[must_use]
+pub fn is_replaced(own: &NodeLine, sights: &Sights) -> bool {
+    rivals(&Picture::new(sights), own).any(|rival| own.slots.iter().any(|slot| rival.slots.contains(slot)))
+}
+
 /// Whether all slots of a stopped server's shard went to other shards meanwhile. Its start would delete keys that nobody else may have.
 /// `known` is its `nodes.conf`.
 #[must_use]

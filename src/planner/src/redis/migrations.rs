@@ -1,9 +1,9 @@
 //! Slots that were on their way when whoever moved them stopped.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::Severity;
-use quorate_model::redis::{NodeId, Repair, Role, Step, Trouble, Winner};
+use quorate_model::redis::{NodeId, Repair, Role, Shift, Sights, SlotSet, Step, Trouble, Winner};
 
 use super::picture::Picture;
 use super::trouble::{named, trouble};
@@ -27,6 +27,32 @@ pub(super) fn examine(picture: &Picture<'_>, troubles: &mut Vec<Trouble>) {
     let mut found: Vec<Trouble> = open.filter_map(|slot| of_slot(picture, slot)).collect();
     found.dedup_by(|one, other| one.problem == other.problem);
     troubles.extend(found);
+}
+
+/// The open migrations on which source and target agree.
+#[must_use]
+pub fn open_migrations(sights: &Sights) -> Vec<Shift> {
+    let picture = Picture::new(sights);
+    let mut open: BTreeMap<(&NodeId, &NodeId), SlotSet> = BTreeMap::new();
+    for target in picture
+        .views
+        .values()
+        .filter_map(|view| view.own())
+        .filter(|own| own.role == Role::Master)
+    {
+        for (slot, source) in bound_for(&picture, &target.id) {
+            if target.importing.get(&slot) == Some(source) && picture.owner(slot) == Some(source) {
+                open.entry((source, &target.id)).or_default().insert(slot..=slot);
+            }
+        }
+    }
+    open.into_iter()
+        .map(|((from, to), slots)| Shift {
+            from: from.clone(),
+            to: to.clone(),
+            slots,
+        })
+        .collect()
 }
 
 /// The slots that routers hold, since their owner would call moved keys absent.

@@ -29,8 +29,8 @@ pub(super) fn examine(picture: &Picture<'_>) -> Option<Trouble> {
         few(&missed),
         few(&places)
     );
-    let remedy = "repeat their `ACL SETUSER` or `ACL DELUSER` through a router, which reaches every server. Then `ACL SAVE`, or change each \
-                  server's configuration, so that it outlasts a restart"
+    let remedy = "repeat their `ACL SETUSER` or `ACL DELUSER` through a router, which reaches every server. Agents copy such changes \
+                  within seconds, but not users from configuration files: make those equal on all servers"
         .to_owned();
     Some(trouble(
         "node.users",

@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on stops")]
 
+mod acl;
 mod addresses;
 #[path = "../shared/cases.rs"]
 mod cases;
@@ -11,6 +12,7 @@ mod loss;
 mod map;
 mod miniature;
 mod moves;
+mod recovery;
 mod scene;
 mod users;
 

@@ -9,10 +9,11 @@ use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_api::log_limit::LogLimit;
 use quorate_model::redis::{
-    Due, Examination, Incident, Map, MapUpdate, NodeId, Opinion, PublishedMaps, Sight, Sights, Step, Trouble, View,
+    Due, Examination, Incident, Map, MapUpdate, NodeId, Opinion, Policy, PublishedMaps, Sight, Sights, Step, Trouble,
+    View,
 };
 use quorate_model::{ClusterId, Moment, SupervisorId};
-use quorate_planner::redis::{Offsets, Stalls, agree, due, examine_declared, is_still_there};
+use quorate_planner::redis::{Offsets, RestartGrace, Stalls, agree, due, examine_declared, is_still_there};
 use quorate_raft::{Node, Role};
 use quorate_redis::{Account, Client, Tls};
 use tokio::sync::watch;
@@ -78,6 +79,7 @@ struct Memory {
     history: History,
     offsets: Offsets,
     stalls: Stalls,
+    restarts: RestartGrace,
     /// New masters that have not been searched for keys of others' slots; with the tries that are left.
     unsearched: BTreeMap<NodeId, u8>,
     /// Since when a takeover has not been noted, because the successor is silent.
@@ -153,6 +155,9 @@ impl Watcher {
         let now = Clock.now();
         memory.stalls.correct(sights, now);
         memory.offsets.compare(sights, now);
+        if Policy::from(self.config.policy) == Policy::Store {
+            memory.restarts.apply(sights, now);
+        }
         let found = examine_declared(sights, self.config.nodes.len(), self.config.policy.into());
         memory.necessary.note(&found, now);
         let gap = |former: &NodeId, new: &NodeId| {

@@ -1,0 +1,115 @@
+//! When a crashed master is restarted from its AOF instead of being replaced (docs/decisions/redis-failover.md).
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quorate_model::Moment;
+use quorate_model::redis::{NodeId, Sight, Sights, View};
+
+use super::candidate;
+use super::picture::Picture;
+
+/// Redis writes a batch to the AOF just before it replicates and acknowledges it. An AOF that is ahead by less shows no lost write.
+const LAST_BATCH_BYTES: u64 = 1 << 20;
+/// How long supervisors wait for the agent, which may itself be restarting, when the replica is known to lack writes.
+const GAP_GRACE: Duration = Duration::from_secs(5);
+/// The same after a replica was unresponsive. That slows down polls, so a gap may have gone unobserved.
+const STALL_GRACE: Duration = Duration::from_secs(2);
+
+/// What is known about the AOF of a stopped master, in replication offsets.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AofExtent {
+    /// The replication ID.
+    pub history: String,
+    /// The master's last observed offset.
+    pub seen: u64,
+    /// The AOF has every write up to this offset.
+    pub covered: u64,
+    /// Whether it may have writes beyond `seen`.
+    pub has_unobserved: bool,
+}
+
+impl AofExtent {
+    /// The bytes that a restart of `master` saves: none unless its best replica has a known gap and the AOF covers that replica.
+    #[must_use]
+    pub fn recoverable(&self, master: &NodeId, sights: &Sights) -> Option<u64> {
+        let streams = replicas_of(master, sights).map(|view| &view.replication);
+        let best = streams
+            .filter(|it| it.history == self.history)
+            .map(|it| it.offset)
+            .max()?;
+        let gap = self.covered.checked_sub(best).filter(|gap| *gap > 0)?;
+        (self.seen > best || gap > LAST_BATCH_BYTES).then_some(gap)
+    }
+
+    /// Whether the AOF has writes that `successor` lacks; none if that is unknown.
+    #[must_use]
+    pub fn is_ahead_of(&self, successor: &NodeId, sights: &Sights) -> Option<bool> {
+        let inherited = Picture::new(sights)
+            .views
+            .get(successor)?
+            .replication
+            .inherited
+            .as_ref();
+        let (_, kept) = inherited.filter(|(history, _)| *history == self.history)?;
+        if self.covered > *kept {
+            return Some(true);
+        }
+        (self.seen <= *kept && !self.has_unobserved).then_some(false)
+    }
+}
+
+/// The replicas of `master` that answer.
+pub fn replicas_of<'a>(master: &'a NodeId, sights: &'a Sights) -> impl Iterator<Item = &'a View> {
+    sights.values().filter_map(move |sight| match sight {
+        Sight::Answers(view) if view.master() == Some(master) => Some(view.as_ref()),
+        _ => None,
+    })
+}
+
+/// Whether a replica of `master` accepts connections without answering.
+#[must_use]
+pub fn has_stalled_replica(master: &NodeId, sights: &Sights) -> bool {
+    candidate::silent_replica(&Picture::new(sights), master).is_some()
+}
+
+/// Delays a supervisor's takeover that may lose writes, so that the master's agent decides first. Only the agent can read the AOF.
+#[derive(Debug, Clone, Default)]
+pub struct RestartGrace {
+    /// When each address was last unresponsive.
+    stalled: BTreeMap<String, Moment>,
+    /// Since when each crashed master has had an eligible replica with a gap, by address.
+    waiting: BTreeMap<String, Moment>,
+}
+
+impl RestartGrace {
+    /// Reports such a master as busy during the grace period. A master whose host is unreachable gets none.
+    pub fn apply(&mut self, sights: &mut Sights, now: Moment) {
+        self.stalled.retain(|_, at| now.since(*at) < STALL_GRACE);
+        let silent = sights.iter().filter(|(_, sight)| **sight == Sight::Silent);
+        self.stalled.extend(silent.map(|(address, _)| (address.clone(), now)));
+        self.waiting
+            .retain(|address, _| !matches!(sights.get(address), None | Some(Sight::Answers(_))));
+        if !sights.values().any(|sight| *sight == Sight::Refuses) {
+            return;
+        }
+        let picture = Picture::new(sights);
+        let crashed = picture.known().filter(|id| picture.sight(id) == Some(&Sight::Refuses));
+        let held: Vec<String> = crashed.filter_map(|master| self.held(&picture, master, now)).collect();
+        for address in held {
+            let why = "it has exited; its replica may lack writes, so its agent gets time to restart it".to_owned();
+            sights.insert(address, Sight::Busy { why });
+        }
+    }
+
+    fn held(&mut self, picture: &Picture<'_>, master: &NodeId, now: Moment) -> Option<String> {
+        let replica = candidate::choose(picture, master).ok()?;
+        let has_gap = picture.views.get(replica)?.replication.behind_bytes > Some(0);
+        if !has_gap && !self.stalled.contains_key(picture.address(replica)?) {
+            return None;
+        }
+        let address = picture.address(master)?.to_owned();
+        let since = *self.waiting.entry(address.clone()).or_insert(now);
+        (now.since(since) < GAP_GRACE).then_some(address)
+    }
+}
