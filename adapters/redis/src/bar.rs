@@ -3,10 +3,12 @@
 //! `cluster-replica-no-failover` stops Redis's own election. `replica-priority` tells that Quorate set it: a cluster ignores that setting,
 //! and `INFO` shows it. It has 31 bits, so of an offset it holds the lower 30, which are compared as serial numbers (RFC 1982).
 
+use quorate_model::redis::{NodeId, Sights};
 use redis::cmd;
 
-use crate::StepError;
+use crate::act::STEP_MAX;
 use crate::line::Line;
+use crate::{Client, StepError};
 
 /// Redis's default.
 const ADMITTED: u64 = 100;
@@ -19,8 +21,19 @@ const WITH_OFFSET: u64 = 1 << 30;
 pub(crate) enum Bar {
     Lifted,
     Set,
-    /// It lacks moved keys until it has reached this offset.
+    /// It lacks writes or moved keys until it has reached this offset.
     Until(u64),
+}
+
+impl Client {
+    /// Bars a replica from promotion until it has reached `offset`, or lifts its bar.
+    ///
+    /// # Errors
+    /// If it does not answer, or refuses.
+    pub async fn bar_until(&self, replica: &NodeId, offset: Option<u64>, sights: &Sights) -> Result<(), StepError> {
+        let bar = offset.map_or(Bar::Lifted, Bar::Until);
+        bar.apply(&mut self.line(replica, sights, STEP_MAX).await?).await
+    }
 }
 
 impl Bar {

@@ -27,6 +27,15 @@ pub enum AskError {
 }
 
 impl AskError {
+    /// The code of the server's error reply, such as `NOPERM`.
+    #[must_use]
+    pub fn code(&self) -> Option<&str> {
+        match self {
+            Self::Server(error) => error.code(),
+            Self::Parse(_) => None,
+        }
+    }
+
     /// Whether the node has only said nothing in time.
     #[must_use]
     pub fn is_timeout(&self) -> bool {
@@ -60,6 +69,32 @@ pub enum StepError {
     /// Somebody else is at it.
     #[error("{0}")]
     Busy(&'static str),
+    /// The target of a slot migration has reached `maxmemory`.
+    #[error("{address} has reached `maxmemory`; the open slots {} rolled back", if rollback.is_some() { "could not be" } else { "were" })]
+    TargetFull {
+        /// The target.
+        address: String,
+        /// Why the rollback failed, if it did.
+        #[source]
+        rollback: Option<Box<Self>>,
+    },
+    /// The source of a slot migration cannot take its keys back.
+    #[error(
+        "{address} has no room for {needed} more bytes ({used} used, maxmemory {limit}); raise `maxmemory` on either master"
+    )]
+    SourceFull {
+        /// The source.
+        address: String,
+        /// The size of the migrated keys, in bytes.
+        needed: u64,
+        /// The source's used memory.
+        used: u64,
+        /// Its `maxmemory`.
+        limit: u64,
+    },
+    /// A slot migration cannot be rolled back while clients use the slots.
+    #[error("{0}; stop the slots' clients and run `quorate redis rollback --offline`")]
+    Irreversible(&'static str),
     /// A host name that leads nowhere. Redis takes addresses only.
     #[error("`{host}` has no address")]
     Host {

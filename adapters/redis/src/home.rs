@@ -1,7 +1,11 @@
 //! What a server that does not run has on its disk.
 
+mod checkpoint;
+mod content;
 mod damage;
 mod log;
+mod quarantine;
+mod users;
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
@@ -12,7 +16,10 @@ use quorate_model::redis::{NodeId, NodeLine, Nodes};
 
 use crate::parse::{following, readdressed, stored};
 
+pub use checkpoint::{Checkpoint, Checkpoints};
+use content::has_keys;
 pub use log::LogEnd;
+pub use quarantine::Divergence;
 
 /// Files that settings include, one in the other.
 const INCLUDES_MAX: usize = 8;
@@ -34,6 +41,8 @@ pub struct Home {
     encrypted: bool,
     /// The file of its certificate.
     certificate: Option<String>,
+    /// The configuration file, its includes and the `aclfile`.
+    config_files: Vec<PathBuf>,
     /// Of [`COPIES`].
     copies: [String; COPIES.len()],
 }
@@ -81,7 +90,13 @@ impl Home {
         };
         // With both, the encrypted one is for everybody else.
         let port = last("tls-port").filter(|port| port != "0");
+        let included = settings.iter().filter(|(name, _)| name == "include");
+        let included = included.filter_map(|(_, values)| values.first().map(PathBuf::from));
+        let acl_file = last("aclfile").filter(|file| !file.is_empty());
         Self {
+            config_files: included
+                .chain(acl_file.map(|file| Path::new(&text("dir", ".")).join(file)))
+                .collect(),
             certificate: last(CERTIFICATE),
             encrypted: port.is_some(),
             address: format!("{host}:{}", port.unwrap_or_else(|| text("port", "6379"))),
@@ -206,13 +221,11 @@ impl Home {
     /// Whether it would load any data. With a log it never loads its snapshot, which every former replica has.
     #[must_use]
     pub fn has_data(&self) -> bool {
-        let size = |path: &Path| fs::metadata(path).ok().filter(fs::Metadata::is_file).map(|it| it.len());
         let Some(name) = &self.log_name else {
-            return size(&self.dir.join(&self.snapshot)) > Some(0);
+            return has_keys(&self.dir.join(&self.snapshot));
         };
-        // An empty log has a base file of less than a hundred bytes. Up to Redis 6 a log was one file.
-        let mut files = self.log_files().into_iter().map(|file| file.path);
-        files.any(|file| size(&file) > Some(EMPTY_BASE_MAX)) || size(&self.dir.join(name)) > Some(0)
+        // Up to Redis 6 a log was one file.
+        self.log_paths().iter().any(|file| has_keys(file)) || has_keys(&self.dir.join(name))
     }
 }
 
@@ -222,11 +235,10 @@ const CERTIFICATE: &str = "tls-cert-file";
 const AHEAD: &str = "quorate-ahead";
 /// From the last write to a snapshot at a shutdown, over its sync, to the end of the process.
 const SAVED_WITHIN: Duration = Duration::from_secs(10);
-/// Size of a snapshot without keys, in bytes.
-const EMPTY_BASE_MAX: u64 = 100;
 
 fn read(file: &Path, settings: &mut Vec<(String, Vec<String>)>, includes: usize) {
     let Ok(text) = fs::read_to_string(file) else { return };
+    settings.push(("include".to_owned(), vec![file.display().to_string()]));
     for line in text.lines() {
         let line = line.trim();
         let mut words = line

@@ -82,8 +82,13 @@ impl Line {
 
     /// Carries out commands as one.
     pub(crate) async fn together(&mut self, all: &Pipeline, said: &str) -> Result<(), StepError> {
-        let told = all.query_async::<Vec<Value>>(&mut self.connection).await;
-        told.map(drop).map_err(|source| self.refused(said, source))
+        self.ask_all::<Value>(all, said).await.map(drop)
+    }
+
+    /// The replies to a pipeline.
+    pub(crate) async fn ask_all<T: FromRedisValue>(&mut self, all: &Pipeline, said: &str) -> Result<Vec<T>, StepError> {
+        let replies = all.query_async(&mut self.connection).await;
+        replies.map_err(|source| self.refused(said, source))
     }
 
     /// Ends the connections of those who move slots: they cannot go on.
@@ -118,7 +123,10 @@ impl Line {
 impl Client {
     /// A connection to the node where it was seen.
     pub(crate) async fn line(&self, node: &NodeId, sights: &Sights, answer_max: Duration) -> Result<Line, StepError> {
-        let (address, _) = find(node, sights)?;
+        self.line_to(find(node, sights)?.0, answer_max).await
+    }
+
+    pub(crate) async fn line_to(&self, address: &str, answer_max: Duration) -> Result<Line, StepError> {
         let connection = self.open(address, answer_max).await;
         let connection = connection.map_err(|source| StepError::Refused {
             address: address.to_owned(),

@@ -7,6 +7,9 @@
 //! Clients are served all the time: a key that has left is answered by `ASK`. Wherever this ends, what is agreed stands in the flags of the two
 //! nodes, and [`Step::Finish`](quorate_model::redis::Step::Finish) goes on with it.
 
+mod capacity;
+mod rollback;
+
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::time::Duration;
@@ -19,9 +22,11 @@ use tokio::time::sleep;
 use crate::act::{LOOK_EVERY, LOOKS_MAX, STEP_MAX, behind};
 use crate::backup::{Backup, VALUE_MAX};
 use crate::bar::Bar;
-use crate::line::{Line, MOVER, views};
+use crate::line::{Line, MOVER, find, views};
 use crate::parse::{Info, replication};
 use crate::{Client, StepError};
+
+pub use capacity::{Footprint, Memory};
 
 /// For one batch of keys on its way.
 const MIGRATE_MAX: Duration = Duration::from_secs(10);
@@ -45,6 +50,9 @@ pub struct Mover<'a> {
     uncopied: usize,
     /// Of those keys. Only [`Mover::slots`] makes them: a repair has nobody to hand them to.
     backups: Option<Vec<Backup>>,
+    /// The address of such a replica of the source, for a rollback.
+    source_replica: Option<String>,
+    has_valkey: bool,
     /// All other masters, which are told where a slot is now.
     others: Vec<Line>,
     from: &'a NodeId,
@@ -76,7 +84,9 @@ impl Client {
         }
         let mut source = self.line(from, sights, MIGRATE_MAX).await?;
         let (databases, patience) = (source.databases().await?, source.patience().await);
-        let replica = match views(sights).find(|view| view.master() == Some(to) && view.replication.is_in_sync()) {
+        let in_sync =
+            |master| views(sights).find(|view| view.master() == Some(master) && view.replication.is_in_sync());
+        let replica = match in_sync(to) {
             Some(view) => Some(self.line(&view.id, sights, STEP_MAX).await?),
             None => None,
         };
@@ -85,6 +95,8 @@ impl Client {
             replica,
             uncopied: 0,
             backups: None,
+            source_replica: in_sync(from).and_then(|view| Some(find(&view.id, sights).ok()?.0.to_owned())),
+            has_valkey: views(sights).any(|view| view.valkey),
             source,
             target: self.line(to, sights, MIGRATE_MAX).await?,
             others,
@@ -127,8 +139,20 @@ impl Mover<'_> {
         self.finish(slots, Winner::Sender).await
     }
 
-    /// First the keys, then the slots: at the new owner, at the old one, and at everybody else.
+    /// Completes the migration of open slots. If the target runs out of memory they are rolled back, or it would refuse all writes.
     pub(crate) async fn finish(&mut self, slots: &[u16], winner: Winner) -> Result<usize, StepError> {
+        match self.transfer(slots, winner).await {
+            Err(StepError::Refused { source, .. }) if is_target_full(&source) && winner == Winner::Sender => {
+                let address = self.target.address().to_owned();
+                let rollback = Box::pin(self.roll_back(slots)).await.err().map(Box::new);
+                Err(StepError::TargetFull { address, rollback })
+            }
+            outcome => outcome,
+        }
+    }
+
+    /// First the keys, then the slots: at the new owner, at the old one, and at everybody else.
+    async fn transfer(&mut self, slots: &[u16], winner: Winner) -> Result<usize, StepError> {
         // A client may have begun another one since the last slots. These get no new keys here any more.
         let databases = self.source.databases().await?;
         self.databases.extend(databases);
@@ -306,6 +330,13 @@ async fn catch_up(master: &mut Line, replica: &mut Line) -> Result<(), StepError
 /// Whether the receiver has a key of that name. The sender says it in its own error's text.
 fn has_key(error: &RedisError) -> bool {
     error.to_string().contains("BUSYKEY")
+}
+
+/// `MIGRATE` wraps the target's error code in a generic error.
+fn is_target_full(error: &RedisError) -> bool {
+    error
+        .detail()
+        .is_some_and(|detail| detail.split(' ').any(|word| word == "OOM"))
 }
 
 impl Line {

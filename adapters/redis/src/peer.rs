@@ -1,5 +1,7 @@
 //! One node, over a connection that stays.
 
+pub(crate) mod acl;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
@@ -21,6 +23,8 @@ pub(crate) const DISK: &str = "-disk-";
 pub struct Peer {
     address: String,
     resolved: SocketAddr,
+    /// The ACL user of the connection.
+    user: String,
     connection: MultiplexedConnection,
 }
 
@@ -33,6 +37,7 @@ impl Client {
         let stream = self.dial(address).await.map_err(RedisError::from)?;
         Ok(Peer {
             address: address.to_owned(),
+            user: self.account.user.as_deref().unwrap_or("default").to_owned(),
             resolved: stream.peer_addr().map_err(RedisError::from)?,
             connection: self.open_on(stream, address, ANSWER_MAX).await?.connection,
         })
@@ -108,6 +113,48 @@ impl Peer {
             written,
             replicas: acknowledged(&info),
         }))
+    }
+
+    /// Its replication offset and AOF buffer at one instant. None unless it is a master that appends to an AOF.
+    ///
+    /// # Errors
+    /// If it does not answer.
+    pub async fn write_position(&mut self) -> Result<Option<WritePosition>, AskError> {
+        let answer: String = cmd("INFO")
+            .arg(&["replication", "persistence"])
+            .query_async(&mut self.connection)
+            .await?;
+        let info = Info::of(&answer);
+        let required = [
+            ("role", "master"),
+            ("loading", "0"),
+            ("aof_enabled", "1"),
+            ("aof_rewrite_scheduled", "0"),
+        ];
+        let appends = required.iter().all(|(field, value)| info.text(field) == Some(value));
+        let Replication { history, offset, .. } = replication(&info);
+        let buffered = info.number("aof_buffer_length").filter(|_| appends);
+        Ok(buffered.map(|buffered_bytes| WritePosition {
+            history,
+            offset,
+            buffered_bytes,
+        }))
+    }
+
+    /// Whether it reports that it knows no other node. A server that is loading does not report that.
+    ///
+    /// # Errors
+    /// If it does not answer.
+    pub async fn is_alone(&mut self) -> Result<bool, AskError> {
+        match cmd("CLUSTER")
+            .arg("INFO")
+            .query_async::<String>(&mut self.connection)
+            .await
+        {
+            Ok(answer) => Ok(Info::of(&answer).number("cluster_known_nodes") == Some(1)),
+            Err(error) if error.code().is_some() => Ok(false),
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// Names this connection as that of the server's parent, by which supervisors know that it has one.
@@ -263,6 +310,15 @@ impl Peer {
     async fn info(&mut self, section: &str) -> Result<String, AskError> {
         Ok(cmd("INFO").arg(section).query_async(&mut self.connection).await?)
     }
+}
+
+/// How far a master has written.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct WritePosition {
+    pub(crate) history: String,
+    pub(crate) offset: u64,
+    /// Writes up to `offset` that are not in the AOF yet.
+    pub(crate) buffered_bytes: u64,
 }
 
 /// Offsets in a master's replication stream, in bytes.

@@ -9,7 +9,7 @@ use crate::act::{LOOK_EVERY, LOOKS_MAX};
 use crate::client::ANSWER_MAX;
 use crate::duplicates::PARTNER_MAX;
 use crate::line::{Line, find, views};
-use crate::parse::{Info, nodes};
+use crate::parse::{Info, nodes, replication};
 use crate::{Client, StepError};
 
 /// Connections of whoever promotes a replica have a name that begins so, and ends with that replica's.
@@ -61,6 +61,11 @@ impl Client {
             for (slot, to) in self.unflagged_moves((from, &inheritance.slots), &known, sights).await {
                 inheritance.open.entry(slot).or_insert(to);
             }
+        }
+        if !planned.replication.barred && replication(&Info::of(&replica.replication().await?)).awaited_bytes > 0 {
+            return Err(StepError::Changed(format!(
+                "{node} has just been barred, because it lacks writes"
+            )));
         }
         Ok(Promotion {
             node,

@@ -9,10 +9,10 @@ use super::Home;
 const NOTE: &str = "quorate-log-end";
 
 /// The end of a log. It only grows: a rewrite begins a file with a higher number.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogEnd {
-    sequence: u64,
-    bytes: u64,
+    pub(super) sequence: u64,
+    pub(super) bytes: u64,
 }
 
 impl LogEnd {
@@ -57,13 +57,18 @@ impl Home {
     /// Where its log ends now; none without one.
     #[must_use]
     pub fn log_end(&self) -> Option<LogEnd> {
+        self.increment_ends().max()
+    }
+
+    /// The end of each incremental file.
+    pub(super) fn increment_ends(&self) -> impl Iterator<Item = LogEnd> {
         let end = |file: LogFile| {
             Some(LogEnd {
                 sequence: file.increment?,
                 bytes: fs::metadata(file.path).ok()?.len(),
             })
         };
-        self.log_files().into_iter().filter_map(end).max()
+        self.log_files().into_iter().filter_map(end)
     }
 
     /// Notes an end for the next start. It should be some seconds old: every power cut takes what was not yet synced.
@@ -108,10 +113,10 @@ impl Home {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
 
-    fn home(dir: &tempfile::TempDir, log: &str) -> Home {
+    pub(in crate::home) fn home(dir: &tempfile::TempDir, log: &str) -> Home {
         let words = [
             "redis-server",
             "--dir",
@@ -122,7 +127,7 @@ mod tests {
         Home::of(&words.map(str::to_owned))
     }
 
-    fn write_log(dir: &tempfile::TempDir, sequence: u64, bytes: usize) {
+    pub(in crate::home) fn write_log(dir: &tempfile::TempDir, sequence: u64, bytes: usize) {
         let (folder, name) = (dir.path().join("appendonlydir"), format!("a.{sequence}.incr.aof"));
         fs::create_dir_all(&folder).unwrap();
         let manifest = format!("file a.9.base.rdb seq 9 type b\nfile {name} seq {sequence} type i\n");

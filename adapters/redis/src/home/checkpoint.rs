@@ -1,0 +1,179 @@
+//! Relates a master's AOF to its replication offset. Redis stores no offset in the AOF, but writes the same commands to both.
+
+use std::os::unix::fs::FileExt as _;
+use std::{fs, io};
+
+use quorate_model::redis::NodeId;
+
+use super::{Home, LogEnd};
+use crate::peer::WritePosition;
+
+const CHECKPOINT: &str = "quorate-checkpoint";
+/// Exists during a restart from the AOF, and names the replica to promote if that fails.
+const FALLBACK: &str = "quorate-fallback";
+/// The record is padded to this length and overwritten in place, within one disk sector.
+const RECORD_BYTES: usize = 256;
+/// Allowance for what only the AOF contains: a `SELECT` per file, and timestamp annotations.
+const AOF_ONLY_BYTES: u64 = 4096;
+
+/// The latest observation of a master, kept across a crash of the agent.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Checkpoint {
+    /// The replication ID.
+    pub history: String,
+    /// The last observed replication offset.
+    pub seen: u64,
+    /// Up to here the AOF has no write later than `seen`.
+    earlier: LogEnd,
+    /// An offset, and an AOF end that includes every write up to it.
+    written: (u64, LogEnd),
+}
+
+/// Derives checkpoints from successive observations of a server.
+#[derive(Debug, Default)]
+pub struct Checkpoints {
+    history: String,
+    previous_end: Option<LogEnd>,
+    /// Like `written`, but some of the writes were still in the server's AOF buffer.
+    buffered: Option<(u64, LogEnd)>,
+    written: Option<(u64, LogEnd)>,
+}
+
+impl Checkpoints {
+    /// `end` must have been read after `position`. Returns none until an observed offset has reached the file.
+    pub fn observe(&mut self, position: WritePosition, end: LogEnd) -> Option<Checkpoint> {
+        if position.history != self.history {
+            *self = Self {
+                history: position.history,
+                ..Self::default()
+            };
+        }
+        if position.buffered_bytes == 0 || self.buffered.is_none() {
+            let bytes = end.bytes.saturating_add(position.buffered_bytes);
+            self.buffered = Some((position.offset, LogEnd { bytes, ..end }));
+        }
+        self.written = self.buffered.take_if(|(_, needed)| *needed <= end).or(self.written);
+        Some(Checkpoint {
+            history: self.history.clone(),
+            seen: position.offset,
+            earlier: self.previous_end.replace(end).unwrap_or_default(),
+            written: self.written?,
+        })
+    }
+}
+
+impl Home {
+    /// Stores a checkpoint. It is not synced, because readers check it against the AOF.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn save_checkpoint(&self, checkpoint: &Checkpoint) -> io::Result<()> {
+        let Checkpoint {
+            history,
+            seen,
+            earlier,
+            written: (offset, end),
+        } = checkpoint;
+        let numbers = [*seen, earlier.sequence, earlier.bytes, *offset, end.sequence, end.bytes];
+        let record = format!("{history} {}", numbers.map(|it| it.to_string()).join(" "));
+        let file = fs::File::options()
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .open(self.dir.join(CHECKPOINT))?;
+        file.write_all_at(format!("{record:RECORD_BYTES$}").as_bytes(), 0)
+    }
+
+    /// The stored checkpoint, if it is readable.
+    #[must_use]
+    pub fn checkpoint(&self) -> Option<Checkpoint> {
+        let text = fs::read_to_string(self.dir.join(CHECKPOINT)).ok()?;
+        let mut words = text.split_ascii_whitespace();
+        let history = words.next()?.to_owned();
+        let mut number = || words.next()?.parse::<u64>().ok();
+        let end = |sequence, bytes| LogEnd { sequence, bytes };
+        Some(Checkpoint {
+            history,
+            seen: number()?,
+            earlier: end(number()?, number()?),
+            written: (number()?, end(number()?, number()?)),
+        })
+    }
+
+    /// A replication offset up to which the AOF has every write; none if it is shorter than it once was.
+    #[must_use]
+    pub fn covered_offset(&self, checkpoint: &Checkpoint) -> Option<u64> {
+        let (offset, from) = checkpoint.written;
+        if self.log_end()? < from || self.is_log_short() {
+            return None;
+        }
+        let later = self.increment_ends().filter(|end| *end > from);
+        let appended: u64 = later
+            .map(|end| end.bytes - if end.sequence == from.sequence { from.bytes } else { 0 })
+            .sum();
+        Some(offset.saturating_add(appended.saturating_sub(AOF_ONLY_BYTES)))
+    }
+
+    /// Whether the AOF may have writes beyond the checkpoint's last observed offset.
+    #[must_use]
+    pub fn has_unobserved_writes(&self, checkpoint: &Checkpoint) -> bool {
+        self.log_end() > Some(checkpoint.earlier)
+    }
+
+    /// Records that a restart from the AOF begins, and which replica takes over if it fails.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn save_fallback(&self, replica: &NodeId) -> io::Result<()> {
+        self.replace(FALLBACK, replica.as_str())
+    }
+
+    /// The replica that was recorded for an unfinished restart.
+    #[must_use]
+    pub fn fallback(&self) -> Option<NodeId> {
+        fs::read_to_string(self.dir.join(FALLBACK)).ok().map(NodeId::new)
+    }
+
+    /// Removes that record.
+    pub fn clear_fallback(&self) {
+        let _usually_absent = fs::remove_file(self.dir.join(FALLBACK));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::log::tests::{home, write_log};
+    use super::*;
+
+    #[test]
+    fn only_writes_that_reached_the_file_are_covered() {
+        let dir = tempfile::tempdir().unwrap();
+        let (home, mut checkpoints) = (home(&dir, "yes"), Checkpoints::default());
+        let mut observe = |offset, buffered_bytes, file_bytes| {
+            write_log(&dir, 1, file_bytes);
+            let position = WritePosition {
+                history: "h".to_owned(),
+                offset,
+                buffered_bytes,
+            };
+            home.save_checkpoint(&checkpoints.observe(position, home.log_end()?)?)
+                .unwrap();
+            home.covered_offset(&home.checkpoint()?)
+        };
+        assert_eq!(observe(1000, 100, 0), None);
+        assert_eq!(observe(1000, 0, 100), Some(1000));
+        assert_eq!(observe(1500, 500, 100), Some(1000));
+        assert_eq!(observe(1600, 100, 600), Some(1500));
+        let checkpoint = home.checkpoint().unwrap();
+        let grown = Some(11_500 - AOF_ONLY_BYTES);
+        for (sequence, bytes, covered) in [
+            (1, 599, None),
+            (1, 10_600, grown),
+            (2, 0, Some(1500)),
+            (2, 10_000, grown),
+        ] {
+            write_log(&dir, sequence, bytes);
+            assert_eq!(home.covered_offset(&checkpoint), covered);
+        }
+    }
+}
