@@ -38,6 +38,8 @@ pub struct Server {
     pub wrapper: Vec<PathBuf>,
     /// Words after it.
     pub arguments: Vec<String>,
+    /// Further options of `quorate redis serve`.
+    pub agent_arguments: Vec<String>,
     /// Where its parent looks for the others.
     pub(super) nodes: Vec<String>,
     node_timeout_ms: u32,
@@ -61,6 +63,7 @@ impl Server {
             folder,
             wrapper: Vec::new(),
             arguments: Vec::new(),
+            agent_arguments: Vec::new(),
             nodes: Vec::new(),
             node_timeout_ms,
             parent: parent.map(Path::to_owned),
@@ -123,6 +126,7 @@ impl Server {
                 .into_iter()
                 .chain(words)
                 .chain(nodes)
+                .chain(self.agent_arguments.iter().map(PathBuf::from))
                 .chain(["--".into()])
         });
         let command = self

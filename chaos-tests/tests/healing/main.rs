@@ -5,11 +5,14 @@
 //!   candidates  which replica may take over
 //!   policies    store and cache, where data is lost
 //!   starts      a master comes back with less than it had
+//!   recovery    a master crashes with writes that only its AOF has
 //!   stops       a master is told to stop, and its replica is not ready
 //!   addresses   servers start under their parents, and all others are elsewhere
 //!   members     addresses, forgotten nodes, placement
 //!   slots       slots that are half moved, or claimed twice
 //!   moves       slots move while their receiver has troubles
+//!   capacity    the target of a slot migration lacks memory
+//!   users       ACL users across restarts
 //!   torn        clients write to keys that have moved ahead of their slot
 //!   fencing     masters that must take no writes, and those that take none
 //!   clients     what the router confirms meanwhile, and in which order
@@ -21,6 +24,7 @@
 
 mod addresses;
 mod candidates;
+mod capacity;
 mod clients;
 mod fencing;
 mod handovers;
@@ -29,10 +33,12 @@ mod members;
 mod moves;
 mod policies;
 mod reads;
+mod recovery;
 mod slots;
 mod starts;
 mod stops;
 mod torn;
+mod users;
 
 use std::time::Duration;
 

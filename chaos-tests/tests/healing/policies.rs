@@ -14,7 +14,7 @@ use crate::{TAG, WATCHED, break_replication, promoted, stays, up, write_many};
 const PATIENCE: Duration = Duration::from_secs(7);
 
 /// The text of the logs that were put aside.
-fn quarantined(server: &Server) -> Result<String> {
+pub(crate) fn quarantined(server: &Server) -> Result<String> {
     let folders = fs::read_dir(&server.folder)?.flatten();
     let kept = folders.filter(|it| it.file_name().to_string_lossy().starts_with("quarantine-"));
     let files = kept

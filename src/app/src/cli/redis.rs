@@ -1,17 +1,22 @@
 //! `redis`: a Redis Cluster or Valkey, examined through all its nodes and mended.
 
 mod addresses;
+mod capacity;
 mod damage;
 mod disk;
 mod fence;
 mod members;
 mod newcomer;
+mod recovery;
 mod rescue;
+mod rollback;
 mod serve;
 mod show;
 mod slots;
+mod startup;
 mod stop;
 mod target;
+mod users;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -81,6 +86,8 @@ enum RedisVerb {
     Rebalance(slots::RebalanceOptions),
     /// Bring slots to one master, while clients are served
     Reshard(slots::ReshardOptions),
+    /// Return half-migrated slots and their keys to the master that they came from
+    Rollback(rollback::RollbackOptions),
     /// Take an empty server into a cluster, as a replica or as a master
     Add(members::AddOptions),
     /// Take a server out of its cluster and empty it; if it is a master, its slots go to the others first
@@ -112,6 +119,7 @@ impl RedisVerb {
             Self::Check(target) | Self::Fix { target, .. } | Self::Create { target, .. } => Some(target),
             Self::Rebalance(options) => Some(&mut options.target),
             Self::Reshard(options) => Some(&mut options.target),
+            Self::Rollback(options) => Some(&mut options.target),
             Self::Add(options) => Some(&mut options.target),
             Self::Remove(options) => Some(&mut options.target),
             Self::Serve(_) => None,
@@ -155,6 +163,7 @@ pub(super) async fn run(console: Console, global: &Global, mut options: RedisOpt
         } => create(console, &target, masters, dry_run).await,
         RedisVerb::Rebalance(options) => slots::share_out(console, options).await,
         RedisVerb::Reshard(options) => slots::bring(console, options).await,
+        RedisVerb::Rollback(options) => Box::pin(rollback::run(console, options)).await,
         RedisVerb::Add(options) => members::add(console, options).await,
         RedisVerb::Remove(options) => members::remove(console, options).await,
         RedisVerb::Serve(options) => Box::pin(serve::serve(console, options)).await,

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_api::redis::RedisTls;
 use quorate_api::tls::Role;
+use quorate_supervisor::config::RedisPolicy;
 use serde_json::{Value, json};
 
 use super::answers::{Answers, Redis};
@@ -125,6 +126,9 @@ fn pod(answers: &Answers, redis: &Redis) -> Value {
             answers.namespace, answers.cluster_domain
         ),
     ];
+    if matches!(redis.policy, RedisPolicy::Cache) {
+        command.extend(["--restart-timeout=0", "--quarantine-mib=0"].map(str::to_owned));
+    }
     command.extend(certificates("$(POD_NAME)"));
     let name = Role::Redis.dns_suffix();
     let password = format!("/etc/quorate/secrets/{PASSWORD}");

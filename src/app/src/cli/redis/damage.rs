@@ -92,7 +92,10 @@ pub(super) async fn note_log_end(client: &Client, home: &Home) -> Infallible {
 }
 
 /// A slow disk must not keep this process from seeing the server's end.
-async fn on_disk<T: Default + Send + 'static>(home: &Home, work: impl FnOnce(&Home) -> T + Send + 'static) -> T {
+pub(super) async fn on_disk<T: Default + Send + 'static>(
+    home: &Home,
+    work: impl FnOnce(&Home) -> T + Send + 'static,
+) -> T {
     let home = home.clone();
     tokio::task::spawn_blocking(move || work(&home))
         .await

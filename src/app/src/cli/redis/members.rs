@@ -134,7 +134,7 @@ async fn copy_users(console: Console, client: &Client, new: &str, sights: &Sight
                 "{new} gets the ACL users {} of {master}",
                 names.join(", ")
             ));
-            if server.save_users().await.is_err() {
+            if server.save_users().await.is_err() && !client.parent(new).await.is_some_and(|it| it.is_there) {
                 console.remark("warning: `ACL SAVE` failed there: put them into its configuration, or it forgets them at its restart");
             }
         }

@@ -1,5 +1,6 @@
 //! `redis serve`: the parent of a Redis server, which lets it start and stop without harm.
 
+use std::cell::Cell;
 use std::convert::Infallible;
 use std::future::pending;
 use std::process::ExitStatus;
@@ -11,23 +12,21 @@ use futures_util::FutureExt as _;
 use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_model::redis::{Role, Sight, Sights};
-use quorate_planner::redis::{Gate, Offsets, Standstill, believe, gate, standstill, successor_of};
+use quorate_planner::redis::{Gate, Offsets, Standstill, believe, gate, standstill};
 use quorate_redis::{Client, Home};
 use tokio::process::Child;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
-use super::newcomer::{self, LOOK_EVERY, SAY_EVERY};
+use super::newcomer::{self, LOOK_EVERY};
+use super::recovery::{Recovery, RecoveryOptions};
+use super::startup::{has_all_data, prepare, wait};
 use super::stop::{stop, wait_for_successor};
+use super::users::{self, UserSync};
 use super::{Login, addresses, damage, disk, fence, promote};
 use crate::cli::child::{Stillness, ended, start};
 use crate::output::{Console, Exit};
 
-/// Supervisors replace a dead master within this time. Who has none does it here.
-const SUPERVISORS_MAX: Duration = Duration::from_secs(2);
-/// Looks at replicas that still read what a dead master had sent, and the pause between them.
-const READ_LOOKS: usize = 50;
-const READ_PAUSE: Duration = Duration::from_millis(10);
 /// A master that others take for dead is believed again within this time, or not by this means.
 const BELIEVED_WITHIN: Duration = Duration::from_secs(15);
 /// How often the server's position is noted.
@@ -49,6 +48,11 @@ pub(super) struct ServeOptions {
     /// Where to look for the other servers if their addresses have changed, as in containers; a name may have several addresses
     #[arg(long, value_delimiter = ',', value_name = "HOST:PORT", value_parser = addresses::host_and_port)]
     nodes: Vec<String>,
+    #[command(flatten)]
+    recovery: RecoveryOptions,
+    /// Do not persist ACL changes or copy them between nodes
+    #[arg(long)]
+    no_sync_users: bool,
     /// The server's own command line, for example `redis-server /etc/redis/redis.conf`
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<String>,
@@ -78,13 +82,41 @@ pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Re
     };
     let client = options.login.client()?;
     let home = Home::of(&options.command);
+    let recovery = Recovery {
+        console,
+        client: &client,
+        home: &home,
+        options: options.recovery,
+    };
+    let mut is_restart = false;
     if !options.start_empty {
         let is_ahead = prepare(console, &client, &home, &options.nodes).await?;
-        tokio::select! {
-            () = wait(console, &client, &home, &options.nodes, is_ahead) => {}
+        is_restart = tokio::select! {
+            is_restart = Box::pin(wait(recovery, &options.nodes, is_ahead)) => is_restart,
             () = told() => return Ok(Exit::Ok),
+        };
+    }
+    loop {
+        match Box::pin(run(recovery, &options, is_restart, &mut told)).await? {
+            Some(status) => return ended(status),
+            None => is_restart = true,
         }
     }
+}
+
+/// Runs one server process. Returns none if it has crashed and is to be restarted from its AOF.
+async fn run(
+    recovery: Recovery<'_>,
+    options: &ServeOptions,
+    is_restart: bool,
+    told: &mut impl AsyncFnMut(),
+) -> anyhow::Result<Option<ExitStatus>> {
+    let Recovery {
+        console, client, home, ..
+    } = recovery;
+    let mut users = (!options.no_sync_users)
+        .then(|| UserSync::load(console, client, home))
+        .transpose()?;
     let is_newcomer = !options.start_empty && home.is_newcomer();
     let command = options.command_line(is_newcomer);
     let certificate = home.certificate().map(|(content, _)| content);
@@ -92,136 +124,81 @@ pub(super) async fn serve(console: Console, options: ServeOptions) -> anyhow::Re
     let mut server = start(&command, &[])?;
     let pid = server.id();
     let offsets = Mutex::new(Offsets::default());
+    let is_stopping = Cell::new(false);
     let attended = async {
         if is_newcomer {
-            newcomer::attend(console, &client, &home).await;
+            newcomer::attend(console, client, home).await;
         } else {
-            be_believed(console, &client, &home).await;
+            be_believed(console, client, home).await;
         }
         pending::<Infallible>().await
     };
     let status = tokio::select! {
-        status = server.wait() => {
-            let status = status?;
-            replace(console, &client, &home, &offsets, status).await;
-            if let (Some(1), Some(program)) = (status.code(), command.first()) {
-                tokio::select! {
-                    () = damage::quarantine_log(console, &client, &home, program) => {}
-                    () = told() => {}
-                }
-            }
-            Some(status)
-        }
+        status = server.wait() => Some(status?),
         // The other duties go on during this wait.
-        () = told().then(|()| wait_for_successor(console, &client, &home)) => None,
+        () = told().map(|()| is_stopping.set(true)).then(|()| wait_for_successor(console, client, home)) => None,
         never = attended => match never {},
-        never = reload_certificate(console, &client, &home, certificate) => match never {},
-        never = damage::back_up_state(console, &home) => match never {},
-        never = damage::note_log_end(&client, &home) => match never {},
-        never = fence::attend(console, &client, &home, options.fence_writes) => match never {},
-        never = disk::attend(console, &client, &home) => match never {},
-        never = disk::rewrite_failed_log(console, &client, &home) => match never {},
-        never = note(&client, &home, &offsets) => match never {},
-        () = replaced_while_frozen(console, &client, &home, (pid, &offsets)) => {
-            // It would wake up and confirm what nobody will ever see.
-            server.kill().await?;
-            let status = server.wait().await?;
-            replace(console, &client, &home, &offsets, status).await;
-            Some(status)
-        }
+        never = reload_certificate(console, client, home, certificate) => match never {},
+        never = damage::back_up_state(console, home) => match never {},
+        never = damage::note_log_end(client, home) => match never {},
+        never = fence::attend(console, client, home, options.fence_writes) => match never {},
+        never = disk::attend(console, client, home) => match never {},
+        never = disk::rewrite_failed_log(console, client, home) => match never {},
+        never = note(client, home, &offsets) => match never {},
+        never = recovery.record() => match never {},
+        never = users::attend(users.as_mut()) => match never {},
+        () = recovery.deadline(is_restart) => Some(kill(&mut server).await?),
+        // It would wake up and confirm what nobody will ever see.
+        () = replaced_while_frozen(recovery, pid, &offsets) => Some(kill(&mut server).await?),
     };
-    ended(match status {
-        Some(status) => status,
-        None => stop_and_replace(console, &client, &home, &offsets, &mut server).await?,
-    })
+    let Some(status) = status else {
+        if let Some(users) = &mut users {
+            users.flush().await;
+        }
+        return Box::pin(stop_and_replace(recovery, &offsets, &mut server))
+            .await
+            .map(Some);
+    };
+    if Box::pin(replace(
+        recovery,
+        &offsets,
+        status,
+        !status.success() && !is_stopping.get(),
+    ))
+    .await
+    {
+        return Ok(None);
+    }
+    if let (Some(1), Some(program)) = (status.code(), command.first()) {
+        tokio::select! {
+            () = damage::quarantine_log(console, client, home, program) => {}
+            () = told() => {}
+        }
+    }
+    Ok(Some(status))
+}
+
+async fn kill(server: &mut Child) -> std::io::Result<ExitStatus> {
+    server.kill().await?;
+    server.wait().await
 }
 
 /// After a stop without a handover the next start must know whether the replicas lack something, as after a crash.
 async fn stop_and_replace(
-    console: Console,
-    client: &Client,
-    home: &Home,
+    recovery: Recovery<'_>,
     offsets: &Mutex<Offsets>,
     server: &mut Child,
 ) -> anyhow::Result<ExitStatus> {
+    let Recovery {
+        console, client, home, ..
+    } = recovery;
     let status = tokio::select! {
         status = stop(console, client, home, server) => status?,
         never = note(client, home, offsets) => match never {},
+        never = recovery.record() => match never {},
     };
-    replace(console, client, home, offsets, status).await;
+    Box::pin(replace(recovery, offsets, status, false)).await;
     Ok(status)
-}
-
-/// Sees to the files. Says whether the server has more than its replicas had when it ended.
-async fn prepare(console: Console, client: &Client, home: &Home, names: &[String]) -> anyhow::Result<bool> {
-    damage::restore_state(console, home);
-    addresses::refresh(console, client, home, names).await;
-    let was_ahead = home.is_ahead() && home.has_data();
-    damage::quarantine_unique_data(console, client, home, was_ahead).await?;
-    Ok(was_ahead && has_all_data(home))
-}
-
-fn has_all_data(home: &Home) -> bool {
-    home.has_data() && !home.is_log_short()
-}
-
-/// Waits until the start does no harm.
-async fn wait(console: Console, client: &Client, home: &Home, names: &[String], is_ahead: bool) {
-    let Some((own, mut others)) = home.cluster() else {
-        return;
-    };
-    if !matches!(own.role, Role::Master) || own.slots.is_empty() {
-        return;
-    }
-    let begun = Clock.now();
-    let mut said = None;
-    loop {
-        let sights = client.look(&others).await;
-        let now = Clock.now();
-        let why = match gate(&own.id, has_all_data(home), &sights) {
-            Gate::After(_) if is_ahead => {
-                console.remark(format_args!(
-                    "{} starts: its replicas lacked something when it ended",
-                    own.id
-                ));
-                return;
-            }
-            Gate::Open { why } => {
-                console.remark(format_args!("{} starts: {why}", own.id));
-                if let Some(leader) = successor_of(&own, &sights)
-                    && let Err(error) = home.follow(&leader)
-                {
-                    console.remark(format_args!(
-                        "it starts as a master, and not as a replica of {leader}: {error}"
-                    ));
-                }
-                return;
-            }
-            Gate::After(step) if now.since(begun) < SUPERVISORS_MAX => format!("until {step}"),
-            Gate::After(step) => promote(client, &step, &sights).await,
-            Gate::Closed { why } => format!(
-                "{}, and {why}. Start the replicas; or let the best of them lead (`redis-cli -h HOST -p PORT cluster failover takeover` there); \
-                 `--start-empty` would delete what they have",
-                if home.has_data() {
-                    "its log has lost its end"
-                } else {
-                    "it has no data"
-                }
-            ),
-        };
-        if said
-            .as_ref()
-            .is_none_or(|(at, before)| now.since(*at) > SAY_EVERY || *before != why)
-        {
-            console.remark(format_args!("{} waits: {why}", own.id));
-            said = Some((now, why));
-        }
-        sleep(LOOK_EVERY).await;
-        addresses::refresh(console, client, home, names).await;
-        if let Some((_, present)) = home.cluster() {
-            others = present;
-        }
-    }
 }
 
 /// A master that is back with its data is still taken for dead by some. Until they believe it, its replica may be elected while clients write
@@ -284,24 +261,31 @@ fn compare(offsets: &Mutex<Offsets>, sights: &mut Sights) {
 }
 
 /// The server has ended. Nobody knows it sooner than its parent, so nobody else has to find out.
-async fn replace(console: Console, client: &Client, home: &Home, offsets: &Mutex<Offsets>, status: ExitStatus) {
-    let Some((own, others)) = home.cluster() else { return };
+/// Returns whether it is to be restarted instead of being replaced.
+async fn replace(recovery: Recovery<'_>, offsets: &Mutex<Offsets>, status: ExitStatus, may_restart: bool) -> bool {
+    let Recovery {
+        console, client, home, ..
+    } = recovery;
+    let Some((own, others)) = home.cluster() else {
+        return false;
+    };
     // One that is still ahead has failed to start, and nobody has seen how far it is.
     if !matches!(own.role, Role::Master) || own.slots.is_empty() || (home.is_ahead() && has_all_data(home)) {
-        return;
+        return false;
     }
-    let mut sights = client.look(&others).await;
-    // What the server had sent is still on its way into its replicas: each has all of it once its stream has ended.
-    for _ in 0..READ_LOOKS {
-        let reads = |sight: &Sight| matches!(sight, Sight::Answers(view) if view.master() == Some(&own.id) && view.replication.link_up);
-        if !sights.values().any(reads) {
-            break;
-        }
-        sleep(READ_PAUSE).await;
-        sights = client.look(&others).await;
+    if recovery.fall_back(&own.id, &others).await {
+        return false;
     }
+    let mut sights = recovery.drain(&own.id, &others).await;
     compare(offsets, &mut sights);
-    match gate(&own.id, false, &sights) {
+    let verdict = match (gate(&own.id, false, &sights), recovery.gap(&own.id, &sights)) {
+        (Gate::After(_), Some(gap)) if !may_restart => Gate::Closed {
+            why: format!("its replicas lack {gap} bytes of its AOF"),
+        },
+        (verdict, _) => verdict,
+    };
+    match verdict {
+        Gate::After(step) if recovery.begin(&step, &sights).await => return true,
         Gate::After(step) => {
             let outcome = promote(client, &step, &sights).await;
             console.remark(format_args!("{} has ended: {outcome}", own.id));
@@ -319,15 +303,14 @@ async fn replace(console: Console, client: &Client, home: &Home, offsets: &Mutex
         }
         Gate::Open { .. } => {}
     }
+    false
 }
 
 /// Returns once the server is frozen, and nothing is lost if it is killed. A busy server is not frozen: it runs.
-async fn replaced_while_frozen(
-    console: Console,
-    client: &Client,
-    home: &Home,
-    (pid, offsets): (Option<u32>, &Mutex<Offsets>),
-) {
+async fn replaced_while_frozen(recovery: Recovery<'_>, pid: Option<u32>, offsets: &Mutex<Offsets>) {
+    let Recovery {
+        console, client, home, ..
+    } = recovery;
     let mut stillness = Stillness::of(pid);
     loop {
         sleep(LOOK_EVERY).await;
@@ -352,6 +335,12 @@ async fn replaced_while_frozen(
                     own.id
                 ));
                 return;
+            }
+            Standstill::Replace(_) if recovery.gap(&own.id, &sights).is_some() => {
+                return console.remark(format_args!(
+                    "{} is frozen, and its AOF has writes that its replicas lack: it is killed",
+                    own.id
+                ));
             }
             Standstill::Replace(step) => {
                 let outcome = promote(client, &step, &sights).await;

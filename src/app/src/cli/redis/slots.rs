@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 
 use clap::Args;
-use quorate_model::redis::{NodeId, Policy, Shift, Sight, Sights, SlotSet};
+use quorate_model::redis::{NodeId, Policy, Shift, Sights, SlotSet};
 use quorate_planner::redis::{Wanted, rebalance, reshard, resume};
 use quorate_redis::{Client, StepError};
 use tokio::signal::ctrl_c;
@@ -14,7 +14,7 @@ use tokio::time::sleep;
 
 use super::rescue::{self, AtRisk};
 use super::target::find_node;
-use super::{ROUNDS_MAX, SETTLING, Target, done, look, mend, show, undone};
+use super::{ROUNDS_MAX, SETTLING, Target, capacity, done, look, mend, show, undone};
 use crate::output::{Console, Exit, Problem, Progress};
 
 /// Slots that move together. While they do, their keys are on both sides.
@@ -133,8 +133,19 @@ async fn rounds(
             }
         };
         if dry_run {
-            tell(console, &shifts, &sights)?;
-            return Ok(Exit::Ok);
+            capacity::show(console, client, &shifts, &sights).await?;
+        }
+        match unless_interrupted(Box::pin(capacity::refusal(console, client, &shifts, &sights))).await? {
+            Ok(Some(refusal)) => return Err(refusal.into()),
+            Ok(None) if dry_run => return Ok(Exit::Ok),
+            Ok(None) => {}
+            Err(error) if !has_begun => return Err(error.into()),
+            // A master has failed since the plan was made.
+            Err(error) => {
+                console.remark(quorate_api::chain(&error));
+                mended = false;
+                continue;
+            }
         }
         if shifts.is_empty() {
             show(console, &found)?;
@@ -171,25 +182,23 @@ fn interrupted() -> anyhow::Error {
     Problem::new("stopped", remedy).into()
 }
 
-/// What would move, and about how much that is.
-fn tell(console: Console, shifts: &[Shift], sights: &Sights) -> anyhow::Result<()> {
-    if console.json {
-        return console.document(&shifts);
-    }
-    if shifts.is_empty() {
-        console.line("nothing would move");
-    }
-    for shift in shifts {
-        let view = sights.values().find_map(|sight| match sight {
-            Sight::Answers(view) if view.id == shift.from => Some(view),
-            _ => None,
-        });
-        let all = view.and_then(|view| Some((view.keys, u64::try_from(view.own()?.slots.len()).ok()?)));
-        let slots = u64::try_from(shift.slots.len()).unwrap_or(u64::MAX);
-        let keys = all.map_or(0, |(keys, all)| keys.saturating_mul(slots) / all.max(1));
-        console.line(format_args!("{shift} (about {keys} keys)"));
-    }
-    Ok(())
+fn stopped(moved: usize, all: usize) -> anyhow::Error {
+    let remedy = format!(
+        "nothing is half done; to go on, repeat the command, with `--slots {}` if it had that option; after `add`, run `quorate redis rebalance`",
+        all - moved
+    );
+    Problem::new(format!("stopped after {moved} of {all} slots"), remedy).into()
+}
+
+/// Another round would fill the target again.
+fn out_of_memory(error: StepError, moved: usize, all: usize) -> anyhow::Error {
+    let remedy = "raise `maxmemory` on the target and its replicas, run `quorate redis fix`, and repeat the command";
+    Problem::new(
+        format!("the slot migration stopped after {moved} of {all} slots"),
+        remedy,
+    )
+    .because(error)
+    .into()
 }
 
 /// Slot by slot. Where a node fails the rest is left for the next round; where the user wants to stop, the present slot is finished.
@@ -234,6 +243,11 @@ async fn move_all(
             };
             match moved {
                 Ok(moved) => (slots, keys) = (slots + batch.len(), keys + moved),
+                Err(error @ StepError::TargetFull { .. }) => {
+                    progress.done();
+                    at_risk.add(console, mover.into_backups());
+                    return Err(out_of_memory(error, slots, all));
+                }
                 Err(error) => {
                     progress.milestone(format_args!(
                         "after {slots} of {all} slots: {}",
@@ -246,12 +260,7 @@ async fn move_all(
             }
             if stops {
                 progress.done();
-                let what = format!("stopped after {slots} of {all} slots");
-                let remedy = format!(
-                    "nothing is half done; to go on, repeat the command, with `--slots {}` if it had that option; after `add`, run `quorate redis rebalance`",
-                    all - slots
-                );
-                return Err(Problem::new(what, remedy).into());
+                return Err(stopped(slots, all));
             }
             let part = slots * 10 / all.max(1) * 10;
             if console.live {

@@ -1,0 +1,161 @@
+//! A master crashes with acknowledged writes that only its AOF has.
+
+use std::fs;
+
+use anyhow::{Result, ensure};
+use quorate_chaos::redis::{Cluster, Server, persisted};
+use quorate_chaos::wait::until;
+use rustix::process::Signal;
+
+use crate::policies::quarantined;
+use crate::{TAG, promoted, with_parents, write_many};
+
+fn log(server: &Server) -> Result<String> {
+    Ok(fs::read_to_string(server.folder.with_extension("log"))?)
+}
+
+fn without_supervisors() -> Result<Cluster> {
+    let cluster = with_parents()?;
+    (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
+    Ok(cluster)
+}
+
+/// Freezes the replica, overfills its socket buffers and writes a thousand small keys. Returns the command that counts them.
+fn outrun_replica(cluster: &Cluster) -> Result<String> {
+    let (master, value) = (&cluster.servers[0], "x".repeat(1 << 20));
+    cluster.servers[3].signal(Signal::STOP)?;
+    for nth in 0..16 {
+        // The write fence may refuse for a moment.
+        until("a write", || {
+            Ok(master.ask(&format!("SET {TAG}large{nth} {value}"))? == "OK")
+        })?;
+    }
+    let count = write_many(cluster)?;
+    persisted(&master.address())?;
+    Ok(count)
+}
+
+/// Kills the master with its agent while the replica is behind.
+fn crash_with_agent(cluster: &mut Cluster) -> Result<String> {
+    let count = outrun_replica(cluster)?;
+    cluster.servers[0].kill()?;
+    cluster.servers[3].signal(Signal::CONT)?;
+    Ok(count)
+}
+
+fn recovers(cluster: &mut Cluster, count: &str) -> Result<()> {
+    until("a master", || {
+        // As a service manager does. The agent exits if a slow machine has made the replica stale.
+        if cluster.servers[0].has_ended()? {
+            cluster.servers[0].launch()?;
+        }
+        Ok(cluster.servers[3].leads()? || cluster.servers[0].ask(count).is_ok())
+    })?;
+    let found = cluster.ask(count)?;
+    ensure!(found == "1000", "{found} of 1000 keys\n{}", log(&cluster.servers[0])?);
+    let (master, replica) = (&cluster.servers[0], &cluster.servers[3]);
+    until("an eligible replica with all keys", || {
+        Ok(replica.ask("DBSIZE")? == master.ask("DBSIZE")? && replica.info("slave_priority")? == "100")
+    })
+}
+
+/// Scenario: A Redis replica freezes briefly under heavy writes, and its master is killed. The master restarts from its AOF with every key.
+#[test]
+fn a_briefly_frozen_replica_is_not_promoted() -> Result<()> {
+    let mut cluster = with_parents()?;
+    let count = outrun_replica(&cluster)?;
+    cluster.servers[0].signal(Signal::KILL)?;
+    cluster.servers[3].signal(Signal::CONT)?;
+    recovers(&mut cluster, &count)
+}
+
+/// Scenario: A Redis master freezes while its replica lacks writes. It is killed and restarted with every key.
+#[test]
+fn a_frozen_master_with_unreplicated_writes_is_restarted() -> Result<()> {
+    let mut cluster = without_supervisors()?;
+    let count = outrun_replica(&cluster)?;
+    cluster.servers[0].signal(Signal::STOP)?;
+    cluster.servers[3].signal(Signal::CONT)?;
+    recovers(&mut cluster, &count)
+}
+
+/// Scenario: A Redis master and its agent are killed while the replica lacks writes. The next agent restarts the master with every key.
+#[test]
+fn the_gap_is_still_known_after_the_agent_was_killed() -> Result<()> {
+    let mut cluster = without_supervisors()?;
+    let count = crash_with_agent(&mut cluster)?;
+    cluster.servers[0].launch()?;
+    recovers(&mut cluster, &count)
+}
+
+/// Scenario: A restarted Redis master misses its deadline. The replica is promoted, and the AOF with the missing keys is quarantined.
+#[test]
+fn a_slow_restart_ends_in_a_takeover_and_quarantine() -> Result<()> {
+    let mut cluster = without_supervisors()?;
+    crash_with_agent(&mut cluster)?;
+    let master = &mut cluster.servers[0];
+    master.agent_arguments = vec!["--restart-timeout=1".to_owned()];
+    master.arguments = ["--key-load-delay", "900000"].map(str::to_owned).into();
+    master.launch()?;
+    until("the agent's exit", || master.has_ended())?;
+    let said = log(master)?;
+    ensure!(
+        said.matches("restarts from its AOF").count() == 1 && said.contains("within 1 s"),
+        "{said}"
+    );
+    master.arguments.clear();
+    ensure!(cluster.servers[3].leads()?, "{said}");
+    rejoins_with_quarantine(&mut cluster)
+}
+
+/// Scenario: A Redis replica that lacks writes is promoted while the master's host is down. The master's AOF is quarantined when it returns.
+#[test]
+fn an_aof_that_is_ahead_survives_the_resync() -> Result<()> {
+    let mut cluster = without_supervisors()?;
+    crash_with_agent(&mut cluster)?;
+    cluster.servers[3].ask("CLUSTER FAILOVER TAKEOVER")?;
+    rejoins_with_quarantine(&mut cluster)
+}
+
+fn rejoins_with_quarantine(cluster: &mut Cluster) -> Result<()> {
+    cluster.servers[0].start()?;
+    until("a replica", || cluster.servers[0].follows(&cluster.servers[3]))?;
+    persisted(&cluster.servers[0].address())?;
+    let kept = quarantined(&cluster.servers[0])?.matches("many").count();
+    ensure!(kept == 1000, "{kept} of 1000 keys are quarantined");
+    Ok(())
+}
+
+/// Scenario: A Redis master is killed while its replica has every write. The agent promotes the replica without trying a restart.
+#[test]
+fn a_replica_without_a_gap_is_promoted() -> Result<()> {
+    let cluster = without_supervisors()?;
+    let count = outrun_replica(&cluster)?;
+    cluster.servers[3].signal(Signal::CONT)?;
+    Cluster::replicated(&cluster.servers[0])?;
+    cluster.servers[0].signal(Signal::KILL)?;
+    promoted(&cluster.servers[3])?;
+    ensure!(!log(&cluster.servers[0])?.contains("restarts from") && cluster.ask(&count)? == "1000");
+    Ok(())
+}
+
+/// Scenario: A Redis master's AOF is over 100 bytes long and has no key, as on Redis 8.8. The master does not wipe its replica.
+#[test]
+fn an_aof_without_keys_is_not_data() -> Result<()> {
+    let mut cluster = without_supervisors()?;
+    cluster.servers[3].kill()?;
+    let master = &mut cluster.servers[0];
+    master.ask("CONFIG SET min-replicas-max-lag 0")?;
+    // Makes the empty base file that long on every version.
+    master.ask("FUNCTION LOAD #!lua\tname=padding\nredis.register_function('padding',function()end)")?;
+    master.ask("FLUSHALL")?;
+    master.ask("BGREWRITEAOF")?;
+    persisted(&master.address())?;
+    master.kill()?;
+    master.launch()?;
+    until("the agent's decision", || {
+        Ok(log(master)?.contains(" waits: ") || log(master)?.contains(" starts: "))
+    })?;
+    ensure!(log(master)?.contains("waits: it has no data"), "it has started empty");
+    Ok(())
+}

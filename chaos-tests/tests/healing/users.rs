@@ -1,0 +1,97 @@
+//! ACL users across restarts, absences and lost disks.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+
+use anyhow::{Result, ensure};
+use quorate_chaos::redis::{Cluster, Server};
+use quorate_chaos::wait::until;
+
+use crate::with_parents;
+
+const RULES: &str = "on >secret ~shöp:* &shop:* +@all -@dangerous (~log:* +get)";
+
+fn accepts(server: &Server, login: &str) -> bool {
+    server.ask(&format!("AUTH {login}")).is_ok()
+}
+
+fn everywhere(cluster: &Cluster, what: &str, holds: impl Fn(&Server) -> bool) -> Result<()> {
+    until(what, || Ok(cluster.servers.iter().filter(|it| it.runs()).all(&holds)))
+}
+
+fn stop(server: &mut Server) -> Result<()> {
+    server.terminate()?;
+    until("the agent's exit", || server.has_ended())?;
+    server.kill()
+}
+
+/// Scenario: A Redis user is created through the router, and all six nodes are stopped and started. Each has the user with the same rules.
+#[test]
+fn a_user_survives_the_restart_of_all_nodes() -> Result<()> {
+    let mut cluster = with_parents()?;
+    cluster.ask(&format!("ACL SETUSER shop {RULES}"))?;
+    let rules = |server: &Server| {
+        server
+            .ask("ACL LIST")
+            .unwrap_or_default()
+            .replace(" sanitize-payload", "")
+    };
+    let expected = rules(&cluster.servers[0]);
+    cluster.servers.iter_mut().rev().try_for_each(stop)?;
+    let file = cluster.servers[0].folder.join("quorate-users.json");
+    ensure!(file.exists(), "the user was not persisted");
+    ensure!(fs::metadata(&file)?.permissions().mode() & 0o077 == 0 && !fs::read_to_string(file)?.contains("secret"));
+    cluster.servers.iter_mut().try_for_each(Server::start)?;
+    everywhere(&cluster, "the user", |it| {
+        accepts(it, "shop secret") && rules(it) == expected
+    })
+}
+
+/// Scenario: Redis users are created, changed and deleted while one node is down and another loses its disk. Both get the current users.
+#[test]
+fn changes_reach_returning_and_new_nodes() -> Result<()> {
+    let mut cluster = with_parents()?;
+    for user in ["shop", "former"] {
+        cluster.ask(&format!("ACL SETUSER {user} {RULES}"))?;
+    }
+    cluster.servers[3..5].iter_mut().try_for_each(stop)?;
+    for change in [
+        "SETUSER shop resetpass >rotated",
+        "DELUSER former",
+        "SETUSER später on >new",
+    ] {
+        cluster.servers[0].ask(&format!("ACL {change}"))?;
+    }
+    fs::remove_dir_all(&cluster.servers[4].folder)?;
+    fs::create_dir(&cluster.servers[4].folder)?;
+    cluster.servers[3..5].iter_mut().try_for_each(Server::start)?;
+    cluster.announce(&cluster.servers[4])?;
+    let logins = ["shop rotated", "später new", "shop secret", "former secret"];
+    everywhere(&cluster, "the current users", |it| {
+        logins.map(|login| accepts(it, login)) == [true, true, false, false]
+    })
+}
+
+/// Scenario: A Redis user from an `aclfile` is changed at run time, and later in the file. After each restart the later change applies.
+#[test]
+fn the_later_of_a_command_and_a_configuration_edit_wins() -> Result<()> {
+    let mut cluster = with_parents()?;
+    let server = &mut cluster.servers[3];
+    let file = server.folder.join("users.acl");
+    server.arguments = vec!["--aclfile".to_owned(), file.display().to_string()];
+    fs::write(&file, "user shop on >first\n")?;
+    stop(server)?;
+    server.start()?;
+    cluster.servers[0].ask("ACL SETUSER shop on >second")?;
+    everywhere(&cluster, "the new password", |it| accepts(it, "shop second"))?;
+    for (configured, valid, revoked) in [
+        ("first", "shop second", "shop first"),
+        ("third", "shop third", "shop second"),
+    ] {
+        stop(&mut cluster.servers[3])?;
+        fs::write(&file, format!("user shop on >{configured}\n"))?;
+        cluster.servers[3].start()?;
+        everywhere(&cluster, valid, |it| accepts(it, valid) && !accepts(it, revoked))?;
+    }
+    Ok(())
+}

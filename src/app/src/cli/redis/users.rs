@@ -1,0 +1,248 @@
+//! The agent persists ACL changes and copies them from other nodes. Redis does neither (docs/decisions/redis-failover.md).
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::fs;
+use std::future::pending;
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::Context as _;
+use futures_util::future::join_all;
+use quorate_api::clock::Clock;
+use quorate_api::log_limit::LogLimit;
+use quorate_model::redis::NodeLine;
+use quorate_planner::redis::{AclState, UserChanges, UserRules};
+use quorate_redis::{AskError, Client, Home, Peer};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+
+use crate::output::{Console, Problem};
+
+const FILE: &str = "quorate-users.json";
+/// Between attempts to reach a starting server, which lacks the recorded changes until then.
+const CONNECT_EVERY: Duration = Duration::from_millis(20);
+/// Between polls of the server's own users.
+const POLL_EVERY: Duration = Duration::from_millis(250);
+/// Polls between comparisons with one other node.
+const COMPARE_EVERY: usize = 8;
+/// Polls between reads of other nodes' versions while no difference is seen. `CLIENT LIST` is slow with many clients.
+const REFRESH_EVERY: usize = 1200;
+/// Nodes whose versions are read together.
+const PEERS_MAX: usize = 8;
+/// Between repetitions of a warning.
+const WARN_EVERY: Duration = Duration::from_secs(60);
+
+/// The content of [`FILE`].
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+struct Stored {
+    changes: UserChanges,
+    /// A digest of each user's definition in the configuration at the last start.
+    configured: BTreeMap<String, String>,
+}
+
+/// Keeps the ACL users of one server process.
+pub(super) struct UserSync<'a> {
+    console: Console,
+    client: &'a Client,
+    home: &'a Home,
+    state: AclState,
+    configured: BTreeMap<String, String>,
+    stored: Stored,
+    warnings: LogLimit<()>,
+}
+
+/// Runs for as long as the server does.
+pub(super) async fn attend(users: Option<&mut UserSync<'_>>) -> Infallible {
+    let Some(users) = users else { return pending().await };
+    loop {
+        sleep(CONNECT_EVERY).await;
+        let Ok(mut server) = users.client.peer(&users.home.address).await else {
+            continue;
+        };
+        let Err(error) = users.follow(&mut server).await;
+        if let Some(code @ ("NOPERM" | "NOAUTH" | "ERR")) = error.code() {
+            users.warn(&format!(
+                "the server returned {code}. Grant the agent's account ACL and CLIENT, or use --no-sync-users"
+            ));
+        }
+        sleep(POLL_EVERY).await;
+    }
+}
+
+impl<'a> UserSync<'a> {
+    /// Reads the record before the server starts. Starting without it could restore revoked access.
+    pub(super) fn load(console: Console, client: &'a Client, home: &'a Home) -> anyhow::Result<Self> {
+        let path = home.dir().join(FILE);
+        let stored = read(&path).map_err(|error| {
+            let what = format!("Redis agent: cannot read the ACL users in `{}`", path.display());
+            Problem::new(
+                what,
+                "restore the file, or delete it to copy the users from the other nodes",
+            )
+            .because(error)
+        })?;
+        let digest = |(name, line): (String, String)| (name, format!("{:x}", Sha256::digest(line)));
+        let configured: BTreeMap<String, String> = home.configured_users().into_iter().map(digest).collect();
+        let modified = home.configured_at().map(|at| at.min(Clock.unix()));
+        let edited_at = |name: &str| modified.filter(|_| configured.get(name) != stored.configured.get(name));
+        let state = AclState::new(stored.changes.clone(), edited_at);
+        Ok(Self {
+            console,
+            client,
+            home,
+            state,
+            configured,
+            stored,
+            warnings: LogLimit::new(WARN_EVERY),
+        })
+    }
+
+    /// Persists the last changes before a planned stop.
+    pub(super) async fn flush(&mut self) {
+        if let Ok(mut server) = self.client.peer(&self.home.address).await
+            && self.observe(&mut server).await.is_ok()
+        {
+            self.save().await;
+        }
+    }
+
+    async fn follow(&mut self, server: &mut Peer) -> Result<Infallible, AskError> {
+        let (mut round, mut published) = (0_usize, BTreeMap::new());
+        let mut fetched = Vec::new();
+        loop {
+            self.observe(server).await?;
+            let is_alone = round == 0 && self.home.nodes().is_some_and(|nodes| nodes.len() == 1);
+            for (versions, listed) in fetched.drain(..) {
+                self.state.merge(&versions, &listed);
+            }
+            self.apply(server).await?;
+            if self.state.versions() != published {
+                published = self.state.versions();
+                server.publish_user_versions(&published).await?;
+            }
+            self.save().await;
+            // A new node stays in round 0, and so reads all users as soon as it has joined.
+            if !is_alone {
+                fetched = self.fetch(round).await;
+                round = round.wrapping_add(1);
+            }
+            if fetched.is_empty() {
+                sleep(POLL_EVERY).await;
+            }
+        }
+    }
+
+    async fn observe(&mut self, server: &mut Peer) -> Result<(), AskError> {
+        let now = Clock.unix();
+        self.state.observe(server.user_rules().await?, now);
+        if !self.state.changes().is_empty() && server.is_alone().await? {
+            self.state.keep_local();
+        }
+        Ok(())
+    }
+
+    async fn apply(&mut self, server: &mut Peer) -> Result<(), AskError> {
+        let mut accepted = Vec::new();
+        for (name, rules) in self.state.pending() {
+            match server.replace_user(&name, rules.as_deref()).await {
+                Ok(()) => accepted.push(name),
+                // Only the code is logged: the message quotes rules.
+                Err(error) => match error.code() {
+                    Some(code) => self.warn(&format!(
+                        "the server rejects user {name:?} with {code}. Check that it knows the commands in the rules, and that the \
+                         agent's account may run ACL SETUSER and ACL DELUSER"
+                    )),
+                    None => return Err(error),
+                },
+            }
+        }
+        if !accepted.is_empty() {
+            let mut listed = server.user_rules().await?;
+            accepted
+                .iter()
+                .for_each(|name| self.state.applied(name, listed.remove(name)));
+            self.console.remark(format_args!("updated ACL users {accepted:?}"));
+        }
+        Ok(())
+    }
+
+    /// The versions and rules of other nodes, if this round is due for them.
+    async fn fetch(&self, round: usize) -> Vec<(BTreeMap<String, u64>, UserRules)> {
+        if !round.is_multiple_of(COMPARE_EVERY) {
+            return Vec::new();
+        }
+        let mut others: Vec<NodeLine> = self
+            .home
+            .nodes()
+            .unwrap_or_default()
+            .into_values()
+            .filter(|it| !it.myself)
+            .collect();
+        let first = round / COMPARE_EVERY % others.len().max(1);
+        others.rotate_left(first);
+        if !round.is_multiple_of(REFRESH_EVERY) {
+            let listed = async { self.connect(others.first()?).await?.user_rules().await.ok() };
+            if !listed.await.is_some_and(|listed| self.state.differs_from(&listed)) {
+                return Vec::new();
+            }
+        }
+        let read = others.iter().take(PEERS_MAX).map(async |node| {
+            let mut peer = self.connect(node).await?;
+            Some((peer.user_versions().await.ok()?, peer.user_rules().await.ok()?))
+        });
+        join_all(read).await.into_iter().flatten().collect()
+    }
+
+    /// The address may belong to a node of another cluster by now.
+    async fn connect(&self, node: &NodeLine) -> Option<Peer> {
+        let mut peer = self.client.peer(node.address.as_ref()?).await.ok()?;
+        (peer.id().await.ok()? == node.id).then_some(peer)
+    }
+
+    async fn save(&mut self) {
+        let current = Stored {
+            changes: self.state.changes().clone(),
+            configured: self.configured.clone(),
+        };
+        if current == self.stored || current.changes.is_empty() {
+            return;
+        }
+        let directory: PathBuf = self.home.dir().to_owned();
+        let written = spawn_blocking(move || write(&directory, &current).map(|()| current)).await;
+        match written.map_err(io::Error::other).flatten() {
+            Ok(current) => self.stored = current,
+            Err(error) => self.warn(&format!(
+                "cannot write `{FILE}`: {error}. Check the data directory's space and permissions"
+            )),
+        }
+    }
+
+    fn warn(&self, problem: &str) {
+        if self.warnings.due((), Clock.now()).is_some() {
+            self.console
+                .remark(format_args!("warning: ACL users are not kept in sync: {problem}"));
+        }
+    }
+}
+
+fn read(path: &Path) -> anyhow::Result<Stored> {
+    match fs::read(path) {
+        // The parser's message may quote rules.
+        Ok(bytes) => serde_json::from_slice(&bytes).ok().context("the file is damaged"),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Stored::default()),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Replaces the file atomically, with mode 0600.
+fn write(directory: &Path, stored: &Stored) -> io::Result<()> {
+    let mut file = tempfile::NamedTempFile::new_in(directory)?;
+    file.write_all(&serde_json::to_vec(stored)?)?;
+    file.as_file().sync_all()?;
+    file.persist(directory.join(FILE))?;
+    fs::File::open(directory)?.sync_all()
+}
