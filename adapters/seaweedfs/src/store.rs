@@ -2,6 +2,8 @@
 
 /// Its name, and that of the account which has it.
 pub const SCHEMA: &str = "seaweedfs";
+/// The collation of object keys. `utf8mb4_bin` ignores trailing spaces, so `"a "` would overwrite `"a"`.
+pub const COLLATION: &str = "utf8mb4_nopad_bin";
 
 /// SQL that makes the database and its account, a statement a line. It can be repeated.
 #[must_use]
@@ -25,6 +27,6 @@ pub fn settings(host: &str, port: u16, password: &str) -> String {
          upsertQuery = \"\"\"INSERT INTO `%s` (`dirhash`,`name`,`directory`,`meta`) VALUES (?,?,?,?) \
          ON DUPLICATE KEY UPDATE `meta` = VALUES(`meta`)\"\"\"\n\
          createTable = \"\"\"CREATE TABLE IF NOT EXISTS `%s` (`dirhash` BIGINT NOT NULL, `name` VARCHAR(766) NOT NULL, \
-         `directory` TEXT NOT NULL, `meta` LONGBLOB, PRIMARY KEY (`dirhash`, `name`)) DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_bin\"\"\"\n"
+         `directory` TEXT NOT NULL, `meta` LONGBLOB, PRIMARY KEY (`dirhash`, `name`)) DEFAULT CHARSET=utf8mb4 COLLATE={COLLATION}\"\"\"\n"
     )
 }

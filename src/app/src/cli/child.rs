@@ -21,8 +21,8 @@ use crate::lab::process::is_stopped;
 use crate::output::{Console, Exit, Problem};
 
 pub(super) use idle::idle_peers;
-pub(super) use relay::{Relay, front};
-pub(super) use timeouts::{can_borrow, keep as keep_timeouts};
+pub(super) use relay::{Relay, accept, front};
+pub(super) use timeouts::{can_borrow, keep as keep_timeouts, set_timeout};
 
 /// Shorter stops are harmless: no client has given up.
 const FROZEN_MIN: Duration = Duration::from_millis(500);

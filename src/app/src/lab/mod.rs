@@ -41,5 +41,5 @@ pub(crate) use inventory::Inventory;
 pub(crate) use options::UpOptions;
 pub(crate) use play::{Deed, KillScope, play};
 pub(crate) use show::show;
-pub(crate) use targets::{redis_servers, redis_tls, seaweedfs_access};
+pub(crate) use targets::{filer_dir, redis_servers, redis_tls, seaweedfs_access};
 pub(crate) use up::{Until, up};

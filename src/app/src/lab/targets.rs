@@ -1,11 +1,11 @@
 //! What the verbs for single engines look at in a lab, unless an address is given.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use quorate_api::redis::RedisTls;
 use quorate_supervisor::config::SeaweedfsConfig;
 
-use super::spec::{LabSpec, RedisPorts};
+use super::spec::{LabSpec, RedisPorts, WeedRole};
 use super::{LabDir, redis, seaweedfs};
 use crate::output::Problem;
 
@@ -33,6 +33,16 @@ pub(crate) fn seaweedfs_access(lab: Option<&Path>) -> anyhow::Result<Option<Seaw
     };
     let (dir, first) = (LabDir::at(dir)?, spec.supervisor_ports().into_iter().next());
     Ok(first.and_then(|first| seaweedfs::config(&dir, &spec, &first.id)))
+}
+
+/// The working directory of a lab's first filer, if there is one.
+pub(crate) fn filer_dir(lab: Option<&Path>) -> anyhow::Result<Option<PathBuf>> {
+    let (Some(dir), Some(spec)) = (lab, load(lab)?) else {
+        return Ok(None);
+    };
+    let dir = LabDir::at(dir)?;
+    let filer = spec.weed_ports().into_iter().find(|it| it.role == WeedRole::Filer);
+    Ok(filer.map(|filer| dir.data(&filer.id)))
 }
 
 fn load(lab: Option<&Path>) -> anyhow::Result<Option<LabSpec>> {

@@ -73,7 +73,8 @@ pub(in crate::cli) async fn front(
     Ok(accept(&TcpListener::bind(address).await?, pass).await)
 }
 
-async fn accept<F>(listener: &TcpListener, carry: impl Fn(TcpStream) -> F) -> Infallible
+/// Runs `carry` for each connection, up to a limit.
+pub(in crate::cli) async fn accept<F>(listener: &TcpListener, carry: impl Fn(TcpStream) -> F) -> Infallible
 where
     F: Future<Output = io::Result<()>> + Send + 'static,
 {

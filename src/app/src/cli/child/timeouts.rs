@@ -103,7 +103,7 @@ fn look_after(socket: &OwnedFd, overdue: bool, limit: Duration, blocked: &BTreeS
 }
 
 /// Lets the kernel end a connection whose other end acknowledges nothing for `limit`.
-pub(super) fn set_timeout(socket: BorrowedFd<'_>, limit: Duration) -> io::Result<()> {
+pub(in crate::cli) fn set_timeout(socket: BorrowedFd<'_>, limit: Duration) -> io::Result<()> {
     let millis = u32::try_from(limit.as_millis()).unwrap_or(u32::MAX);
     set_tcp_user_timeout(socket, millis)?;
     set_socket_keepalive(socket, true)?;

@@ -20,6 +20,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
+use super::store_proxy::StoreProxy;
 use super::target::Target;
 use super::{fsync, masters, members};
 use crate::cli::child::{Blocker, Blocklist, Relay, Stillness, can_borrow, ended, front, keep_timeouts, start, stop};
@@ -58,6 +59,9 @@ pub(super) struct ServeOptions {
     /// The server's own command line, for example `weed volume -dir=/srv/volumes`. The masters that it names are the default of --master
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<String>,
+    /// Variables that point a filer at its [`StoreProxy`].
+    #[arg(skip)]
+    store_environment: Vec<(&'static str, String)>,
 }
 
 impl ServeOptions {
@@ -115,6 +119,8 @@ pub(super) async fn serve(console: Console, mut options: ServeOptions) -> anyhow
     };
     let mut folders = named_folders(&options.command);
     folders.retain(|_| options.runs(&["volume", "server"]));
+    let store = StoreProxy::bind(&options.command).await?;
+    options.store_environment = store.iter().flat_map(StoreProxy::environment).collect();
     let (block, blocklist) = watch::channel(BTreeSet::new());
     let fronts = options
         .ports
@@ -124,6 +130,7 @@ pub(super) async fn serve(console: Console, mut options: ServeOptions) -> anyhow
         Err(error) = masters::monitor(console, &options.command, limit, Blocker::new(&block)) => Err(error),
         never = Box::pin(members.run(Blocker::new(&block))) => match never {},
         never = fsync::run(console, folders, Duration::from_secs(options.fsync_interval.into())) => match never {},
+        Some(never) = async { Some(Box::pin(store?.serve(console, limit)).await) } => match never {},
         Err(error) = try_join_all(fronts) => Err(error).context("listening at --front; the server needs `-ip.bind=localhost`"),
         exit = relayed(console, &options, limit, &blocklist) => exit,
     }
@@ -164,7 +171,7 @@ async fn attend(
     let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
     loop {
         let loaded = options.watched().await?;
-        let mut server = start(&options.command, environment)?;
+        let mut server = start(&options.command, &[environment, &options.store_environment].concat())?;
         let pid = server.id();
         let timeouts = async {
             if let (Some(pid), 1..) = (pid, options.peer_timeout)
