@@ -147,7 +147,7 @@ impl Client {
         bytes_per_second: u64,
     ) -> Replicas<'a> {
         Replicas {
-            pool: &self.pool,
+            client: self,
             seen,
             volume,
             bytes_per_second,

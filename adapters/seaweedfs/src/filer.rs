@@ -7,13 +7,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use quorate_model::seaweedfs::{Placement, Policies, path_of};
+use quorate_model::seaweedfs::{Placement, Policies, VolumeId, path_of};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
 use crate::address::http_address;
 use crate::call::Server;
 use crate::messages::filer::{Assign, Assigned, Attributes, CreateEntry, Entry, FilerConfiguration, LookedUp, Lookup};
+use crate::messages::master::{ClusterNodes, ListNodes};
 use crate::messages::{Created, Nothing};
 use crate::rules::Rules;
 use crate::{Client, Error, watch};
@@ -35,6 +36,8 @@ const READ_ONLY: &str = "read only";
 const RULES: (&str, &str) = ("/etc/seaweedfs", "filer.conf");
 /// Where the wishes are.
 const POLICIES: (&str, &str) = ("/etc/quorate", "storage-policy.json");
+/// Holds one repair marker per bucket, which S3 routers poll.
+const REPAIRS: &str = "/etc/quorate/repairs";
 /// Of a file that everybody who may enter can read.
 const MODE: u32 = 0o644;
 
@@ -156,6 +159,35 @@ impl Client {
         let buckets = buckets_folder(&filer).await?;
         let collection = rules(&filer).await?.collection(path);
         Ok((format!("{}/", buckets.trim_end_matches('/')), collection))
+    }
+
+    /// Changes a bucket's repair marker, so that routers evict what they may have cached from a damaged copy.
+    pub(crate) async fn mark_repaired(&self, bucket: &str, volume: VolumeId) -> Result<(), Error> {
+        // Volumes can be used without any filer.
+        if self.listed("filer").await?.is_empty() {
+            return Ok(());
+        }
+        let filer = self.filer().await?;
+        let before = read(&filer, (REPAIRS, bucket)).await?.unwrap_or_default();
+        let (count, _): (u64, VolumeId) = serde_json::from_slice(&before).unwrap_or_default();
+        // The volume tells apart concurrent repairs that have read the same count.
+        let marker = format!("[{},{volume}]", count.wrapping_add(1));
+        write(&filer, (REPAIRS, bucket), marker.into_bytes(), 0).await
+    }
+
+    /// The lowest major and minor version among the S3 gateways that the masters list.
+    ///
+    /// # Errors
+    /// No master leads or answers.
+    pub async fn oldest_gateway_version(&self) -> Result<Option<(u32, u32)>, Error> {
+        let request = ListNodes { kind: "s3".to_owned() };
+        let call = "/master_pb.Seaweed/ListClusterNodes";
+        let listed: ClusterNodes = self.leader().await?.ask(call, request, LIMIT).await?;
+        let versions = listed.nodes.iter().filter_map(|node| {
+            let (major, minor) = node.version.split(' ').find_map(|word| word.split_once('.'))?;
+            Some((major.parse().ok()?, minor.parse().ok()?))
+        });
+        Ok(versions.min())
     }
 
     /// Any filer that answers.

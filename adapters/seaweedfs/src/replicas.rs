@@ -6,7 +6,6 @@ use futures_util::future::try_join_all;
 use quorate_model::seaweedfs::{Access, Copies, Missing, ObjectId, Objects, Stored, Topology, VolumeId, missing};
 use tokio::time::sleep;
 
-use crate::Error;
 use crate::address::LIMIT;
 use crate::call::Server;
 use crate::index::{self, Index};
@@ -15,8 +14,8 @@ use crate::messages::volume::{
     CopyFile, Delete, FilePiece, FileStatus, ObjectMeta, ObjectRead, OneObject, OneVolume, ReadObject, Served,
     VolumeStatus, Volumes, WriteObject,
 };
-use crate::pool::Pool;
 use crate::scrub::Reading;
+use crate::{Client, Error};
 
 /// For one object to be read or written.
 pub(crate) const OBJECT_MAX: Duration = Duration::from_secs(60);
@@ -28,7 +27,7 @@ const OFFSET_BYTES: u32 = 4;
 /// One volume at its servers.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Replicas<'a> {
-    pub(crate) pool: &'a Pool,
+    pub(crate) client: &'a Client,
     pub(crate) seen: &'a Topology,
     pub(crate) volume: VolumeId,
     /// Most that is read or copied; 0: no limit.
@@ -37,7 +36,7 @@ pub(crate) struct Replicas<'a> {
 
 impl Replicas<'_> {
     pub(crate) async fn server(&self, at: &str) -> Result<Server, Error> {
-        Ok(self.pool.volume_server(self.seen, at).await?.named(at))
+        Ok(self.client.pool.volume_server(self.seen, at).await?.named(at))
     }
 
     /// A call that names the volume and nothing else.

@@ -73,12 +73,20 @@ impl Replicas<'_> {
                 .await?;
                 self.overwrite(from, at).await?;
                 self.compare(from, at).await?;
+                self.announce_repair().await?;
             }
             Step::Restore {
                 at, objects, holders, ..
             } => self.restore(at, objects, holders).await?,
         }
         Ok(true)
+    }
+
+    async fn announce_repair(&self) -> Result<(), Error> {
+        match self.seen.volume(self.volume).filter(|it| !it.collection.is_empty()) {
+            Some(volume) => Box::pin(self.client.mark_repaired(&volume.collection, self.volume)).await,
+            None => Ok(()),
+        }
     }
 
     async fn copy(&self, from: &str, to: &str) -> Result<(), Error> {
@@ -142,7 +150,7 @@ impl Replicas<'_> {
         let server = self.server(to).await?;
         // Half a copy is thrown away by whoever made it.
         let copying = server.follow(call, copy, limit, |_: Copied| {});
-        self.pool.unless_hangs(Some(from), copying).await
+        self.client.pool.unless_hangs(Some(from), copying).await
     }
 
     /// A copy counts once it has all that its source has. Places that were given out before may still have been written to.
@@ -310,6 +318,9 @@ impl Replicas<'_> {
             .await?;
         let found = among(&copies, at, objects);
         self.complete(&copies, &found).await?;
+        if !found.is_empty() {
+            self.announce_repair().await?;
+        }
         let is_deleted = |object: &&ObjectId| copies.values().any(|copy| copy.deleted.contains(object));
         match objects.len() - objects.iter().filter(is_deleted).count() - found.len() {
             0 => Ok(()),

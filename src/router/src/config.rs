@@ -24,7 +24,7 @@ pub(crate) use self::access::Network;
 pub use self::access::{ClientTls, ProxyProtocol, ServerSide, ServiceAccount};
 pub use self::fleet::{CausalLevel, Pooling, ReadPrimary, Reads};
 pub use self::redis::{RedisSide, ReplicaReads};
-pub use self::s3::{S3Cache, S3Side};
+pub use self::s3::{S3Cache, S3Side, S3Verify};
 
 /// The settings as of now: replaced as a whole when they are read again, and looked at wherever one is needed.
 pub(crate) type Live = Arc<ArcSwap<Config>>;

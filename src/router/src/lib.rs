@@ -27,7 +27,7 @@ mod sockets;
 
 pub use self::config::{
     CausalLevel, ClientTls, Config, Limits, Listen, Pooling, ProxyProtocol, ReadPrimary, Reads, RedisSide,
-    ReplicaReads, S3Cache, S3Side, ServerSide, ServiceAccount,
+    ReplicaReads, S3Cache, S3Side, S3Verify, ServerSide, ServiceAccount,
 };
 pub use self::core::machine;
 pub use self::error::Error;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use quorate_api::rest::TroubleView;
 use quorate_model::{Moment, Opinion, SupervisorId};
 use tokio::sync::{Notify, watch};
 
@@ -22,6 +23,7 @@ pub(crate) struct Board<S, T> {
     heard: Mutex<Heard<S>>,
     news: Notify,
     shown: Mutex<BTreeMap<String, T>>,
+    advisories: Mutex<BTreeMap<String, Option<TroubleView>>>,
 }
 
 impl<S, T> Default for Board<S, T> {
@@ -31,6 +33,7 @@ impl<S, T> Default for Board<S, T> {
             heard: Mutex::default(),
             news: Notify::new(),
             shown: Mutex::default(),
+            advisories: Mutex::default(),
         }
     }
 }
@@ -78,6 +81,15 @@ impl<S: Clone, T: Clone> Board<S, T> {
     /// What was found last.
     pub(crate) fn show(&self, cluster: &str, status: T) {
         locked(&self.shown).insert(cluster.to_owned(), status);
+    }
+
+    /// Sets a finding that only `doctor` reports, because it does not concern the cluster's health.
+    pub(crate) fn advise(&self, cluster: &str, advisory: Option<TroubleView>) {
+        locked(&self.advisories).insert(cluster.to_owned(), advisory);
+    }
+
+    pub(crate) fn advisory(&self, cluster: &str) -> Option<TroubleView> {
+        locked(&self.advisories).get(cluster).cloned().flatten()
     }
 
     /// The clusters that a caller may see.

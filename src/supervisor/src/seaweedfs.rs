@@ -23,6 +23,7 @@ mod repairs;
 mod round;
 mod scrubber;
 mod survey;
+mod versions;
 mod view;
 mod wishes;
 
@@ -98,6 +99,7 @@ impl Keeper {
                 self.keep(&client, &latest, &guard, &scrubber, &allocator, &incidents),
                 guard.run(&self, &client, &latest, &allocator, &incidents),
                 scrubber.run(&self, &client, &latest),
+                versions::watch(&self, &client),
             )
         };
         stop.run_until_cancelled(Box::pin(all)).await;

@@ -163,6 +163,9 @@ pub(crate) struct ClusterNodes {
 pub(crate) struct ClusterNode {
     #[prost(string, tag = "1")]
     pub(crate) address: String,
+    /// Such as `30GB 4.18 6213daf11`.
+    #[prost(string, tag = "2")]
+    pub(crate) version: String,
 }
 
 #[derive(Clone, PartialEq, Message)]

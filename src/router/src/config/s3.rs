@@ -42,6 +42,35 @@ pub struct S3Side {
     /// Objects that are also kept here, for the time when the store is away. None unless set.
     #[serde(default)]
     pub cache: Option<S3Cache>,
+    /// In which buckets downloads are compared with their `ETag`, where that is an MD5. A mismatch aborts the download.
+    #[serde(default, skip_serializing_if = "S3Verify::is_default")]
+    pub verify: S3Verify,
+    /// Forward the ACL, tagging and self-copy requests with which SeaweedFS before 4.41 can destroy objects, instead of refusing them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_unsafe_requests: bool,
+}
+
+/// The buckets whose downloads are verified.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum S3Verify {
+    /// No bucket.
+    None,
+    /// Those in `s3.cache.buckets`.
+    #[default]
+    Cached,
+    /// Every bucket.
+    All,
+}
+
+impl S3Verify {
+    fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+
+    pub(crate) const fn covers(self, is_cached: bool) -> bool {
+        matches!((self, is_cached), (Self::All, _) | (Self::Cached, true))
+    }
 }
 
 /// A copy of some buckets' objects beside the application.
@@ -89,6 +118,8 @@ impl S3Side {
             spool_dir: None,
             spool_mb: usual_spool_mb(),
             cache: None,
+            verify: S3Verify::Cached,
+            allow_unsafe_requests: false,
         }
     }
 

@@ -35,6 +35,8 @@ const ENTRY_MAX: usize = 16 << 20;
 const VERSIONS_MAX: Duration = Duration::from_secs(1);
 /// The same before an object is called missing.
 const HIDDEN_MAX: Duration = Duration::from_secs(5);
+/// After this time a lookup moves on to the next filer.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 /// Attribute of the folder with an object's versions: the name of the newest.
 pub(super) const LATEST_VERSION: &str = "Seaweed-X-Amz-Latest-Version-File-Name";
 
@@ -117,6 +119,16 @@ impl Filers {
     /// Whether the object's newest version is missing, and older ones are there. Gateways call the object missing then.
     pub(super) async fn hide_versions(&self, ask: &Ask) -> bool {
         self.versions(ask, HIDDEN_MAX).await == Versions::Hidden
+    }
+
+    /// The [`entry`] at a path, from the first filer that answers.
+    pub(super) async fn lookup(&self, path: &str) -> Option<Value> {
+        for filer in &self.all {
+            if let Ok(Some(found)) = timeout(LOOKUP_TIMEOUT, entry(filer, path)).await {
+                return Some(found);
+            }
+        }
+        None
     }
 
     /// By the first filer that tells.

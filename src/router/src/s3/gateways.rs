@@ -228,6 +228,12 @@ impl Gateways {
         self.filers.was_reached() && self.all.iter().any(|it| it.first_filer.is_some() && is_old(it))
     }
 
+    /// Whether every gateway that can get a write has at least this version.
+    pub(super) fn are_at_least(&self, version: (u32, u32)) -> bool {
+        let known = self.all.iter().filter_map(|gateway| gateway.known());
+        known.map(|known| known.version).min().flatten() >= Some(version)
+    }
+
     pub(super) const fn count(&self) -> usize {
         self.all.len()
     }

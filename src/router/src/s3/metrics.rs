@@ -18,6 +18,8 @@ pub(crate) struct S3Metrics {
     pub(crate) cached: Counter,
     /// Uploads that could not have been sent again.
     pub(crate) unspooled: Counter,
+    /// Downloads that did not match their `ETag`.
+    pub(crate) mismatches: Counter,
 }
 
 impl std::fmt::Debug for S3Metrics {
@@ -37,6 +39,7 @@ impl S3Metrics {
             failed: counter!("quorate_router_s3_failed_total"),
             cached: counter!("quorate_router_s3_cached_total"),
             unspooled: counter!("quorate_router_s3_unspooled_total"),
+            mismatches: counter!("quorate_router_s3_checksum_mismatches_total"),
         }
     }
 }
@@ -64,5 +67,9 @@ pub(crate) fn describe() {
     describe_counter!(
         "quorate_router_s3_unspooled_total",
         "Uploads that found no room in the spool: they fail if their gateway does."
+    );
+    describe_counter!(
+        "quorate_router_s3_checksum_mismatches_total",
+        "S3 downloads that were aborted because the content did not match its ETag."
     );
 }

@@ -15,18 +15,22 @@
 mod absence;
 mod backoff;
 mod cache;
+mod cached_read;
 mod clock;
 mod completion;
 mod connections;
 mod filers;
 mod gateways;
+mod hazard;
 mod late;
 pub(crate) mod metrics;
 mod payload;
 mod race;
+mod range;
 mod reading;
 mod request;
 mod settings;
+mod sink;
 mod stragglers;
 mod upload;
 
@@ -38,7 +42,8 @@ use std::time::Duration;
 
 use http::header::{CONNECTION, CONTENT_TYPE, RETRY_AFTER};
 use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode};
-use hyper::body::{Body as _, Incoming};
+use http_body_util::BodyExt as _;
+use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -51,7 +56,7 @@ use tokio_util::task::TaskTracker;
 
 use self::connections::Connections;
 use self::filers::Filers;
-use crate::config::S3Side;
+use crate::config::{S3Side, S3Verify};
 use crate::core::listener::Slot;
 pub(crate) use cache::Cache;
 use connections::Answered;
@@ -62,17 +67,13 @@ use payload::{Payload, empty, full};
 use race::{End, Race};
 use reading::{Reading, once, passed_on};
 use request::{Ask, Kind};
+use sink::Sink;
 use upload::{Spool, Upload};
 
 /// For the head of a client's request.
 const HEAD_MAX: Duration = Duration::from_secs(60);
 /// How often a request that failed is logged.
 const TOLD_EVERY: Duration = Duration::from_secs(10);
-
-/// For the store, when there is a copy of what it is asked for.
-const KEPT_WAIT: Duration = Duration::from_millis(1500);
-/// The same while it has just failed.
-const AWAY_WAIT: Duration = Duration::from_millis(100);
 
 /// Serves S3 clients.
 #[derive(Debug)]
@@ -83,6 +84,9 @@ pub(crate) struct S3 {
     metrics: Arc<S3Metrics>,
     failures_told: LogLimit<()>,
     wait: Duration,
+    verify: S3Verify,
+    allow_unsafe_requests: bool,
+    tasks: TaskTracker,
     stopping: CancellationToken,
     stopped: CancellationToken,
 }
@@ -109,6 +113,10 @@ impl S3 {
             side.filers_paired,
         );
         gateways.watch(tasks, stop);
+        if let Some(cache) = &cache {
+            let following = cache.clone().follow_repairs(gateways.filers.clone());
+            tasks.spawn(stop.clone().run_until_cancelled_owned(following));
+        }
         Arc::new(Self {
             gateways,
             spool: Arc::new(Spool {
@@ -124,6 +132,9 @@ impl S3 {
             metrics,
             failures_told: LogLimit::new(TOLD_EVERY),
             wait: side.wait(),
+            verify: side.verify,
+            allow_unsafe_requests: side.allow_unsafe_requests,
+            tasks: tasks.clone(),
             stopping: stopping.clone(),
             stopped: stopped.clone(),
         })
@@ -186,14 +197,12 @@ impl S3 {
     }
 
     async fn carry_out(self: Arc<Self>, ask: Arc<Ask>, body: Incoming) -> Response<Payload> {
+        if let Some(ticket) = self.cache.as_ref().and_then(|cache| cache.ticket(&ask)) {
+            return Box::pin(self.read_cached(ticket, &ask)).await;
+        }
         if ask.is_lossy_list() {
             let listed = Box::pin(self.race(&ask, None, &[], self.wait).list()).await;
             return listed.unwrap_or_else(|ended| self.respond(&ask, ended));
-        }
-        if let Some(cache) = &self.cache
-            && let Some(key) = cache.key(&ask)
-        {
-            return self.answer_kept(cache, key, &ask).await;
         }
         let upload = match ask.kind {
             Kind::Read | Kind::HeadBucket => None,
@@ -210,13 +219,18 @@ impl S3 {
                 }
             }
         };
+        if !self.allow_unsafe_requests
+            && let Some(refusal) = self.refusal(&ask).await
+        {
+            return refusal;
+        }
         let ended = self.race(&ask, upload.as_ref(), &[], self.wait).run_confirming().await;
         if let End::Answer(answer) = &ended {
             if ask.kind == Kind::Change && answer.status().is_success() {
                 Box::pin(settings::spread(&self.gateways, &ask, upload.as_ref())).await;
             }
             if let (Some(cache), Some(upload)) = (&self.cache, &upload) {
-                cache.forget(&ask, upload.small());
+                cache.forget(&ask, upload.small(), answer.status());
             }
         }
         self.respond(&ask, ended)
@@ -243,7 +257,8 @@ impl S3 {
             }
         };
         let (head, body) = passed_on(answer);
-        let body = Reading::of(self, ask, (&head.headers, head.status), body, None);
+        let sink = Sink::new(self, ask, &head, None);
+        let body = Reading::of(self, ask, &head, body.boxed_unsync(), sink, None);
         Response::from_parts(head, body)
     }
 
@@ -264,58 +279,6 @@ impl S3 {
         }
     }
 
-    /// Reads from a bucket that is kept here as well.
-    async fn answer_kept(self: &Arc<Self>, cache: &Arc<Cache>, key: String, ask: &Arc<Ask>) -> Response<Payload> {
-        let (writes, mut copy) = (cache.writes(), cache.find(ask, &key));
-        let from_copy = |copy: &cache::Copy| {
-            self.metrics.cached.increment(1);
-            cache.answer(copy, ask).ok()
-        };
-        let condition: Vec<_> = copy.iter().filter_map(|copy| copy.condition(ask)).collect();
-        // The store is asked in any case: it alone knows who may read, and what is new.
-        let wait = match copy {
-            Some(_) if self.gateways.fail_to_read() => AWAY_WAIT,
-            Some(_) => KEPT_WAIT,
-            None => self.wait,
-        };
-        let mut ended = self.race(ask, None, &condition, wait).run_confirming().await;
-        if let End::Answer(answer) = &ended
-            && answer.status() == StatusCode::NOT_MODIFIED
-        {
-            // When the newest version is deleted, an older one takes its place: that is not modified either.
-            if let Some(answer) = copy
-                .take()
-                .filter(|copy| copy.is(answer.headers()))
-                .as_ref()
-                .and_then(from_copy)
-            {
-                return answer;
-            }
-            ended = Box::pin(self.race(ask, None, &[], self.wait).run_confirming()).await;
-        }
-        let answer = match ended {
-            End::Answer(answer) => answer,
-            End::Nobody(last) => {
-                self.gateways.doubt_reads();
-                return copy
-                    .as_ref()
-                    .and_then(from_copy)
-                    .unwrap_or_else(|| self.failed(ask, last));
-            }
-            ended @ (End::NotAgain | End::Unknown | End::Hidden) => return self.respond(ask, ended),
-        };
-        let (head, body) = passed_on(answer);
-        let keeps = matches!(head.status, StatusCode::OK | StatusCode::NOT_FOUND);
-        let mut keeping = keeps.then(|| cache.keep(key, writes, &head)).flatten();
-        if body.is_end_stream()
-            && let Some(keeping) = keeping.take()
-        {
-            keeping.finish().await;
-        }
-        let body = Reading::of(self, ask, (&head.headers, head.status), body, keeping);
-        Response::from_parts(head, body)
-    }
-
     fn failed(&self, ask: &Ask, last: Option<Response<Answered>>) -> Response<Payload> {
         self.metrics.failed.increment(1);
         if let Some(left_out) = self.failures_told.due((), Clock.now()) {
@@ -325,7 +288,7 @@ impl S3 {
         match last {
             Some(answer) => {
                 let (head, body) = passed_on(answer);
-                Response::from_parts(head, once(body, None, self.wait))
+                Response::from_parts(head, once(body.boxed_unsync(), None, self.wait))
             }
             None => self.unavailable(ask),
         }

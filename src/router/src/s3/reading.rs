@@ -14,11 +14,11 @@ use tokio::time::{sleep, timeout};
 
 use super::S3;
 use super::backoff::after_failures;
-use super::cache::Keeping;
 use super::connections::Answered;
 use super::payload::Payload;
 use super::race::{End, Race};
 use super::request::Ask;
+use super::sink::Sink;
 
 /// A gateway that sends nothing for so long is left, each further one later: the store may only be slow. A frozen volume
 /// server holds its readers up for half a minute.
@@ -30,7 +30,7 @@ const BREAKS_MAX: u32 = 24;
 pub(super) struct Reading {
     s3: Arc<S3>,
     ask: Arc<Ask>,
-    body: Answered,
+    body: Payload,
     etag: HeaderValue,
     /// First and last byte within the object.
     first: u64,
@@ -41,7 +41,9 @@ pub(super) struct Reading {
     surplus: u64,
     breaks: u32,
     /// Also takes every piece.
-    keeping: Option<Keeping>,
+    sink: Option<Sink>,
+    /// The same bytes from the cache. A gateway sends its headers even if no volume server is up.
+    fallback: Option<Payload>,
 }
 
 impl Reading {
@@ -49,12 +51,14 @@ impl Reading {
     pub(super) fn of(
         s3: &Arc<S3>,
         ask: &Arc<Ask>,
-        (headers, status): (&HeaderMap, StatusCode),
-        body: Answered,
-        keeping: Option<Keeping>,
+        head: &http::response::Parts,
+        body: Payload,
+        sink: Option<Sink>,
+        fallback: Option<Payload>,
     ) -> Payload {
-        let Some((first, last, etag)) = extent(headers, status).filter(|_| ask.head.method == Method::GET) else {
-            return once(body, keeping, s3.wait);
+        let Some((first, last, etag)) = extent(&head.headers, head.status).filter(|_| ask.head.method == Method::GET)
+        else {
+            return once(body, sink, s3.wait);
         };
         let reading = Self {
             s3: s3.clone(),
@@ -66,7 +70,8 @@ impl Reading {
             sent: 0,
             surplus: 0,
             breaks: 0,
-            keeping,
+            sink,
+            fallback,
         };
         let frames = stream::unfold(Some(reading), async |reading| {
             let mut reading = reading?;
@@ -103,21 +108,18 @@ impl Reading {
                     if self.breaks > 0 && !self.ask.head.headers.contains_key(RANGE) {
                         self.breaks = 0;
                     }
-                    if let Some(keeping) = &mut self.keeping {
-                        keeping.take(&piece).await;
-                    }
-                    // Nobody asks for more once the length is reached.
-                    if self.first + self.sent > self.last
-                        && let Some(keeping) = self.keeping.take()
-                    {
-                        keeping.finish().await;
-                    }
-                    return Some(Ok(piece));
+                    let is_last = self.first + self.sent > self.last;
+                    return Some(feed(&mut self.sink, &piece, is_last).await.map(|()| piece));
                 }
                 Ok(Some(Err(error))) => error,
                 Ok(None) => io::ErrorKind::UnexpectedEof.into(),
                 Err(_) => io::ErrorKind::TimedOut.into(),
             };
+            if let Some(cached) = self.fallback.take() {
+                self.s3.metrics.cached.increment(1);
+                (self.body, self.surplus) = (cached, self.sent);
+                continue;
+            }
             // A gateway answers 200 before it has reached any volume server. While those restart, all tries would be spent at once.
             sleep(after_failures(self.breaks)).await;
             self.breaks += 1;
@@ -156,39 +158,36 @@ impl Reading {
             return false;
         }
         self.s3.metrics.resumed.increment(1);
-        self.body = answer.into_body();
+        self.body = answer.into_body().boxed_unsync();
         self.surplus = surplus;
         true
     }
 }
 
 /// Any other body. It cannot be read on, and breaks off after a silence of `wait`.
-pub(super) fn once(body: Answered, keeping: Option<Keeping>, wait: Duration) -> Payload {
+pub(super) fn once(body: Payload, sink: Option<Sink>, wait: Duration) -> Payload {
     if body.is_end_stream() {
-        return body.boxed_unsync();
+        return body;
     }
-    let left = body.size_hint().exact();
-    let frames = stream::unfold(
-        (body, keeping, left),
-        move |(mut body, mut keeping, mut left)| async move {
-            let frame = timeout(wait, body.frame())
-                .await
-                .unwrap_or_else(|late| Some(Err(late.into())));
-            if let Some(Ok(frame)) = &frame
-                && let (Some(piece), Some(keeping)) = (frame.data_ref(), &mut keeping)
-            {
-                keeping.take(piece).await;
-                left = left.map(|left| left.saturating_sub(piece.len() as u64));
-            }
-            // Nobody asks for more once the length is reached.
-            let ends = frame.is_none() || (left == Some(0) && matches!(frame, Some(Ok(_))));
-            if ends && let Some(keeping) = keeping.take() {
-                keeping.finish().await;
-            }
-            Some((frame?, (body, keeping, left)))
-        },
-    );
+    let frames = stream::try_unfold((body, sink), move |(mut body, mut sink)| async move {
+        let frame = timeout(wait, body.frame()).await?.transpose()?;
+        let piece = frame.as_ref().and_then(Frame::data_ref).cloned().unwrap_or_default();
+        let is_last = frame.is_none() || body.is_end_stream();
+        feed(&mut sink, &piece, is_last).await?;
+        io::Result::Ok(frame.map(|frame| (frame, (body, sink))))
+    });
     StreamBody::new(frames).boxed_unsync()
+}
+
+/// Passes a piece to the sink before the client gets it. A body is not polled again once its length is reached.
+async fn feed(sink: &mut Option<Sink>, piece: &Bytes, is_last: bool) -> io::Result<()> {
+    if let Some(sink) = sink {
+        sink.write(piece.clone()).await?;
+    }
+    match sink.take_if(|_| is_last) {
+        Some(sink) => sink.finish().await,
+        None => Ok(()),
+    }
 }
 
 /// First and last byte of an object that an answer holds, and the object's ETag.

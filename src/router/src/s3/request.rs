@@ -12,7 +12,7 @@ use super::payload::Payload;
 
 /// What is escaped in a path.
 const IN_PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/');
-const COPY_SOURCE: &str = "x-amz-copy-source";
+pub(super) const COPY_SOURCE: &str = "x-amz-copy-source";
 const RENAME: &str = "renameObject";
 /// A condition that always holds.
 const FAR_FUTURE: HeaderValue = HeaderValue::from_static("Fri, 01 Jan 2100 00:00:00 GMT");
@@ -69,6 +69,31 @@ impl Ask {
     pub(super) fn filer_path(&self) -> String {
         let (bucket, key) = self.names();
         format!("/buckets/{bucket}/{}", utf8_percent_encode(&stored_name(key), IN_PATH))
+    }
+
+    /// The value of a query parameter, still percent-encoded.
+    pub(super) fn parameter(&self, name: &str) -> Option<&str> {
+        let mut pairs = self
+            .head
+            .uri
+            .query()?
+            .split('&')
+            .map(|pair| pair.split_once('=').unwrap_or((pair, "")));
+        pairs.find_map(|(found, value)| (found == name).then_some(value))
+    }
+
+    /// Whether the query selects something other than the bucket or object itself, such as its tags or one part.
+    pub(super) fn has_subresource(&self) -> bool {
+        parameters(self.head.uri.query()).any(|name| {
+            !matches!(name, "" | "x-id" | "versionId")
+                && !name.starts_with("response-")
+                && !is_signature_parameter(name)
+        })
+    }
+
+    /// Whether it addresses the content of an object.
+    pub(super) fn is_for_content(&self) -> bool {
+        !self.names().1.is_empty() && !self.has_subresource()
     }
 
     /// Whether it replaces a whole object.
@@ -203,6 +228,12 @@ pub(super) fn stored_name(name: &str) -> String {
         }
     }
     parts.join("/")
+}
+
+/// Whether presigning, with signature version 2 or 4, adds this query parameter.
+pub(super) fn is_signature_parameter(name: &str) -> bool {
+    let is_amz = name.get(..6).is_some_and(|start| start.eq_ignore_ascii_case("x-amz-"));
+    is_amz || matches!(name, "AWSAccessKeyId" | "Signature" | "Expires")
 }
 
 /// The names in a query.

@@ -145,7 +145,7 @@ pub(super) async fn doctor(
             lanes.removed().filter(|id| caller.may_see(id.as_str())).cloned(),
         );
         views::add_redis(&mut doctor, &lanes.redis().status(|name| caller.may_see(name)));
-        views::add_seaweedfs(&mut doctor, &lanes.seaweedfs().status(|name| caller.may_see(name)));
+        views::add_seaweedfs(&mut doctor, lanes.seaweedfs(), |name| caller.may_see(name));
         doctor
     });
     Ok(Json(api.certificates.complete(doctor.await?)))

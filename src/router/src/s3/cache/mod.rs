@@ -4,10 +4,14 @@
 //! works it answers all of that, and the copies are renewed on the way; an object that has not changed comes from the copy, after the
 //! store has checked the client's rights and said so. While it is away the copies answer alone.
 
+mod fill;
+mod hit;
 mod index;
+mod key;
 mod record;
+mod repairs;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
@@ -16,21 +20,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use http::header::{CONTENT_LENGTH, CONTENT_RANGE, ETAG, IF_MODIFIED_SINCE, RANGE};
-use http::response::Parts;
-use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode};
-use tokio::sync::mpsc;
-use tokio::task::JoinHandle;
+use http::{Method, StatusCode};
 use tokio_util::task::TaskTracker;
 
-use super::payload::{Payload, empty, of_file};
-use super::request::{Ask, Kind, stored_name};
+use super::request::{Ask, Kind};
 use crate::config::S3Cache;
+pub(super) use fill::Fill;
+pub(super) use hit::Hit;
 use index::Index;
+use key::Change;
 use record::Record;
 
-/// Pieces on their way into a file.
-const PIECES_MAX: usize = 4;
 /// A record's head is never longer, in bytes.
 const HEAD_MAX: u64 = 1 << 20;
 
@@ -40,47 +40,56 @@ pub(crate) struct Cache {
     buckets: BTreeSet<String>,
     dir: PathBuf,
     max: u64,
-    index: Mutex<Index>,
-    /// Numbers of bodies that are not whole yet.
-    drafts: AtomicU64,
-    /// Writes that this router has seen to these buckets.
-    writes: AtomicU64,
+    state: Mutex<State>,
+    /// Held while the ranges of an object are hashed.
+    verifying: Mutex<()>,
+    /// Numbers drafts and tickets.
+    serial: AtomicU64,
     tasks: TaskTracker,
 }
 
-/// A copy that was found.
-#[derive(Debug, Clone)]
-pub(super) struct Copy {
-    record: Arc<Record>,
-    /// Opened with the record: by the time it is read, its name may be a newer body's.
-    body: Arc<File>,
+#[derive(Debug, Default)]
+struct State {
+    index: Index,
+    /// Keys of the reads in flight, by ticket. A write removes those that it affects.
+    reads: BTreeMap<u64, String>,
+    /// By bucket; see [`repairs`].
+    repair_markers: BTreeMap<String, String>,
 }
 
-/// A copy that is being made.
+/// A read in flight. Its response is not cached if a write or a repair may have overtaken it.
 #[derive(Debug)]
-pub(super) struct Keeping {
-    pieces: mpsc::Sender<Bytes>,
-    written: JoinHandle<Option<u64>>,
+pub(super) struct Ticket {
     cache: Arc<Cache>,
-    head: Parts,
+    id: u64,
     key: String,
-    writes: u64,
-    draft: Draft,
+    repair_marker: Option<String>,
 }
 
 /// A file that is deleted when this is dropped, unless it was renamed.
 #[derive(Debug)]
-struct Draft(PathBuf);
+struct Draft {
+    path: PathBuf,
+    file: File,
+}
 
 impl Drop for Draft {
     fn drop(&mut self) {
-        let _it_has_its_name = fs::remove_file(&self.0);
+        let _it_has_its_name = fs::remove_file(&self.path);
     }
 }
 
-fn create(path: &Path) -> io::Result<File> {
-    let mut options = OpenOptions::new();
-    options.write(true).create(true).truncate(true).mode(0o600).open(path)
+impl Drop for Ticket {
+    fn drop(&mut self) {
+        self.cache.state().reads.remove(&self.id);
+    }
+}
+
+impl State {
+    fn is_outdated(&self, ticket: &Ticket, record: &Record) -> bool {
+        let marker = self.repair_markers.get(key::split(&ticket.key).0);
+        !self.reads.contains_key(&ticket.id) || marker.is_some_and(|marker| record.is_suspect(marker))
+    }
 }
 
 impl Cache {
@@ -97,14 +106,14 @@ impl Cache {
             buckets: settings.buckets.iter().cloned().collect(),
             dir: settings.dir.clone(),
             max: settings.size_max(),
-            index: Mutex::default(),
-            drafts: AtomicU64::new(0),
-            writes: AtomicU64::new(0),
+            state: Mutex::default(),
+            verifying: Mutex::default(),
+            serial: AtomicU64::new(0),
             tasks: tasks.clone(),
         };
         for file in fs::read_dir(&settings.dir)?.flatten() {
             match cache.read(&file.path()) {
-                Some(record) => cache.add(&mut cache.index(), record),
+                Some(record) => cache.add(&mut cache.state().index, record),
                 // Left half done by an earlier run.
                 None if file.path().extension().is_some_and(|it| it == "new") => drop(fs::remove_file(file.path())),
                 None => {}
@@ -128,8 +137,8 @@ impl Cache {
         self.dir.join(format!("{name}.{kind}"))
     }
 
-    fn index(&self) -> MutexGuard<'_, Index> {
-        self.index.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn add(&self, index: &mut Index, record: Record) {
@@ -143,203 +152,82 @@ impl Cache {
         }
     }
 
-    /// Under what name an answer to this request is kept; none if it is not.
-    pub(super) fn key(&self, ask: &Ask) -> Option<String> {
-        let (bucket, _) = ask.names();
-        let reads = matches!(ask.kind, Kind::Read | Kind::HeadBucket) && ask.head.method != Method::OPTIONS;
-        (reads && self.buckets.contains(bucket) && !ask.has_condition()).then(|| key(&ask.head.method, ask))
-    }
-
-    /// The copy of an answer. What is known of an object's content is known of its head.
-    pub(super) fn find(&self, ask: &Ask, key: &str) -> Option<Copy> {
-        let mut index = self.index();
-        let record = index.find(key).or_else(|| match ask.head.method {
-            Method::HEAD => index.find(&self::key(&Method::GET, ask)),
-            _ => None,
-        })?;
-        let body = Arc::new(File::open(self.file(&record.name(), "body")).ok()?);
-        Some(Copy { record, body })
-    }
-
-    /// To be asked before a request is sent whose answer may be kept.
-    pub(super) fn writes(&self) -> u64 {
-        self.writes.load(Ordering::Acquire)
-    }
-
-    /// Begins to keep an answer, unless it is too large. It is not kept if anything was written since `writes` was asked: it may be of
-    /// before that.
-    pub(super) fn keep(self: &Arc<Self>, key: String, writes: u64, head: &Parts) -> Option<Keeping> {
-        let length = head
-            .headers
-            .get(CONTENT_LENGTH)
-            .and_then(|length| length.to_str().ok()?.parse().ok());
-        if length.is_some_and(|length: u64| length > self.max) {
-            return None;
+    fn evict(&self, state: &mut State, keys: Vec<String>) {
+        for record in keys.into_iter().filter_map(|key| state.index.remove(&key)) {
+            self.delete(&record);
         }
-        let draft = Draft(
-            self.dir
-                .join(format!("{}.new", self.drafts.fetch_add(1, Ordering::Relaxed))),
-        );
-        let file = create(&draft.0).inspect_err(|error| self.complain(error)).ok()?;
-        let (pieces, receiver) = mpsc::channel(PIECES_MAX);
-        let cache = self.clone();
-        let written = self.tasks.spawn_blocking(move || cache.write(file, receiver));
-        Some(Keeping {
-            pieces,
-            written,
-            cache: self.clone(),
-            head: head.clone(),
-            key,
-            writes,
-            draft,
-        })
+    }
+
+    fn draft(&self) -> io::Result<Draft> {
+        let path = self.file(&self.serial.fetch_add(1, Ordering::Relaxed).to_string(), "new");
+        let file = OpenOptions::new()
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .mode(0o600)
+            .open(&path)?;
+        Ok(Draft { path, file })
+    }
+
+    /// Writes and indexes a record whose body is in place.
+    fn save(&self, state: &mut State, record: Record) -> io::Result<()> {
+        let mut draft = self.draft()?;
+        draft.file.write_all(&serde_json::to_vec(&record)?)?;
+        fs::rename(&draft.path, self.file(&record.name(), "json"))?;
+        self.add(&mut state.index, record);
+        Ok(())
+    }
+
+    /// Changes a record, unless it was replaced or evicted meanwhile.
+    fn amend(&self, record: &Arc<Record>, change: impl FnOnce(&mut Record)) {
+        let mut amended = Record::clone(record);
+        change(&mut amended);
+        let mut state = self.state();
+        if state.index.get(&record.key).is_some_and(|it| Arc::ptr_eq(it, record))
+            && let Err(error) = self.save(&mut state, amended)
+        {
+            self.complain(&error);
+        }
     }
 
     fn complain(&self, error: &io::Error) {
         tracing::warn!(dir = %self.dir.display(), %error, "a copy of an object cannot be kept");
     }
 
-    fn write(&self, mut file: File, mut pieces: mpsc::Receiver<Bytes>) -> Option<u64> {
-        let mut length = 0;
-        while let Some(piece) = pieces.blocking_recv() {
-            file.write_all(&piece).inspect_err(|error| self.complain(error)).ok()?;
-            length += piece.len() as u64;
+    /// Registers a request before it is sent. Returns `None` unless it reads from a cached bucket.
+    pub(super) fn ticket(self: &Arc<Self>, ask: &Ask) -> Option<Ticket> {
+        let (bucket, _) = ask.names();
+        let reads = matches!(ask.kind, Kind::Read | Kind::HeadBucket) && ask.head.method != Method::OPTIONS;
+        let lists_uploads = || ["uploads", "uploadId"].iter().any(|name| ask.parameter(name).is_some());
+        if !reads || !self.buckets.contains(bucket) || lists_uploads() {
+            return None;
         }
-        Some(length)
+        let (id, key) = (
+            self.serial.fetch_add(1, Ordering::Relaxed),
+            key::of(&ask.head.method, ask),
+        );
+        let mut state = self.state();
+        state.reads.insert(id, key.clone());
+        Some(Ticket {
+            cache: self.clone(),
+            id,
+            key,
+            repair_marker: state.repair_markers.get(bucket).cloned(),
+        })
     }
 
-    /// The body is there; with its head it can be found, unless anything was written since `writes`.
-    fn finish(&self, record: Record, body: &Draft, writes: u64) -> io::Result<()> {
-        // Files and index change together.
-        let mut index = self.index();
-        if writes != self.writes() {
-            return Ok(());
-        }
-        index.remove(&record.key);
-        if let Some(outdated) = index.remove_contradicted(&record) {
-            self.delete(&outdated);
-        }
-        let (name, head) = (record.name(), Draft(body.0.with_extension("json.new")));
-        // Without a head nobody takes the body for another one's.
-        let _it_may_be_new = fs::remove_file(self.file(&name, "json"));
-        create(&head.0)?.write_all(&serde_json::to_vec(&record)?)?;
-        fs::rename(&body.0, self.file(&name, "body"))?;
-        fs::rename(&head.0, self.file(&name, "json"))?;
-        self.add(&mut index, record);
-        Ok(())
-    }
-
-    /// Something was written: what is known of it, and of the bucket's lists, does not hold any more.
-    pub(super) fn forget(&self, ask: &Ask, body: Option<&Bytes>) {
-        let (bucket, object) = ask.names();
-        if !self.buckets.contains(bucket) {
+    /// Invalidates what a write may have changed, given the `status` that the store returned.
+    pub(super) fn forget(&self, ask: &Ask, body: Option<&Bytes>, status: StatusCode) {
+        let is_invisible =
+            ask.kind == Kind::Part || ask.parameter("uploads").is_some() || status == StatusCode::FORBIDDEN;
+        if is_invisible || !self.buckets.contains(ask.names().0) {
             return;
         }
-        self.writes.fetch_add(1, Ordering::Release);
-        let object = stored_name(object);
-        let renames = ask.renames();
-        let named = |key: &str| renames || body.is_some_and(|body| names(body, key));
-        let mut index = self.index();
-        let gone = index.keys(|key| {
-            let path = key.split(' ').nth(1).unwrap_or_default();
-            let path = path.split('?').next().unwrap_or_default();
-            let (of, name) = path.trim_start_matches('/').split_once('/').unwrap_or((path, ""));
-            of.trim_start_matches('/') == bucket && (name.is_empty() || stored_name(name) == object || named(name))
-        });
-        for key in gone {
-            if let Some(record) = index.remove(&key) {
-                self.delete(&record);
-            }
-        }
+        let (change, mut state) = (Change::of(ask, body), self.state());
+        state.reads.retain(|_, key| !change.affects(key, false));
+        let stale = state
+            .index
+            .keys(|record| change.affects(&record.key, record.status() == StatusCode::NOT_FOUND));
+        self.evict(&mut state, stale);
     }
-
-    /// Answers from a copy.
-    pub(super) fn answer(&self, copy: &Copy, ask: &Ask) -> io::Result<Response<Payload>> {
-        let record = &copy.record;
-        let (mut first, mut length) = (0, record.length);
-        let mut answer = Response::new(empty());
-        *answer.status_mut() = record.status();
-        *answer.headers_mut() = record.headers();
-        if ask.head.method == Method::HEAD {
-            return Ok(answer);
-        }
-        if let Some((from, to)) = range(ask, length).filter(|_| record.status() == StatusCode::OK) {
-            let told = format!("bytes {from}-{to}/{length}");
-            (first, length) = (from, to + 1 - from);
-            *answer.status_mut() = StatusCode::PARTIAL_CONTENT;
-            let headers = answer.headers_mut();
-            headers.insert(CONTENT_RANGE, HeaderValue::from_str(&told).map_err(io::Error::other)?);
-            headers.insert(CONTENT_LENGTH, HeaderValue::from(length));
-        }
-        *answer.body_mut() = of_file(copy.body.clone(), first, length, &self.tasks);
-        Ok(answer)
-    }
-}
-
-impl Copy {
-    /// Whether an answer with these headers is about the same content.
-    pub(super) fn is(&self, headers: &HeaderMap) -> bool {
-        headers.get(ETAG).map(HeaderValue::as_bytes) == self.record.etag().map(str::as_bytes)
-    }
-
-    /// With this the store sends an object only if it or its headers have changed.
-    pub(super) fn condition(&self, ask: &Ask) -> Option<(HeaderName, HeaderValue)> {
-        let whole = ask.head.method == Method::GET && !ask.head.headers.contains_key(RANGE);
-        let since = self.record.unchanged_since().filter(|_| whole)?;
-        Some((IF_MODIFIED_SINCE, since))
-    }
-}
-
-impl Keeping {
-    pub(super) async fn take(&mut self, piece: &Bytes) {
-        let _the_disk_is_full = self.pieces.send(piece.clone()).await;
-    }
-
-    /// All of the body was taken.
-    pub(super) async fn finish(self) {
-        drop(self.pieces);
-        let Ok(Some(length)) = self.written.await else { return };
-        if let Some(record) = Record::of(self.key, &self.head, length)
-            && let Err(error) = self.cache.finish(record, &self.draft, self.writes)
-        {
-            self.cache.complain(&error);
-        }
-    }
-}
-
-/// Method, path and query, without what a signature adds.
-fn key(method: &Method, ask: &Ask) -> String {
-    let uri = &ask.head.uri;
-    let query = uri.query().unwrap_or_default().split('&');
-    let mut query: Vec<&str> = query
-        .filter(|pair| !pair.is_empty() && !pair.to_ascii_lowercase().starts_with("x-amz-"))
-        .collect();
-    query.sort_unstable();
-    // `b/` is the bucket `b`, but `b/k/` is a folder and not the object `k`.
-    let path = match ask.names() {
-        (_, "") => uri.path().trim_end_matches('/'),
-        _ => uri.path(),
-    };
-    format!("{method} {path}?{}", query.join("&"))
-}
-
-/// Whether a list of objects to delete has this one. The list is XML, the name is part of a path.
-fn names(list: &Bytes, name: &str) -> bool {
-    let plain = percent_encoding::percent_decode_str(name).decode_utf8_lossy();
-    let escaped = plain.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
-    let list = String::from_utf8_lossy(list);
-    list.contains(&format!("<Key>{escaped}</Key>"))
-}
-
-/// First and last byte that are asked for, if that is a single range within the object.
-fn range(ask: &Ask, length: u64) -> Option<(u64, u64)> {
-    let text = ask.head.headers.get(RANGE)?.to_str().ok()?.strip_prefix("bytes=")?;
-    let (from, to) = text.split_once('-')?;
-    let last = length.checked_sub(1)?;
-    let (from, to) = match (from.parse(), to.parse::<u64>()) {
-        (Ok(from), to) => (from, to.unwrap_or(last).min(last)),
-        (Err(_), Ok(count)) => (length.saturating_sub(count), last),
-        _ => return None,
-    };
-    (from <= to).then_some((from, to))
 }

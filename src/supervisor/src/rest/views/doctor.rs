@@ -2,15 +2,14 @@
 
 use std::cmp::Reverse;
 
-use quorate_api::rest::{
-    DoctorView, FindingView, NodeFindings, NodeStatus, RedisStatus, SeaweedfsStatus, SeverityView, TroubleView,
-};
+use quorate_api::rest::{DoctorView, FindingView, NodeFindings, NodeStatus, RedisStatus, SeverityView, TroubleView};
 use quorate_model::redis::SLOTS;
 use quorate_model::{ClusterId, Finding, Moment, NodeId, Plan, SupervisorId, differing};
 
 use super::{forecast, millis, status};
 use crate::group::{Group, SILENT_AFTER};
 use crate::machine::Machine;
+use crate::seaweedfs;
 
 mod known;
 
@@ -144,8 +143,12 @@ pub(in crate::rest) fn add_redis(doctor: &mut DoctorView, clusters: &[RedisStatu
 }
 
 /// What is wrong with SeaweedFS.
-pub(in crate::rest) fn add_seaweedfs(doctor: &mut DoctorView, clusters: &[SeaweedfsStatus]) {
-    for cluster in clusters {
+pub(in crate::rest) fn add_seaweedfs(
+    doctor: &mut DoctorView,
+    board: &seaweedfs::Board,
+    visible: impl Fn(&str) -> bool,
+) {
+    for cluster in board.status(visible) {
         let lost = if cluster.volumes.is_none() {
             "availability: nothing can be written"
         } else if cluster.troubles.iter().any(|trouble| trouble.code == "volumes.lost") {
@@ -153,7 +156,15 @@ pub(in crate::rest) fn add_seaweedfs(doctor: &mut DoctorView, clusters: &[Seawee
         } else {
             "availability: the next failure may cost objects, or stop writes"
         };
-        add(doctor, &format!("SeaweedFS {}", cluster.name), &cluster.troubles, lost);
+        let engine = format!("SeaweedFS {}", cluster.name);
+        add(doctor, &engine, &cluster.troubles, lost);
+        let advisory = board.advisory(&cluster.name);
+        add(
+            doctor,
+            &engine,
+            advisory.as_slice(),
+            "none, unless clients bypass the routers",
+        );
     }
 }
 

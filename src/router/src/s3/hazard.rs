@@ -1,0 +1,193 @@
+//! Requests with which some SeaweedFS releases destroy data. The router refuses them.
+
+use std::time::Duration;
+
+use http::{Method, Response, StatusCode};
+use percent_encoding::percent_decode_str;
+use tokio::time::{sleep, timeout};
+
+use super::filers::{Filers, LATEST_VERSION, attribute};
+use super::payload::Payload;
+use super::request::{Ask, COPY_SOURCE, Kind, stored_name};
+use super::{S3, error};
+
+/// Attributes of a bucket. Object Lock implies versioning.
+const VERSIONING: &str = "Seaweed-X-Amz-Versioning";
+const OBJECT_LOCK: &str = "Seaweed-X-Amz-Object-Lock-Enabled";
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Hazard {
+    /// `PutObjectAcl` on `m/config` writes the entry to `config`, unless it has a version id.
+    NestedAcl,
+    /// `PutObjectTagging` and `DeleteObjectTagging` do the same, but only in versioned buckets.
+    NestedTagging,
+    /// The new version shares its chunks with the old one, and deleting either frees them.
+    SelfCopy,
+}
+
+/// What a request would change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Target {
+    UnversionedBucket,
+    /// An object written before versioning was enabled, or while it was suspended.
+    NullVersion,
+    Version,
+    /// The filers cannot be consulted with this configuration.
+    Unknown,
+}
+
+impl Hazard {
+    fn of(ask: &Ask) -> Option<Self> {
+        if ask.kind == Kind::Copy {
+            return is_self_copy(ask).then_some(Self::SelfCopy);
+        }
+        let hazard = match ask.head.method {
+            Method::PUT if ask.parameter("acl").is_some() => Self::NestedAcl,
+            Method::PUT | Method::DELETE if ask.parameter("tagging").is_some() => Self::NestedTagging,
+            _ => return None,
+        };
+        stored_name(ask.names().1).contains('/').then_some(hazard)
+    }
+
+    const fn fixed_in(self) -> (u32, u32) {
+        match self {
+            Self::NestedAcl | Self::NestedTagging => (4, 40),
+            Self::SelfCopy => (4, 41),
+        }
+    }
+
+    const fn is_harmless(self, target: Target) -> bool {
+        matches!(
+            (self, target),
+            (Self::NestedAcl | Self::NestedTagging, Target::Version)
+                | (Self::NestedTagging | Self::SelfCopy, Target::UnversionedBucket)
+        )
+    }
+
+    fn message(self, target: Target) -> String {
+        let (problem, remedy) = match self {
+            Self::NestedAcl => (
+                "setting the ACL of a nested key overwrites the object of the same name in the bucket's root",
+                "Use a bucket policy",
+            ),
+            Self::NestedTagging => (
+                "tagging the null version of a nested key overwrites the object of the same name in the bucket's root",
+                "Upload the object again with x-amz-tagging",
+            ),
+            Self::SelfCopy => (
+                "copying an object onto itself in a versioned bucket makes two versions share data, and deleting one destroys both",
+                "Upload the object again or copy it through another key",
+            ),
+        };
+        let (major, minor) = self.fixed_in();
+        let unknown = if target == Target::Unknown {
+            " The router cannot check whether this request is affected: that needs s3.filers, and buckets in /buckets \
+             (see s3.allow_unsafe_requests)."
+        } else {
+            ""
+        };
+        format!(
+            "request refused: before SeaweedFS {major}.{minor}, {problem}. {remedy}, or upgrade SeaweedFS.{unknown}"
+        )
+    }
+}
+
+impl S3 {
+    /// The error to return instead of forwarding the request, if it could destroy data.
+    pub(super) async fn refusal(&self, ask: &Ask) -> Option<Response<Payload>> {
+        let hazard = Hazard::of(ask).filter(|it| !self.gateways.are_at_least(it.fixed_in()))?;
+        let lookup = async {
+            loop {
+                if let Some(target) = target(&self.gateways.filers, ask).await {
+                    return target;
+                }
+                sleep(RETRY_INTERVAL).await;
+            }
+        };
+        let Ok(target) = timeout(self.wait, Box::pin(lookup)).await else {
+            self.metrics.failed.increment(1);
+            let text = "no filer reported the bucket's versioning state within s3.wait_ms, and this request can destroy data in some \
+                        states. Check s3.filers (see s3.allow_unsafe_requests)";
+            return Some(error(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", text));
+        };
+        let refusal = || error(StatusCode::NOT_IMPLEMENTED, "NotImplemented", &hazard.message(target));
+        (!hazard.is_harmless(target)).then(refusal)
+    }
+}
+
+/// Gateways reject a copy onto itself that replaces neither metadata nor tags.
+fn is_self_copy(ask: &Ask) -> bool {
+    let header = |name: &str| String::from_utf8_lossy(ask.head.headers.get(name).map_or(&[], |it| it.as_bytes()));
+    let directives = ["x-amz-metadata-directive", "x-amz-tagging-directive"];
+    if !directives.iter().any(|name| header(name) == "REPLACE") {
+        return false;
+    }
+    let source = header(COPY_SOURCE);
+    let source = match source.split_once('?') {
+        Some((path, query)) if query.contains("versionId") => path,
+        _ => &source,
+    };
+    let path = ask.head.uri.path();
+    // A source with an invalid escape sequence is taken literally.
+    let literal = percent_decode_str(path).decode_utf8_lossy();
+    stored_name(source) == stored_name(path) || source.trim_start_matches('/') == literal.trim_start_matches('/')
+}
+
+/// Returns `None` if no filer answers.
+async fn target(filers: &Filers, ask: &Ask) -> Option<Target> {
+    if filers.all.is_empty() {
+        return Some(Target::Unknown);
+    }
+    let bucket = filers.lookup(&format!("/buckets/{}", ask.names().0)).await?;
+    if bucket.is_null() && filers.lookup("/buckets").await?.is_null() {
+        return Some(Target::Unknown);
+    }
+    let versioning = attribute(&bucket, OBJECT_LOCK).or_else(|| attribute(&bucket, VERSIONING));
+    let versioning = versioning.unwrap_or_default();
+    if versioning.is_empty() {
+        return Some(Target::UnversionedBucket);
+    }
+    let is_null = match ask.parameter("versionId").filter(|id| !id.is_empty()) {
+        Some(id) => id == "null",
+        // A concurrent upload can create a null version.
+        None if versioning == "Suspended" => true,
+        None => {
+            let path = ask.filer_path();
+            let versions = filers.lookup(&format!("{path}.versions")).await?;
+            attribute(&versions, LATEST_VERSION).is_none() && !filers.lookup(&path).await?.is_null()
+        }
+    };
+    Some(if is_null { Target::NullVersion } else { Target::Version })
+}
+
+#[cfg(test)]
+mod tests {
+    use http::Request;
+
+    use super::*;
+
+    #[test]
+    fn only_changes_to_nested_keys_are_hazards() {
+        for (method, path, expected) in [
+            ("PUT", "/b/m/k?acl", Some(Hazard::NestedAcl)),
+            ("PUT", "/b/m%5Ck?versionId=null&acl=", Some(Hazard::NestedAcl)),
+            ("DELETE", "/b/m%2Fk?tagging", Some(Hazard::NestedTagging)),
+            ("PUT", "/b/k?acl", None),
+            ("GET", "/b/m/k?acl", None),
+            ("PUT", "/b/m/acl", None),
+        ] {
+            let request = Request::builder().method(method).uri(path).body(()).unwrap();
+            assert_eq!(Hazard::of(&Ask::new(request.into_parts().0)), expected, "{path}");
+        }
+    }
+
+    #[test]
+    fn a_self_copy_is_recognized_in_any_spelling() {
+        for (source, expected) in [("b/ü k", true), ("/b%2F%C3%BC%20k?versionId=7", true), ("c/ü k", false)] {
+            let request = Request::put("/b/%C3%BC%20k").header(COPY_SOURCE, source);
+            let request = request.header("x-amz-tagging-directive", "REPLACE").body(()).unwrap();
+            assert_eq!(is_self_copy(&Ask::new(request.into_parts().0)), expected, "{source}");
+        }
+    }
+}
