@@ -199,8 +199,53 @@ impl Client {
         Ok((answer.status(), answer.text().await?))
     }
 
+    /// Any request, not sent yet. `query` and `headers` are signed, and must be sorted by name. An empty `key` means the bucket.
+    ///
+    /// # Errors
+    /// The method or the key cannot be signed.
+    pub fn call(
+        &self,
+        method: Method,
+        key: &str,
+        query: &[(&str, &str)],
+        headers: &[(&str, &str)],
+    ) -> Result<RequestBuilder> {
+        let signed = match method {
+            Method::GET => rusty_s3::Method::Get,
+            Method::HEAD => rusty_s3::Method::Head,
+            Method::PUT => rusty_s3::Method::Put,
+            Method::DELETE => rusty_s3::Method::Delete,
+            _ => bail!("cannot sign {method}"),
+        };
+        let url = self.signed_with(signed, self.bucket.object_url(key)?, query, headers)?;
+        let request = self.http.request(method, url);
+        Ok(headers
+            .iter()
+            .fold(request, |request, (name, value)| request.header(*name, *value)))
+    }
+
+    /// Uploads an object as a multipart upload of one part, so that its `ETag` is not its MD5.
+    ///
+    /// # Errors
+    /// No answer, or not the right one.
+    pub async fn put_multipart(&self, key: &str, body: Vec<u8>) -> Result<()> {
+        let id = self.begin_parts(key).await?;
+        let tag = self.put_part(key, &id, 1, body).await?;
+        self.end_parts(key, &id, &[tag]).await
+    }
+
     /// The library signs these itself only with a feature that brings a parser for XML, or not at all.
     fn signed(&self, method: rusty_s3::Method, url: Url, query: (&str, &str)) -> Result<Url> {
+        self.signed_with(method, url, &[query], &[])
+    }
+
+    fn signed_with(
+        &self,
+        method: rusty_s3::Method,
+        url: Url,
+        query: &[(&str, &str)],
+        headers: &[(&str, &str)],
+    ) -> Result<Url> {
         let now = i64::try_from(Clock.unix().0 / 1000)?;
         let (access, secret) = (self.credentials.key(), self.credentials.secret());
         Ok(sign(
@@ -212,8 +257,8 @@ impl Client {
             None,
             self.bucket.region(),
             SIGNED_FOR.as_secs(),
-            [query].into_iter(),
-            std::iter::empty(),
+            query.iter().copied(),
+            headers.iter().copied(),
         ))
     }
 

@@ -11,6 +11,11 @@
 //!   absence    nothing is called missing that only cannot be looked up
 //!   strangers  with mutual TLS the HTTP ports neither tell nor delete anything
 //!   kept       a bucket that can be read while the store is away
+//!   outage     the requests of SDKs are answered from the cache
+//!   integrity  corrupt copies and the cache
+//!   hazards    requests with which SeaweedFS destroys objects are refused
+//!   metadata   reused bucket names, and keys with trailing spaces
+//!   pacing     the router against one gateway, with varied sizes and pacing
 //! ```
 //! One lab serves most tests, one after the other. Nothing here asserts a time.
 
@@ -20,12 +25,18 @@ mod cases;
 mod completion;
 mod during;
 mod failover;
+mod hazards;
 mod hung;
+mod integrity;
 mod kept;
 mod libraries;
 mod load;
 mod lost;
 mod masters;
+mod metadata;
+mod outage;
+mod pacing;
+mod reply;
 mod requests;
 mod slow;
 mod strangers;
@@ -45,8 +56,17 @@ fn main() -> ExitCode {
     // Clients ask for one, although nothing here is encrypted.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let cases = Cases {
-        quiet: &[requests::CASES, libraries::CASES],
+        quiet: &[
+            requests::CASES,
+            hazards::CASES,
+            metadata::QUIET,
+            pacing::CASES,
+            libraries::CASES,
+        ],
         faults: &[
+            integrity::CASES,
+            metadata::FAULTS,
+            outage::CASES,
             kept::CASES,
             completion::CASES,
             slow::CASES,

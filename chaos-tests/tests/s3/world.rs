@@ -5,13 +5,14 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use mysql_async::{Conn, OptsBuilder};
 use quorate_chaos::lab::{Lab, Seaweedfs, Server, binary};
 use quorate_chaos::s3::Client;
 use quorate_chaos::signals::send_signal;
 use quorate_chaos::standalone::Router;
 use quorate_chaos::wait::TimedOut;
 use quorate_model::seaweedfs::Topology;
-use quorate_router::S3Side;
+use quorate_router::{S3Cache, S3Side};
 use reqwest::StatusCode;
 use rustix::process::{Pid, Signal, test_kill_process};
 use rusty_s3::Credentials;
@@ -114,25 +115,28 @@ impl World {
         Ok(self.admin()?.look().await?)
     }
 
-    /// The volume servers with the first chunk of an object of [`Self::plain`].
-    pub(crate) async fn holders(&self, key: &str) -> Result<Vec<Server>> {
-        let Seaweedfs {
-            filers, mut volumes, ..
-        } = self.servers()?;
+    /// The volume with the first chunk of an object of [`Self::plain`].
+    pub(crate) async fn volume_of(&self, key: &str) -> Result<u32> {
+        let filers = self.servers()?.filers;
         let entry = reqwest::get(format!(
             "http://{}/buckets/{PLAIN}/{key}?metadata=true",
             filers[0].address
         ))
         .await?;
         let entry: serde_json::Value = serde_json::from_str(&entry.text().await?)?;
-        let volume = serde_json::from_value(entry["chunks"][0]["fid"]["volume_id"].clone())?;
+        Ok(serde_json::from_value(entry["chunks"][0]["fid"]["volume_id"].clone())?)
+    }
+
+    /// The volume servers with the first chunk of an object of [`Self::plain`].
+    pub(crate) async fn holders(&self, key: &str) -> Result<Vec<Server>> {
+        let (volume, mut volumes) = (self.volume_of(key).await?, self.servers()?.volumes);
         let listed = self.topology().await?.servers;
         volumes.retain(|server| {
             listed
                 .get(&server.address)
                 .is_some_and(|it| it.volumes.contains_key(&volume))
         });
-        ensure!(!volumes.is_empty(), "nobody has {entry}");
+        ensure!(!volumes.is_empty(), "nobody has volume {volume}");
         Ok(volumes)
     }
 
@@ -159,6 +163,40 @@ impl World {
             }))?;
         }
         Ok((router, client))
+    }
+
+    /// A further router that knows the filers and caches the bucket of [`Self::plain`] in `dir`.
+    pub(crate) fn caching_router(&self, dir: &Path, adjust: impl FnOnce(&mut S3Side)) -> Result<(Router, Client)> {
+        let filers = self.servers()?.filers.into_iter().map(|it| it.address);
+        self.own_router(PLAIN, |side| {
+            side.filers = filers.collect();
+            side.cache = Some(S3Cache {
+                buckets: vec![PLAIN.to_owned()],
+                dir: dir.to_owned(),
+                size_mb: 64,
+            });
+            adjust(side);
+        })
+    }
+
+    /// A connection to the filers' database, as `admin`.
+    pub(crate) async fn filer_store(&self) -> Result<Conn> {
+        let info = self.lab.info()?;
+        let (host, port) = info.routers[0].tunnel.rsplit_once(':').context("no port")?;
+        let admin = &info.accounts["admin"];
+        let options = OptsBuilder::default()
+            .ip_or_hostname(host)
+            .tcp_port(port.parse()?)
+            .user(Some(&admin.user))
+            .pass(Some(&admin.password))
+            .db_name(Some(quorate_seaweedfs::store::SCHEMA))
+            .prefer_socket(false);
+        Ok(Conn::new(options).await?)
+    }
+
+    /// What a command prints, whatever its exit code.
+    pub(crate) fn output(&self, arguments: &[&str]) -> Result<String> {
+        Ok(String::from_utf8(self.lab.run(arguments)?.stdout)?)
     }
 
     /// Addresses of a gateway and of the router.

@@ -1,0 +1,93 @@
+//! Requests with which SeaweedFS 4.18 destroys objects.
+
+use anyhow::{Result, ensure};
+use quorate_chaos::s3::Client;
+use reqwest::{Method, RequestBuilder, StatusCode};
+
+use crate::Case;
+use crate::world::{VERSIONED, World, until};
+
+pub(crate) const CASES: &[Case] = &[
+    ("an_acl_never_overwrites_another_object", acl),
+    ("tags_never_overwrite_another_object", tags),
+    ("a_self_copy_is_refused_in_versioned_buckets", self_copy),
+    ("doctor_names_the_releases_that_fix_known_bugs", doctor),
+];
+
+async fn refused(request: RequestBuilder, text: &str) -> Result<()> {
+    let response = request.send().await?;
+    let (status, body) = (response.status(), response.text().await?);
+    ensure!(
+        status == StatusCode::NOT_IMPLEMENTED && body.contains(text),
+        "not refused: {status} {body}"
+    );
+    Ok(())
+}
+
+async fn accepted(request: RequestBuilder) -> Result<()> {
+    Ok(request.send().await?.error_for_status().map(drop)?)
+}
+
+async fn put_both(client: &Client) -> Result<()> {
+    client.put("config", b"root".to_vec()).await?;
+    client.put("m/config", b"nested".to_vec()).await
+}
+
+fn acl(world: &World) -> Result<()> {
+    let (plain, versioned) = (world.plain()?, world.through_router(VERSIONED)?);
+    let set = |client: &Client, key| client.call(Method::PUT, key, &[("acl", "")], &[("x-amz-acl", "private")]);
+    world.run(async {
+        tokio::try_join!(put_both(&plain), put_both(&versioned))?;
+        let refusal = refused(set(&plain, "m/config")?, "4.40").await;
+        accepted(set(&plain, "config")?).await?;
+        accepted(set(&versioned, "m/config")?).await?;
+        for client in [&plain, &versioned] {
+            ensure!(client.get("config").await? == b"root", "`config` was overwritten");
+        }
+        refusal
+    })
+}
+
+fn tags(world: &World) -> Result<()> {
+    const TAGS: &str = "<Tagging><TagSet><Tag><Key>k</Key><Value>v</Value></Tag></TagSet></Tagging>";
+    let client = world.through_router("tagged")?;
+    let call = |method, version| client.call(method, "m/config", &[("tagging", ""), ("versionId", version)], &[]);
+    world.run(async {
+        put_both(&client).await?;
+        accepted(call(Method::PUT, "")?.body(TAGS)).await?;
+        client.keep_versions().await?;
+        let refusal = refused(call(Method::PUT, "")?.body(TAGS), "4.40").await;
+        client.put("m/config", b"newer".to_vec()).await?;
+        accepted(call(Method::PUT, "")?.body(TAGS)).await?;
+        ensure!(client.get("config").await? == b"root", "`config` was overwritten");
+        refusal?;
+        refused(call(Method::DELETE, "null")?, "4.40").await?;
+        accepted(client.call(Method::DELETE, "", &[], &[])?).await
+    })
+}
+
+fn self_copy(world: &World) -> Result<()> {
+    let (plain, versioned) = (world.plain()?, world.through_router(VERSIONED)?);
+    let copy = |client: &Client, source, key| {
+        let headers = [("x-amz-copy-source", source), ("x-amz-metadata-directive", "REPLACE")];
+        client.call(Method::PUT, key, &[], &headers)
+    };
+    world.run(async {
+        refused(copy(&versioned, "/versioned/first", "first")?, "4.41").await?;
+        accepted(copy(&versioned, "/versioned/first", "second")?).await?;
+        accepted(copy(&plain, "plain/first", "first")?).await
+    })?;
+    let (_router, without_filers) = world.own_router("plain", |_| {})?;
+    world.run(refused(copy(&without_filers, "plain/first", "first")?, "s3.filers"))?;
+    let (_router, permissive) = world.own_router("plain", |side| side.allow_unsafe_requests = true)?;
+    world.run(accepted(copy(&permissive, "plain/first", "first")?))
+}
+
+fn doctor(world: &World) -> Result<()> {
+    world.run(until("the finding", async || {
+        let report = world.output(&["--json", "doctor"])?;
+        Ok(["gateways.version", "fixed in 4.40", "fixed in 4.41"]
+            .iter()
+            .all(|text| report.contains(text)))
+    }))
+}

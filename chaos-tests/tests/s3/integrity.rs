@@ -1,0 +1,102 @@
+//! A flipped bit in a volume reaches neither clients nor the cache where the `ETag` can show it, and never outlasts the repair.
+
+use std::fs::{self, OpenOptions};
+use std::os::unix::fs::FileExt as _;
+
+use anyhow::{Context as _, Result, ensure};
+use quorate_router::S3Verify;
+use reqwest::Method;
+
+use crate::Case;
+use crate::reply::{Reply, content};
+use crate::world::{World, hang, until, whole};
+
+pub(crate) const CASES: &[Case] = &[
+    ("corrupt_content_is_neither_delivered_nor_cached", verified),
+    ("corrupt_multipart_content_is_evicted_by_the_repair", unverifiable),
+];
+
+/// Volume servers check smaller chunks before they send them.
+const SIZE: usize = 1_200_000;
+
+/// Flips a bit in one of the copies of an object, in place.
+async fn corrupt(world: &World, key: &str, object: &[u8]) -> Result<()> {
+    let (holders, volume) = (world.holders(key).await?, world.volume_of(key).await?);
+    let path = world.dir().join(format!("data/{}/plain_{volume}.dat", holders[0].id));
+    let at = fs::read(&path)?.windows(32).rposition(|it| it == &object[..32]);
+    let at = at.with_context(|| format!("{key} is not in {}", path.display()))?;
+    Ok(OpenOptions::new()
+        .write(true)
+        .open(path)?
+        .write_all_at(&[object[0] ^ 1], at as u64)?)
+}
+
+/// Scenario: A bit flips in one copy of a model. Downloads from that copy are aborted, and the cache takes only the intact one.
+fn verified(world: &World) -> Result<()> {
+    let (dir, object) = (tempfile::tempdir()?, content(11, SIZE));
+    let (router, cached) = world.caching_router(dir.path(), |_| {})?;
+    let clear = || fs::read_dir(dir.path())?.try_for_each(|file| fs::remove_file(file?.path()));
+    world.run(async {
+        cached.put("flipped", object.clone()).await?;
+        corrupt(world, "flipped", &object).await?;
+        // Gateways choose a copy at random.
+        let mut last = None;
+        until("a read of the corrupt copy", async || {
+            clear()?;
+            last = cached.get("flipped").await.ok();
+            Ok(last.as_ref() != Some(&object))
+        })
+        .await?;
+        ensure!(last.is_none(), "wrong bytes with status 200");
+        ensure!(router.metric("s3_checksum_mismatches_total")? == 1);
+        ensure!(fs::read_dir(dir.path())?.count() == 0, "corrupt content was cached");
+
+        let range = |range| Reply::to(cached.request(Method::GET, "flipped").header("range", range));
+        until("corrupt ranges", async || {
+            clear()?;
+            range("bytes=1000-").await?;
+            Ok(range("bytes=0-999").await.is_err())
+        })
+        .await?;
+        ensure!(fs::read_dir(dir.path())?.count() == 0, "corrupt ranges were cached");
+
+        until("the intact copy", async || Ok(cached.get("flipped").await? == object)).await?;
+        for _ in 0..10 {
+            ensure!(cached.get("flipped").await? == object);
+        }
+        Ok(())
+    })?;
+    let (_router, uncached) = world.own_router("plain", |side| side.verify = S3Verify::All)?;
+    world.run(until("an aborted download", async || {
+        Ok(uncached.get("flipped").await.is_err())
+    }))?;
+    world.run(cached.ask(Method::DELETE, "flipped")).map(drop)
+}
+
+/// Scenario: The cache has taken a corrupt multipart object, whose `ETag` proves nothing. The repair evicts it, and keeps the rest.
+fn unverifiable(world: &World) -> Result<()> {
+    let (dir, object) = (tempfile::tempdir()?, content(12, SIZE));
+    let (_router, client) = world.caching_router(dir.path(), |_| {})?;
+    let files = || fs::read_dir(dir.path());
+    world.run(async {
+        client.put_multipart("flipped-parts", object.clone()).await?;
+        corrupt(world, "flipped-parts", &object).await?;
+        until("a read of the corrupt copy", async || {
+            files()?.try_for_each(|file| fs::remove_file(file?.path()))?;
+            Ok(client.get("flipped-parts").await? != object)
+        })
+        .await?;
+        let verified = client.get("first").await?;
+        // The supervisors may hold the lock, or repair it first.
+        until("the eviction", async || {
+            world.output(&["storage", "repair", "--scrub"])?;
+            Ok(files()?.count() == 2)
+        })
+        .await?;
+        ensure!(client.get("flipped-parts").await? == object);
+        let _hanging = hang(&world.servers()?.gateways);
+        ensure!(client.get("first").await? == verified && client.get("flipped-parts").await? == object);
+        Ok(())
+    })?;
+    whole(world)
+}
