@@ -36,7 +36,7 @@ fn never_faked() -> Result<()> {
     let mut master = masters.open(0)?;
     let connect = |wait_ms, cache_wait_ms| {
         let router = Router::start(&binary()?, &masters.addresses, |side| {
-            (side.wait_ms, side.cache_wait_ms) = (wait_ms, cache_wait_ms)
+            (side.wait_ms, side.cache_wait_ms) = (wait_ms, cache_wait_ms);
         })?;
         anyhow::Ok((Connection::open(&router.cache)?, router))
     };
@@ -73,7 +73,7 @@ fn never_faked() -> Result<()> {
 fn created_keys_expire() -> Result<()> {
     let masters = Masters::start(1, &[])?;
     let router = Router::start(&binary()?, &masters.addresses, |side| {
-        (side.cache_keep_s, side.cache_wait_ms) = (3600, 600_000)
+        (side.cache_keep_s, side.cache_wait_ms) = (3600, 600_000);
     })?;
     let (mut master, mut cache) = (masters.open(0)?, Connection::open(&router.cache)?);
     master.must("SADD {k}set 1", "1")?;

@@ -72,7 +72,7 @@ impl Assignments {
                 self.begin(Clause::Other, State::Other);
             }
             (Clause::Other, Token::Word(b"INSERT" | b"REPLACE" | b"UPDATE" | b"LOAD")) if top_level => {
-                self.clause = Clause::Dml
+                self.clause = Clause::Dml;
             }
             // CREATE OR REPLACE
             (Clause::Dml, Token::Word(b"PROCEDURE" | b"PACKAGE")) => self.clause = Clause::Other,
@@ -80,7 +80,7 @@ impl Assignments {
             (Clause::Other | Clause::Set, Token::Word(b"SET")) if top_level => self.begin(Clause::Set, State::Target),
             (Clause::Set, Token::Word(b"STATEMENT")) if top_level => self.clause = Clause::SetStatement,
             (Clause::Set | Clause::SetStatement, Token::Symbol(b',')) if top_level => {
-                self.begin(self.clause, State::Target)
+                self.begin(self.clause, State::Target);
             }
             _ => self.state = self.advance(token),
         }

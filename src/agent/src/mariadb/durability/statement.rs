@@ -130,7 +130,7 @@ impl DynamicSql {
         match token {
             Token::Text(text) if active => self.lexer.feed(text, &mut |token| self.assignments.push(token)),
             Token::Word(name) | Token::Quoted(name) if self.executes => {
-                unlogged |= self.tainted == Some(crc32fast::hash(name))
+                unlogged |= self.tainted == Some(crc32fast::hash(name));
             }
             _ => {}
         }

@@ -152,8 +152,8 @@ impl Session {
 
     /// Before a snapshot read on the primary: waits until it has committed what the session saw on a replica. Writes need no wait,
     /// because they block on the row locks of a pending commit.
-    pub(super) async fn await_primary(&mut self, job: &Job) {
-        let Some(since) = self.state.observed.ahead_of_primary else {
+    pub(super) async fn await_primary(&mut self, side: Side, job: &Job) {
+        let (Side::Primary, Some(since)) = (side, self.state.observed.ahead_of_primary) else {
             return;
         };
         let needs = &job.needs;

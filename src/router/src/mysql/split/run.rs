@@ -225,9 +225,7 @@ impl Session {
             let Some((side, wait)) = self.attach(&decision, job).await? else {
                 return Ok(None);
             };
-            if side == Side::Primary {
-                self.await_primary(job).await;
-            }
+            self.await_primary(side, job).await;
             let had_primary = wait.is_some() && self.split.fleet.index.state().outage.is_none();
             let seen = self.split.fleet.watermark();
             let _under_way = self.backend(side).map(|backend| backend.server.load.begin());
@@ -259,13 +257,9 @@ impl Session {
                 }
                 Ok(Answer::Killed) => {
                     self.drop_backend(side);
-                    self.interrupted(Kill::Query).await?;
-                    return Ok(None);
+                    return self.interrupted(Kill::Query).await.map(|()| None);
                 }
-                Ok(Answer::ReadOnly) => {
-                    Box::pin(self.refuse_write()).await?;
-                    return Ok(None);
-                }
+                Ok(Answer::ReadOnly) => return Box::pin(self.refuse_write()).await.map(|()| None),
                 Ok(Answer::StateRefused(why)) => {
                     self.drop_backend(side);
                     if side == Side::Primary || only_primary {

@@ -92,6 +92,7 @@ impl Watch {
 }
 
 /// What the servers and the client have said that outlives a command.
+#[expect(clippy::struct_excessive_bools, reason = "independent session settings")]
 pub(super) struct State {
     pub(super) journal: Journal,
     pub(super) pins: Pins,

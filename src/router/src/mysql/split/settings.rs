@@ -54,7 +54,7 @@ impl Session {
                         "sql_mode" => self.state.dialect = self.state.dialect.with_sql_mode(value),
                         "sql_auto_is_null" => self.state.auto_is_null = &**value == b"ON",
                         "tx_isolation" | "transaction_isolation" => {
-                            self.state.read_committed = is_read_committed(value)
+                            self.state.read_committed = is_read_committed(value);
                         }
                         "profiling" if &**value == b"ON" => self.measures(job),
                         "optimizer_trace" if value.starts_with(b"enabled=on") => self.measures(job),
