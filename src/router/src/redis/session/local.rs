@@ -29,10 +29,7 @@ impl Session {
         let reply = match special {
             Special::Ping => self.ping(&request),
             Special::Echo if request.len() == 2 => value_reply(request.get(1).unwrap_or_default()),
-            Special::Select if request.len() == 2 => {
-                self.wrong_database = !request.says(1, "0");
-                if self.wrong_database { error(ONE_DATABASE) } else { OK }
-            }
+            Special::Select if request.len() == 2 => self.select(&request),
             Special::Echo | Special::Select => wrong_number(&request),
             Special::Quit => {
                 self.ending = true;
@@ -102,6 +99,11 @@ impl Session {
         } else if request.says(0, "script") && request.says(1, "flush") {
             self.hub.scripts.flush();
         }
+    }
+
+    fn select(&mut self, request: &Request) -> Bytes {
+        self.wrong_database = !request.says(1, "0");
+        if self.wrong_database { error(ONE_DATABASE) } else { OK }
     }
 
     fn ping(&self, request: &Request) -> Bytes {
