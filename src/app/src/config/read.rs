@@ -132,6 +132,9 @@ pub(super) fn parse<T: DeserializeOwned>(text: &str) -> Result<Parsed<T>, String
             Err(error) => error,
         };
         let documents = documents?;
+        if documents.is_empty() {
+            return Err("1: the file has no settings. See docs/install.md for examples".to_owned());
+        }
         let field = documents.iter().flat_map(Node::fields).find(|field| field.path == path);
         let value = field.map(|field| field.value);
         let scalar = value.and_then(Node::scalar);

@@ -66,14 +66,13 @@ impl SyntaxError {
     }
 
     fn explain(error: &ScanError, source: &str) -> Self {
-        let line = source
-            .lines()
-            .nth(error.marker().line().saturating_sub(1))
-            .unwrap_or_default();
-        let odd_space = line.chars().find(|c| c.is_whitespace() && *c != ' ');
+        // A key with the wrong kind of space is noticed only on the next line.
+        let lines = source.lines().skip(error.marker().line().saturating_sub(2)).take(2);
+        let odd_space = lines.flat_map(str::chars).find(|c| c.is_whitespace() && *c != ' ');
         let fix = match (odd_space, error.kind()) {
             (Some('\t'), _) => "Indent with spaces, not tabs",
-            (Some(_), _) => "Replace the non-breaking spaces on this line with ordinary ones",
+            (Some(_), _) => "Replace the non-breaking spaces on this line or the one before with ordinary ones",
+            (_, ErrorKind::UnexpectedCharacter { character: '`' }) => "Remove the Markdown backticks",
             (_, ErrorKind::UnknownQuotedScalarEscape | ErrorKind::InvalidQuotedScalarHexEscape) => {
                 "Put values with backslashes in single quotes"
             }

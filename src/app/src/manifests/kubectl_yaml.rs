@@ -31,9 +31,9 @@ pub(super) fn render(objects: &[Value]) -> anyhow::Result<String> {
     let mut text = String::new();
     for object in objects {
         let yaml = serde_saphyr::to_string(object).context("writing YAML")?;
-        // YAML 1.1 has more line breaks than the parser here, such as U+2028.
-        let is_exact =
-            escape_json(&yaml) == yaml && parse(&yaml).is_ok_and(|read| read == std::slice::from_ref(object));
+        // Unlike the parser here, kubectl breaks lines at U+2028 and refuses a block scalar that begins with a tab.
+        let is_portable = escape_json(&yaml) == yaml && !yaml.contains(" \t");
+        let is_exact = is_portable && parse(&yaml).is_ok_and(|read| read == std::slice::from_ref(object));
         // A file that began with a brace would be read as JSON throughout.
         if !text.is_empty() || !is_exact {
             text.push_str("---\n");
@@ -202,6 +202,12 @@ mod tests {
             assert_eq!(parse(&format!("value: {yaml}")).unwrap(), expected, "{yaml}");
             assert_eq!(parse(&render(&expected).unwrap()).unwrap(), expected, "{yaml}");
         }
+    }
+
+    #[test]
+    fn a_leading_tab_is_not_written_into_a_block_scalar() {
+        let text = render(&[json!({"script": "\ta\nb\n"})]).unwrap();
+        assert!(text.contains(r#""\ta\nb\n""#), "{text}");
     }
 
     #[test]

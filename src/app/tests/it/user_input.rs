@@ -68,6 +68,7 @@ fn wrong_manifest_values_name_the_fix() {
         ("redis: {memory_mib: 4G}", ["redis.memory_mib", "`4Gi`"]),
         ("redis: {memory_mib: 4}", ["redis.memory_mib", "`1Gi`"]),
         ("redis: {disk: {size: 10}}", ["redis.disk.size", "200Gi"]),
+        ("namespace:\u{a0}a\nrouters: 1", ["yaml:2", "non-breaking"]),
         ("redis: true", ["`true`", "a section"]),
         ("applications: a/b", ["applications", "a list"]),
         ("renew_certificates: maybe", ["`maybe`", "`true` or `false`"]),
@@ -95,6 +96,7 @@ fn check_config_finds_ignored_and_unusable_settings() {
     let dir = tempfile::tempdir().unwrap();
     let redis = "{nodes: ['127.0.0.1:1'], password_file: /nowhere}";
     for (verb, yaml, words) in [
+        ("route", String::new(), ["yaml:1", "no settings"]),
         ("route", format!("{ROUTER}redis:\n"), ["yaml:12: redis", "no value"]),
         (
             "route",
