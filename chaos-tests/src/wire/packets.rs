@@ -84,11 +84,10 @@ impl Packets {
                 self.next
             );
             self.next = self.next.wrapping_add(1);
-            let before = payload.len();
-            payload.resize(before + length, 0);
-            self.stream
-                .read_exact(&mut payload[before..])
-                .context("reading a packet")?;
+            // Not `resize`, which takes seconds for a large result in an unoptimised build.
+            let mut part = vec![0; length];
+            self.stream.read_exact(&mut part).context("reading a packet")?;
+            payload.append(&mut part);
             if length < PART_MAX {
                 return Ok(payload);
             }

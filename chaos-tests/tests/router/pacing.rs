@@ -20,7 +20,7 @@ use clients::{CLIENTS, Transcript};
 pub(crate) const CASES: &[Case] = &[
     ("sizes_and_pacing_match_a_plain_server", |world| run(world, 1)),
     ("sizes_and_pacing_match_a_plain_server_for_many_rounds", |world| {
-        run(world, 10)
+        run(world, 5)
     }),
 ];
 

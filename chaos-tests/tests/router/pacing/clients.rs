@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use quorate_chaos::wait::until;
-use quorate_chaos::wire::{Arg, Login, PART_MAX, Session, command};
+use quorate_chaos::wire::{Arg, Login, Session, command};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
@@ -64,7 +64,7 @@ fn open_either_side(login: &Login, rng: &mut StdRng) -> Result<Session> {
     Ok(session)
 }
 
-/// One statement at a time, so that no later input can wake a router that missed the end of this one.
+/// One statement at a time, so that no later input can wake a router that missed the end of this one. Scenario 64 covers 16 MiB.
 fn boundaries(login: &Login, rng: &mut StdRng) -> Result<Transcript> {
     let mut session = open_either_side(login, rng)?;
     let mut transcript = Vec::new();
@@ -82,9 +82,6 @@ fn boundaries(login: &Login, rng: &mut StdRng) -> Result<Transcript> {
             transcript.extend(session.run(&large_reply(rng, size))?.comparable());
         }
     }
-    let size = PART_MAX - 1 + rng.random_range(0..3);
-    transcript.extend(session.run(&large_request(rng, size))?.comparable());
-    transcript.extend(session.run(&large_reply(rng, size - 4))?.comparable());
     Ok(transcript)
 }
 
