@@ -29,15 +29,8 @@ fn disabling_the_binlog_is_refused_on_every_port() {
             .unwrap();
         admin.run("SET @sql = 'SET sql_log_bin=0', skip_replication=1").unwrap();
         let prepared = admin.prepare("SET sql_log_bin=0").unwrap().id;
-        assert!(
-            admin
-                .execute(prepared, &[])
-                .unwrap()
-                .error()
-                .unwrap()
-                .text
-                .contains(SETTING)
-        );
+        let error = admin.execute(prepared, &[]).err().unwrap();
+        assert!(format!("{error:#}").contains(SETTING), "{error:#}");
         let error = admin.prepare("SET sql_log_bin=?").err().unwrap();
         assert!(format!("{error:#}").contains(SETTING), "{error:#}");
         for sql in [
