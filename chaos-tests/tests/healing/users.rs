@@ -9,7 +9,8 @@ use quorate_chaos::wait::until;
 
 use crate::with_parents;
 
-const RULES: &str = "on >secret ~shöp:* &shop:* +@all -@dangerous (~log:* +get)";
+/// With `reset`, a node that gets the command late, after copying the user, does not add the selector again.
+const RULES: &str = "reset on >secret ~shöp:* &shop:* +@all -@dangerous (~log:* +get)";
 
 fn accepts(server: &Server, login: &str) -> bool {
     server.ask(&format!("AUTH {login}")).is_ok()

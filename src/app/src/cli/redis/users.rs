@@ -33,6 +33,8 @@ const COMPARE_EVERY: usize = 8;
 const REFRESH_EVERY: usize = 1200;
 /// Nodes whose versions are read together.
 const PEERS_MAX: usize = 8;
+/// A change is published after this delay. A router sends it to every node, and a node that had copied it first would apply it twice.
+const SETTLE_MS: u64 = 3000;
 /// Between repetitions of a warning.
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
@@ -120,8 +122,9 @@ impl<'a> UserSync<'a> {
                 self.state.merge(&versions, &listed);
             }
             self.apply(server).await?;
-            if self.state.versions() != published {
-                published = self.state.versions();
+            let versions = settled(self.state.versions(), Clock.unix().0);
+            if versions != published {
+                published = versions;
                 server.publish_user_versions(&published).await?;
             }
             self.save().await;
@@ -153,8 +156,8 @@ impl<'a> UserSync<'a> {
                 // Only the code is logged: the message quotes rules.
                 Err(error) => match error.code() {
                     Some(code) => self.warn(&format!(
-                        "the server rejects user {name:?} with {code}. Check that it knows the commands in the rules, and that the \
-                         agent's account may run ACL SETUSER and ACL DELUSER"
+                        "the server rejects user {:?} with {code}. Check that it knows the commands in the rules, and that the \
+                         agent's account may run ACL SETUSER and ACL DELUSER", readable(&name)
                     )),
                     None => return Err(error),
                 },
@@ -165,7 +168,8 @@ impl<'a> UserSync<'a> {
             accepted
                 .iter()
                 .for_each(|name| self.state.applied(name, listed.remove(name)));
-            self.console.remark(format_args!("updated ACL users {accepted:?}"));
+            let names: Vec<String> = accepted.iter().map(|name| readable(name)).collect();
+            self.console.remark(format_args!("updated ACL users {names:?}"));
         }
         Ok(())
     }
@@ -229,6 +233,17 @@ impl<'a> UserSync<'a> {
     }
 }
 
+fn settled(mut versions: BTreeMap<String, u64>, now_ms: u64) -> BTreeMap<String, u64> {
+    versions.retain(|_, version| version.abs_diff(now_ms) >= SETTLE_MS);
+    versions
+}
+
+/// Names are held with one character per byte.
+fn readable(name: &str) -> String {
+    let bytes: Vec<u8> = name.chars().flat_map(u8::try_from).collect();
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
 fn read(path: &Path) -> anyhow::Result<Stored> {
     match fs::read(path) {
         // The parser's message may quote rules.
@@ -245,4 +260,15 @@ fn write(directory: &Path, stored: &Stored) -> io::Result<()> {
     file.as_file().sync_all()?;
     file.persist(directory.join(FILE))?;
     fs::File::open(directory)?.sync_all()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_change_that_a_router_may_still_be_sending_is_not_published() {
+        let versions = [("old", 1000), ("fresh", 9000), ("skewed", 99_000)].map(|(name, at)| (name.to_owned(), at));
+        assert!(settled(versions.into(), 10_000).keys().eq(["old", "skewed"]));
+    }
 }
