@@ -3,6 +3,7 @@
 //! The filer authenticates end to end. That store uses neither TLS nor compression, and sends one command at a time.
 
 use std::convert::Infallible;
+use std::future::pending;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::fd::AsFd as _;
@@ -11,6 +12,7 @@ use std::time::Duration;
 
 use quorate_api::clock::Clock;
 use quorate_api::log_limit::LogLimit;
+use quorate_dns::Freshness;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader, copy_buf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Mutex;
@@ -36,7 +38,8 @@ type Stream = BufReader<TcpStream>;
 pub(super) struct StoreProxy {
     listener: TcpListener,
     address: SocketAddr,
-    config: StoreConfig,
+    /// After an error the filer connects directly: it may accept a file that the agent does not.
+    config: anyhow::Result<StoreConfig>,
 }
 
 /// State shared by the connections of one filer.
@@ -54,7 +57,7 @@ impl StoreProxy {
         if !command.iter().any(|word| matches!(word.as_str(), "filer" | "server")) {
             return Ok(None);
         }
-        let Some(config) = StoreConfig::load(locate(command).as_deref())? else {
+        let Some(config) = StoreConfig::load(locate(command).as_deref()).transpose() else {
             return Ok(None);
         };
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
@@ -66,8 +69,11 @@ impl StoreProxy {
     }
 
     /// Variables that make the filer connect here, and send values in the text of its statements.
-    pub(super) fn environment(&self) -> [(&'static str, String); 3] {
-        [
+    pub(super) fn environment(&self) -> Vec<(&'static str, String)> {
+        if self.config.is_err() {
+            return Vec::new();
+        }
+        vec![
             ("WEED_MYSQL2_HOSTNAME", self.address.ip().to_string()),
             ("WEED_MYSQL2_PORT", self.address.port().to_string()),
             ("WEED_MYSQL2_INTERPOLATEPARAMS", "true".to_owned()),
@@ -75,8 +81,18 @@ impl StoreProxy {
     }
 
     pub(super) async fn serve(self, console: Console, peer_timeout: Duration) -> Infallible {
+        let config = match self.config {
+            Ok(config) => config,
+            Err(error) => {
+                console.remark(format_args!(
+                    "filer store: {error:#}. Until that is corrected and the agent restarted, a bucket that is deleted and \
+                     created again can lose its objects"
+                ));
+                return pending().await;
+            }
+        };
         let upstream = Arc::new(Upstream {
-            config: self.config,
+            config,
             drops: Mutex::default(),
             peer_timeout,
             console,
@@ -89,8 +105,8 @@ impl StoreProxy {
 
 impl Upstream {
     async fn connect(&self) -> io::Result<Stream> {
-        let address = (self.config.host.as_str(), self.config.port);
-        let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await??;
+        let address = format!("{}:{}", self.config.host, self.config.port);
+        let stream = timeout(CONNECT_TIMEOUT, quorate_dns::connect(&address, Freshness::CURRENT)).await??;
         stream.set_nodelay(true)?;
         if !self.peer_timeout.is_zero() && !stream.peer_addr()?.ip().is_loopback() {
             set_timeout(stream.as_fd(), self.peer_timeout)?;
