@@ -102,6 +102,8 @@ async fn redis_and_seaweedfs_are_found_after_restarts_without_dns() {
         Ok(redis::cmd("INCR").arg("n").exec(&mut redis).is_ok())
     })
     .unwrap();
+    // Fails only if another test has installed it.
+    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let credentials = Credentials::new(&app.user, &app.password);
     let s3 = s3::Client::new(router.s3.as_ref().unwrap(), "photos", credentials).unwrap();
     assert!(s3.create_bucket().await.unwrap().is_success());
