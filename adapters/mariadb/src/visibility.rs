@@ -6,16 +6,12 @@ use mysql_async::Row;
 use quorate_model::{GtidSet, HISTORY_DOMAIN};
 use tokio::time::sleep;
 
+use crate::active_binlog::{Position, committed};
 use crate::error::SqlError;
 use crate::session::{Deadline, Session, cell, column};
 
 /// Longest pause between two polls of the commit position.
 const POLL_MAX: Duration = Duration::from_millis(20);
-/// Outside a transaction, this is the binlog offset of the last commit that the storage engines have completed.
-const COMMITTED: &str = "SHOW SESSION STATUS LIKE 'Binlog_snapshot_%'";
-
-/// The number of a binlog file, and an offset in it.
-type Offset = (u64, u64);
 
 /// Waits until every transaction that is in a primary's binlog now is visible to its clients, and returns the last one's sequence
 /// number. With `AFTER_SYNC`, a replica can apply a transaction while the primary still waits for the acknowledgement.
@@ -25,17 +21,17 @@ type Offset = (u64, u64);
 pub async fn await_commits(session: &mut Session, limit: Duration) -> Result<u64, SqlError> {
     let operation = "wait for pending commits";
     let deadline = Deadline::after(limit);
-    let sql = format!("SELECT @@GLOBAL.gtid_binlog_pos; SHOW MASTER STATUS; {COMMITTED}");
-    let sets = session.row_sets(operation, &sql, limit).await?;
-    let Ok([position, status, mut committed]) = <[Vec<Row>; 3]>::try_from(sets) else {
+    let sql = "SELECT @@GLOBAL.gtid_binlog_pos; SHOW MASTER STATUS";
+    let sets = session.row_sets(operation, sql, limit).await?;
+    let Ok([position, status]) = <[Vec<Row>; 2]>::try_from(sets) else {
         return Err(no_position(operation));
     };
     let logged = status
         .first()
-        .and_then(|row| offset(&cell::<String>(row, 0)?, cell(row, 1)?));
+        .and_then(|row| Position::new(&cell::<String>(row, 0)?, cell(row, 1)?));
     let logged = logged.ok_or_else(|| no_position(operation))?;
     let mut pause = Duration::ZERO;
-    while committed_offset(&committed).ok_or_else(|| no_position(operation))? < logged {
+    while committed(session, deadline.left()).await? < logged {
         if deadline.passed() {
             return Err(SqlError::Timeout {
                 operation,
@@ -44,7 +40,6 @@ pub async fn await_commits(session: &mut Session, limit: Duration) -> Result<u64
         }
         sleep(pause).await;
         pause = (pause + Duration::from_micros(250)).min(POLL_MAX);
-        committed = session.rows(operation, COMMITTED, deadline.left()).await?;
     }
     let position = position.first().and_then(|row| sequence(&cell::<String>(row, 0)?));
     position.ok_or_else(|| no_position(operation))
@@ -63,17 +58,6 @@ pub async fn received(session: &mut Session, limit: Duration) -> Result<u64, Sql
         .filter_map(|row| sequence(&column::<String>(row, "Gtid_IO_Pos")?))
         .max();
     highest.ok_or_else(|| no_position(operation))
-}
-
-fn committed_offset(status: &[Row]) -> Option<Offset> {
-    let [file, position] = status else {
-        return None;
-    };
-    offset(&cell::<String>(file, 1)?, cell(position, 1)?)
-}
-
-fn offset(file: &str, position: u64) -> Option<Offset> {
-    Some((file.rsplit_once('.')?.1.parse().ok()?, position))
 }
 
 fn sequence(position: &str) -> Option<u64> {

@@ -84,7 +84,7 @@ fn any_router(world: &World) -> Result<()> {
     for (n, mut writer) in (1..).zip([open(&router, None)?, world.session()?, world.direct()?]) {
         writer.run(&format!("UPDATE counter SET n = {n}"))?;
         expect(&mut open(&router, None)?, ON_REPLICA, n)?;
-        expect(&mut committed, READ, n)?;
+        expect(&mut committed, READ, n).context("READ COMMITTED")?;
         reader.run("START TRANSACTION READ ONLY")?;
         expect(&mut reader, READ, n)?;
         reader.run("COMMIT")?;
@@ -223,9 +223,13 @@ fn no_primary(world: &World) -> Result<()> {
     let router = router(world, "consistent", 1000, 4000)?;
     let (mut default, mut strict) = (open(&router, None)?, open(&router, Some("strict"))?);
     let primary = world.primary()?;
-    world.lab.must(&["pause", "--why", "test of reads without a primary"])?;
     world.direct()?.run("UPDATE counter SET n = 1")?;
     expect(&mut default, ON_PRIMARY, 1)?;
+    // Without supervisors there is no failover.
+    let supervisors = ["s1", "s2", "s3"];
+    for id in supervisors {
+        nemesis::freeze_supervisor(&world.lab, id)?;
+    }
     nemesis::freeze(&world.lab, &primary)?;
     expect(&mut default, ON_REPLICA, 1)?;
     (0..20).try_for_each(|_| expect(&mut default, READ, 1))?;
@@ -233,7 +237,9 @@ fn no_primary(world: &World) -> Result<()> {
     let error = strict.refused(READ)?;
     ensure!(error.code == 1053 && error.text.contains("`strict`"), "{error}");
     nemesis::thaw(&world.lab, &primary)?;
-    world.lab.must(&["resume"])?;
+    for id in supervisors {
+        nemesis::thaw_supervisor(&world.lab, id)?;
+    }
     world.lab.wait_healthy(RECOVERY)?;
     expect(&mut strict, READ, 1)
 }

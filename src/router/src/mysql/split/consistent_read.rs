@@ -134,6 +134,8 @@ impl Session {
     /// Attaches the replica that has received the most, and returns that position.
     async fn attach_newest(&mut self, since: Moment) -> Option<u64> {
         let view = Arc::clone(&self.split.fleet.view());
+        // After an election, only the elected node is sure to have everything.
+        view.primary.as_ref()?;
         let (visitor, request) = (&self.split.visitor, PositionRequest::Received);
         let requests = view.replicas.iter();
         let requests = requests.map(|server| {
@@ -141,10 +143,9 @@ impl Session {
                 .agent
                 .request(visitor, &server.endpoint, view.epoch, request, since)
         });
-        let replies = join_all(requests).await;
+        let replies: Vec<u64> = join_all(requests).await.into_iter().collect::<Option<_>>()?;
         let attached = self.replica.as_ref()?.server.clone();
         let positions = view.replicas.iter().zip(replies);
-        let positions = positions.filter_map(|(server, received)| Some((server, received?)));
         let rank = |server: &Arc<Server>, received| (received, server.applied(), Arc::ptr_eq(server, &attached));
         let (newest, received) = positions.max_by_key(|(server, received)| rank(server, *received))?;
         (Arc::ptr_eq(newest, &attached) || self.attach_replica(newest, view.epoch).await).then_some(received)

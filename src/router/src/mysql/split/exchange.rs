@@ -94,6 +94,10 @@ impl Session {
         }
         if behind {
             discard(backend, job).await.map_err(|stop| stop.broken(side))?;
+            // A `START TRANSACTION` behind the wait has run, and would keep the session's reads on this replica.
+            if backend.status.any(Status::IN_TRANS) {
+                self.drop_backend(side);
+            }
             return Ok(Answer::Behind);
         }
         if job.whole && side == Side::Replica {
