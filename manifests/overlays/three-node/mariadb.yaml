@@ -70,7 +70,7 @@ spec:
   template:
     metadata:
       annotations:
-        quorate.io/settings: 249d1482
+        quorate.io/settings: 2a0e1b8d
       labels:
         app.kubernetes.io/name: mariadb
         app.kubernetes.io/part-of: quorate

@@ -17,9 +17,6 @@ server:
   sizes:
     buffer_pool_mib: 2457
     redo_log_mib: 614
-    connections_max: 500
-    binlog_mib: 64
-    binlog_days: 7
 tls:
   ca: /etc/quorate/secrets/ca.crt
   cert: /etc/quorate/secrets/mariadb-0.crt

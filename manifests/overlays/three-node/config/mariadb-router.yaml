@@ -35,7 +35,6 @@ reads:
   max_lag_ms: 1000
   primary: fallback
   monitor_ms: 100
-  causal: session
   causal_wait_ms: 1000
 pool:
   max_backends: 512

@@ -190,7 +190,7 @@ impl Recovery<'_> {
         }
         self.home.clear_fallback();
         let _left_to_the_supervisors = timeout(READMIT_MAX, self.readmit()).await;
-        pending().await;
+        pending::<()>().await;
     }
 
     async fn readmit(self) {
