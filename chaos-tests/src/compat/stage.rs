@@ -25,8 +25,6 @@ const REBUILD_MIN: Duration = Duration::from_secs(1);
 const SETTINGS: &str = "SET GLOBAL character_set_server = latin1, collation_server = latin1_swedish_ci, \
                         log_bin_trust_function_creators = 1, default_storage_engine = InnoDB, local_infile = 1, \
                         sync_binlog = 0, innodb_flush_log_at_trx_commit = 0";
-/// On the primary.
-const UNCONFIRMED: &str = "SET GLOBAL rpl_semi_sync_master_enabled = 0";
 /// The suite's account, and the procedure that its files call for a log that nobody reads here.
 const PREPARATIONS: [&str; 3] = [
     "CREATE OR REPLACE USER root@localhost IDENTIFIED BY ''",
@@ -74,7 +72,6 @@ impl Stage {
         let info = lab.info()?;
         apply_settings(&lab)?;
         let primary = lab.status()?.primary.context("nobody leads")?;
-        must(&lab, sql::Way::Server(&primary), UNCONFIRMED)?;
         let router = info.routers.first().context("no router in the lab")?;
         use_replicas(&lab, &router.id)?;
         let account = info.accounts.get("admin").context("no account `admin` in lab.json")?;
