@@ -11,6 +11,7 @@ pub(crate) const CASES: &[Case] = &[
     ("an_acl_never_overwrites_another_object", acl),
     ("tags_never_overwrite_another_object", tags),
     ("a_self_copy_is_refused_in_versioned_buckets", self_copy),
+    ("a_key_that_is_a_directory_is_refused_without_a_long_wait", directory),
     ("doctor_names_the_releases_that_fix_known_bugs", doctor),
 ];
 
@@ -45,6 +46,23 @@ fn acl(world: &World) -> Result<()> {
             ensure!(client.get("config").await? == b"root", "`config` was overwritten");
         }
         refusal
+    })
+}
+
+fn directory(world: &World) -> Result<()> {
+    let (plain, versioned) = (world.plain()?, world.through_router(VERSIONED)?);
+    world.run(async {
+        for client in [&plain, &versioned] {
+            client.put("folder/file", b"nested".to_vec()).await?;
+        }
+        let response = plain.call(Method::PUT, "folder", &[], &[])?.body("x").send().await?;
+        let (status, body) = (response.status(), response.text().await?);
+        ensure!(
+            status == StatusCode::CONFLICT && body.contains("ExistingObjectIsDirectory"),
+            "{status} {body}"
+        );
+        ensure!(plain.get("folder/file").await? == b"nested");
+        versioned.put("folder", b"x".to_vec()).await
     })
 }
 

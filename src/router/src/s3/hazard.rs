@@ -12,8 +12,8 @@ use super::request::{Ask, COPY_SOURCE, Kind, stored_name};
 use super::{S3, error};
 
 /// Attributes of a bucket. Object Lock implies versioning.
-const VERSIONING: &str = "Seaweed-X-Amz-Versioning";
-const OBJECT_LOCK: &str = "Seaweed-X-Amz-Object-Lock-Enabled";
+pub(super) const VERSIONING: &str = "Seaweed-X-Amz-Versioning";
+pub(super) const OBJECT_LOCK: &str = "Seaweed-X-Amz-Object-Lock-Enabled";
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -19,6 +19,7 @@ mod cached_read;
 mod clock;
 mod completion;
 mod connections;
+mod directory;
 mod filers;
 mod gateways;
 mod hazard;
@@ -249,6 +250,7 @@ impl S3 {
                 let text = "a gateway or filer was lost before it answered: whether the condition held, and the object was written, is unknown";
                 return error(StatusCode::INTERNAL_SERVER_ERROR, "InternalError", text);
             }
+            End::Directory => return error(StatusCode::CONFLICT, "ExistingObjectIsDirectory", directory::MESSAGE),
             End::Hidden => {
                 self.metrics.failed.increment(1);
                 let text = "a failed upload hides this object's versions: read the newest of `?versions` by its id, and write it again";

@@ -21,6 +21,7 @@ use super::backoff;
 use super::clock::http_date;
 use super::completion::Completion;
 use super::connections::{Answered, Failure};
+use super::directory;
 use super::gateways::{Gateway, Gateways};
 use super::late::{Condition, Open};
 use super::metrics::S3Metrics;
@@ -39,6 +40,8 @@ const ALONE_MAX: u32 = 4;
 /// SeaweedFS answers 400 also when a call of its own was cancelled, as at a change of the masters' leader. So many are not believed of an
 /// upload.
 const REJECTED_MAX: u32 = 2;
+/// Timeout for checking whether a key is a directory. The check is repeated after the next failure.
+const DIRECTORY_TIMEOUT: Duration = Duration::from_millis(200);
 /// For a copy within the store. The largest, of 5 GiB, takes so long at 6 MiB a second.
 const COPY_MAX: Duration = Duration::from_mins(15);
 
@@ -55,6 +58,8 @@ pub(super) enum End {
     Unknown,
     /// Gateways call the object missing, and it has versions: an upload that failed half-way hides them.
     Hidden,
+    /// The key is a [directory], so no retry can succeed.
+    Directory,
 }
 
 /// A request and its means.
@@ -135,6 +140,14 @@ impl Race<'_> {
                         && self.gateways.filers.store_works().await
                     {
                         return End::Nobody(past.last);
+                    }
+                    // During an outage every write fails, and the lookup must not delay its retry.
+                    if past.errors >= ALONE_MAX && running.is_empty() {
+                        let conflicts = Box::pin(directory::conflicts(&self.gateways.filers, self.ask));
+                        if timeout(DIRECTORY_TIMEOUT, conflicts).await == Ok(true) {
+                            self.outlast_conditions(&past).await;
+                            return End::Directory;
+                        }
                     }
                     Box::pin(self.review_condition(&mut past)).await;
                 }
