@@ -148,7 +148,7 @@ fn s20_a_move_is_not_finished_behind_the_back_of_its_sender() -> Result<()> {
     let (owner, receiver) = (&cluster.servers[0], &cluster.servers[1]);
     owner.ask(&format!("CLUSTER SETSLOT {SLOT} STABLE"))?;
     // That stops the move at its first keys.
-    receiver.ask("CONFIG SET maxmemory 1")?;
+    receiver.ask("ACL SETUSER default -restore-asking")?;
     let step = Step::Finish {
         slot: SLOT,
         from: NodeId::new(&owner.id),

@@ -12,11 +12,13 @@ fn random_faults_lose_nothing_and_heal_by_themselves() {
     chaos(&["--rounds", "8", "--without", "disk-full,dns,update"]);
 }
 
+/// Scenario: Nodes are addressed by name, and servers fail while DNS is down.
 #[test]
 fn random_faults_heal_without_dns() {
     chaos(&["--rounds", "2", "--only", "dns"]);
 }
 
+/// Scenario: Clients cancel commits that wait for a replica, and then the primary is lost.
 #[test]
 fn cancelled_commits_lose_no_acknowledged_write() {
     chaos(&["--rounds", "1", "--only", "cancel"]);
