@@ -75,8 +75,7 @@ impl Session {
         let before = |error| lost(side, error, Given::default());
         backend.flush().await.map_err(before)?;
         if !job.whole {
-            let mut command = Upstream::command();
-            let sent = upload(client, backend, &mut command, job.len).await;
+            let sent = upload(client, backend, &mut Upstream::command(), job.len).await;
             sent.map_err(|stop| stop.broken(side))?;
         }
         let mut behind = false;
