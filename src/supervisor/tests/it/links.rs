@@ -1,7 +1,7 @@
 //! Who may have a link, and what a supervisor refuses to start with.
 
 use quorate_api::chain;
-use quorate_api::link::{Peer, RefusalCode, Welcome, receive};
+use quorate_api::link::{FromSupervisor, Peer, RefusalCode, Welcome, receive};
 use quorate_api::pki::Authority;
 use quorate_api::tls::{Role, Tls};
 use quorate_model::NodeId;
@@ -78,17 +78,14 @@ async fn a_new_link_of_a_peer_replaces_its_old_one() {
     group.until("a leader", |_| true).await;
     let m1 = group.issue(Role::Agent, "m1");
     let (mut old, _) = greet(&m1, &group.links()[0], "test", agent("m1")).await.unwrap();
+    assert!(matches!(receive(&mut old).await, Ok(FromSupervisor::Doors(_))));
     let (mut new, _) = greet(&m1, &group.links()[0], "test", agent("m1")).await.unwrap();
+    assert!(matches!(receive(&mut new).await, Ok(FromSupervisor::Doors(_))));
     let ended = old.read_u8().await.unwrap_err();
     assert_eq!(ended.kind(), std::io::ErrorKind::UnexpectedEof);
     // The new one stays: nothing ends it, and what it says wrongly does.
     quorate_api::link::send(&mut new, &"not a report").await.unwrap();
-    assert!(
-        receive::<quorate_api::link::FromSupervisor>(&mut new)
-            .await
-            .unwrap_err()
-            .is_closed()
-    );
+    assert!(receive::<FromSupervisor>(&mut new).await.unwrap_err().is_closed());
     group.stop().await;
 }
 
