@@ -203,6 +203,7 @@ impl Parts {
             metrics: self.metrics.clone(),
             identity: self.identity.clone(),
             build: start.build,
+            connected: self.fleet.supervisors.clone(),
         };
         self.outward.spawn(links.run(self.yielded.clone()));
         let probing = probe_alternatives(self.visitor.clone(), self.route.clone(), alternatives);

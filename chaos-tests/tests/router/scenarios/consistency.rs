@@ -32,6 +32,10 @@ pub(super) const FAULTS: &[Case] = &[
         "consistency_without_a_primary_the_default_reads_and_strict_waits",
         no_primary,
     ),
+    (
+        "consistency_reads_go_on_while_a_failover_is_paused_or_blocked",
+        held_failover,
+    ),
 ];
 
 const TABLE: &[&str] = &[
@@ -241,5 +245,50 @@ fn no_primary(world: &World) -> Result<()> {
         nemesis::thaw_supervisor(&world.lab, id)?;
     }
     world.lab.wait_healthy(RECOVERY)?;
+    expect(&mut strict, READ, 1)
+}
+
+fn held_failover(world: &World) -> Result<()> {
+    world.make(TABLE)?;
+    // With the default lag bound, which the outage outlasts.
+    let router = Sidecar::start(world, "consistent", |config| {
+        config.reads = Reads::default();
+        config.limits.hold_wait_ms = 2000;
+    })?;
+    let (lab, primary, replicas) = (&world.lab, world.primary()?, world.replicas()?);
+    let (mut default, mut strict) = (open(&router, None)?, open(&router, Some("strict"))?);
+    for node in &replicas {
+        wait_for_route(&mut default, &format!("replica {node}"), "is fit")?;
+    }
+    default.run("UPDATE counter SET n = 1")?;
+    world.applied(&world.direct()?.value("SELECT @@gtid_binlog_pos")?)?;
+    let new_connection_reads = || {
+        until("a new connection reads", || {
+            Ok(open(&router, None)
+                .and_then(|mut new| expect(&mut new, READ, 1))
+                .is_ok())
+        })
+    };
+    let mut outage = || -> Result<()> {
+        lab.must(&["pause"])?;
+        nemesis::freeze(lab, &primary)?;
+        new_connection_reads().context("paused")?;
+        ensure!(strict.refused(READ)?.code == 1053);
+        expect(&mut default, READ, 1).context("paused")?;
+        // Without this replica nobody can be elected.
+        nemesis::freeze(lab, &replicas[0])?;
+        lab.must(&["resume"])?;
+        ensure!(strict.refused(READ)?.code == 1053);
+        new_connection_reads().context("blocked")
+    };
+    let outcome = outage();
+    nemesis::thaw(lab, &replicas[0])?;
+    nemesis::thaw(lab, &primary)?;
+    if outcome.is_err() {
+        lab.run(&["resume"])?;
+    }
+    lab.wait_healthy(RECOVERY)?;
+    outcome?;
+    ensure!(router.metric(DOWNGRADED)? >= 3);
     expect(&mut strict, READ, 1)
 }

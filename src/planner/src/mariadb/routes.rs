@@ -1,8 +1,10 @@
 //! What the routers follow.
 
-use quorate_model::{Admission, Endpoint, IoThread, NodeId, Phase, Progress, RouteTable};
+use quorate_model::{Admission, Cause, DoorState, Endpoint, IoThread, NodeId, Phase, Progress, RouteTable};
 
-use super::view::{View, facts};
+use super::draft::Draft;
+use super::view::{View, facts, revoked};
+use super::{begin, suspect};
 
 /// A replica further behind than this serves no reads.
 const READ_LAG_MAX_MS: u64 = 5_000;
@@ -20,7 +22,12 @@ pub(crate) fn table(view: &View<'_>) -> RouteTable {
         primary.and_then(endpoint)
     };
     let nobody_waits = view.state.routers == Admission::Any;
-    let (readers, standby): (Vec<_>, Vec<_>) = view.others().partition(|node| readable(view, node));
+    let lost = failover_is_held(view);
+    let (readers, mut standby): (Vec<_>, Vec<_>) = view
+        .others()
+        .partition(|node| readable(view, node) || survives(view, node, lost));
+    // A primary that is also in `standby` is lost. It stays `writable`, because its epoch is open and it may return.
+    standby.extend(view.state.primary.as_ref().filter(|_| lost));
     RouteTable {
         cluster: view.spec.cluster.clone(),
         epoch: view.epoch(),
@@ -46,5 +53,37 @@ fn readable(view: &View<'_>, node: &NodeId) -> bool {
         && view.stuck(node).is_none()
         && facts(report).is_some_and(|facts| {
             facts.io == IoThread::Yes && facts.applier && facts.lag_ms.is_none_or(|lag| lag <= READ_LAG_MAX_MS)
+        })
+}
+
+/// Whether the primary of the open epoch is down or silent, and no failover begins.
+fn failover_is_held(view: &View<'_>) -> bool {
+    let mut draft = Draft::new(view.state);
+    view.state.phase == Phase::Open
+        && suspect::primary(view, &mut draft).is_some_and(|suspicion| {
+            let gone = matches!(suspicion.cause, Cause::PrimaryDown | Cause::PrimarySilent);
+            begin::begin(view, suspicion, &mut draft);
+            gone && draft.changes.is_empty()
+        })
+}
+
+/// Whether a replica serves reads without a primary. It must have applied its relay log, so that no reader's lock delays a promotion.
+fn survives(view: &View<'_>, node: &NodeId, primary_lost: bool) -> bool {
+    let Some(report) = view.fresh(node) else {
+        return false;
+    };
+    let epoch = view.epoch();
+    let waits = match view.state.phase {
+        Phase::Open => primary_lost,
+        Phase::Revoking => revoked(report, epoch) && view.state.deposed.as_ref() != Some(node),
+        Phase::Forming | Phase::Elected => false,
+    };
+    waits
+        && report.door == DoorState::ReadOnly { epoch }
+        && view.state.ack_set.contains_key(node)
+        && view.known_directory(report)
+        && view.stuck(node).is_none()
+        && facts(report).is_some_and(|facts| {
+            facts.applied.covers(&facts.received) && facts.strayed.is_none() && view.errant(facts).is_empty()
         })
 }

@@ -1,8 +1,8 @@
 //! Routers: admitted, confirmed, forgotten; and the table that they follow.
 
-use quorate_model::{Admission, Change, Plan, RouterId, ServerState, Task};
+use quorate_model::{Admission, Change, DoorState, Endpoint, Epoch, Plan, RouterId, ServerState, Task};
 
-use super::scene::{Ask, Scene, node, serving};
+use super::scene::{Ask, Scene, node, revoked, serving, set};
 
 #[test]
 fn a_router_that_reports_is_admitted_by_a_commit_first() {
@@ -114,4 +114,43 @@ fn a_replica_whose_server_hangs_is_not_read_from() {
         report.probes.disk_stalled = std::time::Duration::from_secs(3);
     });
     assert_eq!(scene.plan().routes.unwrap().readable, []);
+}
+
+fn names(endpoints: &[Endpoint]) -> Vec<&str> {
+    endpoints.iter().map(|it| it.node.as_str()).collect()
+}
+
+#[test]
+fn replicas_without_a_source_are_read_only_while_the_failover_is_held() {
+    let mut scene = Scene::open();
+    scene.commit(Change::Paused {
+        why: "maintenance".to_owned(),
+        until: None,
+    });
+    for name in ["m2", "m3"] {
+        scene.again(name, |report| report.door = DoorState::ReadOnly { epoch: Epoch(1) });
+    }
+    scene.streams_end(&["m2", "m3"]);
+    assert_eq!(names(&scene.plan().routes.unwrap().standby), ["m2", "m3"]);
+    scene.crash("m1");
+    let table = scene.plan().routes.unwrap();
+    assert_eq!(names(&table.readable), ["m2", "m3"]);
+    assert_eq!(names(&table.standby), ["m1"]);
+    scene.facts("m3", |facts| facts.received = set("0-1-101"));
+    assert_eq!(names(&scene.plan().routes.unwrap().readable), ["m2"]);
+    scene.commit(Change::Resumed { why: "done".to_owned() });
+    assert_eq!(names(&scene.plan().routes.unwrap().standby), ["m2", "m3"]);
+}
+
+#[test]
+fn revoked_replicas_are_read_unless_deposed_or_diverged() {
+    let mut scene = Scene::failed_over();
+    for (name, position) in [("m1", "0-1-100"), ("m2", "0-1-100"), ("m3", "0-3-101")] {
+        scene.hear(revoked(name, 2, position));
+    }
+    assert_eq!(scene.plan().routes.unwrap().readable, [], "older agents stay closed");
+    for name in ["m1", "m2", "m3"] {
+        scene.again(name, |report| report.door = DoorState::ReadOnly { epoch: Epoch(2) });
+    }
+    assert_eq!(names(&scene.plan().routes.unwrap().readable), ["m2"]);
 }

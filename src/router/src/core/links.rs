@@ -50,6 +50,8 @@ pub(crate) struct Links {
     pub(crate) dials: Arc<Dials>,
     pub(crate) identity: Arc<Tls>,
     pub(crate) build: BuildInfo,
+    /// Each link holds a receiver while it is up.
+    pub(crate) connected: watch::Sender<()>,
 }
 
 /// One supervisor's link.
@@ -64,6 +66,7 @@ struct Link {
     metrics: Arc<Metrics>,
     dials: Arc<Dials>,
     identity: Arc<Tls>,
+    connected: watch::Sender<()>,
     /// Our certificate was replaced.
     renewed: watch::Receiver<()>,
 }
@@ -142,6 +145,7 @@ impl Links {
             metrics: self.metrics.clone(),
             dials: self.dials.clone(),
             identity: self.identity.clone(),
+            connected: self.connected.clone(),
             renewed: self.identity.changes(),
         }
     }
@@ -186,6 +190,7 @@ impl Link {
         };
         *up = Some(Instant::now());
         tracing::info!(supervisor = %self.supervisor, address = self.address, "link to supervisor is up");
+        let _connected = self.connected.subscribe();
         self.metrics.links.increment(1.0);
         let ended = loop {
             let revoked = self.identity.server_revoked(&stream);

@@ -42,7 +42,11 @@ async fn round(visitor: &Visitor, table: &RouteTable) -> Option<BTreeSet<NodeId>
         .writable
         .as_ref()
         .filter(|it| unreachable.contains_key(&it.node))?;
-    let others = table.readable.iter().chain(&table.standby);
+    let others = table
+        .readable
+        .iter()
+        .chain(&table.standby)
+        .filter(|it| it.node != primary.node);
     let reached = join_all(others.map(|door| probe(visitor, door, table.epoch, Access::Read))).await;
     // The primary comes last, so that the end of a general outage does not look like a fault of the primary alone.
     let still_fails = probe(visitor, primary, table.epoch, Access::Write).await.is_none();

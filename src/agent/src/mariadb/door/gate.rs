@@ -370,6 +370,7 @@ fn admits(door: &Door, guest: &Guest) -> Result<(), (RefusalCode, String)> {
                 ))
             }
         }
+        (_, Guest::Client { router: None, .. }) if door.routers_only => not_open("open for routers only"),
         (DoorState::Open { .. } | DoorState::ReadOnly { .. }, Guest::Client { router: None, .. })
         | (DoorState::ReadOnly { .. }, Guest::Client { write: false, .. })
         | (DoorState::Replicas { .. } | DoorState::Open { .. }, Guest::Replica { .. } | Guest::Helper { .. }) => Ok(()),

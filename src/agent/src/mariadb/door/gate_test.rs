@@ -5,6 +5,7 @@ fn open(epoch: u64, ackable: &[&str]) -> Door {
         state: DoorState::Open { epoch: Epoch(epoch) },
         ackable: ackable.iter().map(|node| NodeId::from(*node)).collect(),
         admitted: ["r1".into()].into(),
+        routers_only: false,
     }
 }
 

@@ -1,15 +1,28 @@
 //! Who is admitted, whose acknowledgements pass, and where the replica's receiving thread is taken.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use quorate_model::{Admission, DoorState, LeaseKind, Moment, NodeId, Task};
 
 use super::server::Role;
 use super::{Door, Effect, Machine, Target};
 
+/// A revoked replica serves reads again after this long. An ordinary failover is over sooner.
+const FAILOVER_BLOCKED_AFTER: Duration = Duration::from_secs(1);
+
 impl Machine {
     /// Emits what differs from what the door and the relay were last told.
     pub(super) fn sync_ports(&mut self) {
+        self.followed = match self.role() {
+            Some(Role::Replica {
+                epoch,
+                attached: Some(_),
+                ..
+            }) => Some(*epoch),
+            Some(Role::Quiet | Role::Replica { .. }) => self.followed,
+            Some(Role::Gated | Role::Primary(_)) | None => None,
+        };
         let door = self.wanted_door();
         if door != self.door {
             self.note_leaving(&door);
@@ -96,6 +109,7 @@ impl Machine {
                     state,
                     ackable: primary.ackable.clone(),
                     admitted,
+                    routers_only: false,
                 }
             }
             Some(Role::Replica {
@@ -106,8 +120,25 @@ impl Machine {
                 state: DoorState::ReadOnly { epoch: *epoch },
                 ..Door::closed()
             },
+            Some(Role::Quiet) if self.waits_for_election() => Door {
+                state: DoorState::ReadOnly { epoch: top },
+                routers_only: true,
+                ..Door::closed()
+            },
             Some(Role::Gated | Role::Quiet | Role::Replica { .. } | Role::Primary(_)) | None => Door::closed(),
         }
+    }
+
+    /// Whether a former replica has been revoked for a while and has nothing left to apply, so that readers block no applier.
+    fn waits_for_election(&self) -> bool {
+        let top = self.top_epoch();
+        self.order
+            .as_ref()
+            .is_some_and(|order| matches!(order.task, Task::Revoke))
+            && self.durable.promised >= top
+            && self.followed.is_some_and(|epoch| epoch < top)
+            && self.now >= self.order_at.after(FAILOVER_BLOCKED_AFTER)
+            && self.up().is_some_and(|up| up.facts.applied.covers(&up.facts.received))
     }
 
     /// The relay has a target only while the order says so and its promise is on disk.

@@ -90,6 +90,8 @@ pub enum Binlog {
 pub struct Door {
     /// Who is admitted.
     pub state: DoorState,
+    /// Refuses direct clients: only the route table tells whether this node is fit for reads.
+    pub routers_only: bool,
     /// Replicas whose acknowledgements pass.
     pub ackable: BTreeSet<NodeId>,
     /// Routers that are admitted as clients.
@@ -102,6 +104,7 @@ impl Door {
     pub const fn closed() -> Self {
         Self {
             state: DoorState::Closed,
+            routers_only: false,
             ackable: BTreeSet::new(),
             admitted: Admission::Named(BTreeSet::new()),
         }

@@ -130,6 +130,8 @@ pub struct Machine {
     exited: bool,
     /// What the door and the relay were last told.
     door: Door,
+    /// The last epoch in which the running server was an attached replica.
+    followed: Option<Epoch>,
     /// Nodes that were just cut off, and how many observations still count as older than the cut.
     leaving: Option<(BTreeSet<NodeId>, u8)>,
     relay: Option<Target>,
@@ -186,6 +188,7 @@ impl Machine {
             stop_by: None,
             exited: false,
             door: Door::closed(),
+            followed: None,
             leaving: None,
             relay: None,
             rebuild: None,

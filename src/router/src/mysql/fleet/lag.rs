@@ -115,7 +115,15 @@ impl Reference {
 
     /// How far behind a replica is, as of `now`; none if that cannot be told.
     pub(crate) fn lag(&self, reading: Reading, now: Moment) -> Option<Duration> {
-        let now = self.open_time(now);
+        self.lag_at(reading, self.open_time(now))
+    }
+
+    /// How far a replica is behind the last reading of a primary that has been lost since.
+    pub(crate) fn final_lag(&self, reading: Reading) -> Option<Duration> {
+        self.lag_at(reading, self.marks.back()?.at)
+    }
+
+    fn lag_at(&self, reading: Reading, now: Open) -> Option<Duration> {
         let mark = self.marks.iter().rev().find(|mark| mark.sequence <= reading.sequence);
         let by_sequence = mark.map(|mark| now.0.since(mark.at.0));
         let by_beat = self.by_beat(reading.beat, now);

@@ -105,3 +105,16 @@ fn a_long_history_is_thinned_out_and_never_flatters() {
     }
     assert_eq!(lag(&reference, 999_900, S + 9_990, None), Some(900));
 }
+
+#[test]
+fn the_lag_behind_a_lost_primary_does_not_grow() {
+    let mut reference = Reference::default();
+    assert_eq!(reference.final_lag(reading(0, S, None)), None);
+    reference.read(Epoch(1), reading(1000, S, None));
+    reference.read(Epoch(1), reading(4000, S + 1, None));
+    assert_eq!(reference.final_lag(reading(90_000, S + 1, None)), Some(Duration::ZERO));
+    assert_eq!(
+        reference.final_lag(reading(90_000, S, None)),
+        Some(Duration::from_secs(3))
+    );
+}

@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::choose::{Ask, Unfit, judge};
-use super::lag::Reference;
+use super::lag::{Reading, Reference};
 use super::position::{Answer, INDEX_QUERY, QUESTION, Role, parse, parse_index};
 use super::positions::{Fleet, Server};
 use super::registry::Registry;
@@ -353,7 +353,7 @@ impl Shared {
                 self.monitor.fleet.set_globals(answer.globals);
                 Some(Duration::ZERO)
             }
-            Role::Replica => self.reference().lag(reading, now),
+            Role::Replica => self.replica_lag(reading, now),
         };
         server.raise(reading.sequence);
         let became_known = server.lag().is_none() && lag.is_some();
@@ -361,6 +361,20 @@ impl Shared {
         if became_known {
             self.monitor.fleet.changed();
         }
+    }
+
+    /// Lag stops growing while the primary is lost. A router without a majority of the supervisors might not hear of the next one.
+    fn replica_lag(&self, reading: Reading, now: Moment) -> Option<Duration> {
+        let fleet = &self.monitor.fleet;
+        if !fleet.view().primary_lost {
+            return self.reference().lag(reading, now);
+        }
+        if fleet.supervisors.receiver_count() * 2 > self.monitor.config.load().supervisors.len() {
+            return self.reference().final_lag(reading);
+        }
+        // Without an open epoch the reference's clock is stopped, so the lag is unknown.
+        let open = fleet.view().primary.is_some();
+        self.reference().lag(reading, now).filter(|_| open)
     }
 
     fn set_gauges(&self) {

@@ -31,6 +31,8 @@ const LAG_BITS: u32 = 24;
 pub(crate) struct Fleet {
     view: ArcSwap<View>,
     pub(crate) index: ReadIndex,
+    /// Has one receiver per connected supervisor.
+    pub(crate) supervisors: watch::Sender<()>,
     /// Highest sequence number acknowledged to any session, or read on the primary.
     acknowledged: AtomicU64,
     /// What sessions begin with on the primary now.
@@ -49,6 +51,10 @@ pub(crate) struct View {
     pub(crate) elected: Option<Arc<Server>>,
     /// Replicas that may be read.
     pub(crate) replicas: Vec<Arc<Server>>,
+    /// The supervisors name no primary, or report it as lost by listing it in `standby` too.
+    pub(crate) primary_lost: bool,
+    /// How many nodes serve no reads, a lost primary included.
+    pub(crate) standby: usize,
 }
 
 /// One node during one stay.
@@ -89,6 +95,7 @@ impl Fleet {
         Arc::new(Self {
             view: ArcSwap::default(),
             index: ReadIndex::default(),
+            supervisors: watch::Sender::new(()),
             acknowledged: AtomicU64::new(0),
             globals: ArcSwap::default(),
             changes: watch::Sender::new(0),
@@ -121,6 +128,12 @@ impl Fleet {
                 epoch: table.epoch,
                 primary: table.writable.as_ref().map(server),
                 elected: table.elected.as_ref().map(server),
+                primary_lost: table.elected.is_none()
+                    && table
+                        .writable
+                        .as_ref()
+                        .is_none_or(|primary| table.standby.contains(primary)),
+                standby: table.standby.len(),
                 replicas: table
                     .readable
                     .iter()
@@ -155,6 +168,8 @@ impl Fleet {
             epoch: view.epoch,
             primary: view.primary.as_ref().map(renew),
             elected: view.elected.as_ref().map(renew),
+            primary_lost: view.primary_lost,
+            standby: view.standby,
             replicas: view.replicas.iter().map(renew).collect(),
         });
     }

@@ -104,7 +104,7 @@ impl Session {
     /// Attaches the primary if it can serve now. Unlike a write, a read does not wait for one.
     async fn try_primary(&mut self, because: OnPrimary) -> bool {
         let outage = self.split.fleet.index.state().outage;
-        let attached = outage.is_none_or(|outage| outage.primary_reachable)
+        let attached = outage.is_none_or(|outage| outage.primary_reachable && !self.split.fleet.view().primary_lost)
             && (self.primary.is_some() || Box::pin(self.connect_primary()).await);
         if attached {
             self.split.metrics.fleet.read_on_primary(because);
@@ -136,6 +136,10 @@ impl Session {
         let view = Arc::clone(&self.split.fleet.view());
         // After an election, only the elected node is sure to have everything.
         view.primary.as_ref()?;
+        // A replica that is missing beside the primary may be the only one with what the session saw.
+        if view.primary_lost && view.standby > 1 {
+            return None;
+        }
         let (visitor, request) = (&self.split.visitor, PositionRequest::Received);
         let requests = view.replicas.iter();
         let requests = requests.map(|server| {

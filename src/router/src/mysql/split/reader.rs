@@ -113,7 +113,7 @@ impl Session {
     }
 
     /// How long a read waits for a failover before it falls back to level `session`. It ends well before the read would fail.
-    fn failover_grace(&self) -> Duration {
+    pub(super) fn failover_grace(&self) -> Duration {
         let live = self.split.live();
         live.reads.causal_wait().min(live.limits.hold_wait() / 2)
     }

@@ -1,13 +1,17 @@
 //! Connections that know what their user may do now: asked at the primary as a session begins, and seen to on replicas, which may
 //! not have the accounts of now yet.
 
+use std::sync::Arc;
+
 use super::backend::Backend;
 use super::no_backend::NoBackend;
 use super::session::Session;
 use super::unseen::say;
+use crate::core::route::Access;
 use crate::mysql::auth::login::{Login, LoginError};
 use crate::mysql::auth::rows::{QueryError, Row, answer};
 use crate::mysql::door::DoorStream;
+use crate::mysql::fleet::choose::{Ask, judge};
 use crate::mysql::fleet::rights::{Rights, Who};
 use crate::mysql::session::route::Side;
 use crate::mysql::wire::checksum::Checksum;
@@ -53,6 +57,31 @@ impl Session {
             grants: u128::from(self.card.id),
             role: false,
         };
+    }
+
+    /// Logs in at a replica if the primary is lost and the failover is overdue. A replica's refusal is not final, so the caller
+    /// then waits for a primary.
+    pub(super) async fn log_in_at_replica(&mut self) -> bool {
+        let view = Arc::clone(&self.split.fleet.view());
+        let (now, outage) = (self.split.clock.now(), self.split.fleet.index.state().outage);
+        if !view.primary_lost || outage.is_none_or(|outage| now.since(outage.since) < self.failover_grace()) {
+            return false;
+        }
+        for server in &view.replicas {
+            if judge(server, &Ask::any(now, &self.split.live().reads)).is_err() {
+                continue;
+            }
+            if let Ok(mut backend) = self.connect(server, view.epoch, Access::Read).await
+                && let Some(asked) = ask(&mut backend).await
+            {
+                self.rights = self.rights_of(&asked);
+                backend.has_rights(self.rights);
+                self.state.status = backend.status.lasting();
+                self.install(Side::Replica, backend);
+                return true;
+            }
+        }
+        false
     }
 
     /// A new connection of a session that goes on has the rights of now, which are not those of its login if somebody has changed them.

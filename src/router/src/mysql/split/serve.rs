@@ -161,7 +161,7 @@ impl Split {
 }
 
 impl Session {
-    /// Logs in at the primary, so that the servers' own verdict on the login counts, and tells the client.
+    /// Logs in at a server, so that the servers' own verdict on the login counts, and tells the client.
     pub(super) async fn greeted(&mut self, sequence: u8) -> Result<(), End> {
         self.sequence = sequence;
         self.rights = Rights::Unasked;
@@ -173,7 +173,7 @@ impl Session {
             needs: Needs::UNKNOWN,
             wire: super::job::Wire::AsIs,
         };
-        if self.attach(&decision, &job).await?.is_none() {
+        if !Box::pin(self.log_in_at_replica()).await && self.attach(&decision, &job).await?.is_none() {
             return Err(End::Told("no primary for the login".to_owned()));
         }
         self.sequence = 1;

@@ -268,3 +268,24 @@ fn a_stream_is_not_silent_while_the_received_position_moves() {
     let silence = rig.report.source_silence.unwrap();
     assert!(silence >= Duration::from_secs(1), "{silence:?}");
 }
+
+#[test]
+fn a_revoked_replica_serves_routers_until_the_failover_goes_on() {
+    let mut rig = Rig::booted();
+    rig.order(1, Task::Revoke);
+    rig.tick(1000);
+    assert_eq!(rig.door.state, DoorState::Closed, "it never replicated");
+    rig.follow(1, "m2");
+    rig.order(2, Task::Revoke);
+    rig.tick(1000);
+    assert_eq!(rig.door.state, DoorState::ReadOnly { epoch: Epoch(2) });
+    assert!(rig.door.routers_only && rig.relay.is_none());
+    assert_eq!(rig.report.progress, Progress::Revoked { epoch: Epoch(2) });
+    rig.log.clear();
+    rig.follow(2, "m3");
+    let first = rig
+        .log
+        .iter()
+        .find(|effect| matches!(effect, Effect::Door(_) | Effect::Step { .. }));
+    assert!(matches!(first, Some(Effect::Door(door)) if door.state == DoorState::Closed));
+}
