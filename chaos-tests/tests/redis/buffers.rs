@@ -11,6 +11,7 @@ pub(crate) const CASES: &[Alone] = &[
     ("a_pipeline_written_before_any_read_completes", long_pipeline),
     ("a_client_beyond_its_buffer_limit_gets_errors", client_limit),
     ("stalled_subscribers_are_disconnected", stalled_subscribers),
+    ("a_value_of_70_mb_passes_with_default_limits", large_value),
 ];
 
 /// The highest resident size of the router so far, in MiB.
@@ -70,7 +71,7 @@ fn long_pipeline() -> Result<()> {
 /// Scenario: Pipelines, requests and replies exceed `client_buffer_mib`. Every command gets its reply or an error that names the limit, and other clients are served.
 fn client_limit() -> Result<()> {
     let masters = Masters::start(1, &[])?;
-    let router = Router::start(&binary()?, &masters.addresses, |side| side.client_buffer_mib = 4)?;
+    let router = Router::start(&binary()?, &masters.addresses, |side| side.client_buffer_mib = Some(4))?;
     let (mut other, before) = (router.open()?, peak_mib(&router)?);
     let names_limit =
         |reply: &String| reply.starts_with('-') && reply.contains("4 MiB") && reply.contains("client_buffer_mib");
@@ -116,7 +117,10 @@ fn client_limit() -> Result<()> {
 /// Scenario: Redis subscribers stop reading. They are disconnected at the client limit or the total limit, and a subscriber that reads misses nothing.
 fn stalled_subscribers() -> Result<()> {
     let masters = Masters::start(1, &[])?;
-    let router = Router::start(&binary()?, &masters.addresses, |_| {})?;
+    let router = Router::start(&binary()?, &masters.addresses, |side| {
+        side.client_buffer_mib = Some(64);
+        side.total_buffer_mib = Some(128);
+    })?;
     let (mut publisher, before) = (masters.open(0)?, peak_mib(&router)?);
     let subscribe = || {
         let mut subscriber = router.open()?;
@@ -139,5 +143,17 @@ fn stalled_subscribers() -> Result<()> {
     for mut subscriber in stalled {
         ensure!((0..450).any(|_| subscriber.reply().is_err()) && subscriber.ask("PING").is_err());
     }
+    Ok(())
+}
+
+/// Scenario: A Redis client stores and reads a value of 70 MB through a router without buffer settings.
+fn large_value() -> Result<()> {
+    let masters = Masters::start(1, &[])?;
+    let router = Router::start(&binary()?, &masters.addresses, |_| {})?;
+    let (mut client, value) = (router.open()?, "x".repeat(70_000_000));
+    let reply = client.ask(&format!("SET a {value}"))?;
+    ensure!(reply == "OK", "{reply}");
+    let reply = client.ask("GET a")?;
+    ensure!(reply == value, "{reply:.200}");
     Ok(())
 }

@@ -17,6 +17,7 @@ use crate::Error;
 
 mod access;
 mod fleet;
+mod memory;
 mod redis;
 mod s3;
 

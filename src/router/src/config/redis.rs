@@ -8,10 +8,11 @@ use quorate_api::redis::RedisTls;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Half of the memory limit of a router in the manifests.
-const TOTAL_BUFFER_MIB: usize = 128;
-/// One client cannot take all of it.
-const CLIENT_BUFFER_MIB: usize = 64;
+use super::memory;
+
+/// Bounds of the default total. The upper one leaves room for Redis's largest value, 512 MiB, in both directions.
+const TOTAL_BUFFER_MIN_MIB: usize = 64;
+const TOTAL_BUFFER_MAX_MIB: usize = 2048;
 
 /// A Redis Cluster or a Valkey cluster, which looks like one server here.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -47,20 +48,16 @@ pub struct RedisSide {
     /// TTL in seconds for keys that are created through `cache` without one; 0: none.
     #[serde(default)]
     pub cache_keep_s: u64,
-    /// Most MiB of requests, replies and messages buffered for one client (64), and so the largest value. A client beyond it is disconnected.
-    #[serde(
-        default = "mib::<CLIENT_BUFFER_MIB>",
-        skip_serializing_if = "is_mib::<CLIENT_BUFFER_MIB>"
-    )]
+    /// Most MiB of requests, replies and messages buffered for one client, and so the largest value. A client beyond it is
+    /// disconnected. Default: three quarters of `total_buffer_mib`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
-    pub client_buffer_mib: usize,
-    /// Most MiB buffered for all Redis clients together (128). Beyond it, the clients that hold the most are disconnected.
-    #[serde(
-        default = "mib::<TOTAL_BUFFER_MIB>",
-        skip_serializing_if = "is_mib::<TOTAL_BUFFER_MIB>"
-    )]
+    pub client_buffer_mib: Option<usize>,
+    /// Most MiB buffered for all Redis clients together. Beyond it, the clients that hold the most are disconnected. Default: half of
+    /// the router's memory limit, from 64 to 2048, and at least `client_buffer_mib`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
-    pub total_buffer_mib: usize,
+    pub total_buffer_mib: Option<usize>,
     /// Whose reads at `listen` replicas may answer.
     #[serde(default, skip_serializing_if = "ReplicaReads::is_default")]
     pub replica_reads: ReplicaReads,
@@ -98,15 +95,6 @@ const fn usual_listen() -> SocketAddr {
     SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 6379)
 }
 
-const fn mib<const DEFAULT: usize>() -> usize {
-    DEFAULT
-}
-
-/// Defaults are left out of generated files, which older releases must be able to read.
-const fn is_mib<const DEFAULT: usize>(value: &usize) -> bool {
-    *value == DEFAULT
-}
-
 const fn usual_wait_ms() -> u64 {
     3000
 }
@@ -130,8 +118,8 @@ impl RedisSide {
             wait_ms: usual_wait_ms(),
             cache_wait_ms: usual_cache_wait_ms(),
             cache_keep_s: 0,
-            client_buffer_mib: CLIENT_BUFFER_MIB,
-            total_buffer_mib: TOTAL_BUFFER_MIB,
+            client_buffer_mib: None,
+            total_buffer_mib: None,
             replica_reads: ReplicaReads::OptIn,
             cache_replica_reads: ReplicaReads::OptIn,
         }
@@ -152,6 +140,18 @@ impl RedisSide {
         }
     }
 
+    /// The buffer limits for one client and for all, in MiB.
+    pub(crate) fn buffer_limits(&self) -> (usize, usize) {
+        self.buffer_limits_for(*memory::LIMIT_MIB)
+    }
+
+    fn buffer_limits_for(&self, memory_mib: usize) -> (usize, usize) {
+        let share = (memory_mib / 2).clamp(TOTAL_BUFFER_MIN_MIB, TOTAL_BUFFER_MAX_MIB);
+        let default = share.max(self.client_buffer_mib.unwrap_or_default());
+        let total = self.total_buffer_mib.unwrap_or(default);
+        (self.client_buffer_mib.unwrap_or(total - total / 4), total)
+    }
+
     /// The field that is wrong, and how.
     pub(crate) fn wrong(&self) -> Option<(&'static str, String)> {
         if self.nodes.is_empty() {
@@ -170,7 +170,10 @@ impl RedisSide {
                 format!("{} is `redis.listen` too; give each a port", self.listen),
             ));
         }
-        let (client, total) = (self.client_buffer_mib, self.total_buffer_mib);
+        let (client, total) = self.buffer_limits();
+        if total == 0 {
+            return Some(("redis.total_buffer_mib", "is 0; it must be at least 1".to_owned()));
+        }
         if !(1..=total).contains(&client) {
             let problem = format!("is {client}; it must be between 1 and `redis.total_buffer_mib`, which is {total}");
             return Some(("redis.client_buffer_mib", problem));
@@ -187,6 +190,15 @@ mod tests {
     use super::*;
 
     #[test]
+    fn default_buffer_limits_follow_the_memory_limit() {
+        let mut side = RedisSide::usual(Vec::new(), usual_listen());
+        let limits = [0, 256, 65_536].map(|mib| side.buffer_limits_for(mib));
+        assert_eq!(limits, [(48, 64), (96, 128), (1536, 2048)]);
+        side.client_buffer_mib = Some(200);
+        assert_eq!(side.buffer_limits_for(256), (200, 200));
+    }
+
+    #[test]
     fn what_cannot_work_is_named() {
         let side = |nodes: &[&str]| {
             let nodes = nodes.iter().map(|node| (*node).to_owned()).collect();
@@ -195,9 +207,10 @@ mod tests {
         assert_eq!(side(&["db1:6379"]).wrong(), None);
         assert_eq!(side(&[]).wrong().unwrap().0, "redis.nodes");
         assert_eq!(side(&["db1"]).wrong().unwrap().0, "redis.nodes");
-        for client_buffer_mib in [0, TOTAL_BUFFER_MIB + 1] {
+        for client_buffer_mib in [Some(0), Some(129)] {
             let side = RedisSide {
                 client_buffer_mib,
+                total_buffer_mib: Some(128),
                 ..side(&["db1:6379"])
             };
             assert_eq!(side.wrong().unwrap().0, "redis.client_buffer_mib");

@@ -202,9 +202,8 @@ impl Session {
     fn reload(&mut self) {
         let config = self.hub.cluster.config.load();
         let Some(side) = &config.redis else { return };
-        self.hub
-            .budget
-            .set_limits(side.client_buffer_mib, side.total_buffer_mib);
+        let (client_mib, total_mib) = side.buffer_limits();
+        self.hub.budget.set_limits(client_mib, total_mib);
         let (store, cache) = super::manners(side);
         (self.manner, self.replica_reads) = match &mut self.patience {
             None => (store, side.replica_reads),
