@@ -12,6 +12,7 @@ pub(crate) const CASES: &[Case] = &[
     ("tags_never_overwrite_another_object", tags),
     ("a_self_copy_is_refused_in_versioned_buckets", self_copy),
     ("a_key_that_is_a_directory_is_refused_without_a_long_wait", directory),
+    ("an_object_never_becomes_a_directory", below_object),
     ("doctor_names_the_releases_that_fix_known_bugs", doctor),
 ];
 
@@ -63,6 +64,36 @@ fn directory(world: &World) -> Result<()> {
         );
         ensure!(plain.get("folder/file").await? == b"nested");
         versioned.put("folder", b"x".to_vec()).await
+    })
+}
+
+fn below_object(world: &World) -> Result<()> {
+    let (plain, versioned) = (world.plain()?, world.through_router(VERSIONED)?);
+    world.run(async {
+        plain.put("leaf", b"content".to_vec()).await?;
+        for key in ["leaf/q", "leaf/q/r", "leaf/"] {
+            let response = plain.call(Method::PUT, key, &[], &[])?.body("x").send().await?;
+            let (status, body) = (response.status(), response.text().await?);
+            ensure!(
+                status == StatusCode::CONFLICT && body.contains("ExistingObjectIsFile"),
+                "{key}: {status} {body}"
+            );
+        }
+        ensure!(plain.get("leaf").await? == b"content");
+        accepted(plain.call(Method::DELETE, "leaf", &[], &[])?).await?;
+        plain.put("leaf/q", b"nested".to_vec()).await?;
+        let status = plain.call(Method::GET, "leaf", &[], &[])?.send().await?.status();
+        ensure!(status == StatusCode::NOT_FOUND, "a deleted object: {status}");
+
+        for (marker, key) in [("spark", "spark/part"), ("hadoop/", "hadoop/part")] {
+            plain.put(marker, Vec::new()).await?;
+            plain.put(key, b"rows".to_vec()).await?;
+            ensure!(plain.get(marker).await?.is_empty() && plain.get(key).await? == b"rows");
+        }
+        versioned.put("leaf", b"content".to_vec()).await?;
+        versioned.put("leaf/q", b"nested".to_vec()).await?;
+        ensure!(versioned.get("leaf").await? == b"content");
+        Ok(())
     })
 }
 

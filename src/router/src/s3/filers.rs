@@ -131,6 +131,20 @@ impl Filers {
         None
     }
 
+    /// As [`Self::lookup`], but queries all filers at once, so that a hung one causes no delay. The caller sets the timeout.
+    pub(super) async fn lookup_fastest(&self, path: &str) -> Option<Value> {
+        let mut lookups = FuturesUnordered::new();
+        for filer in &self.all {
+            lookups.push(entry(filer, path));
+        }
+        while let Some(found) = lookups.next().await {
+            if found.is_some() {
+                return found;
+            }
+        }
+        None
+    }
+
     /// By the first filer that tells.
     async fn versions(&self, ask: &Ask, limit: Duration) -> Versions {
         let folder = format!("{}.versions", ask.filer_path());

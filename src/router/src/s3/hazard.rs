@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 use super::filers::{Filers, LATEST_VERSION, attribute};
 use super::payload::Payload;
 use super::request::{Ask, COPY_SOURCE, Kind, stored_name};
-use super::{S3, error};
+use super::{S3, directory, error};
 
 /// Attributes of a bucket. Object Lock implies versioning.
 pub(super) const VERSIONING: &str = "Seaweed-X-Amz-Versioning";
@@ -42,9 +42,13 @@ impl Hazard {
         if ask.kind == Kind::Copy {
             return is_self_copy(ask).then_some(Self::SelfCopy);
         }
+        // Tagging a specific version is harmless in every versioning state.
+        let names_version = ask
+            .parameter("versionId")
+            .is_some_and(|id| !matches!(&*percent_decode_str(id).decode_utf8_lossy(), "" | "null"));
         let hazard = match ask.head.method {
             Method::PUT if ask.parameter("acl").is_some() => Self::NestedAcl,
-            Method::PUT | Method::DELETE if ask.parameter("tagging").is_some() => Self::NestedTagging,
+            Method::PUT | Method::DELETE if ask.parameter("tagging").is_some() && !names_version => Self::NestedTagging,
             _ => return None,
         };
         stored_name(ask.names().1).contains('/').then_some(hazard)
@@ -96,6 +100,13 @@ impl Hazard {
 impl S3 {
     /// The error to return instead of forwarding the request, if it could destroy data.
     pub(super) async fn refusal(&self, ask: &Ask) -> Option<Response<Payload>> {
+        if self.parents.is_below_object(&self.gateways.filers, ask).await {
+            return Some(error(
+                StatusCode::CONFLICT,
+                "ExistingObjectIsFile",
+                directory::BELOW_OBJECT,
+            ));
+        }
         let hazard = Hazard::of(ask).filter(|it| !self.gateways.are_at_least(it.fixed_in()))?;
         let lookup = async {
             loop {
@@ -173,6 +184,8 @@ mod tests {
             ("PUT", "/b/m/k?acl", Some(Hazard::NestedAcl)),
             ("PUT", "/b/m%5Ck?versionId=null&acl=", Some(Hazard::NestedAcl)),
             ("DELETE", "/b/m%2Fk?tagging", Some(Hazard::NestedTagging)),
+            ("PUT", "/b/m/k?tagging&versionId=null", Some(Hazard::NestedTagging)),
+            ("PUT", "/b/m/k?tagging&versionId=7", None),
             ("PUT", "/b/k?acl", None),
             ("GET", "/b/m/k?acl", None),
             ("PUT", "/b/m/acl", None),

@@ -80,6 +80,7 @@ const TOLD_EVERY: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub(crate) struct S3 {
     gateways: Arc<Gateways>,
+    parents: directory::Parents,
     spool: Arc<Spool>,
     cache: Option<Arc<Cache>>,
     metrics: Arc<S3Metrics>,
@@ -120,6 +121,7 @@ impl S3 {
         }
         Arc::new(Self {
             gateways,
+            parents: directory::Parents::default(),
             spool: Arc::new(Spool {
                 dir: side.spool_dir.clone().unwrap_or_else(env::temp_dir),
                 max: side.spool_max(),
@@ -187,7 +189,15 @@ impl S3 {
         let (head, body) = request.into_parts();
         let ask = Arc::new(Ask::new(head));
         let closes = ask.expects_in_vain();
-        let mut answer = self.carry_out(ask, body).await;
+        let mut answer = self.clone().carry_out(ask.clone(), body).await;
+        let (status, headers) = (answer.status(), answer.headers());
+        if status == StatusCode::OK && directory::is_read_as_object(&self.gateways.filers, &ask, headers).await {
+            answer = error(
+                StatusCode::NOT_FOUND,
+                "NoSuchKey",
+                "the key is a prefix of other keys, not an object",
+            );
+        }
         if closes {
             // botocore would take the status line of this answer for that of the next one on this connection, and hang (its issue 3755).
             answer
