@@ -110,3 +110,35 @@ async fn redis_and_seaweedfs_are_found_after_restarts_without_dns() {
     s3.put("key", b"value".to_vec()).await.unwrap();
     assert_eq!(s3.get("key").await.unwrap(), b"value");
 }
+
+/// Scenario: DNS stops answering, and a Redis master is lost. Its replica takes over, and the router keeps serving its keys.
+#[tokio::test(flavor = "multi_thread")]
+async fn redis_fails_over_without_dns() {
+    let alone = by_name(&["--redis", "6"]);
+    let (lab, info) = (&alone.lab, alone.lab.info().unwrap());
+    let client = |address: &str| redis::Client::open(format!("redis://{address}")).unwrap();
+    let mut router = client(info.routers[0].redis.as_ref().unwrap());
+    let set = |router: &mut redis::Client, key: &str| redis::cmd("SET").arg(key).arg(7).exec(router).is_ok();
+    until("a write", || Ok(set(&mut router, "{a}before"))).unwrap();
+    // All other nodes redirect.
+    let master = info
+        .redis
+        .iter()
+        .find(|it| set(&mut client(&it.address), "{a}probe"))
+        .unwrap();
+    let mut direct = client(&master.address).get_connection().unwrap();
+    redis::cmd("DEL").arg("{a}probe").exec(&mut direct).unwrap();
+    until("replication", || {
+        Ok(redis::cmd("WAIT").arg(1).arg(1000).query::<u32>(&mut direct)? == 1)
+    })
+    .unwrap();
+    saved(lab, "r1/routes.json.dns-cache.json", 12);
+
+    lab.dns().unwrap().stop();
+    // A killed master would be restarted.
+    lab.must(&["lab", "freeze", &master.id]).unwrap();
+    until("a write after the failover", || Ok(set(&mut router, "{a}after"))).unwrap();
+    assert_eq!(redis::cmd("GET").arg("{a}before").query::<u32>(&mut router).unwrap(), 7);
+    let mut others = info.redis.iter().filter(|it| it.id != master.id);
+    assert!(others.any(|it| set(&mut client(&it.address), "{a}probe")));
+}

@@ -2,6 +2,7 @@
 
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::FileExt as _;
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use quorate_router::S3Verify;
@@ -31,13 +32,39 @@ async fn corrupt(world: &World, key: &str, object: &[u8]) -> Result<()> {
         .write_all_at(&[object[0] ^ 1], at as u64)?)
 }
 
+/// Runs `work` while holding the masters' admin lock, which every repair needs.
+async fn without_repairs(world: &World, work: impl Future<Output = Result<()>>) -> Result<()> {
+    let (admin, mut lock) = (world.admin()?, None);
+    until("the admin lock", async || {
+        lock = Some(admin.lock("test").await?);
+        Ok(true)
+    })
+    .await?;
+    let mut lock = lock.context("no admin lock")?;
+    let renewing = async {
+        loop {
+            tokio::time::sleep(Duration::from_secs(2)).await;
+            if let Err(error) = lock.renew().await {
+                return error;
+            }
+        }
+    };
+    let result = tokio::select! {
+        result = work => result,
+        error = renewing => Err(error).context("renewing the admin lock"),
+    };
+    lock.release().await;
+    result
+}
+
 /// Scenario: A bit flips in one copy of a model. Downloads from that copy are aborted, and the cache takes only the intact one.
 fn verified(world: &World) -> Result<()> {
     let (dir, object) = (tempfile::tempdir()?, content(11, SIZE));
     let (router, cached) = world.caching_router(dir.path(), |_| {})?;
     let clear = || fs::read_dir(dir.path())?.try_for_each(|file| fs::remove_file(file?.path()));
-    world.run(async {
-        cached.put("flipped", object.clone()).await?;
+    let (_router, uncached) = world.own_router("plain", |side| side.verify = S3Verify::All)?;
+    world.run(cached.put("flipped", object.clone()))?;
+    let reads = Box::pin(async {
         corrupt(world, "flipped", &object).await?;
         // Gateways choose a copy at random.
         let mut last = None;
@@ -64,13 +91,13 @@ fn verified(world: &World) -> Result<()> {
         for _ in 0..10 {
             ensure!(cached.get("flipped").await? == object);
         }
-        Ok(())
-    })?;
-    let (_router, uncached) = world.own_router("plain", |side| side.verify = S3Verify::All)?;
-    world.run(until("an aborted download", async || {
-        Ok(uncached.get("flipped").await.is_err())
-    }))?;
-    world.run(cached.ask(Method::DELETE, "flipped")).map(drop)
+        until("an aborted download", async || {
+            Ok(uncached.get("flipped").await.is_err())
+        })
+        .await?;
+        cached.ask(Method::DELETE, "flipped").await.map(drop)
+    });
+    world.run(without_repairs(world, reads))
 }
 
 /// Scenario: The cache has taken a corrupt multipart object, whose `ETag` proves nothing. The repair evicts it, and keeps the rest.
