@@ -7,7 +7,7 @@ use std::io;
 use std::time::Duration;
 
 use mysql_async::Row;
-use quorate_model::{GtidSet, IoThread};
+use quorate_model::{GtidSet, IoThread, legacy};
 use tokio::time::timeout;
 
 use crate::error::SqlError;
@@ -183,13 +183,13 @@ impl Facts {
                 && replication.is_some_and(|r| r.io == IoThread::Yes),
             replication_error: replication
                 .and_then(|r| r.applier_error.as_ref().or(r.io_error.as_ref()))
-                .map(|error| format!("{} (error {})", error.text, error.code)),
+                .map(|error| legacy::replication_error(&error.text, error.code)),
             lag_ms: lag.map(|lag| u64::try_from(lag.as_millis()).unwrap_or(u64::MAX)),
             local: self.local.clone(),
             strayed: self.strayed.clone(),
             unappliable: self
                 .unappliable()
-                .map(|error| format!("{} (error {})", error.text, error.code)),
+                .map(|error| legacy::replication_error(&error.text, error.code)),
         }
     }
 

@@ -24,9 +24,6 @@ use crate::parse::index::log_files;
 /// A binlog file in the data directory with the transactions that [`cut`] removed.
 pub(crate) const SAVED_TAIL: &str = "quorate-binlog-tail";
 
-/// The mark on a data directory whose binlog was cut, until [`engine_end`] clears it. It is stored on disk, so it must not change.
-pub const UNPROVEN: &str = "may have a commit in its tables that nobody acknowledged: that is being looked at";
-
 /// What could be done about the end of a binlog.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Tail {

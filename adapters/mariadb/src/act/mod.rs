@@ -102,3 +102,14 @@ pub enum ActError {
     #[error("replication runs on this server, so nothing needs to be salvaged; stop both of its threads first")]
     StillReplicating,
 }
+
+impl ActError {
+    /// Whether a binlog or relay log is corrupt, so that retrying cannot help.
+    #[must_use]
+    pub const fn is_log_damaged(&self) -> bool {
+        matches!(
+            self,
+            Self::Log(LogError::Damaged { .. }) | Self::Sql(SqlError::LocalLog(LogError::Damaged { .. }))
+        )
+    }
+}

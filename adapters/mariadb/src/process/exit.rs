@@ -4,6 +4,8 @@ use std::fmt;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 
+use quorate_model::{ExitKind, ExitReason};
+
 /// How a server ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Exit {
@@ -11,6 +13,18 @@ pub struct Exit {
     pub code: Option<i32>,
     /// The signal that killed it.
     pub signal: Option<i32>,
+}
+
+impl Exit {
+    /// The exit as it is reported to the supervisors.
+    #[must_use]
+    pub fn reason(self) -> ExitReason {
+        let kind = match (self.signal, self.code) {
+            (None, Some(0)) => ExitKind::Shutdown,
+            _ => ExitKind::Other,
+        };
+        ExitReason::new(kind, self.to_string())
+    }
 }
 
 impl From<ExitStatus> for Exit {
@@ -37,11 +51,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_shutdown_is_known_by_its_words() {
+    fn only_exit_code_zero_is_a_shutdown() {
         let exit = Exit {
             code: Some(0),
             signal: None,
         };
-        assert_eq!(exit.to_string(), quorate_model::SHUT_DOWN);
+        assert_eq!(exit.reason().code, ExitKind::Shutdown);
+        assert_eq!(Exit { code: Some(1), ..exit }.reason().code, ExitKind::Other);
     }
 }

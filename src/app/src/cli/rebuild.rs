@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use quorate_api::client::{Client, ClientError};
 use quorate_api::rest::{
-    ActionReply, NodeStateView, NodeStatus, PhaseView, RebuildPlan, RebuildRequest, RebuildStepView,
+    ActionReply, EventView, NodeStateView, NodeStatus, PhaseView, RebuildPlan, RebuildRequest, RebuildStepView,
 };
-use quorate_model::Bytes;
+use quorate_model::{Bytes, legacy};
 use serde::Serialize;
 use tokio::time::Instant;
 
@@ -233,9 +233,13 @@ async fn look(
     reply: &ActionReply,
 ) -> Result<(Option<NodeStatus>, Result<bool, Problem>), ClientError> {
     let events = client.events(reply.index, Some(EVENTS_MAX)).await?.events;
-    let said = |words: &str| events.iter().find(|event| event.what.starts_with(words));
-    let made = match said(&format!("rebuild of {name} called off")) {
-        None => Ok(said(&format!("{name} has data directory")).is_some()),
+    let is_about_node = |event: &EventView| match &event.node {
+        Some(node) => node == name,
+        None => legacy::event_node(&event.kind, &event.what).is_some_and(|node| node.as_str() == name),
+    };
+    let find = |kind: &str| events.iter().find(|event| event.kind == kind && is_about_node(event));
+    let made = match find("rebuild_cancelled") {
+        None => Ok(find("node_registered").is_some()),
         Some(event) => Err(Problem::new(
             event.what.clone(),
             "`quorate events` says by whom; ask again if it is still needed",

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{AgentReport, GtidSet, IoThread, Moment, Progress, ServerFacts, ServerState};
+use crate::{AgentReport, ExitReason, GtidSet, IoThread, Moment, Progress, ServerFacts, ServerState, StuckReason};
 
 /// Replication that stopped is taken up again every few seconds, and then shows no error for a moment. Only a longer calm ends it.
 const RETRY_GAP: Duration = Duration::from_secs(5);
@@ -38,12 +38,12 @@ pub enum Ailing {
         /// The last of them, see [`AgentReport::boot_nonce`].
         boot: u64,
         /// How the last one ended.
-        exit: String,
+        exit: ExitReason,
     },
     /// The server runs, and its agent cannot carry out the order.
     Stuck {
-        /// The agent's words.
-        why: String,
+        /// The agent's reason.
+        why: StuckReason,
     },
 }
 

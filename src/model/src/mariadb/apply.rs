@@ -4,7 +4,7 @@ mod nodes;
 
 use std::collections::BTreeMap;
 
-use crate::mariadb::state::{EpochRecord, JournalEntry, Operation, Pause};
+use crate::mariadb::state::{EpochRecord, EventDetail, JournalEntry, Operation, Pause};
 use crate::{
     Admission, Cause, Change, Command, Epoch, Evidence, Gtid, GtidSet, HISTORY_MAX, Incarnation, JOURNAL_MAX, NodeId,
     Phase, Refusal, Reply, State, Term,
@@ -25,6 +25,7 @@ impl State {
         }
         match self.change(index, command) {
             Ok((kind, what)) => {
+                let detail = self.stores_codes().then(|| event_detail(&command.change));
                 self.journal.push_back(JournalEntry {
                     index,
                     at: command.at,
@@ -33,6 +34,7 @@ impl State {
                     epoch: self.epoch,
                     kind: kind.to_owned(),
                     what,
+                    detail,
                 });
                 while self.journal.len() > JOURNAL_MAX {
                     self.journal.pop_front();
@@ -45,13 +47,7 @@ impl State {
 
     fn change(&mut self, index: u64, command: &Command) -> Result<(&'static str, String), Refusal> {
         match &command.change {
-            Change::PolicyChanged { spec } => {
-                if self.spec.as_ref() == Some(spec) {
-                    return Err(Refusal::NoChange);
-                }
-                let before = self.spec.replace(spec.clone());
-                Ok(("policy_changed", spec.describe_change(before.as_ref())))
-            }
+            Change::PolicyChanged { spec } => self.declare(spec),
             Change::NodeRegistered {
                 node,
                 incarnation,
@@ -98,6 +94,7 @@ impl State {
             Change::Protection { epoch, on, .. } => self.protect(*epoch, *on),
             Change::RebuildBegan { .. } => self.begin_rebuild(command),
             Change::RebuildCancelled { node, why } => self.cancel_rebuild(command, node, why),
+            Change::Maintenance { node, on, why } => self.set_maintenance(command, node, *on, why),
             Change::RoutersAdmitted { .. }
             | Change::RouterAdmitted { .. }
             | Change::RouterRemoved { .. }
@@ -106,9 +103,9 @@ impl State {
             | Change::Resumed { .. }
             | Change::Removed { .. }
             | Change::RedisMapped { .. }
+            | Change::Redis { .. }
+            | Change::Seaweedfs { .. }
             | Change::Noted { .. } => self.administer(command),
-            #[cfg(feature = "next")]
-            Change::Tally { .. } => Err(Refusal::NoChange),
         }
     }
 
@@ -166,6 +163,8 @@ impl State {
             // The whole cluster's matter: see `Tier`.
             Change::Removed { .. }
             | Change::RedisMapped { .. }
+            | Change::Redis { .. }
+            | Change::Seaweedfs { .. }
             | Change::PolicyChanged { .. }
             | Change::NodeRegistered { .. }
             | Change::Begin { .. }
@@ -173,10 +172,9 @@ impl State {
             | Change::Open { .. }
             | Change::AckSetChanged { .. }
             | Change::Protection { .. }
+            | Change::Maintenance { .. }
             | Change::RebuildBegan { .. }
             | Change::RebuildCancelled { .. } => Err(Refusal::NoChange),
-            #[cfg(feature = "next")]
-            Change::Tally { .. } => Err(Refusal::NoChange),
         }
     }
 
@@ -372,6 +370,20 @@ impl State {
         let last = self.history.len().saturating_sub(1);
         &mut self.history[last]
     }
+}
+
+fn event_detail(change: &Change) -> EventDetail {
+    let (node, warning) = match change {
+        Change::Begin { cause, .. } => (None, !matches!(cause, Cause::Bootstrap | Cause::Switchover { .. })),
+        Change::Protection { on: false, .. } | Change::Paused { .. } => (None, true),
+        Change::RebuildBegan { node, .. } => (Some(node.clone()), true),
+        Change::Elect { candidate: node, .. }
+        | Change::NodeRegistered { node, .. }
+        | Change::RebuildCancelled { node, .. }
+        | Change::Maintenance { node, .. } => (Some(node.clone()), false),
+        _ => (None, false),
+    };
+    EventDetail { node, warning }
 }
 
 fn note(record: &mut EpochRecord, evidence: &[Evidence]) {

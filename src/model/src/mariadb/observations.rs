@@ -6,8 +6,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    AgentReport, Ailment, ClusterId, DiskSpace, Epoch, GtidSet, LOCAL_DOMAIN, Moment, NodeId, Phase, Progress,
-    RouterId, RouterReport, SHUT_DOWN, ServerState, SupervisorId,
+    AgentReport, Ailment, ClusterId, DiskSpace, Epoch, ExitKind, GtidSet, LOCAL_DOMAIN, Moment, NodeId, Phase,
+    Progress, RouterId, RouterReport, ServerState, SupervisorId,
 };
 
 /// A value and when it arrived here.
@@ -264,7 +264,8 @@ impl Observations {
         if let Some(ailment) = Ailment::after(self.ailing.remove(&node), at, &report) {
             self.ailing.insert(node.clone(), ailment);
         }
-        let shut_down = matches!(&report.server, ServerState::Down { exit: Some(exit) } if exit == SHUT_DOWN);
+        let shut_down =
+            matches!(&report.server, ServerState::Down { exit: Some(exit) } if exit.code == ExitKind::Shutdown);
         if report.wants_handover || shut_down {
             self.stopped.insert(node.clone());
         } else if matches!(report.progress, Progress::Serving { .. }) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Change, Epoch, GtidSet, Moment, NodeId, Order, RouteTable};
+use crate::{Change, Epoch, GtidSet, Moment, NodeId, Order, RouteTable, StuckCode};
 
 /// What the planner decided: dry run, explanation and live decision in one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -104,6 +104,9 @@ pub struct NodeVerdict {
     pub role: NodeRole,
     /// Its condition.
     pub state: NodeState,
+    /// The cause of [`NodeState::Stuck`], if it has a code.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stuck: Option<StuckCode>,
     /// What it has applied.
     pub gtid: GtidSet,
     /// How far behind, milliseconds, where known. An old answer tells nothing of it.

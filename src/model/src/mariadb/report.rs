@@ -5,7 +5,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Admission, DiskSpace, Epoch, Finding, Gtid, GtidSet, Incarnation, NodeId, RebuildProgress, ServerVersion};
+use crate::legacy::{deserialize_exit, deserialize_stuck, serialize_exit, serialize_stuck};
+use crate::{
+    Admission, DiskSpace, Epoch, ExitReason, Finding, Gtid, GtidSet, Incarnation, NodeId, RebuildProgress,
+    ServerVersion, StuckReason,
+};
 
 /// One agent's view of its node, sent at an interval and at once when something changed.
 ///
@@ -118,15 +122,6 @@ pub enum DoorState {
     },
 }
 
-/// How an agent begins to say that a person has stopped its applier. Nothing is wrong with such a node, and it goes on by itself.
-pub const HALTED: &str = "somebody stopped its applier";
-
-/// How an agent begins to say why it does not start a server whose data files were deleted.
-pub const DATA_GONE: &str = "its data files are gone";
-
-/// Why a server ended that was shut down in order: a person did that, or a program for one. Whoever supervises it uses SIGKILL.
-pub const SHUT_DOWN: &str = "left with code 0";
-
 /// The server process.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "state")]
@@ -137,8 +132,9 @@ pub const SHUT_DOWN: &str = "left with code 0";
 pub enum ServerState {
     /// Not running; why it ended, if it ran.
     Down {
-        /// For people, for example `killed by signal 9`.
-        exit: Option<String>,
+        /// For example `killed by signal 9`.
+        #[serde(flatten, serialize_with = "serialize_exit", deserialize_with = "deserialize_exit")]
+        exit: Option<ExitReason>,
     },
     /// Started, not answering yet (crash recovery, salvage).
     Starting,
@@ -229,8 +225,9 @@ pub enum Progress {
     Stuck {
         /// The epoch.
         epoch: Epoch,
-        /// Why, for people.
-        why: String,
+        /// Why.
+        #[serde(flatten, serialize_with = "serialize_stuck", deserialize_with = "deserialize_stuck")]
+        why: StuckReason,
     },
     /// Receives nothing under any lower epoch; positions are final.
     Revoked {

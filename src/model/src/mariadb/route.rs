@@ -36,6 +36,8 @@ pub struct RouteTable {
     /// Where reads may go, best first; empty means the primary.
     pub readable: Vec<Endpoint>,
     /// The replicas that serve no reads. A failover may still promote one, so routers resolve their names in advance.
+    ///
+    /// A lost primary whose failover is held back is listed here as well as in `writable`: its epoch is still open, and it may return.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub standby: Vec<Endpoint>,
     /// There are too many routers to wait for each by name: their next regular report is confirmation enough.

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Admission, Cause, ClusterSpec, EmptyAckSet, Epoch, Evidence, GtidSet, Incarnation, NodeId, OperationId, Rebuild,
-    Timeline, UnixMillis,
+    Timeline, UnixMillis, legacy,
 };
 
 /// Epochs kept with their evidence; older ones are in the journal only.
@@ -61,6 +61,9 @@ pub struct State {
     pub routers: Admission,
     /// No automatic action while set.
     pub paused: Option<Pause>,
+    /// Nodes in maintenance mode, with who requested it and why.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub maintenance: BTreeMap<NodeId, Pause>,
     /// The last epochs, oldest first.
     pub history: VecDeque<EpochRecord>,
     /// The last commands in words, oldest first.
@@ -68,6 +71,23 @@ pub struct State {
 }
 
 impl State {
+    /// Whether the agreed log format has codes in evidence and events.
+    pub(crate) const fn stores_codes(&self) -> bool {
+        self.format >= 3
+    }
+
+    /// Whether the agreed log format has maintenance mode.
+    #[must_use]
+    pub const fn supports_maintenance(&self) -> bool {
+        self.format >= 3
+    }
+
+    /// Whether a node is in maintenance and is not the primary, so that its absence is expected.
+    #[must_use]
+    pub fn is_out_of_service(&self, node: &NodeId) -> bool {
+        self.maintenance.contains_key(node) && self.primary.as_ref() != Some(node)
+    }
+
     /// Whether commits may go on without protection once nobody can acknowledge: declared so, or agreed to by an operator for the
     /// time of a rebuild.
     #[must_use]
@@ -181,4 +201,36 @@ pub struct JournalEntry {
     pub kind: String,
     /// What happened.
     pub what: String,
+    /// What programs need to know beyond `kind`. None before log format 3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub detail: Option<EventDetail>,
+}
+
+/// The structured part of a journal entry.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EventDetail {
+    /// The node that the event is about.
+    pub node: Option<NodeId>,
+    /// Whether it reports a fault or a weakened guarantee.
+    pub warning: bool,
+}
+
+impl JournalEntry {
+    /// The node that the event is about, if known.
+    #[must_use]
+    pub fn node(&self) -> Option<NodeId> {
+        match &self.detail {
+            Some(detail) => detail.node.clone(),
+            None => legacy::event_node(&self.kind, &self.what),
+        }
+    }
+
+    /// Whether the event reports a fault or a weakened guarantee.
+    #[must_use]
+    pub fn is_warning(&self) -> bool {
+        match &self.detail {
+            Some(detail) => detail.warning,
+            None => legacy::event_is_warning(&self.kind, &self.what),
+        }
+    }
 }

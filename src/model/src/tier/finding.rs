@@ -14,7 +14,7 @@ pub enum Severity {
     Critical,
 }
 
-/// One deviation from the contract that the promise rests on, in words an operator can act on.
+/// A problem found in a cluster of any engine. Programs use `code` and `severity`; the other fields are for display.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
     /// Stable code, for example `variable.sync_binlog`.
@@ -23,10 +23,26 @@ pub struct Finding {
     pub severity: Severity,
     /// What was found and what was expected.
     pub problem: String,
-    /// The guarantee that is lost, in words.
+    /// The guarantee that is lost; empty if the finding does not name one.
+    #[serde(default)]
     pub lost_guarantee: String,
-    /// What to do.
+    /// What the operator should do; empty if the repair is automatic.
+    #[serde(default)]
     pub remedy: String,
+}
+
+impl Finding {
+    /// A finding that names no lost guarantee.
+    #[must_use]
+    pub fn new(code: &str, severity: Severity, problem: String, remedy: String) -> Self {
+        Self {
+            code: code.to_owned(),
+            severity,
+            problem,
+            lost_guarantee: String::new(),
+            remedy,
+        }
+    }
 }
 
 /// The codes by which the planner knows an agent's findings.

@@ -5,11 +5,11 @@
 
 use std::time::Duration;
 
-use quorate_model::{AgentReport, Cause, Evidence, NodeId, Progress, ServerFacts, ServerState};
+use quorate_model::{AgentReport, Cause, Evidence, EvidenceCode, NodeId, Progress, ServerFacts, ServerState};
 
 use super::draft::Draft;
 use super::forecast::alternatives;
-use super::reach::{NO_STREAM, failed_elections};
+use super::reach::failed_elections;
 use super::readiness::{Readiness, lacking, obstacle, readiness};
 use super::suspect::{Suspicion, down, here, reset, there};
 use super::view::{View, facts, ms};
@@ -42,7 +42,7 @@ pub(crate) fn candidate(view: &View<'_>, draft: &mut Draft) -> Option<Suspicion>
         ));
     };
     let gone = match &report.server {
-        ServerState::Down { exit } => Some(down(exit.as_ref())),
+        ServerState::Down { exit } => Some(down(exit.as_deref())),
         ServerState::Starting => Some("its server was restarted".to_owned()),
         ServerState::Running { .. } if !view.known_directory(report) => {
             Some("its data directory was replaced".to_owned())
@@ -69,8 +69,10 @@ fn unreached(view: &View<'_>, candidate: &NodeId, report: &AgentReport, draft: &
     let door = &view.spec.nodes.get(candidate)?.door;
     let unfed = |member: &NodeId| {
         let without = view.now.since(*view.seen.unfed.get(member)?);
-        (without >= UNFED_MAX)
-            .then(|| Evidence::new(member, format!("{NO_STREAM} {candidate} at {door} for {}", ms(without))))
+        (without >= UNFED_MAX).then(|| {
+            let fact = format!("no stream from the candidate {candidate} at {door} for {}", ms(without));
+            Evidence::new(member, fact).with_code(EvidenceCode::CandidateUnreachable, view.state)
+        })
     };
     let evidence = view.state.ack_set.keys().map(unfed).collect::<Option<Vec<_>>>()?;
     let worth_a_try = |(node, facts): &(&NodeId, &ServerFacts)| {
@@ -153,7 +155,7 @@ fn stuck(view: &View<'_>, candidate: &NodeId, report: &AgentReport, draft: &mut 
     }
     let failed = |node: &NodeId| {
         let failure = view.seen.failures.get(node);
-        failure.is_some_and(|failure| failure.why == *why && failure.epoch < view.epoch())
+        failure.is_some_and(|failure| failure.why == why.text && failure.epoch < view.epoch())
     };
     let others = alternatives(view);
     let soon = |node: &NodeId, facts| matches!(readiness(view, node, facts), Readiness::Soon | Readiness::Tried);

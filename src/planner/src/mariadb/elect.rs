@@ -8,6 +8,7 @@ use quorate_model::{AgentReport, Cause, Change, Evidence, GtidSet, Incarnation, 
 
 use super::draft::Draft;
 use super::ground::{Ground, Kind};
+use super::maintenance::delays_election;
 use super::reach::{failed_elections, missed_by, unreachable};
 use super::readiness::{is_delayed, is_sound, obstacle, readiness};
 use super::returned::only;
@@ -67,7 +68,7 @@ pub(crate) fn elect(view: &View<'_>, draft: &mut Draft) {
         draft.hold(format!("election in epoch {}", view.epoch()), waiting.join("; "), None);
         return;
     };
-    if first_waits(view, best, &candidates, draft) {
+    if first_waits(view, best, &candidates, draft) || delays_election(view, best.node, draft) {
         return;
     }
     let ack_set = next_ack_set(view, best);
@@ -118,6 +119,8 @@ fn wanted(view: &View<'_>, node: &NodeId) -> bool {
         Some(Cause::Switchover {
             target: Some(target), ..
         }) if frozen() => node == target,
+        // Aborting the switchover is always an alternative.
+        Some(Cause::Switchover { .. }) if frozen() => !view.in_maintenance(node),
         _ => true,
     }
 }
@@ -141,8 +144,9 @@ fn all_busy(view: &View<'_>, candidates: &[Candidate<'_>], draft: &mut Draft) ->
     true
 }
 
-/// Order of preference: a disk that takes writes, ready soonest, reachable, elected in vain least often, the older major version,
-/// missed by the fewest routers, most received, least to apply, not the one that just failed or wants to go, priority, name.
+/// Order of preference: a disk that takes writes, ready soonest, reachable, elected in vain least often, not in maintenance,
+/// the older major version, missed by the fewest routers, most received, least to apply,
+/// not the one that just failed or wants to go, priority, name.
 pub(crate) fn rank<'a>(view: &View<'_>, node: &'a NodeId, facts: &ServerFacts) -> impl Ord + use<'a> {
     let leaving = view.report(node).is_some_and(|report| report.wants_handover);
     let priority = view.spec.nodes.get(node).map(|spec| spec.priority).unwrap_or_default();
@@ -150,7 +154,7 @@ pub(crate) fn rank<'a>(view: &View<'_>, node: &'a NodeId, facts: &ServerFacts) -
         view.bad_disk(node).is_some(),
         readiness(view, node, facts),
         unreachable(view, node).is_some(),
-        failed_elections(view, node),
+        (failed_elections(view, node), view.in_maintenance(node)),
         series(view, node),
         missed_by(view, node),
         Reverse(extent(&facts.received)),

@@ -62,7 +62,7 @@ fn has_failed_alike(view: &View<'_>, node: &NodeId) -> Option<String> {
         .as_ref()
         .filter(|_| view.state.phase == Phase::Elected)?;
     let failure = view.seen.failures.get(node)?;
-    matches!(&view.fresh(elected)?.progress, Progress::Stuck { why, .. } if *why == failure.why)
+    matches!(&view.fresh(elected)?.progress, Progress::Stuck { why, .. } if why.text == failure.why)
         .then(|| format!("{node} has failed to open for the same reason: {}", failure.why))
 }
 

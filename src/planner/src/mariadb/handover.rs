@@ -4,7 +4,7 @@
 use std::iter::once;
 use std::time::Duration;
 
-use quorate_model::{Cause, Change, Evidence, NodeId};
+use quorate_model::{Cause, Change, Evidence, EvidenceCode, NodeId, legacy};
 
 use super::draft::Draft;
 use super::reach::{UNREACHED_FOR, is_alternative, unheard_router, unreachable, unreached_since};
@@ -12,8 +12,6 @@ use super::switchover::precheck;
 use super::versions::{older, outdated};
 use super::view::{View, ms};
 
-/// Begins the reason of a handover by [`to_reachable`].
-const UNREACHED: &str = "no router can connect to";
 /// If the next primary is not reached either, the fault is likely the routers', and the role must not wander.
 const UNREACHED_AGAIN_FOR: Duration = Duration::from_secs(60);
 
@@ -109,9 +107,11 @@ pub(crate) fn to_reachable(view: &View<'_>, draft: &mut Draft) {
         }
         return;
     };
-    let why = format!("{UNREACHED} {primary}");
-    let cause = view.state.operation.as_ref().map(|operation| &operation.cause);
-    let again = matches!(cause, Some(Cause::Switchover { why, .. }) if why.starts_with(UNREACHED));
+    let why = format!("no router can connect to {primary}");
+    let code = EvidenceCode::PrimaryUnreachable;
+    let again = view.state.history.back().is_some_and(|epoch| {
+        matches!(epoch.cause, Cause::Switchover { .. }) && epoch.evidence.iter().any(|it| it.code() == Some(code))
+    });
     let patience = if again { UNREACHED_AGAIN_FOR } else { UNREACHED_FOR };
     let due = since.after(patience);
     let what = format!("handover, since {why}");
@@ -131,9 +131,9 @@ pub(crate) fn to_reachable(view: &View<'_>, draft: &mut Draft) {
                 epoch: view.epoch().next(),
                 cause: Cause::Switchover {
                     target: Some(target.clone()),
-                    why,
+                    why: legacy::evidence_text(code, why),
                 },
-                evidence: vec![Evidence::new(primary, fact)],
+                evidence: vec![Evidence::new(primary, fact).with_code(code, view.state)],
             });
         }
     }

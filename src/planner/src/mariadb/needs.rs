@@ -6,8 +6,9 @@
 
 use std::time::Duration;
 
+use quorate_model::legacy::error_number;
 use quorate_model::{
-    AgentReport, Ailing, Ailment, DATA_GONE, HALTED, IoThread, Moment, NodeId, Phase, ServerFacts, ServerState,
+    AgentReport, Ailing, Ailment, ExitKind, IoThread, Moment, NodeId, Phase, ServerFacts, ServerState, StuckCode,
 };
 
 use super::diverged::diverged;
@@ -77,7 +78,7 @@ pub(crate) fn need(view: &View<'_>, node: &NodeId) -> Option<Need> {
     let (why, patience) = judge(view, report, ailment)?;
     let certain = ailment.since.max(view.seen.phase_since).after(patience);
     // An empty directory loses nothing by being made anew, and is new because somebody replaced the disk.
-    let is_gone = matches!(&ailment.kind, Ailing::Starting { exit, .. } if exit.contains(DATA_GONE));
+    let is_gone = matches!(&ailment.kind, Ailing::Starting { exit, .. } if exit.code == ExitKind::DataMissing);
     let renewed = view.seen.renewed.get(node).filter(|_| !report.pristine && !is_gone);
     // In trouble for another reason: the copy was good until then.
     let in_vain = renewed.filter(|renewed| ailment.since < renewed.after(HELPED_AFTER));
@@ -109,7 +110,7 @@ fn judge(view: &View<'_>, report: &AgentReport, ailment: &Ailment) -> Option<(St
             if (facts.applier && facts.io == IoThread::Yes) || !goes_on_without(view, facts) {
                 return None;
             }
-            let patience = match number(error) {
+            let patience = match error_number(error) {
                 Some(number) if PASSING.contains(&number) => return None,
                 Some(number) if LASTING.contains(&number) => LASTING_AFTER,
                 _ => DOUBTFUL_AFTER,
@@ -119,10 +120,10 @@ fn judge(view: &View<'_>, report: &AgentReport, ailment: &Ailment) -> Option<(St
                 patience,
             ))
         }
-        (Ailing::Stuck { why }, _) if why.starts_with(HALTED) => None,
+        (Ailing::Stuck { why }, _) if why.code == StuckCode::ApplierStopped => None,
         (Ailing::Stuck { why }, ServerState::Running { facts, .. }) if goes_on_without(view, facts) => {
             // The agent knows damage that nothing else heals, and says so.
-            let patience = if why.contains("rebuild") {
+            let patience = if why.code == StuckCode::LogDamaged {
                 LASTING_AFTER
             } else {
                 DOUBTFUL_AFTER
@@ -130,7 +131,7 @@ fn judge(view: &View<'_>, report: &AgentReport, ailment: &Ailment) -> Option<(St
             Some((format!("stuck for {lasted}: {}", brief(why)), patience))
         }
         (Ailing::Starting { exit, .. }, ServerState::Down { .. } | ServerState::Starting)
-            if exit.contains(DATA_GONE) =>
+            if exit.code == ExitKind::DataMissing =>
         {
             Some((brief(exit), LASTING_AFTER))
         }
@@ -161,35 +162,16 @@ fn brief(text: &str) -> String {
     let (said, query) = line.split_once(" Query: ").unwrap_or((line, ""));
     let mut brief: String = said.chars().take(WORDS_MAX).collect();
     if !query.is_empty()
-        && let Some(number) = number(query)
+        && let Some(number) = error_number(query)
     {
         brief.push_str(&format!(" (error {number})"));
     }
     brief
 }
 
-/// The server's number of an error, from the last place that names one: the text before it may quote a statement.
-fn number(error: &str) -> Option<u32> {
-    error.rmatch_indices("error ").find_map(|(at, word)| {
-        let rest = &error[at + word.len()..];
-        let end = rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len());
-        rest[..end].parse().ok()
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_number_of_an_error_is_the_servers_and_not_one_that_a_statement_quotes() {
-        assert_eq!(
-            number("Error 'Table 'a.b' doesn't exist' on query 'SELECT 'error 12'' (error 1146)"),
-            Some(1146)
-        );
-        assert_eq!(number("Got fatal error 1236: the binlog was purged"), Some(1236));
-        assert_eq!(number("an error of another kind"), None);
-    }
 
     #[test]
     fn a_password_in_a_failed_statement_does_not_get_into_the_audit_trail() {

@@ -8,8 +8,8 @@ use super::draft::Draft;
 use super::switchover::{self, Stage};
 use super::view::View;
 use super::{
-    ackset, begin, candidate, elect, forecast, forming, handover, open, rebuild, register, rejoin, revoke, routers,
-    routes, service, suspect, tail, verdict,
+    ackset, begin, candidate, elect, forecast, forming, handover, maintenance, open, rebuild, register, rejoin, revoke,
+    routers, routes, service, suspect, tail, verdict,
 };
 
 /// What shall be committed and done now, and why; pure (invariant I20).
@@ -127,6 +127,7 @@ fn decide(view: &View<'_>, draft: &mut Draft) {
                     handover::on_planned_stop(view, draft);
                     handover::hand_back(view, draft);
                     handover::to_reachable(view, draft);
+                    maintenance::switch_away(view, draft);
                 }
             }
             alone(view, draft);

@@ -4,12 +4,10 @@
 
 use std::time::Duration;
 
-use quorate_model::{Admission, EpochRecord, Moment, NodeId, RouterId, RouterReport};
+use quorate_model::{Admission, EpochRecord, EvidenceCode, Moment, NodeId, RouterId, RouterReport};
 
 use super::view::View;
 
-/// Begins the evidence against a candidate that no replica could reach; the history is searched for it.
-pub(crate) const NO_STREAM: &str = "no stream from the candidate";
 /// Routers whose word is taken; there may be thousands.
 const ROUTERS_ASKED: usize = 16;
 /// Within this time every agent has tried the door of a node that came back: a round takes up to three seconds. A real cut is hidden for as
@@ -98,7 +96,11 @@ pub(crate) fn failed_elections(view: &View<'_>, node: &NodeId) -> usize {
             .take_while(|record| record.opened_at.is_none())
     };
     let failed = |(next, own): &(&EpochRecord, &EpochRecord)| {
-        own.primary.as_ref() == Some(node) && next.evidence.iter().any(|it| it.fact.starts_with(NO_STREAM))
+        own.primary.as_ref() == Some(node)
+            && next
+                .evidence
+                .iter()
+                .any(|it| it.code() == Some(EvidenceCode::CandidateUnreachable))
     };
     unopened().zip(unopened().skip(1)).filter(failed).count()
 }

@@ -9,7 +9,7 @@
 
 use std::time::Duration;
 
-use quorate_model::{Change, Moment, NodeId, Observations, Phase, RebuildPolicy, State, Task, room_for_copy};
+use quorate_model::{Change, Moment, NodeId, Observations, PLANNER, Phase, RebuildPolicy, State, Task, room_for_copy};
 
 use super::draft::Draft;
 use super::forecast::last_one;
@@ -59,6 +59,9 @@ pub(crate) fn begin(view: &View<'_>, draft: &mut Draft) {
 
 /// What keeps the planner from beginning a rebuild, and until when.
 fn obstacle(view: &View<'_>, node: &NodeId, need: &Need) -> Option<(String, Option<Moment>)> {
+    if view.in_maintenance(node) {
+        return Some((format!("the end of its maintenance, or `quorate rebuild {node}`"), None));
+    }
     if view.policy().rebuild == RebuildPolicy::Manual {
         let by_hand = format!("an operator: `quorate rebuild {node}` (policy `rebuild: manual`)");
         return Some((by_hand, None));
@@ -107,7 +110,17 @@ fn may_leave(view: &View<'_>, node: &NodeId) -> Result<(), String> {
 fn present<'a>(view: &View<'a>) -> impl Iterator<Item = &'a NodeId> {
     let view = *view;
     let agreed = view.state.rebuilds.keys();
-    agreed.filter(move |node| view.silence(node) <= AWAY_AFTER)
+    agreed.filter(move |node| view.silence(node) <= AWAY_AFTER && !is_deferred(&view, node))
+}
+
+/// An automatic rebuild that has not started copying waits while its node is in maintenance.
+fn is_deferred(view: &View<'_>, node: &NodeId) -> bool {
+    let automatic = view
+        .state
+        .rebuilds
+        .get(node)
+        .is_some_and(|rebuild| rebuild.by == PLANNER);
+    automatic && view.in_maintenance(node) && view.copying(node).is_none()
 }
 
 /// Who leads by now, or is not declared any more, is not rebuilt.
@@ -158,7 +171,9 @@ pub(crate) fn order(view: &View<'_>, node: &NodeId, draft: &mut Draft) -> bool {
         return true;
     }
     let copy = view.copying(node);
-    let waiting = if let Some(first) = turn(view).filter(|first| *first != node) {
+    let waiting = if is_deferred(view, node) {
+        Err("the end of its maintenance".to_owned())
+    } else if let Some(first) = turn(view).filter(|first| *first != node) {
         Err(format!("the rebuild of {first} to end: one at a time"))
     } else if view.state.paused.is_some() && copy.is_none() {
         Err("resume: the cluster is paused".to_owned())

@@ -25,7 +25,7 @@ pub(crate) fn table(view: &View<'_>) -> RouteTable {
     let lost = failover_is_held(view);
     let (readers, mut standby): (Vec<_>, Vec<_>) = view
         .others()
-        .partition(|node| readable(view, node) || survives(view, node, lost));
+        .partition(|node| !view.in_maintenance(node) && (readable(view, node) || survives(view, node, lost)));
     // A primary that is also in `standby` is lost. It stays `writable`, because its epoch is open and it may return.
     standby.extend(view.state.primary.as_ref().filter(|_| lost));
     RouteTable {

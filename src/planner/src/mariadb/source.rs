@@ -51,6 +51,7 @@ pub(crate) fn choose<'a>(
             .map(|spec| spec.priority)
             .unwrap_or_default();
         (
+            view.in_maintenance(source),
             view.state.primary.as_ref() == Some(*source),
             view.state.ack_set.contains_key(*source),
             successor.as_ref() == Some(*source),

@@ -111,6 +111,7 @@ fn as_reported(view: &View<'_>, node: &NodeId) -> NodeVerdict {
     NodeVerdict {
         role,
         state: NodeState::Unknown,
+        stuck: None,
         note: format!("its agent says that it {says}"),
         ..judged
     }

@@ -38,7 +38,7 @@ pub(crate) fn receives(view: &View<'_>, node: &NodeId) -> bool {
 pub(crate) fn cannot_attach<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a str> {
     let ailment = view.seen.ailing.get(node).filter(|_| !receives(view, node))?;
     match &ailment.kind {
-        Ailing::Stuck { why } if ailment.last.since(ailment.since) >= FAILING_MIN => Some(why),
+        Ailing::Stuck { why } if ailment.last.since(ailment.since) >= FAILING_MIN => Some(why.text.as_str()),
         Ailing::Stuck { .. } | Ailing::Replication { .. } | Ailing::Starting { .. } => None,
     }
 }

@@ -69,7 +69,7 @@ pub(crate) fn primary(view: &View<'_>, draft: &mut Draft) -> Option<Suspicion> {
 /// Why the term of this primary is known to be over, by its own agent's word.
 fn ended(view: &View<'_>, report: &AgentReport) -> Option<String> {
     match &report.server {
-        ServerState::Down { exit } => return Some(down(exit.as_ref())),
+        ServerState::Down { exit } => return Some(down(exit.as_deref())),
         ServerState::Starting => return Some("its server was restarted".to_owned()),
         ServerState::Running { .. } => {}
     }
@@ -91,7 +91,7 @@ fn ended(view: &View<'_>, report: &AgentReport) -> Option<String> {
     }
 }
 
-pub(super) fn down(exit: Option<&String>) -> String {
+pub(super) fn down(exit: Option<&str>) -> String {
     exit.map_or_else(
         || "its server is not running".to_owned(),
         |exit| format!("its server ended: {exit}"),

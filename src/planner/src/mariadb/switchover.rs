@@ -77,6 +77,12 @@ pub(crate) fn precheck<'a>(view: &View<'a>, target: Option<&NodeId>) -> Result<&
                 "name another node",
             ));
         }
+        if view.in_maintenance(node) {
+            return Err(Refused::new(
+                format!("{node} is in maintenance"),
+                "end its maintenance or name another node",
+            ));
+        }
         if spec.priority == 0 {
             return Err(Refused::new(
                 format!("{node} has priority 0: it never leads"),
@@ -96,6 +102,7 @@ pub(crate) fn precheck<'a>(view: &View<'a>, target: Option<&NodeId>) -> Result<&
     let mut fit: Vec<(&NodeId, &ServerFacts)> = Vec::new();
     for node in view.others() {
         match caught_up(view, primary, node) {
+            _ if view.in_maintenance(node) => whys.push(format!("{node} is in maintenance")),
             Ok(facts) => fit.push((node, facts)),
             Err(why) => whys.push(why),
         }

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use quorate_model::{AgentReport, DATA_GONE, Gtid, GtidSet, HISTORY_DOMAIN, NodeId, Phase, ServerState};
+use quorate_model::{AgentReport, ExitKind, Gtid, GtidSet, HISTORY_DOMAIN, NodeId, Phase, ServerState};
 
 use super::ground::{Kind, member_position};
 use super::safe::grounds;
@@ -75,7 +75,7 @@ fn is_shared(view: &View<'_>, node: &NodeId, end: &GtidSet) -> bool {
 /// that has the end of it, and nobody can lead without that. One that is only silent may come back and lead, and this server would have diverged.
 fn is_last_resort(view: &View<'_>) -> bool {
     let is_lost = |member: &NodeId| {
-        let is_gone = |report: &AgentReport| matches!(&report.server, ServerState::Down { exit: Some(exit) } if exit.contains(DATA_GONE));
+        let is_gone = |report: &AgentReport| matches!(&report.server, ServerState::Down { exit: Some(exit) } if exit.code == ExitKind::DataMissing);
         let is_another = |report: &AgentReport| view.state.ack_set.get(member) != Some(&report.incarnation);
         view.fresh(member)
             .is_some_and(|report| is_another(report) || is_gone(report))

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_model::{
     AgentReport, Ailing, Bytes, Finding, GtidSet, IoThread, NodeId, NodeRole, NodeState, NodeVerdict, Phase, Progress,
-    RebuildProgress, RebuildStep, ServerFacts, ServerState,
+    RebuildProgress, RebuildStep, ServerFacts, ServerState, StuckCode,
 };
 
 use super::diverged::diverged;
@@ -36,6 +36,7 @@ pub(crate) fn verdict(view: &View<'_>, node: &NodeId) -> NodeVerdict {
         return NodeVerdict {
             role: if leads { NodeRole::Primary } else { NodeRole::None },
             state: NodeState::Unknown,
+            stuck: None,
             gtid: GtidSet::new(),
             lag_ms: None,
             age: None,
@@ -48,6 +49,7 @@ pub(crate) fn verdict(view: &View<'_>, node: &NodeId) -> NodeVerdict {
     NodeVerdict {
         role: role(view, node, report),
         state,
+        stuck: stuck_code(view, node, report).filter(|_| state == NodeState::Stuck),
         gtid: facts.map(|facts| facts.applied.clone()).unwrap_or_default(),
         lag_ms: facts
             .filter(|_| age.is_some_and(|age| age < LAG_KNOWN_FOR))
@@ -55,6 +57,27 @@ pub(crate) fn verdict(view: &View<'_>, node: &NodeId) -> NodeVerdict {
         age,
         note,
     }
+}
+
+/// The code for the note of a stuck node. Disk faults, hangs and replaced directories take precedence, and have none.
+fn stuck_code(view: &View<'_>, node: &NodeId, report: &AgentReport) -> Option<StuckCode> {
+    if view.stuck(node).is_some() || holds_up_the_election(view, report) {
+        return None;
+    }
+    if unreachable_source(view, report).is_some() {
+        return Some(StuckCode::SourceUnreachable);
+    }
+    match &report.progress {
+        Progress::Stuck { why, .. } => Some(why.code),
+        _ => None,
+    }
+}
+
+/// The primary and the connection error, if a replica has no stream and cannot connect to it.
+fn unreachable_source<'a>(view: &View<'_>, report: &'a AgentReport) -> Option<(&'a NodeId, &'a String)> {
+    let primary = view.state.primary.as_ref()?;
+    let failure = report.unreachable.get_key_value(primary)?;
+    (*primary != report.node && !streams(view, &report.node)).then_some(failure)
 }
 
 fn role(view: &View<'_>, node: &NodeId, report: &AgentReport) -> NodeRole {
@@ -81,7 +104,7 @@ fn condition(view: &View<'_>, node: &NodeId, report: &AgentReport) -> (NodeState
     }
     let facts = match (&report.server, facts(report)) {
         (ServerState::Down { exit }, _) => {
-            let note = exit.clone().unwrap_or_else(|| "server not running".to_owned());
+            let note = exit.as_deref().unwrap_or("server not running").to_owned();
             return (NodeState::Down, note);
         }
         (_, None) if report.wants_handover => return (NodeState::Down, "its agent was told to stop".to_owned()),
@@ -125,12 +148,11 @@ fn replicating(view: &View<'_>, node: &NodeId, report: &AgentReport, facts: &Ser
         return (NodeState::Joining, "waits for a primary".to_owned());
     }
     // The server's own error names the local relay's port, which misleads.
-    let source = view.state.primary.as_ref().filter(|_| !streams);
-    if let Some((primary, why)) = source.and_then(|primary| report.unreachable.get_key_value(primary)) {
+    if let Some((primary, why)) = unreachable_source(view, report) {
         return (NodeState::Stuck, format!("cannot connect to {primary} at {why}"));
     }
     if let Progress::Stuck { why, .. } = &report.progress {
-        return (NodeState::Stuck, why.clone());
+        return (NodeState::Stuck, why.text.clone());
     }
     if let Some(error) = stopped(view, node).filter(|_| !streams || !facts.applier) {
         return (NodeState::Stuck, error);
@@ -244,7 +266,7 @@ fn leading(view: &View<'_>, report: &AgentReport) -> (NodeState, String) {
         }
         Progress::Ready { epoch, .. } if *epoch == view.epoch() => (NodeState::Joining, "ready to open".to_owned()),
         Progress::Busy { doing, .. } => (NodeState::Joining, doing.clone()),
-        Progress::Stuck { why, .. } => (NodeState::Stuck, why.clone()),
+        Progress::Stuck { why, .. } => (NodeState::Stuck, why.text.clone()),
         _ => (NodeState::Joining, "elected".to_owned()),
     }
 }

@@ -44,6 +44,10 @@ impl<'a> View<'a> {
         self.state.degrades()
     }
 
+    pub(crate) fn in_maintenance(&self, node: &NodeId) -> bool {
+        self.state.maintenance.contains_key(node)
+    }
+
     pub(crate) const fn in_phase(&self) -> Duration {
         self.now.since(self.seen.phase_since)
     }

@@ -46,7 +46,7 @@ fn stuck(scene: &mut Scene) {
         report.door = DoorState::Replicas { epoch: Epoch(1) };
         report.progress = Progress::Stuck {
             epoch: Epoch(2),
-            why: "a long transaction".to_owned(),
+            why: "a long transaction".into(),
         };
     });
     scene.facts("m1", |facts| facts.binlog_pos = set("0-1-120"));

@@ -1,6 +1,6 @@
 //! What is done in a pause: nothing, but that a primary which comes back by itself opens again.
 
-use quorate_model::{Cause, Change, Epoch, Incarnation, Progress, SHUT_DOWN, ServerState, Task};
+use quorate_model::{Cause, Change, Epoch, ExitKind, ExitReason, Incarnation, Progress, ServerState, Task};
 
 use super::scene::{Ask, Scene, node, ready, revoked, set};
 
@@ -16,7 +16,7 @@ fn back() -> Scene {
     let mut returned = revoked("m1", 1, "0-1-100");
     returned.progress = Progress::Stuck {
         epoch: Epoch(1),
-        why: "not ready under epoch 1: the server was restarted".to_owned(),
+        why: "not ready under epoch 1: the server was restarted".into(),
     };
     scene.hear(returned);
     scene
@@ -69,7 +69,11 @@ fn a_primary_that_somebody_stopped_stays_closed_in_a_pause() {
             report.wants_handover = false;
             report.progress = Progress::Idle;
             report.server = ServerState::Down {
-                exit: Some(if shut_down { SHUT_DOWN } else { "killed by signal 9" }.to_owned()),
+                exit: Some(if shut_down {
+                    ExitReason::new(ExitKind::Shutdown, "shut down")
+                } else {
+                    "killed by signal 9".into()
+                }),
             };
         });
         scene.hear(revoked("m1", 1, "0-1-100"));

@@ -39,10 +39,7 @@ fn stuck(scene: &mut Scene, name: &str, why: &str) {
     let epoch = scene.state.epoch;
     scene.again(name, |report| {
         report.promised = epoch;
-        report.progress = Progress::Stuck {
-            epoch,
-            why: why.to_owned(),
-        };
+        report.progress = Progress::Stuck { epoch, why: why.into() };
     });
     // As the supervisor does with each report of the elected.
     let report = scene.seen.report(&node(name)).unwrap().clone();

@@ -72,7 +72,7 @@ fn two_replicas_that_cannot_do_what_the_primary_did_are_rebuilt_one_after_the_ot
         scene.again(name, |report| {
             report.progress = Progress::Stuck {
                 epoch: Epoch(1),
-                why: MISSING_TABLE.to_owned(),
+                why: MISSING_TABLE.into(),
             };
         });
     }
@@ -330,7 +330,7 @@ fn a_server_that_ends_at_every_start_is_rebuilt_and_one_that_was_killed_is_not()
             report.vouch = false;
             report.source_silence = None;
             report.server = ServerState::Down {
-                exit: Some("left with code 1".to_owned()),
+                exit: Some("left with code 1".into()),
             };
         });
         scene.hear(serving("m1", 1, "0-1-100", &["m2"]));
@@ -391,7 +391,7 @@ fn an_empty_directory_is_filled_from_a_copy_when_the_history_is_purged_a_fourth_
     scene.again("m4", |report| {
         report.progress = Progress::Stuck {
             epoch: Epoch(1),
-            why: PURGED.to_owned(),
+            why: PURGED.into(),
         };
     });
     scene.facts("m4", |facts| facts.replication_error = Some(PURGED.to_owned()));

@@ -227,7 +227,7 @@ impl Scene {
     pub(crate) fn crash(&mut self, name: &str) {
         self.again(name, |report| {
             report.server = ServerState::Down {
-                exit: Some("killed by signal 9".to_owned()),
+                exit: Some("killed by signal 9".into()),
             };
             report.door = DoorState::Closed;
             report.progress = Progress::Idle;

@@ -547,7 +547,7 @@ fn the_forecast_counts_on_a_hung_server_whose_order_fails() {
         scene.again("m3", |report| {
             report.progress = Progress::Stuck {
                 epoch: report.promised,
-                why: "no agent session".to_owned(),
+                why: "no agent session".into(),
             };
             if let ServerState::Running { age, .. } = &mut report.server {
                 *age = Duration::from_secs(4);

@@ -61,7 +61,7 @@ fn a_restart_that_nobody_saw_shows_in_semi_sync() {
     let mut scene = Scene::open();
     let stuck = Progress::Stuck {
         epoch: quorate_model::Epoch(1),
-        why: "not ready".to_owned(),
+        why: "not ready".into(),
     };
     scene.again("m1", |report| report.progress = stuck);
     assert_eq!(scene.plan().begins(), None, "stuck, but in its role");
@@ -508,7 +508,7 @@ fn a_candidate_stuck_for_long_is_given_up() {
     scene.again("m2", |report| {
         report.progress = Progress::Stuck {
             epoch: quorate_model::Epoch(2),
-            why: "applier stopped".to_owned(),
+            why: "applier stopped".into(),
         };
     });
     assert_eq!(scene.plan().begins(), None);
@@ -524,7 +524,7 @@ fn a_candidate_that_is_there_can_acknowledge_its_successor() {
     scene.again("m2", |report| {
         report.progress = Progress::Stuck {
             epoch: quorate_model::Epoch(2),
-            why: "the server was restarted since it was made primary".to_owned(),
+            why: "the server was restarted since it was made primary".into(),
         };
     });
     scene.pass(11_000);
@@ -539,7 +539,7 @@ fn a_candidate_that_alone_holds_what_is_required_tries_again_under_a_new_epoch()
     scene.again("m2", |report| {
         report.progress = Progress::Stuck {
             epoch: quorate_model::Epoch(2),
-            why: "the server was restarted since it was made primary".to_owned(),
+            why: "the server was restarted since it was made primary".into(),
         };
     });
     scene.facts("m3", |facts| {

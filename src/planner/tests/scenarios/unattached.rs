@@ -7,7 +7,7 @@ use super::scene::{Ask as _, Scene, incarnation, node};
 
 /// It has been so for twelve seconds, in which nothing was heard of `silent`.
 fn cannot_be_attached(scene: &mut Scene, name: &str, silent: &[&str]) {
-    let (epoch, why) = (scene.state.epoch, "the server refused (1201)".to_owned());
+    let (epoch, why) = (scene.state.epoch, "the server refused (1201)".into());
     scene.streams_end(&[name]);
     scene.facts(name, |facts| (facts.io, facts.applier) = (IoThread::No, false));
     scene.again(name, |report| report.progress = Progress::Stuck { epoch, why });

@@ -371,6 +371,7 @@ async fn welcome(tls: &mut TlsStream<TcpStream>, epoch: Epoch) -> io::Result<()>
 
 async fn refuse(tls: &mut TlsStream<TcpStream>, code: RefusalCode, epoch: Epoch, why: String) -> io::Result<()> {
     tracing::debug!(?code, why, "refused at the door");
+    let (code, why) = code.encode(why);
     let refusal = DoorWelcome::Refused { code, epoch, why };
     send(tls, &refusal).await.map_err(broken)?;
     tokio::io::AsyncWriteExt::shutdown(tls).await

@@ -166,9 +166,9 @@ impl Gate {
         let client = matches!(guest, Guest::Client { .. });
         if client && inner.stuck && matches!(inner.door.state, DoorState::ReadOnly { .. }) {
             return Err(Refusal {
-                code: RefusalCode::Busy,
+                code: RefusalCode::Stalled,
                 epoch,
-                why: quorate_api::link::STUCK.to_owned(),
+                why: "this replica does not answer, or its disk takes no writes".to_owned(),
             });
         }
         if client && inner.clients >= self.clients_max {

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{GtidSet, IoThread, Moment, Order, ServerFacts, Task};
+use quorate_model::legacy::error_number;
+use quorate_model::{ExitReason, GtidSet, IoThread, Moment, Order, ServerFacts, Task};
 
 use super::server::{Down, PendingStep, Role, Server, Up};
 use super::{Binlog, Effect, Machine, Step, StepResult};
@@ -15,8 +16,8 @@ const TOLD_WITHIN: Duration = Duration::from_secs(1);
 /// And so much longer while the supervisors hear it and cannot tell yet: those who could are away, and this may be the only copy.
 const UNDECIDED_MORE: Duration = Duration::from_secs(4);
 
-/// How the applier's error ends when it cannot read the next event.
-const RELAY_LOG_UNREADABLE: &str = "(error 1594)";
+/// The applier's error when it cannot read the next event.
+const RELAY_LOG_UNREADABLE: u32 = 1594;
 /// An answer that was read during a step may come so long after its end.
 const ANSWERS_LATE: Duration = Duration::from_secs(1);
 
@@ -151,14 +152,14 @@ impl Machine {
         }
     }
 
-    pub(super) fn take_server_exit(&mut self, boot: u64, exit: String) {
+    pub(super) fn take_server_exit(&mut self, boot: u64, exit: ExitReason) {
         let (early, led) = match &self.server {
             Server::Starting { boot: running, killed } if *running == boot => (!killed, false),
             Server::Up(up) if up.boot == boot => (false, matches!(up.role, Role::Primary(_))),
             Server::Starting { .. } | Server::Up(_) | Server::Down(_) => return,
         };
         if early {
-            self.trouble = Some(format!("the server ended while it started ({exit}); see its error log"));
+            self.trouble = Some(format!("the server ended while it started ({exit}); see its error log").into());
             let pause = self
                 .settings
                 .retry_after
@@ -169,7 +170,7 @@ impl Machine {
         // Whoever held or needed a lock is gone with it.
         (self.held_up, self.behind, self.lacks_rows) = (None, None, None);
         let exit = match self.stop_by {
-            Some(_) => "stopped with its agent".to_owned(),
+            Some(_) => "stopped with its agent".into(),
             None => exit,
         };
         self.server = Server::Down(Down {
@@ -209,7 +210,9 @@ impl Machine {
         {
             // A salvage that works ends with this error too, at the half event that a full disk leaves. It is no reason for a rebuild.
             if (is_salvaging || now < self.salvaged_by) && up.facts.unappliable.is_none() {
-                facts.unappliable.take_if(|error| error.ends_with(RELAY_LOG_UNREADABLE));
+                facts
+                    .unappliable
+                    .take_if(|error| error_number(error) == Some(RELAY_LOG_UNREADABLE));
             }
             if up.facts.received != facts.received {
                 self.moved = up.at;
@@ -260,7 +263,7 @@ impl Machine {
                 return;
             }
             (Step::StopReceiving, StepResult::Done(facts)) if facts.io != IoThread::No => {
-                self.trouble = Some("the receiving thread does not stop".to_owned());
+                self.trouble = Some("the receiving thread does not stop".into());
                 self.retry_at = now.after(self.settings.retry_after);
                 return;
             }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_model::{
-    DiskSpace, Epoch, Finding, Gtid, GtidSet, LeaseGrant, Moment, NodeId, Order, RebuildProgress, ServerFacts,
-    ServerVersion,
+    DiskSpace, Epoch, ExitReason, Finding, Gtid, GtidSet, LeaseGrant, Moment, NodeId, Order, RebuildProgress,
+    ServerFacts, ServerVersion, StuckReason,
 };
 
 use super::{Durable, Identity, Probe};
@@ -30,8 +30,8 @@ pub enum Event {
     ServerExited {
         /// Which start.
         boot: u64,
-        /// For people, for example `killed by signal 9`.
-        exit: String,
+        /// For example `killed by signal 9`.
+        exit: ExitReason,
     },
     /// After [`Event::ServerExited`]: the end of the dead server's binlog, or that it could not be read.
     /// The next start waits for it, since a start may truncate the binlog.
@@ -151,6 +151,6 @@ pub enum StepResult {
     Written(Gtid),
     /// Commits are frozen, at this position.
     Frozen(GtidSet),
-    /// Not done, or not known to be done; why, for people.
-    Failed(String),
+    /// Not done, or not known to be done.
+    Failed(StuckReason),
 }

@@ -41,7 +41,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_model::{Epoch, Finding, GtidSet, Incarnation, Moment, NodeId, Order, ServerVersion, Task};
+use quorate_model::{Epoch, Finding, GtidSet, Incarnation, Moment, NodeId, Order, ServerVersion, StuckReason, Task};
 
 pub use durable::Durable;
 pub use effect::{Binlog, Door, Effect, Job, Probe, Step, Target};
@@ -90,7 +90,7 @@ pub struct Machine {
     /// Observations since the last order that asks for other work; the first may have begun before it.
     observed: u32,
     /// Why the order is not carried out, until something succeeds.
-    trouble: Option<String>,
+    trouble: Option<StuckReason>,
     /// The epoch and boot for which the role was taken; another boot does not continue it.
     leading: Option<(Epoch, u64)>,
     lease: Lease,

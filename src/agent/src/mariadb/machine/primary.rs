@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_model::{Epoch, Finding, GtidSet, LOCAL_DOMAIN, NodeId, OperationId, Severity, Task};
+use quorate_model::{
+    Epoch, Finding, GtidSet, LOCAL_DOMAIN, NodeId, OperationId, Severity, StuckCode, StuckReason, Task,
+};
 
 use super::server::{Primary, Role};
 use super::{Effect, Machine, Step};
@@ -18,8 +20,7 @@ impl Machine {
     pub(super) fn be_primary(&mut self, epoch: Epoch, operation: OperationId, required: &GtidSet) {
         match self.role() {
             None => {
-                self.trouble =
-                    Some("the server is down; it is promoted only as it stood when it was chosen".to_owned());
+                self.trouble = Some("the server is down; it is promoted only as it stood when it was chosen".into());
                 self.boot_when_due();
             }
             Some(Role::Gated) => self.start_step(Step::Salvage),
@@ -53,23 +54,23 @@ impl Machine {
         self.kill("only a new start brings the replicas' account back");
         self.trouble = Some(format!(
             "the replicas' account is missing, so nobody could acknowledge epoch {epoch}; the server makes it anew while it starts"
-        ));
+        ).into());
     }
 
     fn take_the_role(&mut self, epoch: Epoch, required: &GtidSet) {
         let Some(up) = self.up() else { return };
         let received = &up.facts.received;
         if !received.covers(required) {
-            self.trouble = Some(format!(
-                "holds {received}, but the primary of epoch {epoch} must hold {required}"
-            ));
+            self.trouble =
+                Some(format!("holds {received}, but the primary of epoch {epoch} must hold {required}").into());
             return;
         }
         let began = self.leading == Some((epoch, up.boot));
         if self.durable.led >= epoch && !began {
-            self.trouble = Some(format!(
-                "the server was restarted since it was made primary of epoch {epoch}; that takes a new epoch"
-            ));
+            self.trouble = Some(
+                format!("the server was restarted since it was made primary of epoch {epoch}; that takes a new epoch")
+                    .into(),
+            );
             return;
         }
         if !began {
@@ -128,9 +129,8 @@ impl Machine {
         let holds = frozen.is_some_and(|position| position.covers(required))
             || self.up().is_some_and(|up| up.facts.applied.covers(required));
         if !holds {
-            self.trouble = Some(format!(
-                "does not hold {required}, which the primary of epoch {epoch} must hold"
-            ));
+            self.trouble =
+                Some(format!("does not hold {required}, which the primary of epoch {epoch} must hold").into());
             return;
         }
         if self.durable.led < epoch {
@@ -209,7 +209,7 @@ impl Machine {
     pub(super) fn be_open(&mut self, epoch: Epoch) {
         match self.role() {
             None => {
-                self.trouble = Some("the server is down".to_owned());
+                self.trouble = Some("the server is down".into());
                 self.boot_when_due();
             }
             Some(Role::Primary(primary)) if primary.epoch == epoch && primary.barrier.is_some() => {
@@ -222,11 +222,17 @@ impl Machine {
                 }
             }
             Some(Role::Gated) => {
-                self.trouble = Some(format!("not ready under epoch {epoch}: the server was restarted"));
+                self.trouble = Some(StuckReason::new(
+                    StuckCode::NotPromoted,
+                    format!("not ready under epoch {epoch}: the server was restarted"),
+                ));
                 self.boot_when_due();
             }
             Some(Role::Quiet | Role::Replica { .. } | Role::Primary(_)) => {
-                self.trouble = Some(format!("not ready under epoch {epoch} in this run of the server"));
+                self.trouble = Some(StuckReason::new(
+                    StuckCode::NotPromoted,
+                    format!("not ready under epoch {epoch} in this run of the server"),
+                ));
             }
         }
     }
@@ -250,11 +256,11 @@ impl Machine {
                 } else if self.observed > 1 {
                     // Beside this stand positions that were read after the clients were put out: they bound
                     // everything that was acknowledged to one of them.
-                    self.trouble = Some(format!("commits could not be frozen within {} ms", limit.as_millis()));
+                    self.trouble = Some(format!("commits could not be frozen within {} ms", limit.as_millis()).into());
                 }
             }
             Some(Role::Gated | Role::Quiet | Role::Replica { .. } | Role::Primary(_)) | None => {
-                self.trouble = Some("only an open primary can be frozen".to_owned());
+                self.trouble = Some("only an open primary can be frozen".into());
                 self.boot_when_due();
             }
         }

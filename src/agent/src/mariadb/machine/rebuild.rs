@@ -116,7 +116,7 @@ impl Machine {
         let progress = self.rebuild_progress()?;
         let source = &progress.source;
         let doing = match (progress.step, progress.trouble) {
-            (RebuildStep::Waiting, Some(why)) => return Some(Progress::Stuck { epoch, why }),
+            (RebuildStep::Waiting, Some(why)) => return Some(Progress::Stuck { epoch, why: why.into() }),
             (RebuildStep::Waiting, None) => format!("about to copy the data of {source}"),
             (RebuildStep::Copying, _) => format!("copying the data of {source}"),
             (RebuildStep::Preparing, _) => "making the copied data consistent".to_owned(),

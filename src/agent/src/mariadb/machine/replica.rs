@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{Epoch, GtidSet, HALTED, IoThread, Moment, NodeId, Task};
+use quorate_model::legacy::error_number;
+use quorate_model::{Epoch, GtidSet, IoThread, Moment, NodeId, StuckCode, StuckReason, Task};
 
 use super::server::{Role, Server, Up};
 use super::{Disk, Machine, Step};
@@ -18,7 +19,7 @@ const REPLAY_PAUSE: Duration = Duration::from_secs(5);
 const HALTED_MAX: Duration = Duration::from_secs(600);
 /// The applier refuses a transaction because it is in this server's binlog already. A server that is killed between logging a definition
 /// and noting its position comes back so. A salvage begins after what is in the binlog.
-const LOGGED_ALREADY: &str = "(error 1950)";
+const LOGGED_ALREADY: u32 = 1950;
 
 /// Why a former primary is killed.
 const DEPOSED: &str = "its epoch as the primary was over";
@@ -47,7 +48,7 @@ impl Machine {
     /// Replicates from `source` under `epoch`, without what the source once logged for itself.
     pub(super) fn be_replica(&mut self, epoch: Epoch, source: NodeId, source_local: GtidSet, source_holds: GtidSet) {
         if source == self.identity.node {
-            self.trouble = Some("a node cannot replicate from itself".to_owned());
+            self.trouble = Some("a node cannot replicate from itself".into());
             return;
         }
         match self.role() {
@@ -156,12 +157,12 @@ impl Machine {
         let why = error.unwrap_or_else(|| "replication is stopped".to_owned());
         if !facts.applied.covers(&facts.received) {
             let applied = facts.applied.clone();
-            if why.ends_with(LOGGED_ALREADY) && self.salvaged_again.as_ref() != Some(&applied) {
+            if error_number(&why) == Some(LOGGED_ALREADY) && self.salvaged_again.as_ref() != Some(&applied) {
                 self.salvaged_again = Some(applied);
                 self.kill("only a new start gets its applier past a transaction that it has already");
                 return;
             }
-            self.trouble = Some(format!("{why}; received transactions wait to be applied"));
+            self.trouble = Some(format!("{why}; received transactions wait to be applied").into());
             return;
         }
         if self.trouble.is_none() {
@@ -169,7 +170,7 @@ impl Machine {
         } else if self.now >= self.retry_at {
             self.attach_again();
         }
-        self.trouble = Some(why);
+        self.trouble = Some(why.into());
     }
 
     fn attach_again(&mut self) {
@@ -183,11 +184,12 @@ impl Machine {
     fn wait_for_the_applier(&mut self) {
         let since = *self.halted.get_or_insert(self.now);
         if self.now < since.after(HALTED_MAX) {
-            self.trouble = Some(format!(
-                "{HALTED}, and received transactions wait: START SLAVE there lets it go on; after {} min it does so \
-                 by itself",
+            let text = format!(
+                "somebody stopped its applier, and received transactions wait: START SLAVE there lets it go on; \
+                 after {} min it does so by itself",
                 HALTED_MAX.as_secs() / 60
-            ));
+            );
+            self.trouble = Some(StuckReason::new(StuckCode::ApplierStopped, text));
             return;
         }
         self.halted = None;

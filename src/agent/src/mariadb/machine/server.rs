@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_model::{Epoch, Gtid, GtidSet, Moment, NodeId, ServerFacts};
+use quorate_model::{Epoch, ExitReason, Gtid, GtidSet, Moment, NodeId, ServerFacts};
 
 use super::{Machine, Step};
 
@@ -26,7 +26,7 @@ pub(super) enum Server {
 #[derive(Debug)]
 pub(super) struct Down {
     /// Why it ended, if it ran.
-    pub(super) exit: Option<String>,
+    pub(super) exit: Option<ExitReason>,
     /// Which start ended; 0 if none.
     pub(super) boot: u64,
     /// Whether it died in the primary role.

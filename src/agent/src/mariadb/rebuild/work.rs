@@ -11,7 +11,7 @@ use quorate_mariadb::backup::{Adoption, BackupError, Lost, Tools, adopt, find_lo
 use quorate_mariadb::config::ServerConfig;
 use quorate_mariadb::identity::{IDENTITY_FILE, Identity};
 use quorate_mariadb::process::Launch;
-use quorate_mariadb::tail::UNPROVEN;
+use quorate_model::legacy::DataMark;
 use quorate_model::{GtidSet, RebuildProgress, RebuildStep};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
@@ -25,7 +25,7 @@ use super::place::{place, workplace};
 use super::quarantine::{LOST_SQL, Limits, Note, tidy};
 use crate::mariadb::feed::Caller;
 use crate::mariadb::machine::{self, Event, Job};
-use crate::mariadb::server::{Site, UNLOGGED};
+use crate::mariadb::server::Site;
 use quorate_api::chain;
 
 /// Between two attempts, at first and at most.
@@ -217,9 +217,9 @@ impl Worker {
         let found = tokio::task::spawn_blocking(move || find_lost(&old, &agreed)).await;
         // What its binlog does not have is not found there.
         let strayed = self.site.connector.local_log().strayed().await;
-        let is_unlogged =
-            matches!(&strayed, Ok(Some(why)) if why == UNLOGGED) || self.site.durability.unlogged.occurred();
-        let was_cut = matches!(&strayed, Ok(Some(why)) if why == UNPROVEN);
+        let mark = strayed.ok().flatten().as_deref().and_then(DataMark::decode);
+        let is_unlogged = mark == Some(DataMark::UnloggedCommits) || self.site.durability.unlogged.occurred();
+        let was_cut = mark == Some(DataMark::UnverifiedTruncation);
         let lost = match found {
             Ok(Ok(lost)) => Some(lost),
             Ok(Err(error)) => {

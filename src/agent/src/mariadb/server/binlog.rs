@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
+use quorate_model::legacy::DataMark;
 use rustix::fs::fstat;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
@@ -26,8 +27,6 @@ const GIVEN_UP: [&str; 2] = ["[ERROR] Could not use ", " for logging"];
 const SKIPPED: &str = "[Note] 'SQL_SLAVE_SKIP_COUNTER=";
 /// Why such a server is made anew.
 const LEFT_OUT: &str = "left out transactions: somebody set sql_slave_skip_counter";
-/// Why such a server is made anew, and what its replaced directory may alone hold.
-pub(crate) const UNLOGGED: &str = "has commits that its binlog lacks: it could not begin the next file of it";
 /// A server that was told to stop by its own words needs no second look; this finds what happens while no client is there.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// A line is looked for again with what follows it.
@@ -131,7 +130,11 @@ pub(super) async fn work(site: Arc<Site>, kill: Kill) {
         let _early = timeout(LOOK_EVERY, site.binlog.found.notified()).await;
         if !site.binlog.goes_on() {
             tracing::error!("the server has given up its binlog: it is killed");
-            let marked = site.connector.local_log().suspect(UNLOGGED).await;
+            let marked = site
+                .connector
+                .local_log()
+                .suspect(DataMark::UnloggedCommits.encode())
+                .await;
             if let Err(error) = marked {
                 tracing::error!(error = %chain(&error), "the data cannot be marked as different");
             }

@@ -8,6 +8,7 @@ use quorate_mariadb::observe;
 use quorate_mariadb::parse::groups::binlog_end;
 use quorate_mariadb::process::{ProcessError, Server};
 use quorate_mariadb::{Facts, Session};
+use quorate_model::ExitReason;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
@@ -42,10 +43,10 @@ impl Life {
                 self.site.tasks.spawn(tell_version(self.site.clone()));
                 self.attend(&server, doubt, jobs, asked).await
             }
-            Err(error) => chain(&error),
+            Err(error) => start::exit_reason(&error),
         };
         let boot = self.boot;
-        tracing::warn!(boot, exit, "mariadbd ended");
+        tracing::warn!(boot, exit = exit.text.as_str(), "mariadbd ended");
         self.tell(Event::ServerExited { boot, exit }).await;
         let index = self.site.config.layout.binlog_index();
         let position = tokio::task::spawn_blocking(move || {
@@ -78,7 +79,7 @@ impl Life {
         doubt: Option<Doubt>,
         jobs: mpsc::Receiver<Job>,
         asked: mpsc::Receiver<Probe>,
-    ) -> String {
+    ) -> ExitReason {
         let ready = tokio::select! {
             ready = server.ready(&self.site.connector, READY_MAX) => Some(ready),
             _ = self.kill.ordered() => None,
@@ -100,7 +101,7 @@ impl Life {
                     self.kill.order("it did not answer after its start");
                 }
             }
-            Some(Err(error @ ProcessError::DiedAtStart { .. })) => return chain(&error),
+            Some(Err(error @ ProcessError::DiedAtStart { .. })) => return chain(&error).into(),
             Some(Err(error)) => {
                 tracing::error!(error = %chain(&error), "the server does not come up; killing it");
                 self.kill.order("it did not come up");
@@ -108,7 +109,7 @@ impl Life {
             None => {}
         }
         let why = tokio::select! {
-            exit = server.exited() => return exit.to_string(),
+            exit = server.exited() => return exit.reason(),
             why = self.kill.ordered() => why,
         };
         if let Err(error) = server.kill() {
@@ -116,7 +117,7 @@ impl Life {
         }
         // A process that hangs in the kernel does not end here: then its death is not told either.
         server.exited().await;
-        format!("killed by its agent, since {why}")
+        format!("killed by its agent, since {why}").into()
     }
 
     async fn welcome(

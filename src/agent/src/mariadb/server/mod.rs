@@ -39,7 +39,7 @@ use crate::mariadb::durability::Durability;
 use crate::mariadb::feed::{Caller, OwnServer};
 use crate::mariadb::machine::{Binlog, Event, Probe, Step, Target};
 
-pub(crate) use binlog::{BinlogWatch, UNLOGGED};
+pub(crate) use binlog::BinlogWatch;
 pub(crate) use disk::watch as watch_disk;
 
 /// A lag that was read longer ago than this is not the present one. It is read twice a second.

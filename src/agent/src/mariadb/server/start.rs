@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use quorate_mariadb::config::ServerConfig;
@@ -10,7 +10,8 @@ use quorate_mariadb::identity::Identity;
 use quorate_mariadb::parse::groups::Place;
 use quorate_mariadb::process::{ProcessError, Server};
 use quorate_mariadb::tail::{self, Tail, engine_end, is_within};
-use quorate_model::DATA_GONE;
+use quorate_model::legacy::DataMark;
+use quorate_model::{ExitKind, ExitReason};
 
 use super::Site;
 use crate::mariadb::machine::Binlog;
@@ -25,6 +26,23 @@ pub(super) struct Doubt {
     cut: Place,
     /// Where the error log ended before the start.
     log_from: u64,
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("its data files are gone: {}", datadir.display())]
+struct DataMissing {
+    datadir: PathBuf,
+}
+
+/// Classifies an error of [`start`].
+pub(super) fn exit_reason(error: &ProcessError) -> ExitReason {
+    let kind = match error {
+        ProcessError::Spawn { source, .. } if source.get_ref().is_some_and(|cause| cause.is::<DataMissing>()) => {
+            ExitKind::DataMissing
+        }
+        _ => ExitKind::Other,
+    };
+    ExitReason::new(kind, chain(error))
 }
 
 /// Starts the server with so much of its binlog.
@@ -66,7 +84,7 @@ async fn settle(site: &Site, binlog: Binlog) -> (bool, Option<Place>) {
     };
     // On disk before the cut: should this process die before the proof, the next one does not take the data for sound.
     let log = site.connector.local_log();
-    if !matches!(log.suspect(tail::UNPROVEN).await, Ok(true)) {
+    if !matches!(log.suspect(DataMark::UnverifiedTruncation.encode()).await, Ok(true)) {
         return (false, None);
     }
     let index = site.config.layout.binlog_index();
@@ -129,7 +147,7 @@ pub(super) async fn prove(site: &Site, doubt: Doubt) {
 fn prepare(site: &Site, keeps_binlog: bool) -> io::Result<u64> {
     let datadir = site.config.layout.datadir();
     if !has_data(&datadir)? {
-        return Err(io::Error::other(format!("{DATA_GONE}: {}", datadir.display())));
+        return Err(io::Error::other(DataMissing { datadir }));
     }
     match tail::trim(&site.config.layout.binlog_index()) {
         Ok(Some(Place { file, offset })) => {

@@ -9,7 +9,7 @@ use quorate_mariadb::act::{
 };
 use quorate_mariadb::filters::forestall;
 use quorate_mariadb::{Session, SqlError, observe};
-use quorate_model::{GtidSet, ServerFacts};
+use quorate_model::{GtidSet, ServerFacts, StuckCode, StuckReason};
 use tokio::sync::mpsc;
 
 use super::{Job, Site, refill};
@@ -42,8 +42,8 @@ pub(super) async fn work(site: Arc<Site>, session: Session, mut jobs: mpsc::Rece
         let opened = matches!(step, Step::Unlock);
         let began = tokio::time::Instant::now();
         let result = tokio::select! {
-            result = worker.run(step) => result.unwrap_or_else(|error| StepResult::Failed(chain(&error))),
-            () = cancel.cancelled() => StepResult::Failed("given up".to_owned()),
+            result = worker.run(step) => result.unwrap_or_else(|error| StepResult::Failed(stuck_reason(&error))),
+            () = cancel.cancelled() => StepResult::Failed("given up".into()),
         };
         if matches!(result, StepResult::Failed(_)) {
             // A privilege that was granted meanwhile counts for new sessions only.
@@ -51,7 +51,7 @@ pub(super) async fn work(site: Arc<Site>, session: Session, mut jobs: mpsc::Rece
         }
         let took_ms = began.elapsed().as_secs_f64() * 1e3;
         match &result {
-            StepResult::Failed(why) => tracing::warn!(step = name, took_ms, why, "step failed"),
+            StepResult::Failed(why) => tracing::warn!(step = name, took_ms, why = why.text.as_str(), "step failed"),
             StepResult::Done(_) | StepResult::Written(_) | StepResult::Frozen(_) => {
                 tracing::info!(step = name, took_ms, "step done");
             }
@@ -63,6 +63,15 @@ pub(super) async fn work(site: Arc<Site>, session: Session, mut jobs: mpsc::Rece
             tracing::warn!(error = %chain(&error), "the new primary still knows its former source");
         }
     }
+}
+
+fn stuck_reason(error: &ActError) -> StuckReason {
+    let code = if error.is_log_damaged() {
+        StuckCode::LogDamaged
+    } else {
+        StuckCode::Other
+    };
+    StuckReason::new(code, chain(error))
 }
 
 struct Worker {

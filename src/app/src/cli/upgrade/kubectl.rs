@@ -5,6 +5,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use quorate_api::rest::EpochList;
 use serde_json::Value;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
@@ -94,13 +95,11 @@ impl Kubectl {
     /// Makes a database pod the primary of its cluster, and gives the former one time to acknowledge again: its pod looks ready meanwhile.
     pub(super) async fn switch_over(&self, pod: &str) -> anyhow::Result<()> {
         let (cluster, _) = pod.rsplit_once('-').unwrap_or_default();
-        match self
-            .quorate(&["switchover", "--cluster", cluster, "--to", pod, "--why", "upgrade"])
-            .await
-        {
-            Err(error) if error.to_string().contains("is the primary already") => return Ok(()),
-            done => done?,
-        };
+        if self.primary(cluster).await.as_deref() == Some(pod) {
+            return Ok(());
+        }
+        self.quorate(&["switchover", "--cluster", cluster, "--to", pod, "--why", "upgrade"])
+            .await?;
         let whole = async {
             while self.quorate(&["status"]).await.is_err() {
                 sleep(LOOK_EVERY).await;
@@ -109,6 +108,13 @@ impl Kubectl {
         // `status` may have another complaint. By then readiness tells Kubernetes the truth.
         let _either_way = timeout(REJOIN_MAX, whole).await;
         Ok(())
+    }
+
+    /// The primary of the cluster's latest epoch, if it is open. `status` is no use here: it fails while the tier is degraded.
+    async fn primary(&self, cluster: &str) -> Option<String> {
+        let text = self.quorate(&["epochs", "--cluster", cluster, "--json"]).await.ok()?;
+        let latest = serde_json::from_str::<EpochList>(&text).ok()?.epochs.pop()?;
+        latest.opened_after_ms.and(latest.primary)
     }
 
     /// An operator's verb, in a supervisor's pod.

@@ -1,9 +1,53 @@
-//! Nodes: their data directories, and how those are made anew.
+//! Nodes: their declaration, maintenance mode, data directories and rebuilds.
 
 use crate::mariadb::state::NodeRecord;
-use crate::{Change, Command, Incarnation, NodeId, PLANNER, Rebuild, Refusal, State};
+use crate::{Change, ClusterSpec, Command, Incarnation, NodeId, PLANNER, Pause, Rebuild, Refusal, State};
 
 impl State {
+    pub(super) fn declare(&mut self, spec: &ClusterSpec) -> Result<(&'static str, String), Refusal> {
+        if self.spec.as_ref() == Some(spec) {
+            return Err(Refusal::NoChange);
+        }
+        self.maintenance.retain(|node, _| spec.nodes.contains_key(node));
+        let before = self.spec.replace(spec.clone());
+        Ok(("policy_changed", spec.describe_change(before.as_ref())))
+    }
+
+    pub(super) fn set_maintenance(
+        &mut self,
+        command: &Command,
+        node: &NodeId,
+        on: bool,
+        why: &str,
+    ) -> Result<(&'static str, String), Refusal> {
+        if !self.supports_maintenance() {
+            return Err(Refusal::WrongPhase {
+                why: format!(
+                    "maintenance mode needs log format 3, and format {} is in use",
+                    self.format
+                ),
+            });
+        }
+        if !self.spec.as_ref().is_some_and(|spec| spec.nodes.contains_key(node)) {
+            return Err(Refusal::UnknownNode { node: node.clone() });
+        }
+        if self.maintenance.contains_key(node) == on {
+            return Err(Refusal::NoChange);
+        }
+        if !on {
+            self.maintenance.remove(node);
+            return Ok(("maintenance_ended", format!("{node} left maintenance: {why}")));
+        }
+        let request = Pause {
+            by: command.by.clone(),
+            why: why.to_owned(),
+            at: command.at,
+            until: None,
+        };
+        self.maintenance.insert(node.clone(), request);
+        Ok(("maintenance_began", format!("{node} entered maintenance: {why}")))
+    }
+
     pub(super) fn register(
         &mut self,
         node: &NodeId,

@@ -70,13 +70,14 @@ pub(super) fn check(case: &Case<'_>, findings: &mut Findings) {
             | Change::FormatRaised { .. }
             | Change::RouterAdmitted { .. }
             | Change::RouterRemoved { .. }
+            | Change::Maintenance { .. }
             | Change::Paused { .. }
             | Change::Resumed { .. }
             | Change::Removed { .. }
             | Change::RedisMapped { .. }
+            | Change::Redis { .. }
+            | Change::Seaweedfs { .. }
             | Change::Noted { .. } => not_its_own(findings),
-            #[cfg(feature = "next")]
-            Change::Tally { .. } => not_its_own(findings),
         }
     }
 }
@@ -111,6 +112,14 @@ fn begin(case: &Case<'_>, epoch: Epoch, cause: &Cause, findings: &mut Findings) 
         | Cause::Switchover { .. } => state.phase == Phase::Open,
     };
     findings.require(fits, "I1", || format!("`{cause}` in phase {:?}", state.phase));
+    if let Cause::Switchover {
+        target: Some(target), ..
+    } = cause
+    {
+        findings.require(!state.maintenance.contains_key(target), "I19", || {
+            format!("switchover to {target}, which is in maintenance")
+        });
+    }
     if *cause == Cause::Bootstrap {
         for node in state.spec.iter().flat_map(|spec| spec.nodes.keys()) {
             let untouched = report(case, node).is_some_and(|report| report.pristine && report.promised == Epoch::ZERO);

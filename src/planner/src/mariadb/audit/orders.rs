@@ -113,6 +113,11 @@ fn lease_and_routes(case: &Case<'_>, findings: &mut Findings) {
         findings.require(table.epoch == state.epoch && table.index == state.index, "I9", || {
             "the route table is not of the agreed epoch and index".to_owned()
         });
+        for reader in &table.readable {
+            findings.require(!state.maintenance.contains_key(&reader.node), "I19", || {
+                format!("{} would serve reads in maintenance", reader.node)
+            });
+        }
         let named = table.writable.as_ref().map(|endpoint| &endpoint.node);
         findings.require(
             named.is_none() || (state.phase == Phase::Open && named == state.primary.as_ref()),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_model::{
-    AgentReport, Incarnation, IoThread, NodeId, OperationId, Phase, Progress, RebuildPolicy, ServerState,
+    AgentReport, Incarnation, IoThread, NodeId, OperationId, PLANNER, Phase, Progress, RebuildPolicy, ServerState,
 };
 
 use super::findings::{Case, Findings, report};
@@ -22,6 +22,9 @@ pub(super) fn begun(case: &Case<'_>, node: &NodeId, incarnation: &Incarnation, w
         // Its data are the cluster's from its opening on, so everybody else's differ, whatever else speaks for them.
         return;
     }
+    findings.require(!state.maintenance.contains_key(node), "I19", || {
+        format!("the rebuild of {node} would begin in maintenance")
+    });
     findings.require(state.paused.is_none(), "I19", || {
         format!("the rebuild of {node} would begin in a pause")
     });
@@ -41,7 +44,11 @@ pub(super) fn begun(case: &Case<'_>, node: &NodeId, incarnation: &Incarnation, w
         let seen = case.seen.agents.get(other);
         seen.is_some_and(|seen| case.now.since(seen.at) <= PRESENT)
     };
-    let other = state.rebuilds.keys().find(|other| *other != node && heard(other));
+    let deferred = |other: &NodeId| is_automatic_in_maintenance(case, other);
+    let other = state
+        .rebuilds
+        .keys()
+        .find(|other| *other != node && heard(other) && !deferred(other));
     findings.require(other.is_none(), "I12", || {
         format!("{node} would be rebuilt at the same time as another node")
     });
@@ -49,6 +56,11 @@ pub(super) fn begun(case: &Case<'_>, node: &NodeId, incarnation: &Incarnation, w
     findings.require(!sound, "I12", || {
         format!("{node} replicates without an error, and its directory would be given up")
     });
+}
+
+fn is_automatic_in_maintenance(case: &Case<'_>, node: &NodeId) -> bool {
+    let rebuild = case.state.rebuilds.get(node);
+    case.state.maintenance.contains_key(node) && rebuild.is_some_and(|rebuild| rebuild.by == PLANNER)
 }
 
 /// Whether the primary alone carried out some statement: it leads because nobody else was left.
@@ -116,6 +128,9 @@ pub(super) fn ordered(
         "I19",
         || format!("a copy for {node} would begin in a pause, or while an epoch is decided"),
     );
+    findings.require(goes_on || !is_automatic_in_maintenance(case, node), "I19", || {
+        format!("an automatic copy for {node} would begin in maintenance")
+    });
     let series = |node: &NodeId| Some(report(case, node)?.version?.series());
     let unlike = series(node)
         .zip(series(source))

@@ -451,7 +451,7 @@ fn a_primary_that_waits_for_its_epoch_row_opens_alone_once_that_is_agreed() {
     rig.hold_steps.clear();
     rig.event(Event::StepDone {
         id: cancelled.unwrap(),
-        result: StepResult::Failed("given up".to_owned()),
+        result: StepResult::Failed("given up".into()),
     });
     assert_eq!(rig.steps(), ["Protect", "WriteEpoch"]);
     assert!(

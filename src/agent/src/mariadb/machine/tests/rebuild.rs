@@ -137,7 +137,7 @@ fn what_a_rebuild_waits_for_is_said() {
     };
     rig.event(Event::RebuildGoes(progress.clone()));
     assert_eq!(rig.report.rebuild, Some(progress));
-    assert!(matches!(&rig.report.progress, Progress::Stuck { why, .. } if why == "no room"));
+    assert!(matches!(&rig.report.progress, Progress::Stuck { why, .. } if why.text == "no room"));
 }
 
 #[test]

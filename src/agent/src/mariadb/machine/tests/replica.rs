@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use quorate_model::{DoorState, Epoch, IoThread, Progress, ServerState, Task};
+use quorate_model::{DoorState, Epoch, IoThread, Progress, ServerState, StuckCode, Task};
 
 use super::rig::{Rig, set};
 use crate::mariadb::machine::{Effect, Event, StepResult};
@@ -203,6 +203,7 @@ fn an_applier_that_somebody_forgot_goes_on_by_itself() {
     };
     stopped(&mut rig);
     assert!(matches!(&rig.report.progress, Progress::Stuck { why, .. } if why.contains("START SLAVE there")));
+    assert!(matches!(&rig.report.progress, Progress::Stuck { why, .. } if why.code == StuckCode::ApplierStopped));
     rig.tick(590_000);
     assert!(rig.steps().is_empty(), "{:?}", rig.steps());
     rig.tick(10_000);

@@ -138,7 +138,7 @@ impl Rig {
     fn end(&mut self, boot: u64, exit: &str) {
         self.pending.push_back(Event::ServerExited {
             boot,
-            exit: exit.to_owned(),
+            exit: exit.into(),
         });
         let position = Some(self.facts.binlog_pos.clone());
         self.pending.push_back(Event::FinalBinlog { boot, position });

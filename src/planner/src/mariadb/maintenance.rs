@@ -1,0 +1,194 @@
+//! Maintenance mode: whether a node may enter it, and the switchover away from a primary that has.
+//!
+//! The node keeps replicating, and stays in the ack set for as long as it runs. Maintenance only orders candidates that are
+//! already safe, so no failover proof depends on it.
+
+use std::time::Duration;
+
+use quorate_model::{Cause, Change, EmptyAckSet, Evidence, Moment, NodeId, Observations, Phase, State};
+
+use super::draft::Draft;
+use super::refused::Refused;
+use super::stream::receives;
+use super::switchover::precheck;
+use super::view::{View, facts, revoked};
+
+/// Each attempt interrupts writes, so a failed switchover is not repeated at once.
+const RETRY_AFTER: Duration = Duration::from_secs(60);
+/// How long an election waits for other running replicas before it promotes a node in maintenance.
+const ELECTION_WAIT: Duration = Duration::from_secs(1);
+
+/// What entering (`on`) or leaving maintenance would do, one line per effect. This is the dry run and the check before the commit.
+///
+/// # Errors
+///
+/// The request is invalid, or stopping the node would stop writes.
+pub fn maintenance_precheck(
+    state: &State,
+    seen: &Observations,
+    now: Moment,
+    node: &NodeId,
+    on: bool,
+) -> Result<Vec<String>, Refused> {
+    let Some(view) = View::new(state, seen, now).filter(|view| view.spec.nodes.contains_key(node)) else {
+        return Err(Refused::new(
+            format!("node `{node}` is not declared"),
+            "name a node that `quorate status` lists",
+        ));
+    };
+    if !state.supports_maintenance() {
+        return Err(Refused::new(
+            format!(
+                "maintenance mode needs log format 3, and format {} is in use",
+                state.format
+            ),
+            "upgrade all supervisors and wait for the rollback window to end",
+        ));
+    }
+    if view.in_maintenance(node) == on {
+        let condition = if on { "already" } else { "not" };
+        return Err(Refused::new(
+            format!("{node} is {condition} in maintenance"),
+            "`quorate status` shows the nodes in maintenance",
+        ));
+    }
+    if on {
+        enter(&view, node)
+    } else {
+        Ok(vec![format!("allow reads, promotion and automatic rebuilds on {node}")])
+    }
+}
+
+fn enter(view: &View<'_>, node: &NodeId) -> Result<Vec<String>, Refused> {
+    let is_open = |primary: &&NodeId| view.state.phase == Phase::Open && view.fresh(primary).and_then(facts).is_some();
+    let Some(primary) = view.state.primary.as_ref().filter(is_open) else {
+        return Err(Refused::new(
+            format!("no primary is serving, and the failover may need {node}"),
+            "retry when a primary is open; `quorate explain` shows what the failover waits for",
+        ));
+    };
+    let replicas = remaining_replicas(view, primary, node)?;
+    let mut lines = Vec::new();
+    if node == primary {
+        lines.push(format!("switch over from {node} to {}", successor(view)?));
+    }
+    lines.push(format!("stop routing reads to {node}"));
+    lines.push(format!(
+        "suspend automatic rebuilds of {node}, and promote it only as a last resort"
+    ));
+    match replicas {
+        0 => lines.push(format!(
+            "while {node} is stopped, writes have one copy (`empty_ack_set: degrade`)"
+        )),
+        1 if !view.degrades() => lines.push(format!("while {node} is stopped, losing another node stops writes")),
+        _ => {}
+    }
+    Ok(lines)
+}
+
+/// How many replicas could still acknowledge writes if `node` and all nodes in maintenance were stopped.
+fn remaining_replicas(view: &View<'_>, primary: &NodeId, node: &NodeId) -> Result<usize, Refused> {
+    let stays = |other: &NodeId| other != node && !view.in_maintenance(other);
+    let acknowledges = |other: &NodeId| {
+        view.state.ack_set.contains_key(other)
+            && !view.state.rebuilds.contains_key(other)
+            && receives(view, other)
+            && view.stuck(other).is_none()
+            && view.fresh(other).is_some_and(|report| !report.wants_handover)
+    };
+    let nodes = view.spec.nodes.keys();
+    let left = nodes
+        .filter(|other| stays(other) && (*other == primary || acknowledges(other)))
+        .count();
+    let needed = if view.policy().empty_ack_set == EmptyAckSet::Degrade {
+        1
+    } else {
+        2
+    };
+    if left < needed {
+        return Err(Refused::new(
+            format!("stopping {node} would stop writes (healthy nodes left in service: {left}, required: {needed})"),
+            "restore or add a replica and wait until it is in the ack set, or end another node's maintenance",
+        ));
+    }
+    Ok(left - 1)
+}
+
+fn successor<'a>(view: &View<'a>) -> Result<&'a NodeId, Refused> {
+    if view.state.paused.is_some() {
+        return Err(Refused::new(
+            "the cluster is paused, so the primary cannot switch over",
+            "run `quorate resume`",
+        ));
+    }
+    let target = precheck(view, None)?;
+    if view.report(target).is_some_and(|report| report.wants_handover) {
+        return Err(Refused::new(
+            format!("the best replica, {target}, is shutting down"),
+            "retry when it has stopped or restarted",
+        ));
+    }
+    Ok(target)
+}
+
+/// Begins a switchover if the primary is in maintenance.
+pub(crate) fn switch_away(view: &View<'_>, draft: &mut Draft) {
+    let Some(primary) = view.state.primary.as_ref().filter(|node| view.in_maintenance(node)) else {
+        return;
+    };
+    if draft
+        .changes
+        .iter()
+        .any(|change| matches!(change, Change::Begin { .. }))
+    {
+        return;
+    }
+    let what = format!("switchover from {primary}, which is in maintenance");
+    let retry_at = view.seen.phase_since.after(RETRY_AFTER);
+    match remaining_replicas(view, primary, primary).and_then(|_| successor(view)) {
+        Err(refused) => draft.hold(what, format!("a successor: {}; {}", refused.why, refused.hint), None),
+        Ok(_) if last_promotion_failed(view) && view.now < retry_at => {
+            draft.hold(what, "the retry delay after a failed promotion", Some(retry_at));
+        }
+        Ok(target) => {
+            let fact = format!("{primary} is in maintenance; {target} is caught up");
+            draft.because(primary, fact.clone());
+            draft.change(Change::Begin {
+                epoch: view.epoch().next(),
+                cause: Cause::Switchover {
+                    target: None,
+                    why: format!("maintenance of {primary}"),
+                },
+                evidence: vec![Evidence::new(primary, fact)],
+            });
+        }
+    }
+}
+
+/// Whether the current epoch is an aborted switchover, or replaced a candidate that did not open.
+fn last_promotion_failed(view: &View<'_>) -> bool {
+    view.state.history.back().is_some_and(|epoch| {
+        let aborted = matches!(epoch.cause, Cause::Switchover { .. }) && epoch.primary == epoch.deposed;
+        aborted || epoch.cause == Cause::CandidateLost
+    })
+}
+
+/// Holds back the election of a node in maintenance that may be the best candidate only because it reported first.
+pub(crate) fn delays_election(view: &View<'_>, best: &NodeId, draft: &mut Draft) -> bool {
+    let is_pending = |node: &NodeId| {
+        !view.in_maintenance(node)
+            && view.state.deposed.as_ref() != Some(node)
+            && view
+                .fresh(node)
+                .is_some_and(|report| facts(report).is_some() && !revoked(report, view.epoch()))
+    };
+    let delays = view.in_maintenance(best) && view.in_phase() < ELECTION_WAIT && view.others().any(is_pending);
+    if delays {
+        draft.hold(
+            format!("election of {best}, which is in maintenance"),
+            "the positions of the other replicas",
+            Some(view.seen.phase_since.after(ELECTION_WAIT)),
+        );
+    }
+    delays
+}
