@@ -1,7 +1,8 @@
 //! A client of the REST API that knows all supervisors.
 //!
 //! A read is answered by the first supervisor that can; what needs the leader follows `not_leader` answers to it, and waits out an
-//! election. A request that changes something is sent again only when it is certain that it did not arrive.
+//! election. A request that changes something is sent again only when it is certain that it did not arrive, or
+//! under an idempotency key.
 
 use std::fmt;
 use std::time::Duration;
@@ -16,6 +17,7 @@ use crate::rest::{
 
 mod call;
 mod error;
+mod operation;
 mod status;
 mod stream;
 
@@ -32,6 +34,8 @@ pub struct Client {
     bases: Vec<String>,
     token: String,
     cluster: Option<String>,
+    /// The idempotency key of its requests.
+    key: Option<String>,
 }
 
 impl fmt::Debug for Client {
@@ -67,6 +71,7 @@ impl Client {
             bases,
             token: token.into(),
             cluster: None,
+            key: None,
         })
     }
 
@@ -228,7 +233,7 @@ impl Client {
     fn reason(&self, request: &ReasonRequest) -> ReasonRequest {
         ReasonRequest {
             cluster: self.meant(&request.cluster),
-            why: request.why.clone(),
+            ..request.clone()
         }
     }
 

@@ -9,17 +9,23 @@ use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{CONNECT_TIMEOUT, Client, ClientError, error};
-use crate::rest::{ErrorBody, ErrorCode, LEADERLESS};
+use crate::rest::{ErrorBody, ErrorCode, IDEMPOTENCY_KEY, LEADERLESS};
 
 /// How long an answer may take.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// The same for an operation, which the leader may have to plan by polling the servers.
+const OPERATION_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long to wait for a leader to be elected.
 const ELECTION_PATIENCE: Duration = Duration::from_secs(10);
 /// Pause between two rounds over all supervisors.
 const ROUND_PAUSE: Duration = Duration::from_millis(100);
 
 impl Client {
-    pub(super) async fn read<T: DeserializeOwned>(&self, path: &str) -> Result<T, ClientError> {
+    /// Reads any route of the API.
+    ///
+    /// # Errors
+    /// If it is refused or no supervisor answers.
+    pub async fn read<T: DeserializeOwned>(&self, path: &str) -> Result<T, ClientError> {
         self.call(&Method::GET, path, None::<&()>).await
     }
 
@@ -110,6 +116,9 @@ impl Client {
     ) -> Result<Response, ClientError> {
         let mut request = self.http.request(method.clone(), format!("{base}{path}"));
         request = request.bearer_auth(&self.token).timeout(REQUEST_TIMEOUT);
+        if let Some(key) = &self.key {
+            request = request.header(IDEMPOTENCY_KEY, key).timeout(OPERATION_TIMEOUT);
+        }
         if let Some(body) = body {
             request = request.json(body);
         }

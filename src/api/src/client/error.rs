@@ -55,6 +55,13 @@ pub enum ClientError {
 }
 
 impl ClientError {
+    /// Whether a change may have been made despite the error.
+    #[must_use]
+    pub const fn is_uncertain(&self) -> bool {
+        matches!(self, Self::Uncertain { .. } | Self::Answer { .. })
+            || matches!(self.code(), Some(ErrorCode::Uncertain | ErrorCode::Timeout))
+    }
+
     /// The code of a refusal.
     #[must_use]
     pub const fn code(&self) -> Option<ErrorCode> {

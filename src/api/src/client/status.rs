@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use reqwest::Method;
 
 use super::{Client, ClientError};
-use crate::rest::{ErrorBody, ErrorCode, PhaseView, StatusView};
+use crate::rest::{EngineView, ErrorBody, ErrorCode, Overview, PhaseView, StatusView};
 
 const SECOND_OPINION: Duration = Duration::from_secs(2);
 
@@ -19,12 +19,12 @@ impl Client {
     pub async fn status(&self) -> Result<StatusView, ClientError> {
         let mut view = self.status_of_all().await?;
         if let Some(name) = &self.cluster {
-            view.clusters.retain(|cluster| cluster.name == *name);
-            if view.clusters.is_empty() {
+            select(&mut view, name);
+            if view.summarize().clusters.is_empty() {
                 return Err(ClientError::Refused(ErrorBody {
                     code: ErrorCode::Unknown,
                     message: format!("there is no cluster `{name}`"),
-                    hint: "`quorate status` lists what there is".to_owned(),
+                    hint: "see `quorate cluster list`".to_owned(),
                     retry_after_ms: None,
                     leader_api: None,
                 }));
@@ -35,11 +35,11 @@ impl Client {
 
     async fn status_of_all(&self) -> Result<StatusView, ClientError> {
         let first: StatusView = self.read("/v1/status").await?;
-        let decides = |view: &StatusView| view.from_leader && view.clusters.iter().all(|cluster| cluster.quorum);
+        let decides = |view: &StatusView| view.from_leader && view.has_quorum();
         if decides(&first) {
             return Ok(first);
         }
-        if first.clusters.iter().any(|cluster| !cluster.quorum) {
+        if !first.has_quorum() {
             // Perhaps only this one is cut off, and the others have a leader.
             let asked: Vec<_> = self.bases.iter().map(|base| self.second_opinion(base)).collect();
             let others = join_all(asked).await.into_iter().flatten();
@@ -50,7 +50,7 @@ impl Client {
             ));
         }
         // The leader sees more; without one, a follower's view is what there is.
-        let leader = first.clusters.iter().flat_map(|cluster| &cluster.supervisors);
+        let leader = first.supervisors().iter();
         let leader = leader
             .filter(|supervisor| supervisor.role == crate::rest::MemberRole::Leader)
             .map(|it| &it.api)
@@ -74,12 +74,30 @@ impl Client {
     /// As [`Client::status`].
     pub async fn status_of_each(&self) -> Result<Vec<StatusView>, ClientError> {
         let first = self.status().await?;
-        let supervisors = first.clusters.iter().flat_map(|cluster| &cluster.supervisors);
+        let supervisors = first.supervisors().iter();
         let apis: BTreeSet<&String> = supervisors.map(|supervisor| &supervisor.api).collect();
         let asked = apis.into_iter().map(|api| self.second_opinion(api));
-        let others = join_all(asked).await;
-        Ok([first].into_iter().chain(others.into_iter().flatten()).collect())
+        let mut others: Vec<StatusView> = join_all(asked).await.into_iter().flatten().collect();
+        if let Some(name) = &self.cluster {
+            others.iter_mut().for_each(|view| select(view, name));
+        }
+        Ok([first].into_iter().chain(others).collect())
     }
+}
+
+/// Keeps the selected cluster. The bare name of a MariaDB cluster also keeps Redis and SeaweedFS.
+fn select(view: &mut StatusView, selector: &str) {
+    let keeps_others = view.clusters.iter().any(|it| it.name == selector);
+    let keeps = |engine: EngineView, name: &str| {
+        engine.selects(name, selector) || (keeps_others && engine != EngineView::Mariadb)
+    };
+    view.clusters.retain(|it| keeps(EngineView::Mariadb, &it.name));
+    view.redis.retain(|it| keeps(EngineView::Redis, &it.name));
+    view.seaweedfs.retain(|it| keeps(EngineView::Seaweedfs, &it.name));
+    view.overview = view.overview.take().map(|mut all| {
+        all.clusters.retain(|it| keeps(it.engine, &it.name));
+        Overview::new(all.quorum, all.supervisors, all.clusters)
+    });
 }
 
 /// Orders the answers of supervisors that do not decide: the later log first, then the one that knows whether writes go on.

@@ -66,9 +66,13 @@ pub struct PauseRequest {
     /// After how many milliseconds it ends by itself; without it `POST /v1/resume` ends it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub for_ms: Option<u64>,
+    /// Check the request and change nothing.
+    // Omitted when false: supervisors older than 0.2.0 reject the field.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
 }
 
-/// `POST /v1/resume`.
+/// `POST /v1/resume`, `/v1/remove` and `/v1/jobs/{id}/cancel`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ReasonRequest {
@@ -78,6 +82,10 @@ pub struct ReasonRequest {
     /// Why; kept in the audit trail. Not blank.
     #[schema(min_length = 1, max_length = 500)]
     pub why: String,
+    /// Check the request and change nothing.
+    // Omitted when false: supervisors older than 0.2.0 reject the field.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
 }
 
 /// `POST /v1/raft/transfer`.
@@ -92,13 +100,13 @@ pub struct TransferRequest {
 }
 
 /// A request was carried out, or would be.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ActionReply {
     /// Whether anything was changed; not by a dry run.
     pub committed: bool,
     /// The operation's key in the events.
     pub operation: Option<String>,
-    /// The epoch after it. A switchover is done when this epoch is open.
+    /// The epoch after it. A switchover is done when this epoch is open. 0 for Redis and SeaweedFS.
     pub epoch: u64,
     /// Its log index.
     pub index: Option<u64>,
@@ -107,6 +115,9 @@ pub struct ActionReply {
     /// What a rebuild does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rebuild: Option<RebuildPlan>,
+    /// The effect of a pause, resume or removal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub effect: Option<String>,
 }
 
 /// What a switchover does.

@@ -6,7 +6,7 @@ use utoipa::ToSchema;
 use super::{ForecastView, SeverityView};
 
 /// Findings of every node.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct DoctorView {
     /// The worst severity found; none means all is well.
     pub worst: Option<SeverityView>,

@@ -55,6 +55,8 @@ pub enum ErrorCode {
     Unfit,
     /// 409: already so, or refused by the state machine.
     Refused,
+    /// 409: the operation needs a log format that the supervisors do not write yet. Nothing was changed.
+    FormatPending,
     /// 413: the body is too large.
     TooLarge,
     /// 415: the body is not `application/json`.
@@ -86,7 +88,9 @@ impl ErrorCode {
             Self::NotFound | Self::Unknown => 404,
             Self::MethodNotAllowed => 405,
             Self::Timeout => 408,
-            Self::StaleEpoch | Self::WrongPhase | Self::Paused | Self::Unfit | Self::Refused => 409,
+            Self::StaleEpoch | Self::WrongPhase | Self::Paused | Self::Unfit | Self::Refused | Self::FormatPending => {
+                409
+            }
             Self::TooLarge => 413,
             Self::UnsupportedMedia => 415,
             Self::NotLeader => 421,
@@ -115,6 +119,7 @@ impl ErrorCode {
             | Self::StaleEpoch
             | Self::Paused
             | Self::Refused
+            | Self::FormatPending
             | Self::TooLarge
             | Self::UnsupportedMedia
             | Self::Invalid

@@ -3,12 +3,14 @@
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
+use super::EngineView;
+
 /// Which events.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct EventQuery {
-    /// The cluster's name; may be left out while there is one.
+    /// A cluster's name. The default is all clusters that the token may read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
     /// Only those after this log index; none means the newest ones. At most 2^53 - 1. One that the log has not reached yet
@@ -50,6 +52,9 @@ pub struct EventPage {
     pub next: u64,
     /// Events between `after` and the first one here are no longer kept.
     pub gap: bool,
+    /// The clusters that were searched, as `ENGINE/NAME`. Redis and SeaweedFS have events from log format 3 on.
+    #[serde(default)]
+    pub clusters: Vec<String>,
 }
 
 /// One committed decision.
@@ -63,10 +68,19 @@ pub struct EventView {
     pub by: String,
     /// The operation's key.
     pub operation: String,
-    /// The epoch after it.
+    /// The epoch after it; 0 for Redis and SeaweedFS.
     pub epoch: u64,
     /// Stable kind, for example `begin`.
     pub kind: String,
     /// What happened.
     pub what: String,
+    /// The cluster's engine. None for the supervisors' own events, and from supervisors older than 0.2.0.
+    #[serde(default)]
+    pub engine: Option<EngineView>,
+    /// The cluster's name, likewise.
+    #[serde(default)]
+    pub cluster: Option<String>,
+    /// The node that the event is about, if it is about one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
 }

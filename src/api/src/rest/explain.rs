@@ -8,9 +8,9 @@ use utoipa::ToSchema;
 use super::{ForecastView, HeldBackView};
 
 /// What the leader does now and what it does not do, with reasons.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ExplainView {
-    /// The epoch.
+    /// The epoch; 0 without a MariaDB cluster.
     pub epoch: u64,
     /// Whether a quorum acknowledged the leader lately enough for it to act.
     pub may_act: bool,

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::{RedisStatus, SeaweedfsStatus};
+use super::{Overview, RedisStatus, SeaweedfsStatus};
 use crate::BuildInfo;
 
 /// Which cluster.
@@ -11,7 +11,7 @@ use crate::BuildInfo;
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct ClusterQuery {
-    /// The cluster's name; may be left out while there is one.
+    /// The cluster, as `NAME` or `ENGINE/NAME`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
 }
@@ -23,7 +23,10 @@ pub struct StatusView {
     pub answered_by: String,
     /// Whether the answer is the leader's. A follower answers from its own observations.
     pub from_leader: bool,
-    /// The clusters.
+    /// The overall state. Supervisors older than 0.2.0 omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overview: Option<Overview>,
+    /// The MariaDB clusters.
     pub clusters: Vec<ClusterStatus>,
     /// The Redis Clusters.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -31,6 +34,9 @@ pub struct StatusView {
     /// The SeaweedFS clusters.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub seaweedfs: Vec<SeaweedfsStatus>,
+    /// Routers that serve no MariaDB cluster; at most 100.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub routers: Vec<RouterStatus>,
 }
 
 /// One cluster.
@@ -118,6 +124,9 @@ pub struct NodeStatus {
     /// Its rebuild, from the decision until the new directory is registered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rebuild: Option<RebuildView>,
+    /// Set while it is in maintenance mode.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub maintenance: Option<PauseView>,
     /// What its agent runs; none if it is older than 0.2.0, or not connected to the supervisor that answers.
     #[serde(default)]
     pub build: Option<BuildInfo>,

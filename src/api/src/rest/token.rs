@@ -16,9 +16,9 @@ use utoipa::ToSchema;
 pub enum AccessRole {
     /// Read.
     Viewer,
-    /// Switch over, pause and resume.
+    /// Run operations on clusters.
     Operator,
-    /// Change the supervisors themselves.
+    /// Also add or remove Redis nodes, remove clusters and transfer Raft leadership.
     Admin,
 }
 
@@ -29,6 +29,9 @@ pub struct CallerView {
     pub name: String,
     /// What it allows.
     pub role: AccessRole,
+    /// The clusters that it is restricted to; none means all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clusters: Option<BTreeSet<String>>,
 }
 
 /// One line of the tokens file.
