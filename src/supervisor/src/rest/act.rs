@@ -1,14 +1,12 @@
-//! `POST`: what operators ask for. Each is committed in Raft with who and why before it is answered.
+//! MariaDB switchover and rebuild, and the transfer of Raft leadership. Each is committed in Raft with who and why before it is answered.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use quorate_api::rest::{
-    ActionReply, ErrorBody, ErrorCode, PauseRequest, ReasonRequest, RebuildPlan, RebuildRequest, SwitchoverPlan,
-    SwitchoverRequest, TransferRequest,
+    ActionReply, ErrorBody, ErrorCode, RebuildPlan, RebuildRequest, SwitchoverPlan, SwitchoverRequest, TransferRequest,
 };
 use quorate_model::{Epoch, NodeId};
 use quorate_raft::MemberError;
@@ -17,20 +15,16 @@ use super::api::Api;
 use super::auth::{Admin, Operator};
 use super::error::ApiError;
 use super::extract::Body;
-use super::keys::Access as _;
+use super::operation::{reason, status};
 use crate::machine::{Done, Request};
+use crate::tier::TierRequest;
 
-/// Longest reason that is kept.
-const WHY_MAX: usize = 500;
 /// Bytes a second that a rebuild is estimated with before it begins: what agents take unless `bandwidth_mib` says otherwise.
 const COPY_RATE: u64 = 64 * 1024 * 1024;
 /// What every rebuild takes, however small: the copy is prepared, and two servers start.
 const COPY_MIN_MS: u64 = 10_000;
 
-/// Longest pause that ends by itself.
-const PAUSE_MAX: Duration = Duration::from_secs(30 * 24 * 3600);
-
-type Answer = Result<(StatusCode, Json<ActionReply>), ApiError>;
+pub(super) type Answer = Result<(StatusCode, Json<ActionReply>), ApiError>;
 
 /// Hand the primary role over.
 ///
@@ -108,55 +102,6 @@ pub(super) async fn rebuild(
     answer(api.ask(cluster, caller.name, request).await?)
 }
 
-/// Take no automatic action from now on. Leases and fences go on.
-#[utoipa::path(post, path = "/v1/pause", tag = "act", security(("bearer" = [])), request_body = PauseRequest, responses(
-    (status = 202, body = ActionReply), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody), (status = 404, body = ErrorBody),
-    (status = 409, body = ErrorBody), (status = 413, body = ErrorBody), (status = 415, body = ErrorBody), (status = 421, body = ErrorBody), (status = 422, body = ErrorBody),
-    (status = 503, body = ErrorBody)))]
-pub(super) async fn pause(caller: Operator, State(api): State<Arc<Api>>, Body(asked): Body<PauseRequest>) -> Answer {
-    let cluster = api.cluster(&caller, asked.cluster.as_deref())?;
-    let lasts = asked.for_ms.map(Duration::from_millis);
-    if lasts.is_some_and(|lasts| lasts.is_zero() || lasts > PAUSE_MAX) {
-        return Err(ApiError::new(
-            ErrorCode::Invalid,
-            format!("`for_ms` is not between 1 and {}", PAUSE_MAX.as_millis()),
-            "leave it out for a pause that only `resume` ends",
-        ));
-    }
-    let why = reason(asked.why)?;
-    answer(api.ask(cluster, caller.name, Request::Pause { why, lasts }).await?)
-}
-
-/// Act automatically again.
-#[utoipa::path(post, path = "/v1/resume", tag = "act", security(("bearer" = [])), request_body = ReasonRequest, responses(
-    (status = 202, body = ActionReply), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody), (status = 404, body = ErrorBody),
-    (status = 409, body = ErrorBody), (status = 413, body = ErrorBody), (status = 415, body = ErrorBody), (status = 421, body = ErrorBody), (status = 422, body = ErrorBody),
-    (status = 503, body = ErrorBody)))]
-pub(super) async fn resume(caller: Operator, State(api): State<Arc<Api>>, Body(asked): Body<ReasonRequest>) -> Answer {
-    let cluster = api.cluster(&caller, asked.cluster.as_deref())?;
-    answer(
-        api.ask(
-            cluster,
-            caller.name,
-            Request::Resume {
-                why: reason(asked.why)?,
-            },
-        )
-        .await?,
-    )
-}
-
-/// Supervise a cluster no longer, for ever. Its agents must have been stopped; their data stay where they are.
-#[utoipa::path(post, path = "/v1/remove", tag = "act", security(("bearer" = [])), request_body = ReasonRequest, responses(
-    (status = 202, body = ActionReply), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody), (status = 404, body = ErrorBody),
-    (status = 409, body = ErrorBody), (status = 413, body = ErrorBody), (status = 415, body = ErrorBody), (status = 421, body = ErrorBody), (status = 422, body = ErrorBody),
-    (status = 503, body = ErrorBody)))]
-pub(super) async fn remove(caller: Admin, State(api): State<Arc<Api>>, Body(asked): Body<ReasonRequest>) -> Answer {
-    let cluster = api.cluster(&caller, asked.cluster.as_deref())?;
-    let why = reason(asked.why)?;
-    answer(api.ask(cluster, caller.name, Request::Remove { why }).await?)
-}
-
 /// Hand Raft leadership to another supervisor.
 #[utoipa::path(post, path = "/v1/raft/transfer", tag = "act", security(("bearer" = [])), request_body = TransferRequest, responses(
     (status = 202, body = ActionReply), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
@@ -164,32 +109,22 @@ pub(super) async fn remove(caller: Admin, State(api): State<Arc<Api>>, Body(aske
     (status = 503, body = ErrorBody)))]
 pub(super) async fn transfer(caller: Admin, State(api): State<Arc<Api>>, Body(asked): Body<TransferRequest>) -> Answer {
     api.must_lead()?;
-    let clusters = api.clusters.load_full();
-    if !clusters.values().all(|listed| caller.may_see(&listed.name)) {
+    let clusters = api.clusters.load().len() + api.engines.redis.len() + api.engines.seaweedfs.len();
+    if api.visible(&caller).len() < clusters {
         return Err(ApiError::new(
             ErrorCode::Forbidden,
             "the token is for some clusters only, and this is about all of them",
             "use a token without `clusters`",
         ));
     }
-    // It stands in the audit trail of the first.
-    let noted_in = clusters.keys().next().cloned().ok_or_else(ApiError::stopping)?;
     let members = api.node.members();
     let target = members
         .iter()
         .find(|(_, member, votes)| member.name == asked.to && *votes);
     let (id, _, _) = target.ok_or_else(|| ApiError::unknown("voting supervisor", &asked.to))?;
     let what = format!("Raft leadership handed to {}", asked.to);
-    let noted = api
-        .ask(
-            noted_in,
-            caller.name,
-            Request::Note {
-                what,
-                why: reason(asked.why)?,
-            },
-        )
-        .await?;
+    let why = reason(asked.why)?;
+    let noted = api.ask_tier(caller.name, TierRequest::Note { what, why }).await?;
     api.node.transfer_leadership(*id).await.map_err(|error| match error {
         MemberError::Timeout(_) => ApiError::new(ErrorCode::Uncertain, error.to_string(), "look at /v1/raft"),
         _ => ApiError::new(ErrorCode::Refused, error.to_string(), "look at /v1/raft"),
@@ -197,61 +132,37 @@ pub(super) async fn transfer(caller: Admin, State(api): State<Arc<Api>>, Body(as
     answer(noted)
 }
 
-fn reason(why: String) -> Result<String, ApiError> {
-    let hint = "`why` stands in the audit trail";
-    if why.trim().is_empty() {
-        return Err(ApiError::new(
-            ErrorCode::Invalid,
-            "`why` is empty",
-            format!("say why; {hint}"),
-        ));
-    }
-    if why.len() > WHY_MAX {
-        return Err(ApiError::new(
-            ErrorCode::Invalid,
-            format!("`why` is longer than {WHY_MAX} bytes"),
-            hint,
-        ));
-    }
-    Ok(why)
+fn answer(done: Done) -> Answer {
+    let reply = action_reply(done);
+    Ok((status(reply.committed), Json(reply)))
 }
 
-fn answer(done: Done) -> Answer {
-    Ok(match done {
+pub(super) fn action_reply(done: Done) -> ActionReply {
+    match done {
         Done::Committed {
             operation,
             epoch,
             index,
-        } => {
-            let reply = ActionReply {
-                committed: true,
-                operation: Some(operation.to_string()),
-                epoch: epoch.0,
-                index: Some(index),
-                plan: None,
-                rebuild: None,
-            };
-            (StatusCode::ACCEPTED, Json(reply))
-        }
-        Done::Preview(preview) => {
-            let plan = SwitchoverPlan {
+        } => ActionReply {
+            committed: true,
+            operation: Some(operation.to_string()),
+            epoch: epoch.0,
+            index: Some(index),
+            ..ActionReply::default()
+        },
+        Done::Preview(preview) => ActionReply {
+            epoch: preview.epoch.0,
+            plan: Some(SwitchoverPlan {
                 from: preview.from.to_string(),
                 to: preview.to.to_string(),
                 backlog: preview.backlog,
                 freeze_limit_ms: u64::try_from(preview.freeze_limit.as_millis()).unwrap_or(u64::MAX),
-            };
-            let reply = ActionReply {
-                committed: false,
-                operation: None,
-                epoch: preview.epoch.0,
-                index: None,
-                plan: Some(plan),
-                rebuild: None,
-            };
-            (StatusCode::OK, Json(reply))
-        }
-        Done::RebuildPreview(preview) => {
-            let plan = RebuildPlan {
+            }),
+            ..ActionReply::default()
+        },
+        Done::RebuildPreview(preview) => ActionReply {
+            epoch: preview.epoch.0,
+            rebuild: Some(RebuildPlan {
                 node: preview.node.to_string(),
                 from: preview.from.to_string(),
                 bytes: preview.bytes,
@@ -259,16 +170,12 @@ fn answer(done: Done) -> Answer {
                 copying_ms: preview
                     .bytes
                     .map(|bytes| COPY_MIN_MS + bytes.saturating_mul(1000) / COPY_RATE),
-            };
-            let reply = ActionReply {
-                committed: false,
-                operation: None,
-                epoch: preview.epoch.0,
-                index: None,
-                plan: None,
-                rebuild: Some(plan),
-            };
-            (StatusCode::OK, Json(reply))
-        }
-    })
+            }),
+            ..ActionReply::default()
+        },
+        Done::Plan(steps) => ActionReply {
+            effect: Some(steps.join("; ")),
+            ..ActionReply::default()
+        },
+    }
 }

@@ -13,16 +13,19 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::error::ApiError;
-use super::keys::{Access, Keys};
+use super::history::History;
+use super::keys::Keys;
 use crate::builds::Builds;
 use crate::certificates::Certificates;
 use crate::config::{Config, PeerConfig};
 use crate::core::Input;
+use crate::engines::Engines;
 use crate::group::Group;
 use crate::lanes::{Directory, Issued, Lanes};
-use crate::machine::{Done, Machine, Request};
+use crate::machine::{Denied, Done, Machine, Request};
 use crate::metric;
 use crate::pods::Signer;
+use crate::tier::TierRequest;
 
 /// For the machine's answer to a change.
 const ASK_TIMEOUT: Duration = Duration::from_secs(5);
@@ -35,6 +38,9 @@ pub(super) const STREAMS_MAX: usize = 128;
 pub(crate) struct Api {
     pub(super) me: String,
     pub(super) clusters: Arc<ArcSwap<Directory>>,
+    pub(super) engines: Arc<Engines>,
+    pub(super) tier_id: String,
+    pub(super) history: History,
     pub(super) peers: Vec<PeerConfig>,
     pub(super) keys: Arc<Keys>,
     pub(super) certificates: Arc<Certificates>,
@@ -54,13 +60,16 @@ impl Api {
         (keys, certificates, builds): (Arc<Keys>, Arc<Certificates>, Arc<Builds>),
         node: Node,
         core: mpsc::Sender<Input>,
-        clusters: Arc<ArcSwap<Directory>>,
+        lanes: &Lanes,
         signer: Option<Signer>,
         stop: CancellationToken,
     ) -> Self {
         Self {
             me: config.id.clone(),
-            clusters,
+            clusters: lanes.directory(),
+            engines: lanes.engines().clone(),
+            tier_id: config.tier_id().to_owned(),
+            history: History::default(),
             peers: config.peers.clone(),
             keys,
             certificates,
@@ -106,27 +115,40 @@ impl Api {
 
     /// Asks the machine for a change.
     pub(super) async fn ask(&self, cluster: ClusterId, by: String, request: Request) -> Result<Done, ApiError> {
+        self.ask_core(|answer| Input::Ask {
+            cluster,
+            by,
+            request,
+            answer,
+        })
+        .await
+    }
+
+    /// Requests a change that belongs to no running cluster.
+    pub(super) async fn ask_tier(&self, by: String, request: TierRequest) -> Result<Done, ApiError> {
+        self.ask_core(|answer| Input::AskTier { by, request, answer }).await
+    }
+
+    async fn ask_core(
+        &self,
+        input: impl FnOnce(oneshot::Sender<Result<Done, Denied>>) -> Input,
+    ) -> Result<Done, ApiError> {
         let (answer, answered) = oneshot::channel();
-        self.core
-            .send(Input::Ask {
-                cluster,
-                by,
-                request,
-                answer,
-            })
+        self.core.send(input(answer)).await.map_err(|_| ApiError::stopping())?;
+        self.outcome(async { answered.await.unwrap_or(Err(Denied::LeadershipLost)) })
             .await
-            .map_err(|_| ApiError::stopping())?;
-        let uncertain = || {
+    }
+
+    /// Waits for the result of a submitted change.
+    pub(super) async fn outcome<T>(&self, result: impl Future<Output = Result<T, Denied>>) -> Result<T, ApiError> {
+        let result = timeout(ASK_TIMEOUT, result).await.map_err(|_| {
             ApiError::new(
                 ErrorCode::Uncertain,
-                "not committed in time; it may still be",
-                "look at the events before you repeat it",
+                format!("the change was not committed within {ASK_TIMEOUT:?}, but it may still be"),
+                "check `quorate events` before you repeat it",
             )
-        };
-        let answer = timeout(ASK_TIMEOUT, answered).await.map_err(|_| uncertain())?;
-        answer
-            .map_err(|_| uncertain())?
-            .map_err(|denied| ApiError::denied(denied, self.leader()))
+        })?;
+        result.map_err(|denied| ApiError::denied(denied, self.leader()))
     }
 
     /// Who leads: name and base URL.
@@ -151,31 +173,6 @@ impl Api {
             Some(leader) => Err(ApiError::not_leader(Some(leader))),
             None => Ok(()),
         }
-    }
-
-    /// The cluster that is meant, by its name or id. It may be left out while there is one. The caller must be allowed to see it.
-    pub(super) fn cluster(&self, caller: &impl Access, wanted: Option<&str>) -> Result<ClusterId, ApiError> {
-        let clusters = self.clusters.load();
-        let mut open = clusters.iter().filter(|(_, listed)| caller.may_see(&listed.name));
-        let Some(wanted) = wanted else {
-            let names: Vec<&str> = open.clone().map(|(_, listed)| listed.name.as_str()).collect();
-            return match (open.next(), open.next()) {
-                (Some((id, _)), None) => Ok(id.clone()),
-                (None, _) => Err(ApiError::new(
-                    ErrorCode::Forbidden,
-                    "the token is for no cluster here",
-                    "use another one",
-                )),
-                (Some(_), Some(_)) => Err(ApiError::new(
-                    ErrorCode::Invalid,
-                    format!("there are several clusters: {}", names.join(", ")),
-                    "say which one: `--cluster NAME`, or `cluster` in the request",
-                )),
-            };
-        };
-        let found = open.find(|(id, listed)| listed.name == wanted || id.as_str() == wanted);
-        let (id, _) = found.ok_or_else(|| ApiError::unknown("cluster", wanted))?;
-        Ok(id.clone())
     }
 
     /// What the cluster's routers follow.

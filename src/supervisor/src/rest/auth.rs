@@ -7,7 +7,8 @@ use axum::extract::FromRequestParts;
 use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
 use axum::http::request::Parts;
-use quorate_api::rest::{AccessRole, ErrorCode};
+use quorate_api::rest::{AccessRole, ErrorCode, IDEMPOTENCY_KEY, token_hash};
+use quorate_model::OperationId;
 
 use super::acceptor::Visit;
 use super::api::Api;
@@ -22,18 +23,24 @@ pub(super) struct Caller<const ROLE: u8> {
     /// What the token allows: `ROLE` or more.
     pub(super) role: AccessRole,
     /// In which clusters; none means all.
-    clusters: Option<BTreeSet<String>>,
+    pub(super) clusters: Option<BTreeSet<String>>,
+    /// From the request's idempotency key.
+    pub(super) key: Option<OperationId>,
 }
 
 impl<const ROLE: u8> Access for Caller<ROLE> {
     fn may_see(&self, cluster: &str) -> bool {
         self.clusters.as_ref().is_none_or(|clusters| clusters.contains(cluster))
     }
+
+    fn is_restricted(&self) -> bool {
+        self.clusters.is_some()
+    }
 }
 
 /// May read.
 pub(super) type Viewer = Caller<0>;
-/// May switch over, pause and resume.
+/// May run operations on clusters.
 pub(super) type Operator = Caller<1>;
 /// May change the supervisors themselves.
 pub(super) type Admin = Caller<2>;
@@ -52,27 +59,54 @@ impl<const ROLE: u8> FromRequestParts<Arc<Api>> for Caller<ROLE> {
         if let Some(visit) = visit {
             visit.stranger.proven();
         }
-        let needed = [AccessRole::Viewer, AccessRole::Operator, AccessRole::Admin][usize::from(ROLE.min(2))];
-        if record.role < needed {
-            let why = format!("`{}` has the role {}", record.name, word(record.role));
-            api.keys.note_refusal(visit, parts.uri.path(), &why);
-            return Err(ApiError::new(
-                ErrorCode::Forbidden,
-                format!(
-                    "`{}` has the role {}, this needs {}",
-                    record.name,
-                    word(record.role),
-                    word(needed)
-                ),
-                "use a token with that role",
-            ));
-        }
-        Ok(Self {
+        let caller = Self {
             name: record.name.clone(),
             role: record.role,
             clusters: record.clusters.clone(),
-        })
+            key: operation_key(parts, &record.name)?,
+        };
+        let needed = [AccessRole::Viewer, AccessRole::Operator, AccessRole::Admin][usize::from(ROLE.min(2))];
+        caller.require(needed).inspect_err(|_| {
+            let why = format!("`{}` has the role {}", record.name, word(record.role));
+            api.keys.note_refusal(visit, parts.uri.path(), &why);
+        })?;
+        Ok(caller)
     }
+}
+
+impl<const ROLE: u8> Caller<ROLE> {
+    /// Refuses a caller whose role is below `needed`.
+    pub(super) fn require(&self, needed: AccessRole) -> Result<(), ApiError> {
+        if self.role >= needed {
+            return Ok(());
+        }
+        Err(ApiError::new(
+            ErrorCode::Forbidden,
+            format!(
+                "`{}` has the role {}, this needs {}",
+                self.name,
+                word(self.role),
+                word(needed)
+            ),
+            "use a token with that role",
+        ))
+    }
+}
+
+/// Derives the log entry's key from the idempotency key. Different callers and routes never share one.
+fn operation_key(parts: &Parts, caller: &str) -> Result<Option<OperationId>, ApiError> {
+    let Some(header) = parts.headers.get(IDEMPOTENCY_KEY) else {
+        return Ok(None);
+    };
+    let key = header.to_str().ok().filter(|key| !key.is_empty()).ok_or_else(|| {
+        ApiError::new(
+            ErrorCode::Malformed,
+            "the Idempotency-Key header is empty or not ASCII",
+            "use a random UUID",
+        )
+    })?;
+    let hash = token_hash(&format!("{key}\n{}\n{caller}", parts.uri.path()));
+    Ok(Some(OperationId::new(format!("api-{hash:.32}"))))
 }
 
 /// The token in the Authorization header.

@@ -11,16 +11,17 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::api::Api;
-use super::{act, health, read, sign, watch};
+use super::{act, control, health, jobs, read, redis, seaweedfs, sign, watch};
 
 #[derive(OpenApi)]
 #[openapi(
-    info(title = "Quorate", description = "Keeps a MariaDB tier writable, with one primary and no acknowledged write lost.",
+    info(title = "Quorate", description = "The admin API for MariaDB, Redis Cluster and SeaweedFS.",
         license(name = "Apache-2.0", identifier = "Apache-2.0")),
+    components(schemas(quorate_api::rest::OperationReply)),
     modifiers(&Bearer),
     tags(
-        (name = "read", description = "What is"),
-        (name = "act", description = "What operators ask for; committed with who and why"),
+        (name = "read", description = "Status, findings, events and jobs"),
+        (name = "act", description = "Operations; each is committed with an audit event"),
         (name = "pods", description = "What routers in Kubernetes pods ask for, with their service account's token"),
         (name = "health", description = "Probes and metrics; no token needed"),
     )
@@ -44,6 +45,7 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
     OpenApiRouter::with_openapi(Described::openapi())
         .routes(routes!(read::whoami))
         .routes(routes!(read::status))
+        .routes(routes!(read::history))
         .routes(routes!(read::epochs))
         .routes(routes!(read::epoch))
         .routes(routes!(read::explain))
@@ -55,9 +57,15 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
         .routes(routes!(watch::routes))
         .routes(routes!(act::switchover))
         .routes(routes!(act::rebuild))
-        .routes(routes!(act::pause))
-        .routes(routes!(act::resume))
-        .routes(routes!(act::remove))
+        .routes(routes!(control::pause))
+        .routes(routes!(control::resume))
+        .routes(routes!(control::remove))
+        .routes(routes!(control::maintenance))
+        .merge(redis::routes())
+        .merge(seaweedfs::routes())
+        .routes(routes!(jobs::jobs))
+        .routes(routes!(jobs::job))
+        .routes(routes!(jobs::cancel_job))
         .routes(routes!(act::transfer))
         .routes(routes!(sign::router_certificate))
         .routes(routes!(health::healthz))
@@ -97,6 +105,10 @@ mod tests {
             "/v1/rebuild",
             "/v1/pause",
             "/v1/resume",
+            "/v1/maintenance",
+            "/v1/jobs/{id}/cancel",
+            "/v1/redis/reshard",
+            "/v1/storage/policy",
             "/v1/raft/transfer",
         ] {
             for status in ["400", "404", "413", "415", "422"] {

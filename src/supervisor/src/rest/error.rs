@@ -27,7 +27,7 @@ impl ApiError {
         Self::new(
             ErrorCode::Unknown,
             format!("there is no {what} `{name}`"),
-            "`quorate status` lists what there is",
+            "see `quorate status`",
         )
     }
 
@@ -60,7 +60,7 @@ impl ApiError {
             Denied::LeadershipLost => Self::new(
                 ErrorCode::Uncertain,
                 "leadership ended while the change was under way",
-                "look at the events whether it was committed before you repeat it",
+                "check `quorate events` before you repeat it",
             ),
             Denied::Paused { by, why } => Self::new(
                 ErrorCode::Paused,
@@ -78,8 +78,15 @@ impl ApiError {
                 "look at the status and decide again",
             ),
             Denied::UnknownNode { node } => Self::unknown("node", node.as_str()),
+            Denied::Unknown { what, name } => Self::unknown(what, &name),
+            Denied::Invalid { why, hint } => Self::new(ErrorCode::Invalid, why, hint),
+            Denied::NotReplicated => Self::new(
+                ErrorCode::FormatPending,
+                "this operation needs log format 3, which the supervisors do not write yet",
+                "upgrade all supervisors and wait for the rollback window (`upgrade_patience_s`) to end",
+            ),
             Denied::Unfit { why, hint } => Self::new(ErrorCode::Unfit, why, hint),
-            Denied::Refused { why } => Self::new(ErrorCode::Refused, why, "look at the status"),
+            Denied::Refused { why } => Self::new(ErrorCode::Refused, why, "see `quorate status`"),
             Denied::NotCommitted { why } => Self::new(ErrorCode::NoQuorum, why, "try again"),
             Denied::Busy => Self::new(ErrorCode::Busy, "too many requests wait", "try again"),
             Denied::Defect => Self::new(
@@ -90,12 +97,20 @@ impl ApiError {
         }
     }
 
+    /// Replaces a code that clients older than 0.2.0 cannot parse, on the routes that they use.
+    pub(super) fn for_older_clients(mut self) -> Self {
+        if self.0.code == ErrorCode::FormatPending {
+            self.0.code = ErrorCode::Refused;
+        }
+        self
+    }
+
     pub(super) fn stopping() -> Self {
         Self::new(ErrorCode::NoQuorum, "this supervisor is stopping", "ask another one")
     }
 
     pub(super) fn timeout() -> Self {
-        Self::new(ErrorCode::Timeout, "not done in time", "try again")
+        Self::new(ErrorCode::Timeout, "the request timed out", "try again")
     }
 }
 

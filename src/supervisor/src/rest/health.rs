@@ -9,6 +9,7 @@ use quorate_api::rest::ErrorCode;
 
 use super::api::Api;
 use super::error::ApiError;
+use crate::runner::Voter as _;
 
 /// The process is alive. Says nothing about peers, so that their loss restarts nobody.
 #[utoipa::path(get, path = "/healthz", tag = "health", responses((status = 200, body = str)))]
@@ -21,7 +22,7 @@ pub(super) async fn healthz() -> &'static str {
     (status = 200, body = str), (status = 503, body = quorate_api::rest::ErrorBody)))]
 pub(super) async fn readyz(State(api): State<Arc<Api>>) -> Result<&'static str, ApiError> {
     let ready = api
-        .look_at_all(|lanes, now| lanes.machines().all(|machine| !machine.leads() || machine.may_act(now)))
+        .look_at_all(|lanes, now| !lanes.tier().leads() || lanes.tier().may_act(now))
         .await?;
     if ready && api.node.leader().is_some() {
         return Ok("ready\n");
@@ -41,7 +42,7 @@ pub(super) async fn metrics(State(api): State<Arc<Api>>) -> impl IntoResponse {
         let clusters = api.clusters.load();
         crate::metric::of_present(
             &metrics.render(),
-            &clusters.values().map(|listed| listed.name.as_str()).collect(),
+            &clusters.values().map(|listed| &listed.name).chain(api.engines.redis.keys()).chain(api.engines.seaweedfs.keys()).map(String::as_str).collect(),
         )
     });
     ([(CONTENT_TYPE, "text/plain; version=0.0.4")], text)

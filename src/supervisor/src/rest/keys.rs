@@ -49,4 +49,7 @@ impl Keys {
 pub(super) trait Access {
     /// Whether the one of this name is among them.
     fn may_see(&self, cluster: &str) -> bool;
+
+    /// Whether the token names its clusters.
+    fn is_restricted(&self) -> bool;
 }

@@ -9,15 +9,17 @@ use axum::http::header::ACCEPT;
 use axum::response::{IntoResponse, Response};
 use quorate_api::rest::{
     CallerView, ClusterQuery, DoctorView, EpochList, EpochView, ErrorBody, EventPage, EventQuery, ExplainView,
-    RaftView, RouteView, StatusView,
+    HistoryView, RaftView, RouteView, StatusView,
 };
 
 use super::api::Api;
 use super::auth::Viewer;
+use super::clusters::ClusterRef;
 use super::error::ApiError;
 use super::extract::{Path, Query};
 use super::keys::Access as _;
-use super::{views, watch};
+use super::views::{self, EngineClusters};
+use super::watch;
 
 type Answer<T> = Result<Json<T>, ApiError>;
 
@@ -28,6 +30,7 @@ pub(super) async fn whoami(caller: Viewer) -> Json<CallerView> {
     Json(CallerView {
         name: caller.name,
         role: caller.role,
+        clusters: caller.clusters,
     })
 }
 
@@ -37,19 +40,20 @@ pub(super) async fn whoami(caller: Viewer) -> Json<CallerView> {
 #[utoipa::path(get, path = "/v1/status", tag = "read", security(("bearer" = [])), responses(
     (status = 200, body = StatusView), (status = 401, body = ErrorBody)))]
 pub(super) async fn status(caller: Viewer, State(api): State<Arc<Api>>) -> Answer<StatusView> {
+    let engines = EngineClusters::read(&api.engines, &api.visible(&caller));
     let group = api.group();
-    api.look_at_all(move |lanes, now| {
-        let machines = lanes.machines();
-        let visible = machines.filter(|machine| caller.may_see(&machine.settings().spec.name));
-        let clusters = views::status(visible.collect(), now, &group);
-        StatusView {
-            redis: lanes.redis().status(|name| caller.may_see(name)),
-            seaweedfs: lanes.seaweedfs().status(|name| caller.may_see(name)),
-            ..clusters
-        }
-    })
-    .await
-    .map(|status| Json(api.certificates.with_alarms(api.builds.annotate(status))))
+    let status = api.look_at_all(move |lanes, now| views::status(lanes, now, &group, |name| caller.may_see(name)));
+    let (status, group) = status.await?;
+    let status = api.certificates.with_alarms(api.builds.annotate(status));
+    Ok(Json(views::with_overview(status, engines, &group, &api)))
+}
+
+/// Lag, request rate and write gaps of the last five minutes, as this supervisor sampled them.
+#[utoipa::path(get, path = "/v1/history", tag = "read", security(("bearer" = [])), responses(
+    (status = 200, body = HistoryView), (status = 401, body = ErrorBody)))]
+pub(super) async fn history(caller: Viewer, State(api): State<Arc<Api>>) -> Json<HistoryView> {
+    let clusters = api.history.of(api.visible(&caller)).await;
+    Json(HistoryView { clusters })
 }
 
 /// The last epochs, each with everything that it rests on.
@@ -104,20 +108,24 @@ pub(super) async fn explain(
     Query(query): Query<ClusterQuery>,
 ) -> Answer<ExplainView> {
     api.must_not_follow()?;
-    let cluster = api.cluster(&caller, query.cluster.as_deref())?;
+    let clusters = api.scope(&caller, query.cluster.as_deref())?;
     let group = api.group();
-    let view = api
-        .look(cluster, move |machine, now| views::explain(machine, now, group))
-        .await?;
-    let all = api.look_at_all(move |lanes, _| ExplainView {
-        redis: lanes.redis().status(|name| caller.may_see(name)),
-        seaweedfs: lanes.seaweedfs().status(|name| caller.may_see(name)),
-        ..view
-    });
-    all.await.map(Json)
+    let mut view = if clusters.iter().any(ClusterRef::is_mariadb) {
+        let cluster = api.cluster(&caller, query.cluster.as_deref())?;
+        api.look(cluster, move |machine, now| views::explain(machine, now, group))
+            .await?
+    } else {
+        api.look_at_all(move |lanes, now| views::explain_supervisors(lanes.tier(), now, group))
+            .await?
+    };
+    let engines = EngineClusters::read(&api.engines, &clusters);
+    view.reasons
+        .extend(engines.summaries.iter().filter_map(views::paused_reason));
+    (view.redis, view.seaweedfs) = (engines.redis, engines.seaweedfs);
+    Ok(Json(view))
 }
 
-/// Which guarantee is weaker than declared, node by node.
+/// Findings of one cluster or of all.
 ///
 /// The leader answers; while there is none, every supervisor does, from its own observations.
 #[utoipa::path(get, path = "/v1/doctor", tag = "read", security(("bearer" = [])), params(ClusterQuery), responses(
@@ -131,11 +139,11 @@ pub(super) async fn doctor(
     Query(query): Query<ClusterQuery>,
 ) -> Answer<DoctorView> {
     api.must_not_follow()?;
-    let cluster = api.cluster(&caller, query.cluster.as_deref())?;
+    let clusters = api.scope(&caller, query.cluster.as_deref())?;
+    let engines = EngineClusters::read(&api.engines, &clusters);
     let group = api.group();
-    let doctor = api.look(cluster, move |machine, now| views::doctor(machine, now, group));
-    let mut doctor = doctor.await?;
     let doctor = api.look_at_all(move |lanes, now| {
+        let mut doctor = views::doctor(lanes, now, &group, &clusters);
         views::add_undeclared(
             &mut doctor,
             lanes.undeclared(now).filter(|(id, _)| caller.may_see(id.as_str())),
@@ -144,14 +152,18 @@ pub(super) async fn doctor(
             &mut doctor,
             lanes.removed().filter(|id| caller.may_see(id.as_str())).cloned(),
         );
-        views::add_redis(&mut doctor, &lanes.redis().status(|name| caller.may_see(name)));
-        views::add_seaweedfs(&mut doctor, lanes.seaweedfs(), |name| caller.may_see(name));
+        let unconfigured = lanes.tier().findings();
+        let visible = unconfigured.iter().filter(|(name, _)| caller.may_see(name));
+        views::extend(
+            &mut doctor,
+            visible.map(|(_, it)| views::finding(it)).chain(engines.findings),
+        );
         doctor
     });
     Ok(Json(api.certificates.complete(doctor.await?)))
 }
 
-/// The committed decisions, oldest first. As server-sent events with `Accept: text/event-stream`.
+/// The events of all engines in log order. As server-sent events with `Accept: text/event-stream`.
 #[utoipa::path(get, path = "/v1/events", tag = "read", security(("bearer" = [])), params(EventQuery), responses(
     (status = 200, body = EventPage),
     (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
@@ -168,8 +180,8 @@ pub(super) async fn events(
     }
     let limit = query.limit.unwrap_or(100);
     watch::within_bounds(&query)?;
-    let cluster = api.cluster(&caller, query.cluster.as_deref())?;
-    Ok(Json(views::events(&api.state(&cluster), query.after, usize::from(limit))).into_response())
+    let sources = watch::sources(&api, &caller, &query)?;
+    Ok(Json(sources.page(&api.node.state(), query.after, usize::from(limit))).into_response())
 }
 
 /// The supervisors as a Raft group.
@@ -177,12 +189,8 @@ pub(super) async fn events(
     (status = 200, body = RaftView), (status = 401, body = ErrorBody)))]
 pub(super) async fn raft(_: Viewer, State(api): State<Arc<Api>>) -> Answer<RaftView> {
     let group = api.group();
-    // Every machine hears of all supervisors.
-    let seen = api.look_at_all(move |lanes, now| {
-        let machine = lanes.machines().next()?;
-        Some(group.seen_by(machine, now).0.view)
-    });
-    seen.await?.map(Json).ok_or_else(ApiError::stopping)
+    let seen = api.look_at_all(move |lanes, now| group.seen_by(lanes.tier(), now).0.view);
+    seen.await.map(Json)
 }
 
 /// What routers follow.

@@ -19,7 +19,7 @@ use tokio::time::{Instant, timeout};
 use super::acceptor::LimitedAcceptor;
 use super::api::Api;
 use super::error::ApiError;
-use super::{document, page};
+use super::{document, history, page};
 use crate::error::Error;
 use crate::group::SILENT_AFTER;
 use crate::metric;
@@ -30,6 +30,8 @@ const BODY_BYTES_MAX: usize = 64 * 1024;
 const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// For one answer; streams are answered at once and then go on.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
+/// Redis operations poll every node and check capacity before they commit.
+const REDIS_TIMEOUT: Duration = Duration::from_secs(25);
 /// How long open requests may take when the supervisor stops.
 const GRACE: Duration = Duration::from_secs(1);
 /// Everything that the API answers.
@@ -70,7 +72,9 @@ async fn mark_leaderless(State(api): State<Arc<Api>>, mut response: Response) ->
 
 async fn within_limits(request: HttpRequest, next: Next) -> Response {
     let begin = Instant::now();
-    let response = timeout(REQUEST_TIMEOUT, next.run(request)).await;
+    let is_redis = request.uri().path().starts_with("/v1/redis/");
+    let limit = if is_redis { REDIS_TIMEOUT } else { REQUEST_TIMEOUT };
+    let response = timeout(limit, next.run(request)).await;
     metric::request(begin.elapsed().as_secs_f64());
     response.unwrap_or_else(|_| ApiError::timeout().into_response())
 }
@@ -85,7 +89,8 @@ pub(crate) async fn serve(listener: TcpListener, tls: &Tls, api: Api) -> Result<
         .acceptor(LimitedAcceptor::new(config))
         .first_request_timeout(FIRST_REQUEST_TIMEOUT)
         .handle(handle.clone());
-    let serving = server.serve(router(Arc::new(api)).into_make_service());
+    let api = Arc::new(api);
+    let serving = server.serve(router(api.clone()).into_make_service());
     let stopping = async {
         stop.cancelled().await;
         handle.graceful_shutdown(Some(GRACE));
@@ -93,6 +98,7 @@ pub(crate) async fn serve(listener: TcpListener, tls: &Tls, api: Api) -> Result<
     };
     tokio::select! {
         served = serving => served.map_err(Error::Serve),
+        () = history::sample(&api) => Ok(()),
         () = stopping => Ok(()),
     }
 }

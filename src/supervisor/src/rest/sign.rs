@@ -38,7 +38,7 @@ pub(super) async fn router_certificate(
             "set `kubernetes.routers` in its configuration, or make the router's certificate with `quorate pki issue`",
         )
     })?;
-    if !api.clusters.load().keys().any(|id| id.as_str() == asked.cluster) {
+    if asked.cluster != api.tier_id && !api.clusters.load().keys().any(|id| id.as_str() == asked.cluster) {
         return Err(ApiError::unknown("cluster", &asked.cluster));
     }
     let busy = || ApiError::new(ErrorCode::Busy, "too many routers ask for certificates", "try again");

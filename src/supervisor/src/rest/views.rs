@@ -3,21 +3,29 @@
 use std::time::Duration;
 
 use quorate_api::rest::{
-    EndpointView, EpochView, EventPage, EventView, EvidenceView, ExplainView, ForecastView, HeldBackView, ReasonView,
-    RouteView, ViolationView,
+    ClusterSummary, EndpointView, EpochView, EvidenceView, ExplainView, ForecastView, HeldBackView, PauseView,
+    ReasonView, RouteView, ViolationView,
 };
 use quorate_model::{
-    Change, Endpoint, EpochRecord, Forecast, HeldBack, Hindrance, JournalEntry, Moment, Plan, RouteTable, State, Task,
+    Change, Endpoint, EpochRecord, Forecast, HeldBack, Hindrance, Moment, Pause, Plan, RouteTable, Task,
 };
 
 use crate::group::Group;
 use crate::machine::Machine;
+use crate::runner::Voter;
 
 mod doctor;
+mod engines;
+mod events;
+mod jobs;
+mod overview;
 mod status;
 
-pub(super) use doctor::{add_redis, add_removed, add_seaweedfs, add_undeclared, doctor};
-pub(super) use status::status;
+pub(super) use doctor::{add_removed, add_undeclared, doctor, extend, finding};
+pub(super) use engines::EngineClusters;
+pub(super) use events::EventSources;
+pub(super) use jobs::jobs;
+pub(super) use overview::{status, with_overview};
 
 pub(super) fn epoch(record: &EpochRecord) -> EpochView {
     let after = |at: Option<quorate_model::UnixMillis>| at.map(|at| at.0.saturating_sub(record.began_at.0));
@@ -47,32 +55,12 @@ pub(super) fn epoch(record: &EpochRecord) -> EpochView {
     }
 }
 
-pub(super) fn events(state: &State, after: Option<u64>, limit: usize) -> EventPage {
-    let journal = &state.journal;
-    let from = match after {
-        Some(after) => journal.partition_point(|entry| entry.index <= after),
-        None => journal.len().saturating_sub(limit),
-    };
-    let events: Vec<EventView> = journal.range(from..).take(limit).map(event).collect();
-    let dropped = journal.len() >= quorate_model::JOURNAL_MAX;
-    EventPage {
-        next: events.last().map(|event| event.index).or(after).unwrap_or_default(),
-        gap: dropped
-            && from == 0
-            && after.is_some_and(|after| journal.front().is_some_and(|first| first.index > after + 1)),
-        events,
-    }
-}
-
-fn event(entry: &JournalEntry) -> EventView {
-    EventView {
-        index: entry.index,
-        at_unix_ms: entry.at.0,
-        by: entry.by.clone(),
-        operation: entry.key.to_string(),
-        epoch: entry.epoch.0,
-        kind: entry.kind.clone(),
-        what: entry.what.clone(),
+fn pause(pause: &Pause) -> PauseView {
+    PauseView {
+        by: pause.by.clone(),
+        why: pause.why.clone(),
+        at_unix_ms: pause.at.0,
+        until_unix_ms: pause.until.map(|until| until.0),
     }
 }
 
@@ -129,6 +117,27 @@ pub(super) fn explain(machine: &mut Machine, now: Moment, group: Group) -> Expla
     }
 }
 
+/// The part of the explanation that needs no MariaDB cluster.
+pub(super) fn explain_supervisors(voter: &impl Voter, now: Moment, group: Group) -> ExplainView {
+    let (group, _) = group.seen_by(voter, now);
+    let reason = group.powerless().map(|because| ReasonView {
+        about: "supervisors".to_owned(),
+        because,
+    });
+    ExplainView {
+        may_act: voter.may_act(now) && group.hindrance != Some(Hindrance::Uncommitted),
+        reasons: reason.into_iter().collect(),
+        ..ExplainView::default()
+    }
+}
+
+pub(super) fn paused_reason(cluster: &ClusterSummary) -> Option<ReasonView> {
+    cluster.paused.as_ref().map(|pause| ReasonView {
+        about: format!("{} {}", cluster.engine, cluster.name),
+        because: format!("automatic actions are paused by {}: {}", pause.by, pause.why),
+    })
+}
+
 fn reasons(plan: &Plan) -> Vec<ReasonView> {
     plan.reasons
         .iter()
@@ -170,8 +179,9 @@ fn change(change: &Change) -> String {
         Change::Removed { why } => format!("remove the cluster: {why}"),
         Change::RedisMapped { .. } => "update the map of a Redis Cluster".to_owned(),
         Change::Noted { what, why } => format!("note {what}: {why}"),
-        #[cfg(feature = "next")]
-        Change::Tally { goal, count } => format!("count to {count} of {goal}"),
+        Change::Maintenance { node, on: true, why } => format!("start maintenance of {node}: {why}"),
+        Change::Maintenance { node, on: false, why } => format!("end maintenance of {node}: {why}"),
+        Change::Redis { .. } | Change::Seaweedfs { .. } => "update the record of another cluster".to_owned(),
     }
 }
 
@@ -240,6 +250,6 @@ fn forecast(forecast: &Forecast, group: &Group) -> ForecastView {
     }
 }
 
-fn millis(span: Duration) -> u64 {
+pub(super) fn millis(span: Duration) -> u64 {
     u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
 }

@@ -1,6 +1,5 @@
 //! Server-sent events.
 
-use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,7 +7,7 @@ use std::time::Duration;
 use axum::extract::State;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
-use futures_util::stream::{self, Stream};
+use futures_util::stream::{self, Stream, StreamExt as _};
 use quorate_api::rest::{ClusterQuery, ErrorBody, ErrorCode, EventQuery, EventView, RouteView};
 use serde::Serialize;
 use tokio::sync::OwnedSemaphorePermit;
@@ -17,14 +16,14 @@ use super::api::Api;
 use super::auth::Viewer;
 use super::error::ApiError;
 use super::extract::Query;
-use super::views;
+use super::views::{self, EventSources};
 
 /// A silent stream says so this often, so that proxies keep it.
 const KEEP_ALIVE: Duration = Duration::from_secs(10);
 /// Events read from the state at once.
 const PAGE: usize = 256;
 
-/// The committed decisions as they come, from `after` or from now on. `event: gap` says that some are no longer kept.
+/// The events of all engines in log order, from `after` or from now on. `event: gap` says that some are no longer kept.
 #[utoipa::path(get, path = "/v1/events/stream", tag = "read", security(("bearer" = [])), params(EventQuery), responses(
     (status = 200, body = EventView, content_type = "text/event-stream"),
     (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
@@ -35,37 +34,36 @@ pub(super) async fn events(
     Query(query): Query<EventQuery>,
 ) -> Result<Response, ApiError> {
     within_bounds(&query)?;
-    let cluster = api.cluster(&caller, query.cluster.as_deref())?;
-    let permit = permit(&api)?;
+    sources(&api, &caller, &query)?;
     let states = api.node.watch_state();
     let after = query.after.unwrap_or_else(|| states.borrow().state.index);
-    let begin = (cluster, states, after, VecDeque::<Event>::new(), permit);
-    let events = stream::unfold(
-        begin,
-        |(cluster, mut states, mut after, mut ready, permit)| async move {
-            loop {
-                if let Some(event) = ready.pop_front() {
-                    return Some((Ok(event), (cluster, states, after, ready, permit)));
-                }
-                let state = states
-                    .borrow_and_update()
-                    .state
-                    .mariadb(&cluster)
-                    .cloned()
-                    .unwrap_or_default();
-                let page = views::events(&state, Some(after), PAGE);
-                if page.gap {
-                    ready.push_back(Event::default().event("gap").data("{}"));
-                }
-                after = page.next;
-                ready.extend(page.events.iter().map(|event| json(event).id(event.index.to_string())));
-                if ready.is_empty() && states.changed().await.is_err() {
-                    return None;
-                }
+    let permit = permit(&api)?;
+    // The clusters are selected again for each page, because one may have been added or removed.
+    let shared = api.clone();
+    let select = move || sources(&shared, &caller, &query).ok();
+    let begin = (select, states, after, permit);
+    let pages = stream::unfold(begin, |(select, mut states, after, permit)| async move {
+        loop {
+            let tier = states.borrow_and_update().state.clone();
+            let page = select()?.page(&tier, Some(after), PAGE);
+            if !page.events.is_empty() {
+                let gap = page.gap.then(|| Event::default().event("gap").data("{}"));
+                let events = page.events.iter().map(|event| json(event).id(event.index.to_string()));
+                let events: Vec<Event> = gap.into_iter().chain(events).collect();
+                return Some((stream::iter(events), (select, states, page.next, permit)));
             }
-        },
-    );
-    Ok(respond(&api, events))
+            states.changed().await.ok()?;
+        }
+    });
+    Ok(respond(&api, pages.flatten().map(Ok)))
+}
+
+/// The journals that a query selects.
+pub(super) fn sources(api: &Api, caller: &Viewer, query: &EventQuery) -> Result<EventSources, ApiError> {
+    Ok(EventSources {
+        clusters: api.select(caller, query.cluster.as_deref())?,
+        tier: query.cluster.is_none() && caller.clusters.is_none(),
+    })
 }
 
 pub(super) fn within_bounds(query: &EventQuery) -> Result<(), ApiError> {
@@ -118,7 +116,6 @@ fn permit(api: &Api) -> Result<OwnedSemaphorePermit, ApiError> {
 
 /// The stream ends with the supervisor, so that it does not hold up its stop.
 fn respond(api: &Api, events: impl Stream<Item = Result<Event, Infallible>> + Send + 'static) -> Response {
-    use futures_util::StreamExt as _;
     let stop = api.stop.clone();
     let events = events.take_until(async move { stop.cancelled().await });
     Sse::new(events)

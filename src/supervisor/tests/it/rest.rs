@@ -244,12 +244,20 @@ async fn changes_are_audited_and_streamed() {
     let why = ReasonRequest {
         cluster: Some("test".to_owned()),
         why: "disk swap".to_owned(),
+        dry_run: false,
     };
     let pause = PauseRequest {
         cluster: why.cluster.clone(),
         why: why.why.clone(),
         for_ms: None,
+        dry_run: false,
     };
+    let dry_run = PauseRequest {
+        dry_run: true,
+        ..pause.clone()
+    };
+    assert!(!operator.pause(&dry_run).await.unwrap().committed);
+    assert_eq!(operator.status().await.unwrap().clusters[0].paused, None);
     let paused = operator.pause(&pause).await.unwrap();
     let entry = timeout(PATIENCE, async {
         loop {
@@ -270,6 +278,7 @@ async fn changes_are_audited_and_streamed() {
         .resume(&ReasonRequest {
             cluster: None,
             why: "again".to_owned(),
+            dry_run: false,
         })
         .await;
     error.unwrap();

@@ -2,18 +2,58 @@
 
 use std::cmp::Reverse;
 
-use quorate_api::rest::{DoctorView, FindingView, NodeFindings, NodeStatus, RedisStatus, SeverityView, TroubleView};
-use quorate_model::redis::SLOTS;
+use quorate_api::rest::{DoctorView, FindingView, NodeFindings, NodeStatus, PauseView, SeverityView};
 use quorate_model::{ClusterId, Finding, Moment, NodeId, Plan, SupervisorId, differing};
 
-use super::{forecast, millis, status};
+use super::{forecast, millis, overview, status};
 use crate::group::{Group, SILENT_AFTER};
+use crate::lanes::Lanes;
 use crate::machine::Machine;
-use crate::seaweedfs;
+use crate::rest::clusters::ClusterRef;
+use crate::runner::Voter;
 
 mod known;
 
-pub(in crate::rest) fn doctor(machine: &mut Machine, now: Moment, group: Group) -> DoctorView {
+/// Findings of the supervisors and of the MariaDB clusters among `clusters`.
+pub(in crate::rest) fn doctor(lanes: &mut Lanes, now: Moment, group: &Group, clusters: &[ClusterRef]) -> DoctorView {
+    let mut views = Vec::new();
+    for cluster in clusters.iter().filter(|it| it.is_mariadb()) {
+        let lane = lanes.get_mut(&cluster.id);
+        views.extend(lane.map(|lane| (&cluster.name, of_mariadb(&mut lane.machine, now, group.clone()))));
+    }
+    let mut all = DoctorView::default();
+    if views.len() == 1 {
+        return views.swap_remove(0).1;
+    }
+    if views.is_empty() {
+        let (group, _) = group.clone().seen_by(lanes.tier(), now);
+        let missing = known::of_supervisors(&overview::supervisors(&group), group.view.quorum);
+        extend(
+            &mut all,
+            of_supervisors(lanes.tier(), &group).into_iter().chain(missing),
+        );
+    }
+    for (name, view) in views {
+        merge(&mut all, name, view);
+    }
+    all
+}
+
+/// Adds one of several MariaDB clusters. Each of them reports the same findings about the supervisors.
+fn merge(all: &mut DoctorView, name: &str, mut view: DoctorView) {
+    view.cluster.retain(|finding| !all.cluster.contains(finding));
+    for finding in view.cluster.iter_mut().filter(|it| !it.code.starts_with("supervisor")) {
+        finding.problem = format!("MariaDB {name}: {}", finding.problem);
+    }
+    for node in &mut view.nodes {
+        node.node = format!("{name}/{}", node.node);
+    }
+    all.nodes.extend(view.nodes);
+    all.worst = all.worst.max(view.worst);
+    extend(all, view.cluster.into_iter());
+}
+
+fn of_mariadb(machine: &mut Machine, now: Moment, group: Group) -> DoctorView {
     let (group, _, plan) = group.look(machine, now);
     let (machine, seen) = (&*machine, machine.observations());
     let shown = status::cluster(machine, &plan, now, &group);
@@ -24,7 +64,7 @@ pub(in crate::rest) fn doctor(machine: &mut Machine, now: Moment, group: Group) 
             let id = NodeId::new(node.id.as_str());
             NodeFindings {
                 heard_ms: seen.silence(&id, now).map(millis),
-                findings: of_node(machine, now, &id, node),
+                findings: of_node(machine, &plan, now, &id, node),
                 node: node.id.clone(),
             }
         })
@@ -87,7 +127,7 @@ fn of_links(machine: &Machine, now: Moment) -> Vec<FindingView> {
             SeverityView::Warning,
             problem,
             "availability: failovers wait for the old primary's lease, and restarted without supervisors it may serve nobody",
-            "make room on the disk with the router's `state_file`, or mend it",
+            "make room on the disk with the router's `state_file`, or repair that disk",
         )
     }));
     findings
@@ -124,88 +164,50 @@ pub(in crate::rest) fn add_removed(doctor: &mut DoctorView, clusters: impl Itera
     extend(doctor, findings);
 }
 
-/// What is wrong with Redis Clusters.
-pub(in crate::rest) fn add_redis(doctor: &mut DoctorView, clusters: &[RedisStatus]) {
-    for cluster in clusters {
-        let refuses = cluster.troubles.iter().any(|trouble| trouble.code == "master.refuses");
-        let lost = if refuses || cluster.served < u32::from(SLOTS) {
-            "availability: some keys cannot be read or written"
-        } else {
-            "availability: the next failure may cost some keys"
-        };
-        add(
-            doctor,
-            &format!("Redis Cluster {}", cluster.name),
-            &cluster.troubles,
-            lost,
-        );
-    }
+pub(super) fn of_maintenance(node: &str, hold: &PauseView) -> FindingView {
+    found(
+        "node.maintenance",
+        SeverityView::Notice,
+        format!("{node} is in maintenance mode, started by {}: {}", hold.by, hold.why),
+        "availability: the cluster has one node less to fall back on",
+        &format!("run `quorate maintenance end {node}` when the work is done"),
+    )
 }
 
-/// What is wrong with SeaweedFS.
-pub(in crate::rest) fn add_seaweedfs(
-    doctor: &mut DoctorView,
-    board: &seaweedfs::Board,
-    visible: impl Fn(&str) -> bool,
-) {
-    for cluster in board.status(visible) {
-        let lost = if cluster.volumes.is_none() {
-            "availability: nothing can be written"
-        } else if cluster.troubles.iter().any(|trouble| trouble.code == "volumes.lost") {
-            "durability: some objects cannot be read"
-        } else {
-            "availability: the next failure may cost objects, or stop writes"
-        };
-        let engine = format!("SeaweedFS {}", cluster.name);
-        add(doctor, &engine, &cluster.troubles, lost);
-        let advisory = board.advisory(&cluster.name);
-        add(
-            doctor,
-            &engine,
-            advisory.as_slice(),
-            "none, unless clients bypass the routers",
-        );
-    }
-}
-
-/// Another engine's troubles, in their place among the others: worst first.
-fn add(doctor: &mut DoctorView, engine: &str, troubles: &[TroubleView], lost: &str) {
-    let found = troubles.iter().map(|trouble| {
-        let problem = format!("{engine}: {}", trouble.problem);
-        found(&trouble.code, trouble.severity, problem, lost, &trouble.repair)
-    });
-    extend(doctor, found);
-}
-
-fn extend(doctor: &mut DoctorView, found: impl Iterator<Item = FindingView>) {
+/// Adds findings that belong to no MariaDB node, and keeps the worst first.
+pub(in crate::rest) fn extend(doctor: &mut DoctorView, found: impl Iterator<Item = FindingView>) {
     doctor.cluster.extend(found);
     doctor.cluster.sort_by_key(|finding| Reverse(finding.severity));
     doctor.worst = doctor.worst.max(doctor.cluster.first().map(|finding| finding.severity));
 }
 
 /// What the agent finds, and the node's condition where that is not one of the findings.
-fn of_node(machine: &Machine, now: Moment, node: &NodeId, shown: &NodeStatus) -> Vec<FindingView> {
+fn of_node(machine: &Machine, plan: &Plan, now: Moment, node: &NodeId, shown: &NodeStatus) -> Vec<FindingView> {
     let heard = machine.observations().agents.get(node);
     let present = heard.filter(|heard| now.since(heard.at) < SILENT_AFTER);
     let found_there = present.iter().flat_map(|heard| &heard.value.findings);
     let mut findings: Vec<FindingView> = found_there.map(finding).collect();
-    if heard.is_none() {
+    findings.extend(shown.maintenance.as_ref().map(|hold| of_maintenance(&shown.id, hold)));
+    if heard.is_none() && !machine.state().is_out_of_service(node) {
         findings.push(found(
             "agent.unheard",
             SeverityView::Warning,
-            format!("nothing was ever heard of the agent of {node} here"),
-            "availability: the node counts for nothing",
+            format!("the agent of {node} has never reported to this supervisor"),
+            "availability: the node can neither acknowledge writes nor be promoted",
             "start its agent and see its log",
         ));
     } else if !findings.iter().any(|finding| shown.note.contains(&finding.problem)) {
-        findings.extend(known::of_node(shown));
+        findings.extend(known::of_node(
+            shown,
+            plan.nodes.get(node).and_then(|verdict| verdict.stuck),
+        ));
     }
     findings.sort_by_key(|finding| Reverse(finding.severity));
     findings
 }
 
 /// Whether they can still decide, and their disks.
-fn of_supervisors(machine: &Machine, group: &Group) -> Vec<FindingView> {
+fn of_supervisors(machine: &impl Voter, group: &Group) -> Vec<FindingView> {
     let powerless = group.powerless().into_iter().map(|why| {
         found(
             "supervisors.no_quorum",
@@ -214,9 +216,9 @@ fn of_supervisors(machine: &Machine, group: &Group) -> Vec<FindingView> {
             if group.is_left_out() {
                 "failover, unless the other supervisors go on without this one"
             } else {
-                "failover: nobody takes over if the primary's machine is lost now"
+                "failover: a lost MariaDB primary is not replaced, and the supervisors repair nothing"
             },
-            "mend what the problem names before any maintenance on a database node",
+            "restore the quorum before any maintenance on a database node",
         )
     });
     let filling = machine.disks().filter(|(_, disk)| disk.is_filling()).map(|(id, disk)| {
@@ -330,7 +332,7 @@ fn of_plan(machine: &Machine, plan: &Plan, now: Moment, group: &Group) -> Vec<Fi
     findings
 }
 
-fn found(code: &str, severity: SeverityView, problem: String, lost: &str, remedy: &str) -> FindingView {
+pub(super) fn found(code: &str, severity: SeverityView, problem: String, lost: &str, remedy: &str) -> FindingView {
     FindingView {
         code: code.to_owned(),
         severity,
@@ -340,7 +342,7 @@ fn found(code: &str, severity: SeverityView, problem: String, lost: &str, remedy
     }
 }
 
-fn finding(finding: &Finding) -> FindingView {
+pub(in crate::rest) fn finding(finding: &Finding) -> FindingView {
     FindingView {
         code: finding.code.clone(),
         severity: finding.severity.into(),

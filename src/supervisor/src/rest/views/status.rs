@@ -4,45 +4,22 @@ use std::cmp::Reverse;
 
 use quorate_api::clock::Clock;
 use quorate_api::rest::{
-    ClusterStatus, NodeRoleView, NodeStateView, NodeStatus, PauseView, PhaseView, RebuildStepView, RebuildView,
-    RouterStatus, StatusView, SupervisorStatus,
+    ClusterStatus, NodeRoleView, NodeStateView, NodeStatus, PhaseView, RebuildStepView, RebuildView, RouterStatus,
 };
 use quorate_model::{
     Admission, Blocked, ClusterSpec, Moment, NodeId, NodeRole, NodeState, NodeVerdict, Phase, Plan, Progress, Rebuild,
     RebuildProgress, RebuildStep, RouterId, Severity, State, SupervisorId, UnixMillis,
 };
 
-use super::{forecast, held_back, millis};
+use super::overview::supervisors;
+use super::{forecast, held_back, millis, pause};
 use crate::group::{Group, SILENT_AFTER};
 use crate::machine::Machine;
-
-pub(in crate::rest) fn status(machines: Vec<&mut Machine>, now: Moment, group: &Group) -> StatusView {
-    let mut from_leader = false;
-    let clusters = machines.into_iter().map(|machine| {
-        from_leader |= machine.leads();
-        let (group, _, plan) = group.clone().look(machine, now);
-        cluster(machine, &plan, now, &group)
-    });
-    StatusView {
-        clusters: clusters.collect(),
-        redis: Vec::new(),
-        seaweedfs: Vec::new(),
-        answered_by: group.view.answered_by.clone(),
-        from_leader,
-    }
-}
+use crate::runner::Voter as _;
 
 pub(super) fn cluster(machine: &Machine, plan: &Plan, now: Moment, group: &Group) -> ClusterStatus {
     let state = machine.state();
     let spec = state.spec.as_ref().unwrap_or_else(|| &machine.settings().spec);
-    let supervisors = group.view.members.iter().map(|member| SupervisorStatus {
-        id: member.id.clone(),
-        role: member.role,
-        silent_ms: member.silent_ms,
-        term: group.view.term,
-        api: member.api.clone(),
-        build: None,
-    });
     let routers = routers(machine, now);
     let running = routers.iter().filter(|it| !machine.has_left(&RouterId::new(&it.id)));
     let phase_ms = phase_ms(machine, now, Clock.unix());
@@ -68,16 +45,11 @@ pub(super) fn cluster(machine: &Machine, plan: &Plan, now: Moment, group: &Group
             .collect(),
         ack_set: acknowledging(machine, group),
         quorum: group.view.quorum,
-        supervisors: supervisors.collect(),
+        supervisors: supervisors(group),
         router_count: u64::try_from(routers.len()).unwrap_or(u64::MAX),
         routers: worth_a_look(routers),
         forecast: forecast(&plan.forecast, group),
-        paused: state.paused.as_ref().map(|pause| PauseView {
-            by: pause.by.clone(),
-            why: pause.why.clone(),
-            at_unix_ms: pause.at.0,
-            until_unix_ms: pause.until.map(|until| until.0),
-        }),
+        paused: state.paused.as_ref().map(pause),
         held_back: plan.held_back.iter().map(|held| held_back(held, now, group)).collect(),
         alarms: service(plan.blocked.as_ref(), group, state)
             .chain(alarms(machine, now, group))
@@ -140,6 +112,7 @@ fn node_status(machine: &Machine, node: &NodeId, spec: &ClusterSpec, plan: &Plan
         note: verdict.map_or_else(String::new, |verdict| verdict.note.clone()),
         door: spec.nodes.get(node).map_or_else(String::new, |node| node.door.clone()),
         rebuild: machine.state().rebuilds.get(node).map(|it| rebuild(machine, node, it)),
+        maintenance: machine.state().maintenance.get(node).map(pause),
         build: None,
     }
 }
@@ -218,7 +191,7 @@ fn routers(machine: &Machine, now: Moment) -> Vec<RouterStatus> {
 }
 
 /// All routers, or of many those that a person would look for.
-fn worth_a_look(mut routers: Vec<RouterStatus>) -> Vec<RouterStatus> {
+pub(super) fn worth_a_look(mut routers: Vec<RouterStatus>) -> Vec<RouterStatus> {
     if routers.len() > ROUTERS_SHOWN {
         routers.sort_by_key(|it| (it.confirmed, Reverse(it.held), Reverse(it.silent_ms)));
         routers.truncate(ROUTERS_SHOWN);

@@ -6,7 +6,7 @@ use quorate_api::rest::{
     ClusterStatus, FindingView, HeldBackView, MemberRole, NodeRoleView, NodeStateView, NodeStatus, PauseView,
     PhaseView, RebuildStepView, RouterStatus, SeverityView, SupervisorStatus,
 };
-use quorate_model::{Epoch, GtidSet, HISTORY_DOMAIN};
+use quorate_model::{Epoch, GtidSet, HISTORY_DOMAIN, StuckCode};
 
 use super::found;
 use crate::group::{RAFT_PORT, SILENT_AFTER};
@@ -34,10 +34,7 @@ pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
         paused,
         held_back,
     } = status;
-    let missing = supervisors.iter().filter_map(|it| of_supervisor(it, *quorum));
-    // One that is no member yet does not know who is.
-    let knows_members = *quorum || supervisors.iter().any(|it| it.role != MemberRole::Absent);
-    let mut findings: Vec<FindingView> = missing.filter(|_| knows_members).collect();
+    let mut findings = of_supervisors(supervisors, *quorum);
     findings.extend(paused.as_ref().map(of_pause));
     if matches!(phase, PhaseView::Forming | PhaseView::Revoking | PhaseView::Elected) {
         findings.push(found(
@@ -54,7 +51,7 @@ pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
             SeverityView::Warning,
             forecast.note.clone(),
             "availability: if the primary's machine were lost now, nobody could take over; a server that merely crashes comes back and goes on",
-            "mend what the problem names; `quorate status` shows the replicas' condition",
+            "fix the cause; `quorate status` shows the replicas' condition",
         ));
     }
     // A supervisor whose log is behind sees the numbers of later epochs.
@@ -94,7 +91,7 @@ fn foreign_numbers(status: &ClusterStatus) -> Option<FindingView> {
 }
 
 /// The node's condition, unless it is what it should be.
-pub(super) fn of_node(node: &NodeStatus) -> Option<FindingView> {
+pub(super) fn of_node(node: &NodeStatus, stuck: Option<StuckCode>) -> Option<FindingView> {
     let NodeStatus {
         id,
         role,
@@ -105,11 +102,37 @@ pub(super) fn of_node(node: &NodeStatus) -> Option<FindingView> {
         note,
         door: _,
         rebuild,
+        maintenance,
         build: _,
     } = node;
     let waiting = rebuild.as_ref().filter(|it| it.step == RebuildStepView::Waiting);
     let trouble = waiting.and_then(|rebuild| rebuild.trouble.as_deref());
-    let (word, remedy) = match state {
+    let (word, remedy) = condition(*state, stuck, note, trouble.is_some())?;
+    let is_expected = maintenance.is_some() && *role != NodeRoleView::Primary;
+    let trouble = trouble
+        .filter(|trouble| !note.contains(trouble))
+        .map_or_else(String::new, |trouble| format!("; the last attempt: {trouble}"));
+    Some(found(
+        &format!("node.{word}"),
+        if is_expected {
+            SeverityView::Notice
+        } else {
+            SeverityView::Warning
+        },
+        format!("{id} is {word}: {note}{trouble}"),
+        lost_with(*role, *state),
+        remedy,
+    ))
+}
+
+/// The name and the remedy of an unhealthy state.
+fn condition(
+    state: NodeStateView,
+    stuck: Option<StuckCode>,
+    note: &str,
+    rebuild_failed: bool,
+) -> Option<(&'static str, &'static str)> {
+    Some(match state {
         NodeStateView::Healthy => return None,
         NodeStateView::Silent => (
             "silent",
@@ -119,15 +142,16 @@ pub(super) fn of_node(node: &NodeStatus) -> Option<FindingView> {
             "down",
             "its agent starts it again; if it does not come up, see the server's log",
         ),
+        // MariaDB's own error text.
         NodeStateView::Stuck if note.contains("Access denied") => (
             "stuck",
-            "the primary refuses the replicas' account: `quorate doctor` says there what it lacks, and the statement that mends it",
+            "the primary refuses the replicas' account: `quorate doctor` says there what it lacks, and the statement that fixes it",
         ),
-        NodeStateView::Stuck if note.contains("not ready under epoch") => (
+        NodeStateView::Stuck if stuck == Some(StuckCode::NotPromoted) => (
             "stuck",
             "its server was restarted, and waits for the next epoch; `quorate explain` says what that waits for",
         ),
-        NodeStateView::Stuck if note.starts_with("cannot connect") => {
+        NodeStateView::Stuck if stuck == Some(StuckCode::SourceUnreachable) => {
             ("stuck", "check the network between the two nodes")
         }
         NodeStateView::Stuck => (
@@ -139,9 +163,9 @@ pub(super) fn of_node(node: &NodeStatus) -> Option<FindingView> {
             "let it catch up; see docs/runbooks/reads-on-primary.md for the usual reasons",
         ),
         NodeStateView::Diverged => ("diverged", "see docs/runbooks/node-diverged.md"),
-        NodeStateView::Rebuilding if trouble.is_some() => (
+        NodeStateView::Rebuilding if rebuild_failed => (
             "rebuilding",
-            "mend that, and the next attempt begins by itself; `quorate rebuild --cancel` with its name lets it go on with the data that it has",
+            "fix the cause, and the rebuild is retried; `quorate rebuild --cancel` with its name lets it go on with the data that it has",
         ),
         NodeStateView::Rebuilding => ("rebuilding", "wait; `quorate status` shows how far it is"),
         NodeStateView::Unknown => ("unknown", "ask the leader, once there is one"),
@@ -149,17 +173,7 @@ pub(super) fn of_node(node: &NodeStatus) -> Option<FindingView> {
             "joining",
             "wait a moment; if it lasts, `quorate explain` says what it waits for",
         ),
-    };
-    let trouble = trouble
-        .filter(|trouble| !note.contains(trouble))
-        .map_or_else(String::new, |trouble| format!("; the last attempt: {trouble}"));
-    Some(found(
-        &format!("node.{word}"),
-        SeverityView::Warning,
-        format!("{id} is {word}: {note}{trouble}"),
-        lost_with(*role, *state),
-        remedy,
-    ))
+    })
 }
 
 /// What a node's condition costs.
@@ -202,6 +216,13 @@ pub(super) fn untold(alarms: &[String], told: &[&FindingView]) -> Vec<FindingVie
         .collect()
 }
 
+pub(super) fn of_supervisors(supervisors: &[SupervisorStatus], quorum: bool) -> Vec<FindingView> {
+    // One that is no member yet does not know who is.
+    let knows_members = quorum || supervisors.iter().any(|it| it.role != MemberRole::Absent);
+    let missing = supervisors.iter().filter_map(|it| of_supervisor(it, quorum));
+    missing.filter(|_| knows_members).collect()
+}
+
 fn of_supervisor(supervisor: &SupervisorStatus, quorum: bool) -> Option<FindingView> {
     let SupervisorStatus {
         id,
@@ -226,14 +247,14 @@ fn of_supervisor(supervisor: &SupervisorStatus, quorum: bool) -> Option<FindingV
         SeverityView::Warning,
         what,
         if quorum {
-            "failover: with the next supervisor that is lost, nobody takes over from a primary that dies"
+            "failover: losing another supervisor may lose the quorum"
         } else {
             "failover: there is no quorum without it, as seen from here"
         },
         if straggles {
             RAFT_PORT
         } else {
-            "start it, or mend its network, and see its log; with a lost disk see docs/runbooks/lost-supervisor-disk.md"
+            "start it, or fix its network, and see its log; with a lost disk see docs/runbooks/lost-supervisor-disk.md"
         },
     ))
 }
@@ -249,7 +270,7 @@ fn of_pause(pause: &PauseView) -> FindingView {
         "paused",
         SeverityView::Warning,
         format!("automatic action is paused by {by}: {why}"),
-        "failover: nobody takes over from a primary that dies meanwhile",
+        "failover: a failed primary is not replaced",
         "`quorate resume` when the work is done",
     )
 }
@@ -324,7 +345,7 @@ fn of_held_back(held: &HeldBackView, phase: PhaseView, paused: bool) -> FindingV
     let remedy = match (paused, until_ms) {
         (true, _) => "`quorate resume`",
         (false, Some(_)) => "`quorate explain` says until when",
-        (false, None) => "if it lasts, mend what it waits for",
+        (false, None) => "if it lasts, fix what it waits for",
     };
     let problem = format!("held back: {what}; waits for {waiting_for}");
     found("held_back", SeverityView::Notice, problem, lost, remedy)

@@ -22,7 +22,7 @@ fn well() -> Value {
 fn findings(status: Value) -> Vec<FindingView> {
     let status: ClusterStatus = serde_json::from_value(status).unwrap();
     let mut findings = of_cluster(&status);
-    findings.extend(status.nodes.iter().filter_map(of_node));
+    findings.extend(status.nodes.iter().filter_map(|node| of_node(node, None)));
     let more = untold(&status.alarms, &findings.iter().collect::<Vec<_>>());
     findings.extend(more);
     findings
@@ -125,4 +125,12 @@ fn what_is_lost_depends_on_the_role_and_the_phase() {
         held.lost_guarantee.starts_with("availability") && !held.remedy.contains("until when"),
         "{held:?}"
     );
+}
+
+#[test]
+fn the_remedy_for_a_stuck_node_follows_its_code_and_not_its_text() {
+    let remedy = |code, note| condition(NodeStateView::Stuck, Some(code), note, false).unwrap().1;
+    assert!(remedy(StuckCode::SourceUnreachable, "reworded").contains("network"));
+    assert!(remedy(StuckCode::NotPromoted, "reworded").contains("next epoch"));
+    assert_eq!(remedy(StuckCode::Other, "cannot connect"), remedy(StuckCode::Other, ""));
 }

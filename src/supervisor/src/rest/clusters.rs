@@ -1,0 +1,124 @@
+//! Resolves the cluster that a request names, among those that its token may use.
+
+use quorate_api::rest::{EngineView, ErrorCode};
+use quorate_model::ClusterId;
+
+use super::api::Api;
+use super::error::ApiError;
+use super::keys::Access;
+
+/// A cluster of any engine.
+#[derive(Debug, Clone)]
+pub(super) struct ClusterRef {
+    pub(super) engine: EngineView,
+    pub(super) name: String,
+    /// Its key in the replicated state.
+    pub(super) id: ClusterId,
+}
+
+impl ClusterRef {
+    pub(super) fn named(engine: EngineView, name: &str) -> Self {
+        Self {
+            engine,
+            name: name.to_owned(),
+            id: name.into(),
+        }
+    }
+
+    pub(super) fn is_mariadb(&self) -> bool {
+        self.engine == EngineView::Mariadb
+    }
+}
+
+impl Api {
+    /// Every cluster that the caller may use.
+    pub(super) fn visible(&self, caller: &impl Access) -> Vec<ClusterRef> {
+        let directory = self.clusters.load();
+        let mariadb = directory.iter().map(|(id, listed)| ClusterRef {
+            id: id.clone(),
+            ..ClusterRef::named(EngineView::Mariadb, &listed.name)
+        });
+        let (redis, seaweedfs) = (self.engines.redis.keys(), self.engines.seaweedfs.keys());
+        mariadb
+            .chain(redis.map(|name| ClusterRef::named(EngineView::Redis, name)))
+            .chain(seaweedfs.map(|name| ClusterRef::named(EngineView::Seaweedfs, name)))
+            .filter(|cluster| caller.may_see(&cluster.name))
+            .collect()
+    }
+
+    /// The clusters that `wanted` names, or all. A cluster outside the token's scope is reported as unknown.
+    pub(super) fn select(&self, caller: &impl Access, wanted: Option<&str>) -> Result<Vec<ClusterRef>, ApiError> {
+        let mut found = self.visible(caller);
+        found.retain(|it| wanted.is_none_or(|wanted| it.engine.selects(&it.name, wanted) || it.id.as_str() == wanted));
+        match wanted {
+            Some(wanted) if found.is_empty() => Err(ApiError::unknown("cluster", wanted)),
+            None if found.is_empty() && caller.is_restricted() => Err(ApiError::new(
+                ErrorCode::Forbidden,
+                "the token is valid for none of these supervisors' clusters",
+                "use another token",
+            )),
+            _ => Ok(found),
+        }
+    }
+
+    /// As [`Api::select`], but the bare name of a MariaDB cluster includes Redis and SeaweedFS, as in earlier releases.
+    pub(super) fn scope(&self, caller: &impl Access, wanted: Option<&str>) -> Result<Vec<ClusterRef>, ApiError> {
+        let mut found = self.select(caller, wanted)?;
+        if wanted.is_some_and(|wanted| !wanted.contains('/')) && found.iter().any(ClusterRef::is_mariadb) {
+            found.retain(ClusterRef::is_mariadb);
+            found.extend(self.visible(caller).into_iter().filter(|it| !it.is_mariadb()));
+        }
+        Ok(found)
+    }
+
+    /// One cluster of any engine. MariaDB takes precedence, so that a request without a name keeps its meaning.
+    pub(super) fn any_cluster(&self, caller: &impl Access, wanted: Option<&str>) -> Result<ClusterRef, ApiError> {
+        let mut found = self.select(caller, wanted)?;
+        if found.iter().any(ClusterRef::is_mariadb) {
+            found.retain(ClusterRef::is_mariadb);
+        }
+        only(&found, "cluster")
+    }
+
+    /// One cluster of `engine`. The name is optional if there is only one.
+    pub(super) fn cluster_of(
+        &self,
+        caller: &impl Access,
+        engine: EngineView,
+        wanted: Option<&str>,
+    ) -> Result<ClusterRef, ApiError> {
+        let mut found = self.select(caller, wanted)?;
+        found.retain(|it| it.engine == engine);
+        if found.is_empty() && wanted.is_none() && caller.is_restricted() {
+            let message = format!("the token is valid for no {engine} cluster");
+            return Err(ApiError::new(ErrorCode::Forbidden, message, "use another token"));
+        }
+        let name = wanted.map(|name| format!(" `{name}`")).unwrap_or_default();
+        only(&found, &format!("{engine} cluster{name}"))
+    }
+
+    /// The id of one MariaDB cluster.
+    pub(super) fn cluster(&self, caller: &impl Access, wanted: Option<&str>) -> Result<ClusterId, ApiError> {
+        Ok(self.cluster_of(caller, EngineView::Mariadb, wanted)?.id)
+    }
+}
+
+/// The only candidate. `sought` names it in the error.
+pub(super) fn only(found: &[ClusterRef], sought: &str) -> Result<ClusterRef, ApiError> {
+    match found {
+        [one] => Ok(one.clone()),
+        [] => Err(ApiError::new(
+            ErrorCode::Unknown,
+            format!("there is no {sought}"),
+            "see `quorate status`",
+        )),
+        several => {
+            let names: Vec<&str> = several.iter().map(|it| it.name.as_str()).collect();
+            Err(ApiError::new(
+                ErrorCode::Invalid,
+                format!("there are several clusters: {}", names.join(", ")),
+                "select one with `--cluster NAME`, or with `cluster` in the request",
+            ))
+        }
+    }
+}

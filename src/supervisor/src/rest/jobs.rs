@@ -1,0 +1,76 @@
+//! `/v1/jobs`. The leader answers, so that a job is visible as soon as it has started; without a leader, every supervisor does.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::State;
+use quorate_api::rest::{ClusterQuery, ErrorBody, ErrorCode, JobList, JobView, ReasonRequest};
+
+use super::api::Api;
+use super::auth::{Operator, Viewer};
+use super::clusters::ClusterRef;
+use super::error::ApiError;
+use super::extract::{Body, Path, Query};
+use super::operation::{Answer, Envelope, OperationResponses, reply, submit_shared};
+use super::views;
+use crate::runner::Operation;
+
+/// Running and recent jobs of one cluster or of all.
+#[utoipa::path(get, path = "/v1/jobs", tag = "read", security(("bearer" = [])), params(ClusterQuery), responses(
+    (status = 200, body = JobList), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
+    (status = 404, body = ErrorBody), (status = 421, body = ErrorBody), (status = 422, body = ErrorBody)))]
+pub(super) async fn jobs(
+    caller: Viewer,
+    State(api): State<Arc<Api>>,
+    Query(query): Query<ClusterQuery>,
+) -> Result<Json<JobList>, ApiError> {
+    api.must_not_follow()?;
+    let (tier, clusters) = (api.node.state(), api.scope(&caller, query.cluster.as_deref())?);
+    let mut jobs: Vec<JobView> = clusters.iter().flat_map(|it| views::jobs(&tier, it, ..)).collect();
+    jobs.sort_by_key(|job| job.id);
+    Ok(Json(JobList { jobs }))
+}
+
+/// One job.
+#[utoipa::path(get, path = "/v1/jobs/{id}", tag = "read", security(("bearer" = [])),
+    params(("id" = u64, Path, description = "The job's id")), responses(
+    (status = 200, body = JobView), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
+    (status = 404, body = ErrorBody), (status = 421, body = ErrorBody), (status = 422, body = ErrorBody)))]
+pub(super) async fn job(
+    caller: Viewer,
+    State(api): State<Arc<Api>>,
+    Path(id): Path<u64>,
+) -> Result<Json<JobView>, ApiError> {
+    api.must_not_follow()?;
+    find(&api, &api.select(&caller, None)?, id).map(Json)
+}
+
+/// Stop a job after its current step. Completed steps are not undone.
+#[utoipa::path(post, path = "/v1/jobs/{id}/cancel", tag = "act", security(("bearer" = [])),
+    params(("id" = u64, Path, description = "The job's id")), request_body = ReasonRequest, responses(OperationResponses))]
+pub(super) async fn cancel_job(
+    caller: Operator,
+    State(api): State<Arc<Api>>,
+    Path(id): Path<u64>,
+    Body(ReasonRequest { cluster, why, dry_run }): Body<ReasonRequest>,
+) -> Answer {
+    api.must_lead()?;
+    let job = find(&api, &api.select(&caller, cluster.as_deref())?, id)?;
+    let target = ClusterRef::named(job.engine, &job.cluster);
+    let envelope = Envelope { cluster, why, dry_run };
+    let mut accepted = submit_shared(&api, caller, &target, envelope, Operation::CancelJob(id)).await?;
+    accepted.job = Some(id);
+    reply(&api, target, accepted)
+}
+
+fn find(api: &Api, clusters: &[ClusterRef], id: u64) -> Result<JobView, ApiError> {
+    let tier = api.node.state();
+    let found = clusters.iter().find_map(|it| views::jobs(&tier, it, id..=id).pop());
+    found.ok_or_else(|| {
+        ApiError::new(
+            ErrorCode::Unknown,
+            format!("there is no job {id}"),
+            "see `quorate job list`",
+        )
+    })
+}

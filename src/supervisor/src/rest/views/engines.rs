@@ -1,0 +1,139 @@
+//! Status, summaries and findings of Redis and SeaweedFS clusters, from their runners' snapshots.
+
+use quorate_api::rest::{
+    ClusterSummary, EngineView, FindingView, Health, RedisStatus, SeaweedfsStatus, ServerView, SeverityView,
+    TroubleView,
+};
+use quorate_model::redis::SLOTS;
+
+use super::doctor::{finding, found, of_maintenance};
+use super::pause;
+use crate::engines::Engines;
+use crate::rest::clusters::ClusterRef;
+use crate::runner::{Controller, Snapshot};
+
+/// What the API reports about some Redis and SeaweedFS clusters.
+#[derive(Debug, Default)]
+pub(in crate::rest) struct EngineClusters {
+    pub(in crate::rest) redis: Vec<RedisStatus>,
+    pub(in crate::rest) seaweedfs: Vec<SeaweedfsStatus>,
+    /// Also of clusters that have no status yet.
+    pub(in crate::rest) summaries: Vec<ClusterSummary>,
+    pub(in crate::rest) findings: Vec<FindingView>,
+}
+
+impl EngineClusters {
+    pub(in crate::rest) fn read(engines: &Engines, clusters: &[ClusterRef]) -> Self {
+        let mut all = Self::default();
+        let of = |engine| clusters.iter().filter(move |it| it.engine == engine);
+        for cluster in of(EngineView::Redis) {
+            let Some(handle) = engines.redis.get(&cluster.name) else {
+                continue;
+            };
+            let snapshot = handle.snapshot();
+            let observed = snapshot.status.as_ref().map(|it| (it.into(), redis_findings(it)));
+            let members = snapshot.status.as_ref().map(|it| it.members.as_slice());
+            all.add(cluster, &snapshot, members.unwrap_or_default(), observed);
+            all.redis.extend(snapshot.status.clone());
+        }
+        for cluster in of(EngineView::Seaweedfs) {
+            let Some(handle) = engines.seaweedfs.get(&cluster.name) else {
+                continue;
+            };
+            let snapshot = handle.snapshot();
+            let observed = snapshot.status.as_ref().map(|it| (it.into(), seaweedfs_findings(it)));
+            let members = snapshot.status.as_ref().map(|it| it.members.as_slice());
+            all.add(cluster, &snapshot, members.unwrap_or_default(), observed);
+            all.seaweedfs.extend(snapshot.status.clone());
+        }
+        all
+    }
+
+    /// Whether a member has this name or address, or is in maintenance under it.
+    pub(in crate::rest) fn has_node(&self, node: &str) -> bool {
+        let is_named = |member: &ServerView| member.is(node);
+        self.redis.iter().flat_map(|it| &it.members).any(is_named)
+            || self.seaweedfs.iter().flat_map(|it| &it.members).any(is_named)
+            || self.summaries.iter().any(|it| it.maintenance.contains_key(node))
+    }
+
+    fn add<C: Controller>(
+        &mut self,
+        cluster: &ClusterRef,
+        snapshot: &Snapshot<C>,
+        members: &[ServerView],
+        observed: Option<(ClusterSummary, Vec<FindingView>)>,
+    ) {
+        let ClusterRef { engine, name, .. } = cluster;
+        let (mut summary, mut findings) = observed.unwrap_or_else(|| unobserved(cluster));
+        summary.paused = snapshot.record.paused.as_ref().map(pause);
+        if let Some(pause) = &snapshot.record.paused {
+            summary.worsen(Health::Degraded, "automatic actions are paused");
+            findings.push(found(
+                "paused",
+                SeverityView::Warning,
+                format!("automatic actions are paused by {}: {}", pause.by, pause.why),
+                "availability: failures are not repaired",
+                &format!("run `quorate resume --cluster {name}` when the work is done"),
+            ));
+        }
+        for (node, hold) in &snapshot.record.maintenance {
+            let node = members.iter().find(|it| it.is(node)).map_or(node, |it| &it.name);
+            let hold = pause(hold);
+            findings.push(of_maintenance(node, &hold));
+            summary.maintenance.insert(node.clone(), hold);
+        }
+        let product = if *engine == EngineView::Redis {
+            "Redis Cluster"
+        } else {
+            "SeaweedFS"
+        };
+        for finding in &mut findings {
+            finding.problem = format!("{product} {name}: {}", finding.problem);
+        }
+        self.findings.extend(findings);
+        self.findings.extend(snapshot.findings.iter().map(finding));
+        self.summaries.push(summary);
+    }
+}
+
+fn unobserved(cluster: &ClusterRef) -> (ClusterSummary, Vec<FindingView>) {
+    let problem = "this supervisor has not completed its first poll";
+    let mut summary = ClusterSummary::new(cluster.engine, &cluster.name, String::new());
+    summary.worsen(Health::Degraded, problem);
+    let finding = found(
+        "cluster.unobserved",
+        SeverityView::Warning,
+        problem.to_owned(),
+        "unknown until the cluster has been polled",
+        "wait a few seconds; if it persists, see the supervisor's log",
+    );
+    (summary, vec![finding])
+}
+
+fn redis_findings(cluster: &RedisStatus) -> Vec<FindingView> {
+    let impact = if cluster.vitals.writes_blocked || cluster.served < u32::from(SLOTS) {
+        "availability: some keys cannot be read or written"
+    } else {
+        "availability: the next failure may lose keys"
+    };
+    with_impact(&cluster.troubles, impact).collect()
+}
+
+fn seaweedfs_findings(cluster: &SeaweedfsStatus) -> Vec<FindingView> {
+    let impact = if cluster.volumes.is_none() || cluster.vitals.writes_blocked {
+        "availability: writes fail"
+    } else if cluster.troubles.iter().any(|trouble| trouble.code == "volumes.lost") {
+        "durability: some objects cannot be read"
+    } else {
+        "availability: the next failure may lose objects or stop writes"
+    };
+    let advisories = with_impact(&cluster.advisories, "none at present");
+    with_impact(&cluster.troubles, impact).chain(advisories).collect()
+}
+
+fn with_impact(troubles: &[TroubleView], impact: &str) -> impl Iterator<Item = FindingView> {
+    troubles
+        .iter()
+        .map(move |it| found(&it.code, it.severity, it.problem.clone(), impact, &it.repair))
+}

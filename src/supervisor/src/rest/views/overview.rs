@@ -1,0 +1,97 @@
+//! Assembles the status of all engines and of the supervisors.
+
+use quorate_api::rest::{ClusterSummary, Overview, RouterStatus, StatusView, SupervisorStatus};
+use quorate_model::Moment;
+
+use super::status::{cluster, worth_a_look};
+use super::{EngineClusters, millis};
+use crate::builds::Component;
+use crate::group::Group;
+use crate::lanes::Lanes;
+use crate::rest::api::Api;
+use crate::runner::Voter as _;
+
+/// The status of the visible MariaDB clusters, and the supervisors as seen from here.
+pub(in crate::rest) fn status(
+    lanes: &mut Lanes,
+    now: Moment,
+    group: &Group,
+    visible: impl Fn(&str) -> bool,
+) -> (StatusView, Group) {
+    let machines = lanes.machines().filter(|it| visible(&it.settings().spec.name));
+    let clusters = machines.map(|machine| {
+        let (group, _, plan) = group.clone().look(machine, now);
+        cluster(machine, &plan, now, &group)
+    });
+    let status = StatusView {
+        clusters: clusters.collect(),
+        redis: Vec::new(),
+        seaweedfs: Vec::new(),
+        routers: routers(lanes, now),
+        overview: None,
+        answered_by: group.view.answered_by.clone(),
+        from_leader: lanes.tier().leads(),
+    };
+    (status, group.clone().seen_by(lanes.tier(), now).0)
+}
+
+fn routers(lanes: &Lanes, now: Moment) -> Vec<RouterStatus> {
+    let all = lanes.tier().routers().iter().map(|(id, seen)| RouterStatus {
+        id: id.to_string(),
+        confirmed: None,
+        connections: None,
+        held: None,
+        silent_ms: Some(millis(now.since(seen.at))),
+        build: None,
+    });
+    worth_a_look(all.collect())
+}
+
+/// Adds the other engines and the overall state.
+pub(in crate::rest) fn with_overview(
+    mut status: StatusView,
+    engines: EngineClusters,
+    group: &Group,
+    api: &Api,
+) -> StatusView {
+    for it in &mut status.routers {
+        let (cluster, id) = (api.tier_id.clone(), it.id.clone());
+        it.build = api.builds.of(&Component::Router { cluster, id });
+    }
+    let mut supervisors = supervisors(group);
+    for it in &mut supervisors {
+        it.build = if it.id == status.answered_by {
+            Some(api.builds.own().clone())
+        } else {
+            api.builds.of(&Component::Supervisor { id: it.id.clone() })
+        };
+    }
+    let clusters = status
+        .clusters
+        .iter()
+        .map(ClusterSummary::from)
+        .chain(engines.summaries);
+    let overview = Overview::new(
+        group.view.quorum && status.has_quorum(),
+        supervisors,
+        clusters.collect(),
+    );
+    StatusView {
+        overview: Some(overview),
+        redis: engines.redis,
+        seaweedfs: engines.seaweedfs,
+        ..status
+    }
+}
+
+pub(super) fn supervisors(group: &Group) -> Vec<SupervisorStatus> {
+    let members = group.view.members.iter().map(|member| SupervisorStatus {
+        id: member.id.clone(),
+        role: member.role,
+        silent_ms: member.silent_ms,
+        term: group.view.term,
+        api: member.api.clone(),
+        build: None,
+    });
+    members.collect()
+}
