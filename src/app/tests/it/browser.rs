@@ -64,6 +64,19 @@ impl Browser {
         text.as_str().unwrap_or_default().to_owned()
     }
 
+    /// The text of each element that matches a CSS selector.
+    pub(crate) fn texts(&self, selector: &str) -> Vec<String> {
+        let script = "return [...document.querySelectorAll(arguments[0])].map(it => it.textContent)";
+        serde_json::from_value(self.run(script, selector)).unwrap()
+    }
+
+    /// Enters a value into a form field.
+    pub(crate) fn fill(&self, selector: &str, value: &str) {
+        let script = "const field = document.querySelector(arguments[0]); field.value = arguments[1]; \
+                      field.dispatchEvent(new Event('input', {bubbles: true}))";
+        self.ask("/execute/sync", &json!({"script": script, "args": [selector, value]}));
+    }
+
     /// Clicks the first visible button with this text.
     pub(crate) fn click(&self, text: &str) {
         let script = "const all = [...document.querySelectorAll('button')].filter(it => it.checkVisibility() && !it.disabled); \

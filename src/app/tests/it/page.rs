@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use crate::browser::Browser;
 use crate::lab::{Lab, is_healthy, signal};
+use crate::operations::{break_redis_and_s3, cli, events, first_master, full_lab, until};
 
 /// A page whose supervisor froze showed the old picture as if it were the present one. It went on with nobody, offered nothing to do,
 /// and kept its token form.
@@ -27,22 +28,22 @@ fn the_page_outlives_its_supervisor_and_acts_for_who_may() {
     browser.until("This token is not known here.");
     browser.run(enter, token.trim());
     browser.click("Log in");
-    let page = browser.until("Open for writes");
+    let page = browser.until("has been primary for");
     assert!(page.contains("lab admin") && !page.contains("Token"), "{page}");
 
     // The page prefers the leader; whoever it shows is frozen.
     let shown = browser.until(", the leader");
     let leader = shown
-        .split("As ")
+        .split("Reported by ")
         .nth(1)
-        .and_then(|text| text.split(' ').next())
+        .and_then(|text| text.split(',').next())
         .unwrap();
     browser.record();
     signal(&inventory, "supervisors", leader, "-STOP");
     browser.ever(&format!("No answer from {leader}."));
     browser.until(&format!("{leader} stopped answering"));
     let page = browser.while_shown("No answer from");
-    assert!(!page.contains(&format!("As {leader} sees it")), "{page}");
+    assert!(!page.contains(&format!("Reported by {leader}")), "{page}");
     signal(&inventory, "supervisors", leader, "-CONT");
 
     lab.wait("a healthy tier", is_healthy);
@@ -56,13 +57,14 @@ fn the_page_outlives_its_supervisor_and_acts_for_who_may() {
     assert!(after["epoch"].as_u64() > before["epoch"].as_u64(), "{after:#}");
 
     browser.click("Pause…");
+    browser.until("a failed primary is not replaced");
     // The answer of a leader that has just been elected. Real elections meet a click too seldom.
     let refuse_once = "const real = window.fetch; window.fetch = (url, init) => { \
                        if (init?.method !== 'POST') return real(url, init); \
                        window.fetch = real; return Promise.resolve(new Response(arguments[0], {status: 503})); }";
     browser.run(refuse_once, r#"{"code": "no_quorum"}"#);
     browser.click("Pause");
-    browser.until("Automatic action is paused by lab");
+    browser.until("Paused by lab");
     assert_ne!(lab.status()["clusters"][0]["paused"], Value::Null);
     browser.click("Resume…");
     browser.click("Resume");
@@ -70,15 +72,76 @@ fn the_page_outlives_its_supervisor_and_acts_for_who_may() {
 
     browser.click("Log out");
     let page = browser.until("Token");
-    assert!(!page.contains("Nodes") && !page.contains("admin"), "{page}");
+    assert!(!page.contains("MariaDB") && !page.contains("admin"), "{page}");
     assert_eq!(browser.run("return sessionStorage.length", ""), 0);
 
     let viewer = std::path::Path::new(inventory["token_file"].as_str().unwrap()).with_file_name("token-viewer");
     browser.run(enter, fs::read_to_string(viewer).unwrap().trim());
     browser.click("Log in");
-    let page = browser.until("Open for writes");
+    let page = browser.until("has been primary for");
     assert!(
-        page.contains("viewer") && !page.contains("Switch over") && !page.contains("Pause"),
+        page.contains("viewer") && !page.contains("Switch over") && !page.contains("Pause…"),
         "{page}"
     );
+}
+
+/// With a Redis shard and both S3 gateways dead, the headline was a green "Open for writes".
+#[test]
+fn the_page_operates_every_engine_and_shows_the_worst_state_first() {
+    let lab = full_lab();
+    let inventory = lab.inventory();
+    let browser = Browser::open();
+    browser.visit(inventory["supervisors"][0]["api"].as_str().unwrap());
+    let token = fs::read_to_string(inventory["token_file"].as_str().unwrap()).unwrap();
+    browser.fill("#token", token.trim());
+    browser.click("Log in");
+    browser.until("Healthy");
+    let members = browser.texts(".member").len();
+    for role in ["primary", "replica", "master", "volume", "filer", "gateway"] {
+        assert!(!browser.texts(&format!("[data-role={role}]")).is_empty(), "no {role}");
+    }
+
+    let markup = "<img src=x onerror=alert(1)>";
+    browser.click("Reshard…");
+    browser.fill("[name=to]", &first_master(&lab));
+    browser.fill("[name=slots]", "10");
+    browser.fill("#why", markup);
+    until("a plan", || !browser.texts("#preview li").is_empty());
+    assert!(
+        cli(&lab, "job list").1.contains("no running"),
+        "the preview started a job"
+    );
+    browser.click("Reshard");
+    until("the end of the job", || browser.texts("#jobs .state") == ["succeeded"]);
+    browser.fill("#search", "redis ONERROR");
+    until("one event", || browser.texts("#events tbody tr").len() == 1);
+    assert!(browser.texts("#events")[0].contains(markup) && browser.texts("img").is_empty());
+
+    browser.click("Set policy…");
+    browser.fill("[name=bucket]", "models");
+    browser.fill("[name=copies]", "2");
+    browser.fill("[name=minimum]", "3");
+    until("a refusal", || browser.texts("#error:not([hidden])").len() == 1);
+    assert_eq!(browser.texts("#confirm:disabled").len(), 1);
+    browser.fill("[name=minimum]", "2");
+    browser.click("Set policy");
+    until("an audit event", || {
+        events(&lab, "store").iter().any(|it| it.by == "lab")
+    });
+
+    until("a command rate", || {
+        let rate = browser.texts("#cluster-cache .rate b").concat();
+        rate.starts_with(|digit| ('1'..='9').contains(&digit))
+    });
+    break_redis_and_s3(&lab);
+    until("four dead members", || browser.texts(".member.is-bad").len() == 4);
+    until("both outages at the top", || {
+        let (causes, findings) = (browser.texts(".causes").concat(), browser.texts(".alert").concat());
+        [causes, findings]
+            .iter()
+            .all(|it| it.contains("cache") && it.contains("SeaweedFS"))
+    });
+    assert_eq!(browser.texts(".headline.bad"), ["Unavailable"]);
+    assert_eq!(browser.texts(".member").len(), members);
+    until("a write gap", || !browser.texts("#cluster-cache .gaps rect").is_empty());
 }

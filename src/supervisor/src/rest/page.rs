@@ -6,10 +6,12 @@
 use std::sync::Arc;
 
 use axum::extract::{Path, State};
-use axum::http::header::{AUTHORIZATION, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue};
+use axum::http::header::{
+    AUTHORIZATION, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderName, HeaderValue,
+};
 use axum::http::{Method, Uri};
 use axum::response::{IntoResponse, Response};
-use quorate_api::rest::ErrorCode;
+use quorate_api::rest::{ErrorCode, IDEMPOTENCY_KEY};
 use tower_http::cors::CorsLayer;
 
 use super::api::Api;
@@ -39,9 +41,17 @@ pub(super) async fn index(State(api): State<Arc<Api>>) -> Response {
 pub(super) async fn part(Path(name): Path<String>, uri: Uri) -> Response {
     match name.as_str() {
         "style.css" => file(CSS, include_str!("page/style.css")),
+        "activity.js" => file(SCRIPT, include_str!("page/activity.js")),
+        "clusters.js" => file(SCRIPT, include_str!("page/clusters.js")),
+        "dialog.js" => file(SCRIPT, include_str!("page/dialog.js")),
+        "dom.js" => file(SCRIPT, include_str!("page/dom.js")),
+        "format.js" => file(SCRIPT, include_str!("page/format.js")),
+        "graphs.js" => file(SCRIPT, include_str!("page/graphs.js")),
         "main.js" => file(SCRIPT, include_str!("page/main.js")),
-        "draw.js" => file(SCRIPT, include_str!("page/draw.js")),
+        "operations.js" => file(SCRIPT, include_str!("page/operations.js")),
+        "overview.js" => file(SCRIPT, include_str!("page/overview.js")),
         "supervisors.js" => file(SCRIPT, include_str!("page/supervisors.js")),
+        "topology.js" => file(SCRIPT, include_str!("page/topology.js")),
         _ => {
             let message = format!("there is no `{}`", uri.path());
             ApiError::new(ErrorCode::NotFound, message, "the page itself is `/`").into_response()
@@ -60,7 +70,7 @@ pub(super) fn for_pages_of(peers: &[PeerConfig]) -> CorsLayer {
     CorsLayer::new()
         .allow_origin(origins.collect::<Vec<_>>())
         .allow_methods([Method::GET, Method::POST])
-        .allow_headers([AUTHORIZATION, CONTENT_TYPE])
+        .allow_headers([AUTHORIZATION, CONTENT_TYPE, HeaderName::from_static(IDEMPOTENCY_KEY)])
 }
 
 fn base(peer: &PeerConfig) -> &str {

@@ -1,135 +1,132 @@
-// The page: who is logged in, what is shown, and what an operator asks for.
+// The session: login, polling, the event stream, and the move to another supervisor.
 
-import { headline, morph, picture, span, time } from "./draw.js";
+import { eventTable, jobs } from "./activity.js";
+import { clusterCard, collectClusters, supervisorCard } from "./clusters.js";
+import { Dialog } from "./dialog.js";
+import { byId, el, render, show } from "./dom.js";
+import { capitalize, span, time } from "./format.js";
+import { OPERATIONS } from "./operations.js";
+import { collectFindings, findings, headline, overallState } from "./overview.js";
 import { Refusal, Supervisors } from "./supervisors.js";
 
-const LOOK_EVERY_MS = 1000;
-const EVENTS_MAX = 30;
+const POLL_INTERVAL_MS = 1000;
+const EVENTS_MAX = 1000;
 
-const byId = id => document.getElementById(id);
-const show = (id, is) => { byId(id).hidden = !is; };
 const supervisors = new Supervisors(location.origin);
-// `seen` is when the picture was made; `awaited` the epoch of a switchover that was asked for here.
-let data = null, events = [], seen = 0, caller = null, stream = null, awaited = null;
+const dialog = new Dialog(supervisors, reportResult);
+// `switchover` is the cluster and epoch of one that was started here and has not ended.
+let data = null, events = [], stream = null, switchover = null, polling = null;
 
-// === Who is logged in
-
-function login(why) {
-  logout();
-  byId("refused").textContent = why || "";
-  show("refused", why);
+/** Forgets the token and everything that it showed. */
+function showLogin(error) {
+  sessionStorage.removeItem("token");
+  supervisors.token = "";
+  stream?.abort();
+  [data, events, stream, switchover] = [null, [], null, null];
+  dialog.close();
+  notice("");
+  for (const id of ["account", "main", "lost"]) show(id, false);
+  for (const id of ["overview", "findings", "jobs", "clusters", "events", "source"]) render(id);
+  document.title = "Quorate";
+  render("refused", error);
+  show("refused", error);
   show("login", true);
   byId("token").focus();
 }
 
-/** Leaves nothing behind: neither the token nor what it showed. */
-function logout() {
-  sessionStorage.removeItem("token");
-  supervisors.token = "";
-  stream?.abort();
-  [data, events, caller, stream, awaited] = [null, [], null, null, null];
-  for (const id of ["account", "main", "lost", "notice"]) show(id, false);
-  for (const dialog of document.querySelectorAll("dialog[open]")) dialog.close();
-  for (const id of ["picture", "headline", "source", "cluster"]) byId(id).replaceChildren();
-  delete byId("cluster").dataset.drawn;
-  document.title = "Quorate";
-}
-
-async function enter(token) {
+function logIn(token) {
   supervisors.token = token;
   show("login", false);
   byId("token").value = "";
-  await look();
+  poll();
 }
 
-// === What is shown
+function poll() {
+  if (supervisors.token) polling ??= refresh().finally(() => { polling = null; });
+}
 
-let looking = null;
-const look = () => looking ??= refresh().finally(() => { looking = null; });
+/** Epochs change rarely, so they are read again only while the newest one is missing or not open. */
+async function readEpochs({ name, epoch }) {
+  const known = data?.epochs.get(name), newest = known?.at(-1);
+  if (newest?.epoch === epoch && newest.opened_after_ms !== null) return [name, known];
+  return [name, (await supervisors.optional("/v1/epochs?cluster=" + encodeURIComponent(name)))?.epochs ?? known];
+}
 
 async function refresh() {
   const token = supervisors.token;
   try {
     const status = await supervisors.status();
-    const optional = path => supervisors.read(supervisors.of(path)).catch(() => null);
-    const [doctor, past, who] = await Promise.all([optional("/v1/doctor"), optional("/v1/epochs"), caller || supervisors.read("/v1/whoami")]);
+    const [caller, doctor, history, list, ...epochs] = await Promise.all([
+      data?.caller ?? supervisors.read("/v1/whoami"),
+      ...["/v1/doctor", "/v1/history", "/v1/jobs"].map(path => supervisors.optional(path)),
+      ...status.clusters.map(readEpochs),
+    ]);
     if (supervisors.token !== token) return;
     sessionStorage.setItem("token", token);
-    caller = who;
-    data = { status, doctor, epochs: past ? past.epochs : data?.epochs || [] };
-    seen = Date.now();
-    if (!stream) follow();
+    data = { status, caller, doctor, history, jobs: list?.jobs ?? data?.jobs ?? [], epochs: new Map(epochs), at: Date.now() };
+    if (!stream) followEvents();
     draw();
   } catch (error) {
     if (supervisors.token !== token) return;
-    if (error instanceof Refusal && [401, 403].includes(error.status)) login("This token is not known here.");
-    else await lost();
+    if (error instanceof Refusal && [401, 403].includes(error.status)) showLogin("This token is not known here.");
+    else await changeSupervisor();
   }
 }
 
-/** Says so at once, and looks for another supervisor; the next refresh shows what that one sees. */
-async function lost() {
+async function changeSupervisor() {
   const gone = supervisors.at;
   stream?.abort();
   notice("");
-  if (byId("lost").hidden) main(`No answer from ${supervisors.name()}. Looking for another supervisor.`);
+  if (byId("lost").hidden) markStale(`No answer from ${supervisors.name()}. Looking for another supervisor.`);
   try {
     await supervisors.seek();
-    notice(`${supervisors.name(gone)} stopped answering at ${time(Date.now())}. The page now shows what ${supervisors.name()} sees.`);
-    setTimeout(look);
+    notice(`${supervisors.name(gone)} stopped answering at ${time(Date.now())}. The page has moved to ${supervisors.name()}.`);
+    setTimeout(poll);
   } catch {
-    const links = supervisors.others().flatMap(at => [Object.assign(document.createElement("a"), { href: at + "/", textContent: supervisors.name(at) }), " "]);
-    main("No supervisor answers; the databases go on without them. Trying again every second.",
-      ...links.length ? [" If your browser does not know the others' certificates, open one: ", ...links] : []);
+    const links = supervisors.others().map(at => [el("a", { href: at + "/" }, supervisors.name(at)), " "]);
+    markStale(["No supervisor answers; the clusters serve without them. Retrying every second.",
+      links.length > 0 && [" If your browser does not trust the others' certificates, open one: ", links]]);
   }
 }
 
-function main(...trouble) {
-  const age = seen ? ` What is below is from ${time(seen)}, ${span(Date.now() - seen)} ago.` : "";
-  byId("lost").replaceChildren(...trouble, trouble.length ? age : "");
-  show("lost", trouble.length);
-  byId("main").classList.toggle("old", trouble.length > 0);
-  for (const button of document.querySelectorAll("#actions button")) button.disabled = trouble.length > 0;
+function markStale(message) {
+  render("lost", message, data && ` The data below is from ${time(data.at)}, ${span(Date.now() - data.at)} ago.`);
+  show("lost", true);
+  document.title = "No answer – Quorate";
+  byId("main").classList.add("old");
+  for (const button of document.querySelectorAll("[data-operation]")) button.disabled = true;
 }
 
 function draw() {
-  const { status } = data, cluster = status.clusters[0], may = caller.role !== "viewer";
-  main();
+  const { status, caller } = data, found = collectFindings(data), overview = overallState(status.overview, found);
+  show("lost", false);
   show("main", true);
   show("account", true);
-  byId("name").textContent = caller.name;
-  byId("role").textContent = caller.role;
-  clusters(status.clusters, cluster.name);
-  byId("source").textContent = `As ${status.answered_by} sees it` + (status.from_leader ? ", the leader" : ", not the leader");
-  document.title = `${cluster.phase === "open" ? "" : cluster.phase + ", "}${cluster.primary || "no primary"} – ${cluster.name}`;
-  show("actions", may);
-  document.querySelector("[data-dialog=pause]").hidden = Boolean(cluster.paused);
-  document.querySelector("[data-dialog=resume]").hidden = !cluster.paused;
-  morph(byId("headline"), headline(cluster));
-  morph(byId("picture"), picture({ ...data, events }));
-  outcome();
+  byId("main").classList.remove("old");
+  document.title = capitalize(overview.state) + " – Quorate";
+  render("name", caller.name);
+  render("role", caller.role);
+  render("source", `Reported by ${status.answered_by}, ${status.from_leader ? "the leader" : "not the leader"}`);
+  render("overview", headline(overview));
+  render("findings", findings(found));
+  render("jobs", jobs(data.jobs, caller));
+  render("clusters", collectClusters(data).map(it => clusterCard(it, caller)), supervisorCard(status, caller));
+  drawEvents();
+  reportSwitchover();
 }
 
-/** The name of the cluster; where there are several, the others as links. */
-function clusters(all, shown) {
-  const place = byId("cluster"), names = all.map(it => it.name).sort(), drawn = [shown, ...names].join();
-  if (place.dataset.drawn === drawn) return;
-  place.dataset.drawn = drawn;
-  const link = name => Object.assign(document.createElement("a"), { href: "#" + encodeURIComponent(name), textContent: name });
-  place.replaceChildren(...names.flatMap(name => [name === shown ? name : link(name), " "]).slice(0, -1));
-}
+const drawEvents = () => render("events", eventTable(events, byId("search").value));
 
-async function follow() {
+async function followEvents() {
   const mine = stream = new AbortController();
   try {
-    const page = await supervisors.read(supervisors.of("/v1/events?limit=" + EVENTS_MAX));
+    const page = await supervisors.read("/v1/events?limit=" + EVENTS_MAX);
+    mine.signal.throwIfAborted();
     events = page.events;
-    draw();
-    await supervisors.follow(page.next, event => { events = events.concat(event).slice(-EVENTS_MAX); look(); }, mine.signal);
-  } catch { /* The next look says what is wrong. */ }
+    drawEvents();
+    await supervisors.follow(page.next, event => { events = events.concat(event).slice(-EVENTS_MAX); poll(); }, mine.signal);
+  } catch { /* The next poll reports the failure, or opens a new stream. */ }
   if (stream === mine) stream = null;
-  // The end of the stream is the first sign of a supervisor that died.
-  if (supervisors.token && !mine.signal.aborted) look();
 }
 
 function notice(text) {
@@ -137,95 +134,31 @@ function notice(text) {
   show("notice", text);
 }
 
-// === What an operator asks for
+function reportResult(operation, cluster, reply) {
+  if (operation === OPERATIONS.switchover) switchover = { cluster: cluster.name, epoch: reply.epoch };
+  const outcome = reply.committed ? "accepted" : "there was nothing to do";
+  notice(`${operation.confirm ?? operation.label}: ${outcome}${reply.job ? `, see job ${reply.job.id}` : ""}.`);
+  poll();
+}
 
-/** A switchover is answered when it has begun; how it ended is in the epoch. */
-function outcome() {
-  const epoch = awaited && data.epochs.find(it => it.epoch >= awaited && it.opened_after_ms !== null);
+/** The API answers when a switchover has begun. Its epoch records how it ended. */
+function reportSwitchover() {
+  const epoch = data.epochs.get(switchover?.cluster)?.find(it => it.epoch >= switchover.epoch && it.opened_after_ms !== null);
   if (!epoch) return;
-  awaited = null;
-  notice(epoch.primary === epoch.deposed ? `The switchover was given up: ${epoch.primary} serves again, under epoch ${epoch.epoch}.`
+  switchover = null;
+  notice(epoch.primary === epoch.deposed ? `The switchover was aborted: ${epoch.primary} serves again, in epoch ${epoch.epoch}.`
     : `${epoch.primary} is primary now, ${span(epoch.opened_after_ms)} after the decision.`);
 }
 
-const because = form => form.elements.why.value.trim() || "no reason given";
-
-const actions = {
-  async switchover(form) {
-    const to = form.elements.to.value || undefined;
-    const reply = await supervisors.change("/v1/switchover", { to, epoch: Number(form.dataset.epoch), why: because(form) });
-    awaited = reply.epoch;
-    notice("The switchover has begun.");
-  },
-  async pause(form) {
-    const lasts = form.elements.for.value;
-    await supervisors.change("/v1/pause", { why: because(form), for_ms: lasts ? Number(lasts) : undefined });
-  },
-  async resume(form) { await supervisors.change("/v1/resume", { why: because(form) }); },
-};
-
-function complain(form, error) {
-  const line = form.querySelector(".error");
-  line.textContent = error ? (error instanceof Refusal ? `${error.message}. ${error.hint}.` : "No answer: look at the events before you repeat it.") : "";
-  line.hidden = !error;
-}
-
-/** Asks the leader what would happen, so that the confirmation is for that. */
-async function preview(form) {
-  const go = form.querySelector("[value=go]"), line = form.querySelector(".preview"), to = form.elements.to.value;
-  go.disabled = true;
-  complain(form);
-  try {
-    const { plan, epoch } = await supervisors.change("/v1/switchover", { to: to || undefined, why: "preview", dry_run: true });
-    if (to !== form.elements.to.value) return;
-    form.dataset.epoch = epoch;
-    line.textContent = `${plan.from} hands over to ${plan.to}. ` + (plan.backlog ? `${plan.backlog} transactions are applied first. ` : "")
-      + `Writes wait for ${span(plan.freeze_limit_ms)} at most; if that is too short, ${plan.from} goes on.`;
-    go.disabled = false;
-  } catch (error) {
-    line.textContent = "";
-    complain(form, error);
-  }
-}
-
-function ask(name) {
-  const dialog = byId(name), form = dialog.querySelector("form");
-  form.reset();
-  complain(form);
-  if (name === "switchover") {
-    const nodes = data.status.clusters[0].nodes.filter(it => it.role !== "primary");
-    form.elements.to.replaceChildren(new Option("the best replica", ""), ...nodes.map(it => new Option(it.id)));
-    preview(form);
-  }
-  dialog.showModal();
-}
-
-for (const dialog of document.querySelectorAll("dialog")) {
-  const form = dialog.querySelector("form");
-  form.addEventListener("submit", async event => {
-    if (event.submitter?.value !== "go") return;
-    event.preventDefault();
-    event.submitter.disabled = true;
-    try {
-      await actions[dialog.id](form);
-      dialog.close();
-      look();
-    } catch (error) { complain(form, error); }
-    event.submitter.disabled = false;
-  });
-}
-byId("switchover").querySelector("select").addEventListener("change", event => preview(event.target.form));
-for (const button of document.querySelectorAll("[data-dialog]")) button.addEventListener("click", () => ask(button.dataset.dialog));
-byId("notice").querySelector("button").addEventListener("click", () => notice(""));
-byId("logout").addEventListener("click", () => login());
-byId("login").addEventListener("submit", event => { event.preventDefault(); enter(byId("token").value.trim()); });
-
-addEventListener("hashchange", () => {
-  stream?.abort();
-  [data, events, stream, awaited] = [null, [], null, null];
-  if (supervisors.token) look();
+byId("main").addEventListener("click", ({ target }) => {
+  const { operation, cluster, job } = target.dataset;
+  if (operation) dialog.open(OPERATIONS[operation], cluster ? collectClusters(data).find(it => it.name === cluster) : data.status.overview, job);
 });
+byId("search").addEventListener("input", drawEvents);
+byId("notice").querySelector("button").addEventListener("click", () => notice(""));
+byId("logout").addEventListener("click", () => showLogin());
+byId("login").addEventListener("submit", event => { event.preventDefault(); logIn(byId("token").value.trim()); });
 
-const kept = sessionStorage.getItem("token");
-if (kept) enter(kept); else login();
-setInterval(() => { if (supervisors.token) look(); }, LOOK_EVERY_MS);
+const stored = sessionStorage.getItem("token");
+if (stored) logIn(stored); else showLogin();
+setInterval(poll, POLL_INTERVAL_MS);

@@ -2,7 +2,7 @@
 
 // A supervisor that hangs must not leave an old picture standing.
 const ANSWER_MS = 1500;
-const CHANGE_MS = 10000;
+const CHANGE_MS = 30000;
 // An election takes less than these tries together.
 const TRIES = 20;
 const RETRY_MS = 250;
@@ -18,7 +18,7 @@ export class Refusal extends Error {
   }
 }
 
-const decides = view => view.from_leader && view.clusters.every(cluster => cluster.quorum);
+const decides = view => view.from_leader && view.overview?.quorum;
 const base = url => url.replace(/\/+$/, "");
 
 export class Supervisors {
@@ -27,20 +27,16 @@ export class Supervisors {
     this.names = new Map([[home, "this supervisor"]]);
     this.token = "";
     this.seeking = null;
-    // The name of the one that is shown.
-    this.cluster = "";
   }
-
-  /** A path, for the cluster that is shown. */
-  of(path) { return path + (path.includes("?") ? "&" : "?") + "cluster=" + encodeURIComponent(this.cluster); }
 
   name(at = this.at) { return this.names.get(at); }
   others() { return [...this.names.keys()].filter(it => it !== this.at); }
 
-  async ask(at, path, body, limit = body ? CHANGE_MS : ANSWER_MS) {
+  async ask(at, path, body, key) {
     const headers = { Authorization: "Bearer " + this.token };
     if (body) headers["Content-Type"] = "application/json";
-    const signal = limit ? AbortSignal.timeout(limit) : undefined;
+    if (key) headers["Idempotency-Key"] = key;
+    const signal = AbortSignal.timeout(body ? CHANGE_MS : ANSWER_MS);
     const answer = await fetch(at + path, { method: body ? "POST" : "GET", headers, body: body && JSON.stringify(body), signal, cache: "no-store" });
     if (answer.ok) return answer;
     throw new Refusal(answer.status, await answer.json().catch(() => ({})));
@@ -48,22 +44,23 @@ export class Supervisors {
 
   async read(path, at = this.at) { return (await this.ask(at, path)).json(); }
 
-  /** The status as this supervisor sees it, first the cluster that the address names; looks for a better informed one meanwhile. */
+  /** Reads from the leader if this supervisor redirects there. Null on any failure. */
+  optional(path) {
+    return this.read(path).catch(error => error.leader ? this.read(path, base(error.leader)) : null).catch(() => null);
+  }
+
+  /** The status as this supervisor sees it; looks for a better informed one meanwhile. */
   async status() {
     const view = await this.read("/v1/status");
-    for (const it of view.clusters[0].supervisors) this.names.set(base(it.api), it.id);
+    for (const it of view.overview.supervisors) this.names.set(base(it.api), it.id);
     this.names.set(this.at, view.answered_by);
-    const wanted = decodeURIComponent(location.hash.slice(1));
-    const shown = view.clusters.find(it => it.name === wanted) || view.clusters[0];
-    view.clusters = [shown, ...view.clusters.filter(it => it !== shown)];
-    this.cluster = shown.name;
     // The leader sees more, and one that is cut off sees nothing.
     if (!decides(view)) this.seek(decides).catch(() => {});
     return view;
   }
 
-  /** Goes over to the first of the others whose status satisfies `wanted`. */
-  seek(wanted = () => true) {
+  /** Goes over to the first of the others whose status satisfies `wanted`. Those older than 0.2.0 have no overview. */
+  seek(wanted = view => view.overview) {
     const visit = async at => {
       if (!wanted(await this.read("/v1/status", at))) throw new Error("no better than this one");
       return at;
@@ -73,11 +70,10 @@ export class Supervisors {
   }
 
   /** Asks the leader for a change, and again during an election: those refusals say that nothing was done. */
-  async change(path, wish) {
-    const body = { cluster: this.cluster, ...wish };
+  async change(path, body, key) {
     for (let tries = 1, at = this.at; ; tries++) {
       try {
-        return await (await this.ask(at, path, body)).json();
+        return await (await this.ask(at, path, body, key)).json();
       } catch (error) {
         if (tries === TRIES || !["not_leader", "no_quorum"].includes(error.code)) throw error;
         if (!error.leader || tries > 1) await new Promise(resolve => setTimeout(resolve, RETRY_MS));
@@ -89,7 +85,7 @@ export class Supervisors {
   /** Calls `each` with every event after `next`, until the connection ends: at once when the supervisor dies. */
   async follow(next, each, signal) {
     const headers = { Authorization: "Bearer " + this.token };
-    const answer = await fetch(this.at + this.of("/v1/events/stream?after=" + next), { headers, signal });
+    const answer = await fetch(this.at + "/v1/events/stream?after=" + next, { headers, signal });
     if (!answer.ok) return;
     const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
     for (let rest = "";;) {
