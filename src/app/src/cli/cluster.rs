@@ -4,8 +4,9 @@ use quorate_api::rest::ReasonRequest;
 
 use super::connect::{client, problem};
 use super::global::Global;
-use super::pause::ReasonOptions;
-use crate::output::{Console, Exit};
+use super::pause::{ReasonOptions, report};
+use super::status::tone;
+use crate::output::{Console, Exit, Tone, table};
 
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct ClusterOptions {
@@ -15,9 +16,11 @@ pub(super) struct ClusterOptions {
 
 #[derive(Debug, Clone, clap::Subcommand)]
 enum ClusterVerb {
-    /// Supervise a cluster no longer; its agents must have been stopped, and its id is never used again
+    /// List the clusters of all engines with their state
+    List,
+    /// Stop supervising a cluster. First stop MariaDB's agents, or delete Redis or SeaweedFS from the supervisors' configuration
     Remove {
-        /// Its name
+        /// The cluster, as NAME or ENGINE/NAME
         #[arg(value_name = "NAME")]
         name: String,
         #[command(flatten)]
@@ -26,19 +29,36 @@ enum ClusterVerb {
 }
 
 pub(super) async fn run(console: Console, global: &Global, options: ClusterOptions) -> anyhow::Result<Exit> {
-    let ClusterVerb::Remove { name, reason } = options.verb;
+    let ClusterVerb::Remove { name, reason } = options.verb else {
+        return list(console, global).await;
+    };
+    let done = format!("{name} is not supervised any more");
     let request = ReasonRequest {
-        cluster: Some(name.clone()),
+        cluster: Some(name),
         ..reason.into()
     };
     let reply = client(global)?.remove_cluster(&request).await.map_err(problem)?;
+    report(console, &reply, &done)
+}
+
+async fn list(console: Console, global: &Global) -> anyhow::Result<Exit> {
+    let clusters = client(global)?.status().await.map_err(problem)?.summarize().clusters;
     if console.json {
-        console.document(&reply)?;
-    } else {
-        console.line(format_args!(
-            "{name} is not supervised any more; its data were left where they are"
-        ));
-        console.remark("take it out of the supervisors' configuration, too");
+        console.document(&serde_json::json!({ "clusters": clusters }))?;
+        return Ok(Exit::Ok);
     }
+    let rows = clusters.into_iter().map(|cluster| {
+        vec![
+            (cluster.name, Tone::Strong),
+            (cluster.engine.key().to_owned(), Tone::Plain),
+            (cluster.state.to_string(), tone(cluster.state)),
+            (cluster.summary, Tone::Plain),
+        ]
+    });
+    console.line(table(
+        console,
+        &["cluster", "engine", "state", "summary"],
+        rows.collect(),
+    ));
     Ok(Exit::Ok)
 }

@@ -69,6 +69,11 @@ pub(crate) fn problem(error: ClientError) -> anyhow::Error {
             "repeat the command; `quorate status` shows who is missing",
         )
         .exiting(Exit::NoQuorum),
+        ClientError::Refused(body) if body.code == ErrorCode::NotFound => Problem::new(
+            body.message.clone(),
+            "the supervisors may be older than this command; `quorate status` shows their versions",
+        )
+        .exiting(Exit::Refused),
         ClientError::Refused(body) => Problem::new(body.message.clone(), body.hint.clone()).exiting(exit(body.code)),
         ClientError::Uncertain { .. } => Problem::new(error.to_string(), "see `quorate events`"),
         ClientError::Roots(_) => Problem::usage(

@@ -1,12 +1,14 @@
 //! `doctor`: which guarantee is weaker than declared, and what to do.
 
+use std::cmp::Reverse;
+
 use quorate_api::rest::{DoctorView, FindingView, SeverityView};
 
 use super::connect::{client, problem};
-use super::explain::print_forecast;
+use super::explain::forecast;
 use super::global::{Global, Plain};
 use super::time;
-use crate::output::{Console, Exit, Tone, table};
+use crate::output::{Console, Exit, Tone, fields};
 
 pub(super) async fn run(console: Console, global: &Global, _: Plain) -> anyhow::Result<Exit> {
     let view = client(global)?.doctor().await.map_err(problem)?;
@@ -39,40 +41,40 @@ fn print(console: Console, view: &DoctorView) {
             }
         }
         match node.heard_ms {
-            None => console.line(format_args!("{} was never heard of", node.node)),
+            None => console.line(format_args!("{} has never reported", node.node)),
             Some(ms) if ms > 2_000 => {
-                console.line(format_args!("{} was last heard of {} ago", node.node, time::span(ms)));
+                console.line(format_args!("{} last reported {} ago", node.node, time::span(ms)));
             }
             Some(_) => {}
         }
     }
-    let cluster = view.cluster.iter().map(|finding| row("cluster", finding));
-    let rows: Vec<_> = cluster
-        .chain(found.iter().map(|(nodes, finding)| row(nodes, finding)))
-        .collect();
-    if rows.is_empty() {
+    let cluster = view.cluster.iter().map(|finding| (String::new(), finding));
+    let mut found: Vec<_> = cluster.chain(found).collect();
+    found.sort_by_key(|(_, finding)| Reverse(finding.severity));
+    if found.is_empty() {
         console.line("every guarantee holds: nothing was found");
-    } else {
-        console.line(table(
-            console,
-            &["where", "severity", "problem", "lost guarantee", "remedy"],
-            rows,
-        ));
     }
-    print_forecast(console, &view.forecast);
+    for (nodes, finding) in found {
+        print_finding(console, nodes, finding);
+    }
+    if let Some(forecast) = forecast(&view.forecast) {
+        console.line(fields(console, &[("forecast", forecast, Tone::Plain)]));
+    }
 }
 
-fn row(place: &str, finding: &FindingView) -> Vec<(String, Tone)> {
-    let severity = match finding.severity {
-        SeverityView::Notice => ("notice", Tone::Plain),
+fn print_finding(console: Console, nodes: String, finding: &FindingView) {
+    let (severity, tone) = match finding.severity {
+        SeverityView::Notice => ("notice", Tone::Strong),
         SeverityView::Warning => ("warning", Tone::Middling),
         SeverityView::Critical => ("critical", Tone::Bad),
     };
-    vec![
-        (place.to_owned(), Tone::Strong),
-        (severity.0.to_owned(), severity.1),
-        (format!("{} ({})", finding.problem, finding.code), Tone::Plain),
-        (finding.lost_guarantee.clone(), Tone::Plain),
-        (finding.remedy.clone(), Tone::Plain),
-    ]
+    let rows = [
+        (severity, finding.code.clone(), tone),
+        ("  nodes", nodes, Tone::Plain),
+        ("  problem", finding.problem.clone(), Tone::Plain),
+        ("  impact", finding.lost_guarantee.clone(), Tone::Plain),
+        ("  remedy", finding.remedy.clone(), Tone::Plain),
+    ];
+    console.line(fields(console, &rows));
+    console.line("");
 }

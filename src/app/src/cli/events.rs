@@ -1,13 +1,13 @@
-//! `events`: what was decided, by whom and why; and what happened to Redis and SeaweedFS.
+//! `events`: the committed events of all engines, in log order.
 //!
-//! Decisions about databases are agreed on and kept, and so are the last fifty incidents of a Redis Cluster. Of SeaweedFS each supervisor
-//! remembers the last fifty that it mended, and as many incidents of its servers, since its start.
+//! Before log format 3, Redis and SeaweedFS have no events. Their repairs are then read from the status and merged in by time.
+//! The JSON output always has these repairs too.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use quorate_api::rest::{EventPage, EventView, RepairView, StatusView};
+use quorate_api::rest::{EngineView, EventPage, EventView, RepairView, StatusView};
 use quorate_model::redis::is_same_takeover;
 use serde::Serialize;
 
@@ -69,10 +69,10 @@ pub(super) async fn run(console: Console, global: &Global, options: EventsOption
     };
     match options.after {
         Some(_) => page.begin_at_first_decision(),
-        None => page.keep_newest(options.limit.into()),
+        None => page.drop_logged_repairs(console).keep_newest(options.limit.into()),
     }
     loop {
-        print(console, &page, options.follow)?;
+        print(console, page.drop_logged_repairs(console), options.follow)?;
         if !options.follow {
             return Ok(Exit::Ok);
         }
@@ -132,6 +132,14 @@ impl Told {
 }
 
 impl Page {
+    /// Text output would otherwise show a repair twice.
+    fn drop_logged_repairs(&mut self, console: Console) -> &mut Self {
+        let logged = &self.decisions.clusters;
+        self.repairs
+            .retain(|it| console.json || !logged.contains(&format!("{}/{}", it.engine.to_lowercase(), it.cluster)));
+        self
+    }
+
     /// An index is one of the log, where not all repairs are: the first decision's time stands for it.
     fn begin_at_first_decision(&mut self) {
         let first = self.decisions.events.first().map_or(u64::MAX, |it| it.at_unix_ms);
@@ -163,23 +171,31 @@ fn print(console: Console, page: &Page, follow: bool) -> anyhow::Result<()> {
     if decisions.gap {
         console.remark("(older events are no longer kept)");
     }
-    let events = decisions.events.iter().map(|event| (event.at_unix_ms, line(event)));
-    let repairs = repairs.iter().map(|repair| (repair.view.at_unix_ms, repair.line()));
-    let mut lines: Vec<(u64, String)> = events.chain(repairs).collect();
-    lines.sort_by_key(|(at, _)| *at);
-    lines.iter().for_each(|(_, line)| console.line(line));
+    // Clocks differ between leaders, so events keep their log order.
+    let mut repairs = repairs.iter().peekable();
+    for event in &decisions.events {
+        while let Some(repair) = repairs.next_if(|it| it.view.at_unix_ms < event.at_unix_ms) {
+            console.line(repair.line());
+        }
+        console.line(line(event));
+    }
+    repairs.for_each(|repair| console.line(repair.line()));
     Ok(())
 }
 
 fn line(event: &EventView) -> String {
+    let source = match (event.engine, &event.cluster) {
+        (Some(EngineView::Mariadb), Some(name)) => format!("MariaDB {name}, epoch {}", event.epoch),
+        (Some(engine), Some(name)) => format!("{engine} {name}"),
+        _ if event.epoch == 0 => "supervisors".to_owned(),
+        _ => format!("epoch {}", event.epoch),
+    };
+    let EventView {
+        index, kind, what, by, ..
+    } = event;
     format!(
-        "{}  #{:<6} epoch {:<4} {:<14} {} [{}]",
-        time::moment(event.at_unix_ms),
-        event.index,
-        event.epoch,
-        event.kind,
-        event.what,
-        event.by
+        "{}  #{index:<6} {kind:<18} {source}: {what} [{by}]",
+        time::moment(event.at_unix_ms)
     )
 }
 

@@ -25,9 +25,12 @@ fn print(console: Console, view: &ExplainView) {
     let may = if view.may_act {
         "the leader may act"
     } else {
-        "nothing can be done: no quorum of supervisors has acknowledged a leader, or its last log entry, lately"
+        "no action is possible: a quorum has not recently acknowledged the leader or its last log entry"
     };
-    console.line(format_args!("epoch {}; {may}", view.epoch));
+    match view.epoch {
+        0 => console.line(may),
+        epoch => console.line(format_args!("epoch {epoch}; {may}")),
+    }
     for violation in &view.violations {
         console.line(format_args!("STOPPED by the audit: {}", violation.problem));
     }
@@ -115,15 +118,17 @@ fn print_redis(console: Console, cluster: &RedisStatus) {
 }
 
 /// A server that merely crashes may come back before anybody takes over, and go on.
-pub(super) fn print_forecast(console: Console, forecast: &ForecastView) {
-    // Amid a failover "nobody takes over" would be read as its outcome.
-    if !forecast.has_primary() {
-        return;
-    }
+pub(super) fn forecast(forecast: &ForecastView) -> Option<String> {
     let nobody = if forecast.uncertain { "perhaps nobody" } else { "nobody" };
-    let next = forecast.successor.as_deref().unwrap_or(nobody);
-    console.line(format_args!(
-        "if the primary's machine were lost now: {next} takes over; {}",
-        forecast.note
-    ));
+    let (next, note) = (forecast.successor.as_deref().unwrap_or(nobody), &forecast.note);
+    // Amid a failover "nobody takes over" would be read as its outcome.
+    forecast
+        .has_primary()
+        .then(|| format!("if the primary's machine were lost now: {next} takes over; {note}"))
+}
+
+pub(super) fn print_forecast(console: Console, view: &ForecastView) {
+    if let Some(line) = forecast(view) {
+        console.line(line);
+    }
 }

@@ -13,15 +13,12 @@ use crate::output::{Console, Exit};
 /// Why something is done.
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct ReasonOptions {
-    /// Why; kept in the audit trail [default: who ran the command, and where]
+    /// The reason, for the audit event [default: the user and host that ran the command]
     #[arg(long, value_name = "TEXT")]
     why: Option<String>,
-}
-
-impl ReasonOptions {
-    fn why(self) -> String {
-        self.why.unwrap_or_else(unexplained)
-    }
+    /// Check the request and change nothing
+    #[arg(long)]
+    dry_run: bool,
 }
 
 /// Stands in the audit trail where nobody said why: in an outage, who it was is worth more than a word typed to please a program.
@@ -49,21 +46,22 @@ pub(super) struct PauseOptions {
     lasts: Option<Duration>,
 }
 
-fn span(text: &str) -> Result<Duration, String> {
+pub(super) fn span(text: &str) -> Result<Duration, String> {
     let span = text
         .parse::<SignedDuration>()
         .map_err(|error| format!("{error}; write it as 30m or 2h"))?;
     Duration::try_from(span)
         .ok()
         .filter(|span| !span.is_zero())
-        .ok_or_else(|| "it must be longer than nothing".to_owned())
+        .ok_or_else(|| "it must be positive".to_owned())
 }
 
 impl From<ReasonOptions> for ReasonRequest {
     fn from(options: ReasonOptions) -> Self {
         Self {
             cluster: None,
-            why: options.why(),
+            why: options.why.unwrap_or_else(unexplained),
+            dry_run: options.dry_run,
         }
     }
 }
@@ -72,10 +70,12 @@ pub(super) async fn pause(console: Console, global: &Global, options: PauseOptio
     let for_ms = options
         .lasts
         .map(|lasts| u64::try_from(lasts.as_millis()).unwrap_or(u64::MAX));
+    let ReasonRequest { cluster, why, dry_run } = options.reason.into();
     let request = PauseRequest {
-        cluster: None,
-        why: options.reason.why(),
+        cluster,
+        why,
         for_ms,
+        dry_run,
     };
     let reply = client(global)?.pause(&request).await.map_err(problem)?;
     let until = for_ms.map_or_else(
@@ -85,20 +85,21 @@ pub(super) async fn pause(console: Console, global: &Global, options: PauseOptio
     report(
         console,
         &reply,
-        &format!("paused: nothing is done automatically in this MariaDB cluster {until}"),
+        &format!("paused: no automatic actions in this cluster {until}"),
     )
 }
 
 pub(super) async fn resume(console: Console, global: &Global, options: ReasonOptions) -> anyhow::Result<Exit> {
     let reply = client(global)?.resume(&options.into()).await.map_err(problem)?;
-    report(console, &reply, "resumed: failures are acted upon again")
+    report(console, &reply, "resumed: automatic actions are enabled")
 }
 
-fn report(console: Console, reply: &ActionReply, done: &str) -> anyhow::Result<Exit> {
+pub(super) fn report(console: Console, reply: &ActionReply, done: &str) -> anyhow::Result<Exit> {
     if console.json {
         console.document(reply)?;
     } else {
-        console.line(done);
+        console.line(if reply.committed { done } else { "nothing was changed" });
+        reply.effect.iter().for_each(|effect| console.line(effect));
     }
     Ok(Exit::Ok)
 }

@@ -2,17 +2,17 @@
 
 use quorate_api::BuildInfo;
 use quorate_api::rest::{
-    ClusterStatus, MemberRole, NodeRoleView, NodeStateView, NodeStatus, PhaseView, RedisStatus, RepairView,
-    SeaweedfsStatus, SeverityView, StatusView, TroubleView,
+    ClusterStatus, ClusterSummary, Health, MemberRole, NodeRoleView, NodeStateView, NodeStatus, PauseView, PhaseView,
+    StatusView, SupervisorStatus,
 };
-
-use quorate_model::redis::SLOTS;
 
 use super::connect::{client, problem};
 use super::explain::print_forecast;
 use super::global::Global;
 use super::time;
 use crate::output::{Console, Exit, Tone, table};
+
+mod engines;
 
 /// What was seen longer ago than this may have changed since.
 const OLD_MS: u64 = 2_000;
@@ -21,7 +21,7 @@ const ROUTER_OLD_MS: u64 = 5_000;
 
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub(super) struct StatusOptions {
-    /// Ask again every second until Ctrl-C
+    /// Refresh every second until Ctrl-C
     #[arg(long)]
     watch: bool,
 }
@@ -49,49 +49,47 @@ pub(super) async fn run(console: Console, global: &Global, options: StatusOption
 /// Healthy, degraded, blocked, or without the supervisors that could do anything about it.
 fn health(view: &StatusView) -> Exit {
     let blocked = |cluster: &ClusterStatus| matches!(cluster.phase, PhaseView::Blocked | PhaseView::Unknown);
-    let healthy = |cluster: &ClusterStatus| {
-        cluster.phase == PhaseView::Open
-            && cluster.alarms.is_empty()
-            // Nobody takes over from a primary that dies now.
-            && cluster.paused.is_none()
-            // Of fewer than three nodes that is never expected.
-            && (cluster.forecast.successor.is_some() || cluster.nodes.len() < 3)
-            && cluster.nodes.iter().all(|node| node.state == NodeStateView::Healthy)
-            && cluster
-                .supervisors
-                .iter()
-                .all(|it| it.role.votes())
-    };
-    if view.clusters.iter().any(|cluster| !cluster.quorum) {
+    if !view.has_quorum() {
         Exit::NoQuorum
     } else if view.clusters.iter().any(blocked) {
         Exit::Refused
-    } else if view.clusters.iter().all(healthy)
-        && view.redis.iter().all(|it| are_harmless(&it.troubles))
-        && view.seaweedfs.iter().all(|it| are_harmless(&it.troubles))
-    {
+    } else if view.summarize().state == Health::Healthy {
         Exit::Ok
     } else {
         Exit::Degraded
     }
 }
 
-fn are_harmless(troubles: &[TroubleView]) -> bool {
-    !troubles.iter().any(|trouble| trouble.severity >= SeverityView::Warning)
+pub(super) const fn tone(state: Health) -> Tone {
+    match state {
+        Health::Healthy => Tone::Good,
+        Health::Degraded => Tone::Middling,
+        Health::Critical | Health::Unavailable => Tone::Bad,
+    }
 }
 
-/// The status as tables.
+/// The overall state in the first line, then each cluster and the supervisors.
 pub(crate) fn print(console: Console, view: &StatusView) {
-    if view.clusters.is_empty() {
-        console.line("no MariaDB cluster to show: all were removed, or this token is for other clusters");
+    let overview = view.summarize();
+    let state = overview.state.to_string().to_uppercase();
+    console.line(format_args!("{state}: {}", overview.summary));
+    if overview.clusters.is_empty() {
+        console.line("no cluster to show: all were removed, or this token is for other clusters");
     }
-    for cluster in &view.clusters {
-        print_cluster(console, cluster);
-    }
-    view.redis.iter().for_each(|cluster| print_redis(console, cluster));
+    overview.clusters.iter().for_each(|it| print_holds(console, it));
+    view.clusters.iter().for_each(|it| print_cluster(console, it));
+    view.redis.iter().for_each(|it| engines::print_redis(console, it));
     view.seaweedfs
         .iter()
-        .for_each(|cluster| print_seaweedfs(console, cluster));
+        .for_each(|it| engines::print_seaweedfs(console, it));
+    print_supervisors(console, &overview.supervisors);
+    if !view.routers.is_empty() {
+        let rows = view.routers.iter().map(|it| {
+            let id = (it.id.clone(), Tone::Strong);
+            vec![id, heard(it.silent_ms, ROUTER_OLD_MS), version(it.build.as_ref())]
+        });
+        console.line(table(console, &["router", "heard", "version"], rows.collect()));
+    }
     if !view.from_leader {
         console.line(format_args!(
             "{} answered, which does not lead: this is its own view",
@@ -100,80 +98,20 @@ pub(crate) fn print(console: Console, view: &StatusView) {
     }
 }
 
-fn print_redis(console: Console, cluster: &RedisStatus) {
-    let mends = if cluster.automatic {
-        ""
-    } else {
-        ", nothing is mended by itself"
+/// A cluster's pause, and its nodes in maintenance mode.
+fn print_holds(console: Console, cluster: &ClusterSummary) {
+    let name = format!("{}/{}", cluster.engine.key(), cluster.name);
+    let origin = |hold: &PauseView| {
+        let until = hold.until_unix_ms.map(|at| format!(" until {}", time::moment(at)));
+        let (since, until) = (time::moment(hold.at_unix_ms), until.unwrap_or_default());
+        format!("by {} since {since}{until}: {}", hold.by, hold.why)
     };
-    let map = cluster
-        .generation
-        .map(|generation| format!(" (generation {generation})"));
-    let map = map.unwrap_or_default();
-    console.line(format_args!(
-        "Redis Cluster {}: {} of {SLOTS} slots are served{mends}{map}",
-        cluster.name, cluster.served
-    ));
-    let shards = cluster.shards.iter().map(|shard| {
-        vec![
-            (
-                shard.master.clone().unwrap_or_else(|| "nobody".to_owned()),
-                Tone::Strong,
-            ),
-            if shard.serves {
-                ("serves".to_owned(), Tone::Good)
-            } else {
-                ("does not serve".to_owned(), Tone::Bad)
-            },
-            (shard.slots.clone(), Tone::Plain),
-            (shard.replicas.join(", "), Tone::Plain),
-        ]
-    });
-    console.line(table(
-        console,
-        &["master", "state", "slots", "replicas"],
-        shards.collect(),
-    ));
-    print_troubles(console, &cluster.troubles, &cluster.repairs);
-}
-
-fn print_seaweedfs(console: Console, cluster: &SeaweedfsStatus) {
-    let mends = if cluster.automatic {
-        ""
-    } else {
-        ", nothing is mended by itself"
-    };
-    let volumes = match cluster.volumes {
-        Some([all, complete]) => format!(
-            "{} volume servers, {complete} of {all} volumes are complete",
-            cluster.servers
-        ),
-        None => "no master answers".to_owned(),
-    };
-    console.line(format_args!("SeaweedFS {}: {volumes}{mends}", cluster.name));
-    print_troubles(console, &cluster.troubles, &cluster.repairs);
-}
-
-fn print_troubles(console: Console, troubles: &[TroubleView], repairs: &[RepairView]) {
-    for trouble in troubles {
-        console.line(format_args!(
-            "{} ({}): {}",
-            trouble.problem, trouble.code, trouble.repair
-        ));
+    if let Some(pause) = &cluster.paused {
+        let end = format!("`quorate resume --cluster {}` ends it", cluster.name);
+        console.line(format_args!("{name}: PAUSED {} ({end})", origin(pause)));
     }
-    // What failed is worth a line only while something is wrong.
-    let mut repairs = repairs.iter().rev();
-    if let Some(last) = repairs.find(|repair| repair.failed.is_none() || !troubles.is_empty()) {
-        let outcome = last
-            .failed
-            .as_deref()
-            .map_or_else(|| last.steps.join("; "), |why| format!("failed: {why}"));
-        console.line(format_args!(
-            "{} at {}: {}: {outcome}",
-            if last.failed.is_some() { "tried" } else { "mended" },
-            time::moment(last.at_unix_ms),
-            last.problem
-        ));
+    for (node, hold) in &cluster.maintenance {
+        console.line(format_args!("{name}: {node} in MAINTENANCE {}", origin(hold)));
     }
 }
 
@@ -190,7 +128,7 @@ fn print_headline(console: Console, cluster: &ClusterStatus) {
         ""
     };
     console.line(format_args!(
-        "cluster {}: epoch {} {}{since}, {last_known}primary {}",
+        "MariaDB cluster {}: epoch {} {}{since}, {last_known}primary {}",
         cluster.name,
         cluster.epoch,
         phase(cluster.phase),
@@ -203,6 +141,7 @@ fn print_cluster(console: Console, cluster: &ClusterStatus) {
     if !cluster.quorum {
         print_alarms(console, cluster);
     }
+    console.line("");
     print_headline(console, cluster);
     let nodes = cluster
         .nodes
@@ -214,7 +153,13 @@ fn print_cluster(console: Console, cluster: &ClusterStatus) {
         &["node", "role", "state", "gtid", "lag", "seen", "version", "note"],
         nodes,
     ));
-    let supervisors = cluster.supervisors.iter().map(|it| {
+    print_routers(console, cluster);
+    print_remarks(console, cluster);
+}
+
+fn print_supervisors(console: Console, supervisors: &[SupervisorStatus]) {
+    console.line("");
+    let supervisors = supervisors.iter().map(|it| {
         let (role, tone) = member(it.role);
         vec![
             (it.id.clone(), Tone::Strong),
@@ -230,8 +175,6 @@ fn print_cluster(console: Console, cluster: &ClusterStatus) {
         &["supervisor", "role", "heard", "term", "version", "api"],
         supervisors.collect(),
     ));
-    print_routers(console, cluster);
-    print_remarks(console, cluster);
 }
 
 fn print_routers(console: Console, cluster: &ClusterStatus) {
@@ -268,17 +211,6 @@ fn print_routers(console: Console, cluster: &ClusterStatus) {
 
 fn print_remarks(console: Console, cluster: &ClusterStatus) {
     print_forecast(console, &cluster.forecast);
-    if let Some(pause) = &cluster.paused {
-        let end = pause
-            .until_unix_ms
-            .map_or_else(String::new, |until| format!("it ends at {}; ", time::moment(until)));
-        console.line(format_args!(
-            "PAUSED by {} since {}: {} ({end}`quorate resume` ends it)",
-            pause.by,
-            time::moment(pause.at_unix_ms),
-            pause.why
-        ));
-    }
     for held in &cluster.held_back {
         let until = held
             .until_ms

@@ -22,7 +22,7 @@ enum TokenVerb {
         /// What it allows
         #[arg(long, value_enum)]
         role: RoleChoice,
-        /// Only for the cluster of this name; give several for several [default: for all]
+        /// Restrict the token to this cluster of any engine; repeatable [default: all clusters]
         #[arg(long, value_name = "NAME")]
         cluster: Vec<String>,
     },
@@ -32,9 +32,9 @@ enum TokenVerb {
 enum RoleChoice {
     /// Read
     Viewer,
-    /// Switch over, pause and resume
+    /// Run operations on clusters
     Operator,
-    /// Change the supervisors themselves
+    /// Also add or remove Redis nodes, remove clusters and transfer Raft leadership
     Admin,
 }
 

@@ -1,10 +1,13 @@
 //! Tables for people.
 
-use comfy_table::presets::UTF8_FULL_CONDENSED;
-use comfy_table::{Attribute, Cell, Color, ContentArrangement, Table};
+use comfy_table::presets::{NOTHING, UTF8_FULL_CONDENSED};
+use comfy_table::{Attribute, Cell, Color, ColumnConstraint, ContentArrangement, Table};
 
 use super::console::Printable;
 use super::{Console, escape};
+
+/// Line length of wrapped text in a pipe or on a wider terminal.
+const COLUMNS_MAX: u16 = 100;
 
 /// A table whose cells are escaped.
 #[derive(Debug)]
@@ -12,7 +15,7 @@ pub(crate) struct EscapedTable(Table);
 
 impl Printable for EscapedTable {
     fn printable(&self) -> String {
-        self.0.to_string()
+        self.0.trim_fmt()
     }
 }
 
@@ -54,6 +57,29 @@ pub(crate) fn table(console: Console, header: &[&str], rows: Vec<Vec<(String, To
     );
     for row in rows {
         table.add_row(row.into_iter().map(|(text, tone)| cell(&text, tone)));
+    }
+    EscapedTable(table)
+}
+
+/// Labelled values without borders, wrapped to the terminal's width. Empty values are omitted.
+pub(crate) fn fields(console: Console, rows: &[(&str, String, Tone)]) -> EscapedTable {
+    let mut table = Table::new();
+    let terminal = table.width().filter(|width| *width > 0);
+    table
+        .load_style(NOTHING)
+        .set_content_arrangement(ContentArrangement::Dynamic)
+        .set_width(terminal.unwrap_or(COLUMNS_MAX).min(COLUMNS_MAX));
+    if console.color {
+        table.enforce_styling();
+    } else {
+        table.force_no_tty();
+    }
+    for (label, value, tone) in rows.iter().filter(|(_, value, _)| !value.is_empty()) {
+        table.add_row([cell(&format!("{label:<9}"), *tone), cell(value, *tone)]);
+    }
+    table.set_constraints([ColumnConstraint::ContentWidth]);
+    for column in table.column_iter_mut() {
+        column.set_padding((0, 1));
     }
     EscapedTable(table)
 }

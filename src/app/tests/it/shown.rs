@@ -163,7 +163,12 @@ fn a_supervisor_that_is_alone(lab: &Lab) {
     assert_eq!(alone["forecast"]["successor"], Value::Null);
     let (code, out, _) = ask(lab, &["status"]);
     assert_eq!(code, 6, "{out}");
-    assert!(out.starts_with("ALARM: no failover is possible"), "{out}");
+    let (headline, rest) = out.split_once('\n').unwrap();
+    assert!(
+        headline.starts_with("CRITICAL: the supervisors have no quorum"),
+        "{out}"
+    );
+    assert!(rest.starts_with("ALARM: no failover is possible"), "{out}");
     let (code, out, err) = ask(lab, &["doctor"]);
     assert!(code == 6 && out.contains("supervisors.no_quorum"), "{code}: {out}{err}");
     a_primary_that_nobody_can_replace(lab, &alone);
