@@ -202,7 +202,7 @@ impl Config {
             // The followers' disks work while the leader's does.
             broadcast_submitted_on_append: Some(true),
             // A dead peer is back within a heartbeat or two of its return.
-            backoff: "20ms 40ms 80ms 160ms".to_owned(),
+            backoff: Some("20ms 40ms 80ms 160ms".to_owned()),
             allow_log_reversion: Some(false),
             // `committed` is saved lazily, so a restarted leader stands for election like anybody.
             enable_leader_restore: Some(false),

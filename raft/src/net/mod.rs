@@ -12,6 +12,7 @@
 
 mod acceptor;
 mod client;
+mod messages;
 mod network;
 mod server;
 mod snapshot;

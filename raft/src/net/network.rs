@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,8 +10,8 @@ use arc_swap::ArcSwapOption;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
+    VoteResponse,
 };
 use openraft::type_config::alias::SnapshotOf;
 use openraft::{OptionalSend, RPCTypes};
@@ -18,6 +19,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::client::{CallError, Peers, Purpose, Target};
+use super::messages::{AppendReply, VoteMessage};
 use super::snapshot;
 use super::wire::path;
 use crate::identity::Identity;
@@ -124,7 +126,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         // openraft's limit is one heartbeat. That is right for a heartbeat; an append ends in the follower's fsync, and
         // giving up on a slow disk only makes it do the same work again.
         let timeout = if rpc.entries.is_empty() {
@@ -132,7 +134,11 @@ impl RaftNetworkV2<TypeConfig> for Network {
         } else {
             self.factory.rpc_timeout
         };
-        self.call(path::APPEND, RPCTypes::AppendEntries, &rpc, timeout).await
+        let reply: AppendReply = self.call(path::APPEND, RPCTypes::AppendEntries, &rpc, timeout).await?;
+        reply.result(&rpc).ok_or_else(|| {
+            let error = io::Error::other("the follower reported a conflict before the first log entry");
+            RPCError::Network(NetworkError::new(&error))
+        })
     }
 
     async fn vote(
@@ -140,7 +146,8 @@ impl RaftNetworkV2<TypeConfig> for Network {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.call(path::VOTE, RPCTypes::Vote, &rpc, option.soft_ttl()).await
+        self.call(path::VOTE, RPCTypes::Vote, &VoteMessage::from(rpc), option.soft_ttl())
+            .await
     }
 
     async fn pre_vote(
@@ -148,7 +155,13 @@ impl RaftNetworkV2<TypeConfig> for Network {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.call(path::PRE_VOTE, RPCTypes::Vote, &rpc, option.soft_ttl()).await
+        self.call(
+            path::PRE_VOTE,
+            RPCTypes::PreVote,
+            &VoteMessage::from(rpc),
+            option.soft_ttl(),
+        )
+        .await
     }
 
     async fn transfer_leader(

@@ -15,13 +15,15 @@ use axum::{Json, Router};
 use axum_server::tls_rustls::RustlsConfig;
 use axum_server::{Handle, Server as AxumServer};
 use openraft::Snapshot;
-use openraft::raft::AppendEntriesRequest;
+use openraft::async_runtime::WatchReceiver;
+use openraft::raft::{AppendEntriesRequest, VoteRequest};
 use rustls::pki_types::ServerName;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio_util::task::TaskTracker;
 
 use super::acceptor::SupervisorAcceptor;
+use super::messages::{AppendReply, VoteMessage};
 use super::snapshot;
 use super::tls::Tls;
 use super::wire::{ErrorCode, HEADER_CLUSTER, HEADER_PROTOCOL, HEADER_TARGET, PROTOCOL, WireError, path};
@@ -177,15 +179,20 @@ fn raft(inner: &Inner) -> Result<&Raft, WireError> {
 async fn append(State(inner): State<Arc<Inner>>, body: Bytes) -> Answer<impl Serialize> {
     let request: AppendEntriesRequest<TypeConfig> = decode(&body)?;
     inner.hear(request.vote.leader_id.voted_for);
-    answer(raft(&inner)?.append_entries(request).await)
+    answer(raft(&inner)?.append_entries(request).await.map(AppendReply::from))
+}
+
+fn vote_request(inner: &Inner, body: &Bytes) -> Result<VoteRequest<TypeConfig>, WireError> {
+    let own = raft(inner)?.metrics().borrow_watched().vote;
+    Ok(decode::<VoteMessage>(body)?.request(own))
 }
 
 async fn vote(State(inner): State<Arc<Inner>>, body: Bytes) -> Answer<impl Serialize> {
-    answer(raft(&inner)?.vote(decode(&body)?).await)
+    answer(raft(&inner)?.vote(vote_request(&inner, &body)?).await)
 }
 
 async fn pre_vote(State(inner): State<Arc<Inner>>, body: Bytes) -> Answer<impl Serialize> {
-    answer(raft(&inner)?.pre_vote(decode(&body)?).await)
+    answer(raft(&inner)?.pre_vote(vote_request(&inner, &body)?).await)
 }
 
 async fn transfer(State(inner): State<Arc<Inner>>, body: Bytes) -> Answer<impl Serialize> {
