@@ -1,12 +1,14 @@
 //! Everything that one group of supervisors has agreed on: a state for each cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::redis::{Map, MapUpdate};
-use crate::{Change, ClusterId, Command, Epoch, OperationId, Refusal, Reply, State, UnixMillis};
+use crate::cluster::{Engine, Note, Origin, RECORD_FORMAT, Record, RecordChange, Records, Shared};
+use crate::redis::{Map, MapUpdate, Redis};
+use crate::seaweedfs::Seaweedfs;
+use crate::{Change, ClusterId, Command, Epoch, JournalEntry, OperationId, Refusal, Reply, State, UnixMillis};
 
 /// The first [format](crate::FORMAT) with [`Change::RedisMapped`].
 const FORMAT_OF_MAPS: u32 = 2;
@@ -16,13 +18,29 @@ const FORMAT_OF_MAPS: u32 = 2;
 pub struct Tier {
     /// Log index of the last command, whatever its cluster.
     pub index: u64,
-    /// The clusters. Each is shared until it changes.
+    /// The MariaDB clusters. Each is shared until it changes.
     pub clusters: BTreeMap<ClusterId, ClusterState>,
     /// What was removed; none of these ids is ever used again.
     pub removed: BTreeMap<ClusterId, Removed>,
     /// The maps of Redis Clusters, by their names.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub redis: BTreeMap<ClusterId, SharedMap>,
+    /// The committed [format](crate::FORMAT) from 3 on; 0 before. Older builds refuse a snapshot with this field or the following ones.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub format: u32,
+    /// The records of Redis clusters.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub redis_records: Records<Redis>,
+    /// The records of SeaweedFS clusters.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub seaweedfs_records: Records<Seaweedfs>,
+    /// The latest events that no cluster's journal has, oldest first.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub events: Shared<VecDeque<JournalEntry>>,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 /// A map that is shared until it changes.
@@ -36,9 +54,6 @@ pub struct SharedMap(#[serde(with = "shared")] Arc<Map>);
 pub enum ClusterState {
     /// A MariaDB primary and its replicas.
     Mariadb(#[serde(with = "shared")] Arc<State>),
-    /// The smallest engine.
-    #[cfg(feature = "next")]
-    Tally(crate::tally::State),
 }
 
 impl ClusterState {
@@ -47,33 +62,28 @@ impl ClusterState {
     pub fn epoch(&self) -> Epoch {
         match self {
             Self::Mariadb(state) => state.epoch,
-            #[cfg(feature = "next")]
-            Self::Tally(state) => state.epoch(),
         }
     }
 
     fn apply(&mut self, index: u64, command: &Command) -> Reply {
         match self {
             Self::Mariadb(state) => Arc::make_mut(state).apply(index, command),
-            #[cfg(feature = "next")]
-            Self::Tally(state) => state.apply(index, command),
         }
     }
 
     fn lead(&mut self, index: u64) {
         match self {
             Self::Mariadb(state) => Arc::make_mut(state).index = index,
-            #[cfg(feature = "next")]
-            Self::Tally(state) => state.index = index,
         }
     }
 
     /// What the first command of a new cluster makes, if it can begin one.
-    fn begin(change: &Change) -> Option<Self> {
+    fn begin(change: &Change, format: u32) -> Option<Self> {
         match change {
-            Change::PolicyChanged { .. } => Some(Self::Mariadb(Arc::default())),
-            #[cfg(feature = "next")]
-            Change::Tally { .. } => Some(Self::Tally(crate::tally::State::default())),
+            Change::PolicyChanged { .. } => Some(Self::Mariadb(Arc::new(State {
+                format,
+                ..State::default()
+            }))),
             _ => None,
         }
     }
@@ -100,9 +110,75 @@ impl Tier {
     /// Applies a committed command to its cluster. Only a declaration begins a new one.
     pub fn apply(&mut self, index: u64, command: &Command) -> Reply {
         self.index = index;
-        if let Change::RedisMapped { update } = &command.change {
-            return self.update_map(index, &command.cluster, update);
+        if let Some(first) = self.events.back().filter(|event| event.key == command.key) {
+            return Reply::Repeated { index: first.index };
         }
+        let origin = |why| Origin {
+            index,
+            key: &command.key,
+            at: command.at,
+            by: &command.by,
+            why,
+        };
+        let (name, has_records) = (&command.cluster, self.format >= RECORD_FORMAT);
+        match &command.change {
+            Change::RedisMapped { update } => self.update_map(index, name, update),
+            Change::FormatRaised { format } if *format >= RECORD_FORMAT => {
+                self.raise_format(&origin(None), command, *format)
+            }
+            Change::Redis { .. } | Change::Seaweedfs { .. } if !has_records => {
+                let why = format!("records need log format {RECORD_FORMAT}; upgrade all supervisors");
+                refused(Refusal::WrongPhase { why })
+            }
+            Change::Redis { change, why } => {
+                if matches!(**change, RecordChange::Removed) {
+                    self.redis.remove(name);
+                }
+                change_record(
+                    &mut self.redis_records,
+                    &mut self.events,
+                    name,
+                    &origin(why.as_deref()),
+                    change,
+                )
+            }
+            Change::Seaweedfs { change, why } => change_record(
+                &mut self.seaweedfs_records,
+                &mut self.events,
+                name,
+                &origin(why.as_deref()),
+                change,
+            ),
+            Change::Noted { what, why } if has_records && self.clusters.is_empty() => {
+                origin(Some(why.as_str())).log(&mut self.events, Note::new("noted", what));
+                Reply::Applied { index }
+            }
+            _ => self.apply_to_mariadb(index, command),
+        }
+    }
+
+    /// Whether no command has ever taken effect.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.format == 0 && self.clusters.is_empty() && self.removed.is_empty()
+    }
+
+    fn raise_format(&mut self, origin: &Origin<'_>, command: &Command, format: u32) -> Reply {
+        if self.format >= format {
+            return refused(Refusal::NoChange);
+        }
+        if self.clusters.is_empty() && !self.is_empty() {
+            let what = format!("all supervisors write format {format} now; a rollback is no longer possible");
+            origin.log(&mut self.events, Note::new("format_raised", what));
+        }
+        self.format = format;
+        for cluster in self.clusters.values_mut() {
+            cluster.apply(origin.index, command);
+        }
+        Reply::Applied { index: origin.index }
+    }
+
+    fn apply_to_mariadb(&mut self, index: u64, command: &Command) -> Reply {
         let id = &self.cluster_of(command);
         if let Some(removed) = self.removed.get(id) {
             return if removed.key == command.key {
@@ -127,7 +203,7 @@ impl Tier {
             }
             (Some(cluster), _) => cluster.apply(index, command),
             (None, change) => {
-                let Some(mut cluster) = ClusterState::begin(change) else {
+                let Some(mut cluster) = ClusterState::begin(change, self.format) else {
                     return refused(Refusal::UnknownCluster { cluster: id.clone() });
                 };
                 let reply = cluster.apply(index, command);
@@ -149,7 +225,7 @@ impl Tier {
     #[must_use]
     pub fn redis_map(&self, name: &ClusterId) -> Option<Arc<Map>> {
         let mut states = self.clusters.keys().filter_map(|id| self.mariadb(id));
-        let is_understood = states.any(|state| state.format >= FORMAT_OF_MAPS);
+        let is_understood = self.format >= FORMAT_OF_MAPS || states.any(|state| state.format >= FORMAT_OF_MAPS);
         let committed = self.redis.get(name).map(|SharedMap(map)| map.clone());
         committed.or_else(|| is_understood.then(Arc::default))
     }
@@ -189,9 +265,36 @@ impl Tier {
     pub fn mariadb(&self, cluster: &ClusterId) -> Option<&Arc<State>> {
         match self.clusters.get(cluster)? {
             ClusterState::Mariadb(state) => Some(state),
-            #[cfg(feature = "next")]
-            ClusterState::Tally(_) => None,
         }
+    }
+}
+
+fn change_record<E: Engine>(
+    records: &mut Records<E>,
+    tier_events: &mut Shared<VecDeque<JournalEntry>>,
+    name: &ClusterId,
+    origin: &Origin<'_>,
+    change: &RecordChange<E>,
+) -> Reply {
+    match change {
+        RecordChange::Removed => {
+            records.remove(name);
+            origin.log(
+                tier_events,
+                Note::new("removed", format!("{} cluster `{name}` removed", E::KIND)),
+            );
+            Reply::Applied { index: origin.index }
+        }
+        RecordChange::Declared { spec } => {
+            let record = records
+                .entry(name.clone())
+                .or_insert_with(|| Shared::new(Record::new(spec.clone())));
+            record.apply(origin, change)
+        }
+        _ => match records.get_mut(name) {
+            Some(record) => record.apply(origin, change),
+            None => refused(Refusal::UnknownCluster { cluster: name.clone() }),
+        },
     }
 }
 
@@ -214,132 +317,5 @@ mod shared {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{ClusterSpec, Policy};
-
-    fn command(cluster: &str, key: &str, change: Change) -> Command {
-        Command {
-            key: key.into(),
-            cluster: cluster.into(),
-            at: UnixMillis(1),
-            by: "test".to_owned(),
-            change,
-        }
-    }
-
-    fn declare(tier: &mut Tier, index: u64, cluster: &str) -> Reply {
-        let spec = ClusterSpec {
-            cluster: cluster.into(),
-            name: cluster.to_owned(),
-            nodes: BTreeMap::new(),
-            policy: Policy::default(),
-        };
-        let change = Change::PolicyChanged { spec };
-        tier.apply(index, &command(cluster, &format!("declare-{index}"), change))
-    }
-
-    fn note() -> Change {
-        Change::Noted {
-            what: "something".to_owned(),
-            why: "a test".to_owned(),
-        }
-    }
-
-    #[test]
-    fn a_command_changes_its_own_cluster_only() {
-        let mut tier = Tier::default();
-        declare(&mut tier, 1, "main");
-        declare(&mut tier, 2, "billing");
-        let before = tier.mariadb(&"main".into()).unwrap().clone();
-        assert_eq!(
-            tier.apply(3, &command("billing", "k", note())),
-            Reply::Applied { index: 3 }
-        );
-        assert!(Arc::ptr_eq(&before, tier.mariadb(&"main".into()).unwrap()));
-        assert!(matches!(
-            tier.apply(4, &command("other", "l", note())),
-            Reply::Refused {
-                why: Refusal::UnknownCluster { .. }
-            }
-        ));
-        tier.lead(5);
-        assert_eq!(tier.mariadb(&"main".into()).unwrap().index, 5);
-    }
-
-    /// An older supervisor stands still at an entry or a field that it does not know.
-    #[test]
-    fn maps_are_written_only_once_their_format_is_agreed() {
-        let (mut tier, name) = (Tier::default(), ClusterId::from("cache"));
-        declare(&mut tier, 1, "main");
-        tier.apply(2, &command("main", "k", Change::FormatRaised { format: 1 }));
-        assert_eq!(tier.redis_map(&name), None);
-        assert_eq!(serde_json::to_value(&tier).unwrap().get("redis"), None);
-
-        tier.apply(3, &command("main", "l", Change::FormatRaised { format: 2 }));
-        let update = MapUpdate {
-            after: tier.redis_map(&name).unwrap().index,
-            members: Some(BTreeMap::new()),
-            incidents: Vec::new(),
-        };
-        let reply = tier.apply(4, &command("cache", "m", Change::RedisMapped { update }));
-        assert_eq!(reply, Reply::Applied { index: 4 });
-        let restored: Tier = serde_json::from_value(serde_json::to_value(&tier).unwrap()).unwrap();
-        assert_eq!(restored.redis_map(&name).unwrap().generation, 1);
-    }
-
-    /// A supervisor was upgraded: its log and snapshot are from before there were several clusters.
-    #[test]
-    fn what_one_cluster_has_agreed_on_is_taken_over() {
-        let mut tier = Tier::default();
-        declare(&mut tier, 1, "main");
-        let declared = tier.mariadb(&"main".into()).unwrap().clone();
-        let mut nameless = command("", "k", note());
-        assert_eq!(tier.apply(2, &nameless), Reply::Applied { index: 2 });
-        let mut taken_over = Tier::of_one((*declared).clone());
-        assert_eq!(taken_over.apply(3, &nameless), Reply::Applied { index: 3 });
-        nameless.change = Change::PolicyChanged {
-            spec: declared.spec.clone().unwrap(),
-        };
-        nameless.key = "l".into();
-        assert_eq!(Tier::default().apply(1, &nameless), Reply::Applied { index: 1 });
-    }
-
-    /// A log of a former version is read from its beginning.
-    #[test]
-    fn routers_that_came_one_by_one_are_known() {
-        let mut tier = Tier::default();
-        declare(&mut tier, 1, "main");
-        for (index, (kind, router)) in [
-            ("router_admitted", "r1"),
-            ("router_admitted", "r2"),
-            ("router_removed", "r1"),
-        ]
-        .into_iter()
-        .enumerate()
-        {
-            let change = serde_json::from_value(serde_json::json!({"type": kind, "router": router})).unwrap();
-            let index = u64::try_from(index).unwrap() + 2;
-            let reply = tier.apply(index, &command("main", &format!("k{index}"), change));
-            assert_eq!(reply, Reply::Applied { index });
-        }
-        assert_eq!(tier.mariadb(&"main".into()).unwrap().routers, ["r2".into()].into());
-    }
-
-    /// Its replicas may still hold acknowledged writes of a later epoch than a new beginning would know.
-    #[test]
-    fn a_removed_cluster_is_never_formed_anew() {
-        let mut tier = Tier::default();
-        declare(&mut tier, 1, "main");
-        let remove = command("main", "r", Change::Removed { why: "sold".to_owned() });
-        assert_eq!(tier.apply(2, &remove), Reply::Applied { index: 2 });
-        assert_eq!(tier.apply(3, &remove), Reply::Repeated { index: 2 });
-        assert!(matches!(
-            declare(&mut tier, 4, "main"),
-            Reply::Refused {
-                why: Refusal::Removed { .. }
-            }
-        ));
-        assert!(tier.clusters.is_empty());
-    }
-}
+#[path = "clusters_test.rs"]
+mod tests;

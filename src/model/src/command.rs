@@ -5,9 +5,12 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::redis::MapUpdate;
+use crate::cluster::RecordChange;
+use crate::redis::{MapUpdate, Redis};
+use crate::seaweedfs::Seaweedfs;
 use crate::{
-    Admission, ClusterId, ClusterSpec, Epoch, Gtid, GtidSet, Incarnation, NodeId, OperationId, RouterId, UnixMillis,
+    Admission, ClusterId, ClusterSpec, Epoch, Evidence, Gtid, GtidSet, Incarnation, NodeId, OperationId, RouterId,
+    UnixMillis,
 };
 
 /// One Raft log entry: an irreversible fact. A repeated `key` changes nothing.
@@ -156,6 +159,15 @@ pub enum Change {
         /// Why.
         why: String,
     },
+    /// A MariaDB node enters or leaves maintenance.
+    Maintenance {
+        /// The node.
+        node: NodeId,
+        /// Whether it enters.
+        on: bool,
+        /// The operator's reason.
+        why: String,
+    },
     /// The cluster is no longer supervised, and its id is never used again.
     Removed {
         /// Why.
@@ -166,13 +178,19 @@ pub enum Change {
         /// What changes in it.
         update: MapUpdate,
     },
-    /// A step of the [smallest engine](crate::tally).
-    #[cfg(feature = "next")]
-    Tally {
-        /// Where it shall end.
-        goal: u64,
-        /// Where it is now.
-        count: u64,
+    /// The record of a Redis cluster changes. The command's `cluster` is its name.
+    Redis {
+        /// What changes in it.
+        change: Box<RecordChange<Redis>>,
+        /// The operator's reason.
+        why: Option<String>,
+    },
+    /// The record of a SeaweedFS cluster changes. The command's `cluster` is its name.
+    Seaweedfs {
+        /// What changes in it.
+        change: Box<RecordChange<Seaweedfs>>,
+        /// The operator's reason.
+        why: Option<String>,
     },
     /// An audit entry without effect.
     Noted {
@@ -224,26 +242,6 @@ impl fmt::Display for Cause {
                 write!(f, "switchover to {target}: {why}")
             }
             Self::Switchover { target: None, why } => write!(f, "switchover: {why}"),
-        }
-    }
-}
-
-/// One observation that a decision rests on.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Evidence {
-    /// Who saw it.
-    pub source: String,
-    /// What was seen.
-    pub fact: String,
-}
-
-impl Evidence {
-    /// An observation of `source`.
-    #[must_use]
-    pub fn new(source: impl fmt::Display, fact: impl Into<String>) -> Self {
-        Self {
-            source: source.to_string(),
-            fact: fact.into(),
         }
     }
 }
