@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use anyhow::{Context as _, Result, ensure};
+use quorate_api::client::Client;
 use quorate_api::rest::StatusView;
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -50,8 +51,7 @@ impl Group {
                 "id": id, "peers": group.peers, "data_dir": folder.join(id), "tls": group.tls(id),
                 "listen": {"raft": own["raft"], "link": own["link"], "api": api}, "tokens_file": folder.join("tokens.json"),
                 "raft_profile": "tolerant",
-                // Supervisors want one MariaDB cluster. Its agent never comes.
-                "clusters": {"main": {"nodes": {"m1": {"door": address()?}}}},
+                "tier": "main",
                 engine: clusters(id),
             });
             group.run("supervise", id, &config)?;
@@ -67,7 +67,7 @@ impl Group {
             .map(|(id, peer)| ((*id).to_owned(), peer["link"].clone()));
         let config = json!({
             "router": "r1", "cluster": "main", "supervisors": Value::Object(links.collect()), "tls": self.tls("r1"),
-            "listen": {"rw": address()?, "ro": address()?}, "state_file": self.folder.join("routes.json"),
+            "mariadb": false, "state_file": self.folder.join("routes.json"),
             engine: side,
         });
         self.run("route", "r1", &config)
@@ -105,12 +105,37 @@ impl Group {
     }
 
     /// Kills all supervisors, and starts them again.
-    pub(crate) fn restart(&mut self) -> Result<()> {
+    ///
+    /// # Errors
+    /// If one cannot be started.
+    pub fn restart(&mut self) -> Result<()> {
         self.processes.drain(..SUPERVISORS.len());
         for (nth, id) in SUPERVISORS.into_iter().enumerate() {
             self.processes.insert(nth, self.spawn("supervise", id)?);
         }
         Ok(())
+    }
+
+    /// Kills one supervisor, calls `meanwhile` with its data directory, and starts it again.
+    ///
+    /// # Errors
+    /// If `meanwhile` fails, or the supervisor cannot be started.
+    pub fn restart_one(&mut self, nth: usize, meanwhile: impl FnOnce(&Path) -> Result<()>) -> Result<()> {
+        drop(self.processes.remove(nth));
+        meanwhile(&self.folder.join(SUPERVISORS[nth]))?;
+        self.processes.insert(nth, self.spawn("supervise", SUPERVISORS[nth])?);
+        Ok(())
+    }
+
+    /// An admin's client of the REST API.
+    ///
+    /// # Errors
+    /// If the credentials cannot be read.
+    pub fn client(&self) -> Result<Client> {
+        let apis = self.peers.iter().filter_map(|peer| peer["api"].as_str());
+        let token = fs::read_to_string(self.folder.join("token"))?;
+        let ca = fs::read(self.folder.join("pki/ca.crt"))?;
+        Ok(Client::new(apis.map(str::to_owned).collect(), token, &ca)?)
     }
 
     /// Runs the program with these words, pointed at the supervisors.

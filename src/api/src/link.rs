@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use quorate_model::cluster::Engine;
 use quorate_model::{
     AgentReport, ClusterId, Epoch, LeaseGrant, NodeId, Opinion, Order, RouteTable, RouterId, RouterReport,
     SupervisorId, VoterView, redis, seaweedfs,
@@ -50,6 +51,20 @@ pub enum Peer {
         /// Its id.
         supervisor: SupervisorId,
     },
+    /// The agent of a Redis server.
+    RedisAgent {
+        /// The cluster's name in the supervisors' configuration; optional if there is only one.
+        cluster: Option<String>,
+        /// The name in its certificate.
+        node: String,
+    },
+    /// The agent of a SeaweedFS server.
+    SeaweedfsAgent {
+        /// The cluster's name in the supervisors' configuration; optional if there is only one.
+        cluster: Option<String>,
+        /// A name that is unique in the cluster. Servers may share a certificate, so it is not compared with that.
+        node: String,
+    },
 }
 
 /// Answer to [`Hello`].
@@ -90,6 +105,8 @@ pub enum RefusalCode {
     NotAdmitted,
     /// A limit is reached.
     Busy,
+    /// The replica hangs or cannot write to its disk. Older routers cannot decode this, so it is sent by [`Self::encode`].
+    Stalled,
 }
 
 /// Frames towards a supervisor.
@@ -106,6 +123,25 @@ pub enum ToSupervisor {
     Redis(Opinion<redis::Step>),
     /// From another supervisor, about SeaweedFS.
     Seaweedfs(Opinion<seaweedfs::Fence>),
+    /// From another supervisor, about itself. The view names no nodes.
+    Tier(VoterView),
+    /// From another supervisor, about its configuration.
+    Declarations(Declarations),
+    /// From a Redis agent.
+    RedisAgent(Box<redis::AgentReport>),
+    /// From a SeaweedFS agent.
+    SeaweedfsAgent(Box<seaweedfs::AgentReport>),
+}
+
+/// The Redis and SeaweedFS clusters in one supervisor's configuration.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Declarations {
+    /// The supervisor.
+    pub voter: SupervisorId,
+    /// Redis clusters by name.
+    pub redis: BTreeMap<String, <redis::Redis as Engine>::Spec>,
+    /// SeaweedFS clusters by name.
+    pub seaweedfs: BTreeMap<String, <seaweedfs::Seaweedfs as Engine>::Spec>,
 }
 
 /// Frames from a supervisor.
@@ -124,13 +160,31 @@ pub enum FromSupervisor {
     Doors(BTreeMap<NodeId, String>),
     /// To a router: the committed maps of the Redis Clusters.
     Redis(redis::PublishedMaps),
+    /// To a Redis agent.
+    RedisOrder(Box<redis::AgentOrder>),
+    /// To a SeaweedFS agent.
+    SeaweedfsOrder(Box<seaweedfs::AgentOrder>),
 }
 
-/// Why a door refuses with [`RefusalCode::Busy`] while its server is stuck. Routers take it for silence; older ones would not understand a
-/// code of its own.
-pub const STUCK: &str = "this replica does not answer, or its disk takes no writes";
-
 impl RefusalCode {
+    /// The code and message of a refusal as they are sent.
+    #[must_use]
+    pub fn encode(self, why: String) -> (Self, String) {
+        match self {
+            Self::Stalled => (Self::Busy, quorate_model::legacy::REPLICA_STALLED.to_owned()),
+            code => (code, why),
+        }
+    }
+
+    /// The code of a received refusal; the inverse of [`Self::encode`].
+    #[must_use]
+    pub fn decode(self, why: &str) -> Self {
+        match self {
+            Self::Busy if why == quorate_model::legacy::REPLICA_STALLED => Self::Stalled,
+            code => code,
+        }
+    }
+
     /// Whether a router is refused for lack of contact with the supervisors: it has missed an epoch, or they do not know it.
     #[must_use]
     pub const fn needs_supervisors(self) -> bool {

@@ -10,9 +10,10 @@ use quorate_api::rest::StatusView;
 /// A longer version or commit is not kept: there may be thousands of peers.
 const FIELD_MAX_BYTES: usize = 64;
 
-/// Agents and routers are unique within their cluster; supervisors serve all clusters.
+/// Agents and routers are unique within their cluster; supervisors serve all clusters. The cluster of a Redis or SeaweedFS agent
+/// is `ENGINE/NAME`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Component {
+pub(crate) enum Component {
     Supervisor { id: String },
     Agent { cluster: String, id: String },
     Router { cluster: String, id: String },
@@ -53,6 +54,14 @@ impl Builds {
                 cluster,
                 id: node.to_string(),
             },
+            Peer::RedisAgent { node, .. } => Component::Agent {
+                cluster: format!("redis/{cluster}"),
+                id: node.clone(),
+            },
+            Peer::SeaweedfsAgent { node, .. } => Component::Agent {
+                cluster: format!("seaweedfs/{cluster}"),
+                id: node.clone(),
+            },
             Peer::Router { router } => Component::Router {
                 cluster,
                 id: router.to_string(),
@@ -76,7 +85,7 @@ impl Builds {
             for supervisor in &mut it.supervisors {
                 let id = supervisor.id.clone();
                 supervisor.build = if id == status.answered_by {
-                    Some(self.own.clone())
+                    Some(self.own().clone())
                 } else {
                     self.of(&Component::Supervisor { id })
                 };
@@ -93,7 +102,11 @@ impl Builds {
         status
     }
 
-    fn of(&self, component: &Component) -> Option<BuildInfo> {
+    pub(crate) const fn own(&self) -> &BuildInfo {
+        &self.own
+    }
+
+    pub(crate) fn of(&self, component: &Component) -> Option<BuildInfo> {
         self.peers().get(component)?.1.clone()
     }
 

@@ -28,7 +28,11 @@ pub use seaweedfs::{SeaweedfsConfig, SeaweedfsTls};
 pub struct Config {
     /// This supervisor's id; one of `peers`, and the name in its certificate.
     pub id: String,
-    /// What is supervised, by name. A change counts once the leader and a majority of the supervisors have it; a cluster that is missing here
+    /// The deployment's id in the certificates and configurations of routers and of Redis and SeaweedFS agents. Required if there is no
+    /// MariaDB cluster; otherwise the id of any MariaDB cluster serves too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tier: Option<String>,
+    /// The MariaDB clusters, by name. A change counts once the leader and a majority of the supervisors have it; a cluster that is missing here
     /// goes on: `quorate cluster remove` ends it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub clusters: BTreeMap<String, ClusterConfig>,
@@ -219,10 +223,24 @@ impl Config {
         self.declared().map(|(name, cluster)| cluster.spec(name))
     }
 
-    /// The ids of the declared clusters.
+    /// The ids that this supervisor's certificate must name: those of the MariaDB clusters, and `tier`.
     pub fn cluster_ids(&self) -> impl Iterator<Item = &str> {
         let single = self.cluster.iter().map(|single| single.id.as_str());
-        single.chain(self.clusters.iter().map(|(name, cluster)| cluster.id(name)))
+        let mariadb = single.chain(self.clusters.iter().map(|(name, cluster)| cluster.id(name)));
+        let tier = self
+            .tier
+            .as_deref()
+            .filter(|tier| mariadb.clone().all(|id| id != *tier));
+        mariadb.chain(tier)
+    }
+
+    /// `tier`, or the id of the first MariaDB cluster.
+    #[must_use]
+    pub fn tier_id(&self) -> &str {
+        self.tier
+            .as_deref()
+            .or_else(|| self.cluster_ids().next())
+            .unwrap_or_default()
     }
 
     /// The MariaDB clusters by name, whether `cluster` or `clusters` declares them.
@@ -247,11 +265,6 @@ impl Config {
     #[must_use]
     pub fn me(&self) -> SupervisorId {
         SupervisorId::new(&self.id)
-    }
-
-    /// How many other supervisors make a majority with this one.
-    pub(crate) const fn others_needed(&self) -> usize {
-        self.peers.len() / 2
     }
 }
 

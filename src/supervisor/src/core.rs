@@ -2,7 +2,6 @@
 
 mod lead;
 mod perform;
-mod propose;
 mod wake;
 
 use std::collections::BTreeMap;
@@ -13,6 +12,7 @@ use std::time::Duration;
 use quorate_api::clock::Clock;
 use quorate_api::link::ToSupervisor;
 use quorate_api::tls::{PeerName, Role};
+use quorate_model::cluster::RECORD_FORMAT;
 use quorate_model::{ClusterId, DiskSpace, Moment, NodeId, OperationId, RouterId, VoterView};
 use quorate_raft::Node;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -28,7 +28,9 @@ use crate::lanes::Lanes;
 use crate::link::{LinkEvent, Live};
 use crate::machine::{Asked, Denied, Done, Event, ProposalOutcome, Request, RequestId};
 use crate::metric;
+use crate::runner::Leadership;
 use crate::stragglers::Stragglers;
+use crate::tier::TierRequest;
 
 use wake::Wake;
 
@@ -69,6 +71,12 @@ pub(crate) enum Input {
         /// Where the answer goes.
         answer: oneshot::Sender<Result<Done, Denied>>,
     },
+    /// An operator requests something of the tier.
+    AskTier {
+        by: String,
+        request: TierRequest,
+        answer: oneshot::Sender<Result<Done, Denied>>,
+    },
     /// The room on the disk that holds the log.
     Disk(DiskSpace),
     /// A write to that disk has not returned for seconds. The next measurement ends it.
@@ -81,6 +89,7 @@ pub(crate) enum Input {
 pub(crate) type Look = Box<dyn FnOnce(&mut Lanes, Moment) + Send>;
 
 /// What is seen here of each cluster, for the other supervisors. The number tells a new view from one that was sent already.
+/// The tier's view has the empty id.
 pub(crate) type Views = BTreeMap<ClusterId, (u64, VoterView)>;
 
 /// Whose connection it is: agents and routers belong to a cluster, and their names are unique there.
@@ -92,7 +101,7 @@ impl fmt::Debug for Input {
             Self::Link(_) => "Link",
             Self::Leading { .. } => "Leading",
             Self::Proposed { .. } => "Proposed",
-            Self::Ask { .. } => "Ask",
+            Self::Ask { .. } | Self::AskTier { .. } => "Ask",
             Self::Disk(_) | Self::DiskHangs => "Disk",
             Self::Look(_) => "Look",
         })
@@ -118,6 +127,8 @@ pub(crate) struct Core {
     back: mpsc::Sender<Input>,
     /// What the other supervisors are told.
     views: watch::Sender<Views>,
+    /// The leadership, for the threads of Redis and SeaweedFS clusters.
+    confirmed: watch::Sender<Leadership>,
     /// For tasks of its own.
     tasks: TaskTracker,
     /// For errors about the state in it.
@@ -147,6 +158,7 @@ impl Core {
         lanes: Lanes,
         (back, inputs): (mpsc::Sender<Input>, mpsc::Receiver<Input>),
         views: watch::Sender<Views>,
+        confirmed: watch::Sender<Leadership>,
         tasks: &TaskTracker,
     ) -> Self {
         Self {
@@ -158,9 +170,10 @@ impl Core {
             inputs,
             back,
             views,
+            confirmed,
             tasks: tasks.clone(),
             data_dir: config.data_dir.clone(),
-            declared: config.specs().map(|spec| spec.cluster).collect(),
+            declared: config.cluster_ids().map(ClusterId::from).collect(),
             live: BTreeMap::new(),
             answers: BTreeMap::new(),
             wake: Wake::new(Clock.now()),
@@ -224,6 +237,10 @@ impl Core {
             for machine in self.lanes.machines() {
                 metric::observe(machine, group.clone(), Clock.now());
             }
+            if !self.lanes.has_mariadb() {
+                metric::observe_tier(self.lanes.tier(), group, Clock.now());
+            }
+            self.lanes.engines().export();
         }
         self.ticks += 1;
     }
@@ -240,8 +257,24 @@ impl Core {
         }
     }
 
+    fn feed_tier(&mut self, event: Event) {
+        for effect in self.lanes.tier_mut().handle(Clock.now(), event) {
+            self.perform(&ClusterId::default(), effect);
+        }
+    }
+
+    /// A router belongs to a MariaDB cluster, or else to the tier.
+    fn feed_from_router(&mut self, cluster: &ClusterId, event: Event) {
+        if self.lanes.get(cluster).is_some() {
+            self.feed(cluster, event);
+        } else {
+            self.feed_tier(event);
+        }
+    }
+
     /// Gives every machine an event that is about the supervisors.
     fn feed_all(&mut self, event: &Event) {
+        self.feed_tier(event.clone());
         for cluster in self.lanes.ids() {
             self.feed(&cluster, event.clone());
         }
@@ -251,7 +284,17 @@ impl Core {
         match input {
             Input::Link(event) => self.link(event),
             Input::Leading { term } => self.leading(term),
-            Input::Proposed { cluster, key, outcome } => self.feed(&cluster, Event::ProposalDone { key, outcome }),
+            Input::Proposed { cluster, key, outcome } => {
+                let done = Event::ProposalDone { key, outcome };
+                self.feed_tier(done.clone());
+                self.feed(&cluster, done);
+            }
+            Input::AskTier { by, request, answer } => {
+                self.requests += 1;
+                self.answers.insert(self.requests, answer);
+                let effect = self.lanes.tier_mut().request(Clock.now(), self.requests, by, request);
+                self.perform(&ClusterId::default(), effect);
+            }
             Input::Ask {
                 cluster,
                 by,
@@ -280,7 +323,7 @@ impl Core {
                     let replaced = Event::Replaced { peer: peer.to_string() };
                     if peer.role == Role::Supervisor {
                         self.feed_all(&replaced);
-                    } else {
+                    } else if matches!(peer.role, Role::Agent | Role::Router) {
                         self.feed(&cluster, replaced);
                     }
                 }
@@ -306,19 +349,34 @@ impl Core {
                 if let Some(node) = agent(&peer) {
                     self.feed(&cluster, Event::AgentDisconnected { node, reset });
                 } else if peer.role == Role::Router && reset {
-                    self.feed(&cluster, Event::RouterLeft(RouterId::new(&peer.name)));
+                    self.feed_from_router(&cluster, Event::RouterLeft(RouterId::new(&peer.name)));
+                } else {
+                    self.lanes.engines().disconnected(cluster.as_str(), peer);
                 }
             }
-            LinkEvent::Frame { cluster, frame } => match frame {
-                ToSupervisor::Agent(report) => self.feed(&cluster, Event::Report(report)),
-                ToSupervisor::Router(report) => self.feed(&cluster, Event::RouterReport(report)),
-                ToSupervisor::Redis(opinion) => self.lanes.redis().hear(opinion, Clock.now()),
-                ToSupervisor::Seaweedfs(opinion) => self.lanes.seaweedfs().hear(opinion, Clock.now()),
-                ToSupervisor::Voter(view) => {
-                    self.lanes.hear_of(&view, Clock.now());
-                    self.feed(&view.cluster.clone(), Event::VoterView(view));
+            LinkEvent::Frame { cluster, frame } => self.frame(&cluster, frame),
+        }
+    }
+
+    fn frame(&mut self, cluster: &ClusterId, frame: ToSupervisor) {
+        match frame {
+            ToSupervisor::Agent(report) => self.feed(cluster, Event::Report(report)),
+            ToSupervisor::Router(report) => self.feed_from_router(cluster, Event::RouterReport(report)),
+            ToSupervisor::Tier(view) => self.feed_tier(Event::VoterView(view)),
+            ToSupervisor::Declarations(declarations) => self.lanes.tier_mut().declare(declarations),
+            ToSupervisor::Voter(view) => {
+                // Older supervisors send no view of the tier.
+                if view.understands < RECORD_FORMAT {
+                    self.feed_tier(Event::VoterView(view.clone()));
                 }
-            },
+                self.lanes.hear_of(&view, Clock.now());
+                self.feed(&view.cluster.clone(), Event::VoterView(view));
+            }
+            // The links deliver these to their clusters' threads.
+            ToSupervisor::Redis(_)
+            | ToSupervisor::Seaweedfs(_)
+            | ToSupervisor::RedisAgent(_)
+            | ToSupervisor::SeaweedfsAgent(_) => {}
         }
     }
 }

@@ -10,9 +10,8 @@ use quorate_raft::Node;
 
 use crate::config::PeerConfig;
 use crate::machine::Machine;
-
-/// Who was not heard of for this long is not there: supervisors and agents speak several times a second.
-pub(crate) const SILENT_AFTER: Duration = Duration::from_secs(2);
+pub(crate) use crate::runner::SILENT_AFTER;
+use crate::runner::Voter;
 
 /// What to look at if Raft does not work between supervisors that run.
 pub(crate) const RAFT_PORT: &str =
@@ -98,13 +97,13 @@ impl Group {
     }
 
     /// Adds who is there, as the machine hears of them.
-    pub(crate) fn seen_by(mut self, machine: &Machine, now: Moment) -> (Self, Voters) {
+    pub(crate) fn seen_by(mut self, machine: &impl Voter, now: Moment) -> (Self, Voters) {
         let me = self.view.answered_by.clone();
         let leader = self.view.members.iter().find(|it| it.role == MemberRole::Leader);
         let has_title = leader.is_some_and(|leader| leader.id == me);
-        let told = leader.and_then(|leader| machine.observations().voters.get(&SupervisorId::new(&leader.id)));
+        let told = leader.and_then(|leader| machine.peers().get(&SupervisorId::new(&leader.id)));
         let told = told.filter(|told| now.since(told.at) < SILENT_AFTER);
-        let stragglers = told.map_or_else(|| machine.stragglers(), |told| &told.value.stragglers);
+        let stragglers = told.map_or_else(|| &machine.health().standing.stragglers, |told| &told.value.stragglers);
         let linked = self.count(machine, now, stragglers);
         let voters = Voters {
             reachable: linked.reachable - self.stragglers.len() - self.voteless.len(),
@@ -123,7 +122,7 @@ impl Group {
         let is_led = has_leader && voters.reachable * 2 > voters.all;
         self.view.quorum = is_led && voters.reachable.saturating_sub(self.bad_disks.len()) * 2 > voters.all;
         self.only_disks = is_led && !self.view.quorum;
-        let mut others = machine.observations().voters.iter();
+        let mut others = machine.peers().iter();
         let witness = others.find(|(_, told)| told.value.has_quorum && now.since(told.at) < SILENT_AFTER / 2);
         let is_apart = !has_title && !self.has_majority();
         self.witness = witness.filter(|_| is_apart).map(|(id, _)| id.clone());
@@ -136,11 +135,11 @@ impl Group {
     }
 
     /// Marks the members that are not there, notes disks and stragglers, and counts the voters that have a link.
-    fn count(&mut self, machine: &Machine, now: Moment, stragglers: &[SupervisorId]) -> Voters {
+    fn count(&mut self, machine: &impl Voter, now: Moment, stragglers: &[SupervisorId]) -> Voters {
         let mut linked = Voters { all: 0, reachable: 0 };
         for member in &mut self.view.members {
             let id = SupervisorId::new(&member.id);
-            let told = machine.observations().voters.get(&id);
+            let told = machine.peers().get(&id);
             let silence = if member.id == self.view.answered_by {
                 Some(Duration::ZERO)
             } else {

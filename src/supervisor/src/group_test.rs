@@ -21,7 +21,6 @@ fn machine() -> Machine {
         spec,
         declares: Some(String::new()),
         supervisors: 1,
-        upgrade_patience: Duration::from_secs(600),
         nonce: 7,
         authority: Duration::from_millis(700),
     };

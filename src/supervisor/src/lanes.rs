@@ -6,13 +6,15 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use quorate_api::link::{FromSupervisor, LinkError, encode};
-use quorate_model::{ClusterId, Moment, NodeId, RouteTable, Seen, State, SupervisorId, Tier, VoterView};
+use quorate_model::{ClusterId, ClusterSpec, Moment, NodeId, RouteTable, Seen, State, SupervisorId, Tier, VoterView};
 use tokio::sync::watch;
 use tracing::{info, warn};
 
+use crate::engines::Engines;
 use crate::group::SILENT_AFTER;
 use crate::machine::{Machine, Settings};
-use crate::{redis, seaweedfs};
+use crate::runner::Voter as _;
+use crate::tier::TierMachine;
 
 /// The clusters as links and the API know them.
 pub(crate) type Directory = BTreeMap<ClusterId, Listed>;
@@ -63,38 +65,41 @@ pub(crate) struct Lane {
 #[derive(Debug)]
 pub(crate) struct Lanes {
     all: BTreeMap<ClusterId, Lane>,
-    /// For clusters that this supervisor's file does not have.
-    template: Settings,
+    tier: TierMachine,
     directory: Arc<ArcSwap<Directory>>,
     /// Clusters that another supervisor has in its file and that have no lane here: who said so last.
     undeclared: BTreeMap<ClusterId, Seen<SupervisorId>>,
     /// Clusters of this supervisor's file that an operator has removed.
     removed: Vec<ClusterId>,
-    redis: Arc<redis::Board>,
-    seaweedfs: Arc<seaweedfs::Board>,
+    engines: Arc<Engines>,
+}
+
+/// A MariaDB cluster in this supervisor's file.
+#[derive(Debug)]
+pub(crate) struct Declared {
+    pub(crate) spec: ClusterSpec,
+    /// None if the file does not have the cluster, and `spec` is the committed one.
+    pub(crate) digest: Option<String>,
+    /// The routers that may link, if they are listed.
+    pub(crate) routers: Option<BTreeSet<String>>,
 }
 
 impl Lanes {
-    /// Lanes for the declared clusters, each with the routers that may come, if they are declared.
-    ///
-    /// None if no cluster is declared.
-    pub(crate) fn new(declared: Vec<(Settings, Option<BTreeSet<String>>)>, now: Moment) -> Option<Self> {
-        let (template, _) = declared.first()?.clone();
-        let lanes = declared.into_iter().map(|(settings, routers)| {
-            let id = settings.spec.cluster.clone();
-            (id, Lane::new(settings, routers, now))
-        });
+    /// Lanes for the declared MariaDB clusters.
+    pub(crate) fn new(tier: TierMachine, declared: Vec<Declared>, engines: Arc<Engines>, now: Moment) -> Self {
+        let lanes = declared
+            .into_iter()
+            .map(|declared| (declared.spec.cluster.clone(), Lane::new(&tier, declared, now)));
         let lanes = Self {
             all: lanes.collect(),
-            template,
+            tier,
             directory: Arc::default(),
             undeclared: BTreeMap::new(),
             removed: Vec::new(),
-            redis: Arc::default(),
-            seaweedfs: Arc::default(),
+            engines,
         };
         lanes.list(&Tier::default());
-        Some(lanes)
+        lanes
     }
 
     /// The directory, kept up to date.
@@ -102,14 +107,22 @@ impl Lanes {
         self.directory.clone()
     }
 
-    /// What is known of Redis Clusters.
-    pub(crate) const fn redis(&self) -> &Arc<redis::Board> {
-        &self.redis
+    /// The Redis and SeaweedFS clusters.
+    pub(crate) const fn engines(&self) -> &Arc<Engines> {
+        &self.engines
     }
 
-    /// What is known of SeaweedFS.
-    pub(crate) const fn seaweedfs(&self) -> &Arc<seaweedfs::Board> {
-        &self.seaweedfs
+    /// The decisions that belong to no cluster.
+    pub(crate) const fn tier(&self) -> &TierMachine {
+        &self.tier
+    }
+
+    pub(crate) const fn tier_mut(&mut self) -> &mut TierMachine {
+        &mut self.tier
+    }
+
+    pub(crate) fn has_mariadb(&self) -> bool {
+        !self.all.is_empty()
     }
 
     /// Begins and ends lanes as agreed, and says whose state has changed.
@@ -130,12 +143,12 @@ impl Lanes {
             let Some(spec) = &state.spec else { continue };
             let lane = self.all.entry(id.clone()).or_insert_with(|| {
                 info!(cluster = %id, "agreed, though this supervisor's file does not declare it");
-                let settings = Settings {
+                let declared = Declared {
                     spec: spec.clone(),
-                    declares: None,
-                    ..self.template.clone()
+                    digest: None,
+                    routers: None,
                 };
-                Lane::new(settings, None, now)
+                Lane::new(&self.tier, declared, now)
             });
             if !Arc::ptr_eq(lane.machine.state(), state) {
                 relisted |= lane.machine.state().spec != state.spec;
@@ -222,7 +235,16 @@ impl Lanes {
 }
 
 impl Lane {
-    fn new(settings: Settings, routers: Option<BTreeSet<String>>, now: Moment) -> Self {
+    fn new(tier: &TierMachine, Declared { spec, digest, routers }: Declared, now: Moment) -> Self {
+        let group = &tier.authority().settings;
+        let settings = Settings {
+            me: group.me.clone(),
+            spec,
+            declares: digest,
+            supervisors: group.supervisors,
+            nonce: group.nonce,
+            authority: group.authority,
+        };
         Self {
             machine: Machine::new(settings, now),
             routes: watch::channel(None).0,

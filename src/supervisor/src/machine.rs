@@ -15,7 +15,6 @@
 mod decide;
 mod declaration;
 mod event;
-mod hindrance;
 mod lease;
 mod observe;
 mod orders;
@@ -26,7 +25,6 @@ mod requests;
 mod rhythm;
 mod rivals;
 mod routes;
-mod understood;
 mod vantage;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -34,20 +32,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_model::{
-    ClusterSpec, DiskSpace, FORMAT, Moment, NodeId, Observations, Plan, Policy, RouterId, State, SupervisorId,
-    UnixMillis,
+    ClusterSpec, Moment, NodeId, Observations, Plan, Policy, RouterId, Seen, State, SupervisorId, UnixMillis, VoterView,
 };
 use quorate_planner::Violation;
 
-pub use event::{Effect, Event, ProposalOutcome, Standing};
-pub use request::{Asked, Denied, Done, RebuildPreview, Request, RequestId, SwitchoverPreview};
+use crate::runner::{self, Authority, Health, Proposals, Voter};
+
+pub use crate::runner::{Denied, ProposalOutcome, RequestId, Standing};
+pub use event::{Effect, Event};
+pub use request::{Asked, Done, RebuildPreview, Request, SwitchoverPreview};
 
 use orders::Sent;
-use propose::InFlight;
+use propose::Proposed;
 use rhythm::Rhythm;
 use rivals::Rivalry;
 use routes::Published;
-use understood::Understood;
 
 /// A leader plans at least this often, at each tick.
 const SHOWN_MAX: Duration = Duration::from_millis(50);
@@ -65,8 +64,6 @@ pub struct Settings {
     pub supervisors: usize,
     /// A number that no other start of any supervisor has; makes the keys of commands unique.
     pub nonce: u64,
-    /// How long all supervisors must have understood a newer format before it is agreed on. Until then an upgrade can be undone.
-    pub upgrade_patience: Duration,
     /// How old a quorum's last acknowledgement may be while a leader still acts. Being leader is not a right to act.
     pub authority: Duration,
 }
@@ -78,28 +75,18 @@ pub struct Machine {
     state: Arc<State>,
     seen: Observations,
     rhythms: BTreeMap<NodeId, Rhythm>,
-    /// When this supervisor began to observe.
-    started: Moment,
     /// When silence-caused epochs began, newest last.
     suspicions: VecDeque<Moment>,
     /// When this supervisor last told the others what it sees, and whether all was calm then.
     viewed: Option<(Moment, bool)>,
-    /// A reading of both clocks at the last tick, so that commands carry wall time without reading a clock.
-    wall: (Moment, UnixMillis),
-    /// The term in which this supervisor leads.
-    leading: Option<u64>,
-    /// When a quorum last acknowledged this leader, at the latest.
-    quorum: Option<Moment>,
+    authority: Authority,
     /// Leases granted under a longer term than the present one have ended by then.
     longer_leases_until: Moment,
     plan: Option<Arc<Plan>>,
     /// What people are shown, and when it was planned.
     shown: Option<(Moment, Arc<Plan>)>,
     violations: Vec<Violation>,
-    in_flight: Option<InFlight>,
-    /// No proposal before this moment: the last one was refused.
-    cooling: Moment,
-    proposals: u64,
+    proposals: Proposals<Proposed>,
     waiting: VecDeque<Asked>,
     sent: BTreeMap<NodeId, Sent>,
     published: Option<Published>,
@@ -108,11 +95,25 @@ pub struct Machine {
     left: BTreeSet<RouterId>,
     /// When any router last reported. Each single one is forgotten after a while.
     router_heard: Option<Moment>,
-    disk: Option<DiskSpace>,
-    disk_hangs: bool,
-    outdated: Option<String>,
-    standing: Standing,
-    understood: Understood,
+    health: Health,
+}
+
+impl Voter for Machine {
+    fn authority(&self) -> &Authority {
+        &self.authority
+    }
+
+    fn health(&self) -> &Health {
+        &self.health
+    }
+
+    fn peers(&self) -> &BTreeMap<SupervisorId, Seen<VoterView>> {
+        &self.seen.voters
+    }
+
+    fn proposed_since(&self) -> Option<Moment> {
+        self.proposals.in_flight().map(|flight| flight.since)
+    }
 }
 
 impl Machine {
@@ -120,35 +121,35 @@ impl Machine {
     #[must_use]
     pub fn new(settings: Settings, now: Moment) -> Self {
         let seen = Observations::new(settings.me.clone(), now);
+        let group = runner::Settings {
+            me: settings.me.clone(),
+            supervisors: settings.supervisors,
+            nonce: settings.nonce,
+            authority: settings.authority,
+        };
         Self {
             settings,
             state: Arc::default(),
             seen,
             rhythms: BTreeMap::new(),
-            started: now,
             suspicions: VecDeque::new(),
             viewed: None,
-            wall: (now, UnixMillis(0)),
-            leading: None,
-            quorum: None,
+            proposals: Proposals::new(&group, "", now),
+            authority: Authority::new(group),
             longer_leases_until: Moment::ZERO,
             plan: None,
             shown: None,
             violations: Vec::new(),
-            in_flight: None,
-            cooling: Moment::ZERO,
-            proposals: 0,
             waiting: VecDeque::new(),
             sent: BTreeMap::new(),
             published: None,
             rivalry: Rivalry::default(),
             left: BTreeSet::new(),
             router_heard: None,
-            disk: None,
-            disk_hangs: false,
-            outdated: None,
-            standing: Standing::default(),
-            understood: Understood::default(),
+            health: Health {
+                started: now,
+                ..Health::default()
+            },
         }
     }
 
@@ -166,9 +167,9 @@ impl Machine {
             Event::RouterReport(report) => self.router_report(now, report, &mut effects),
             Event::RouterLeft(router) => drop(self.left.insert(router)),
             Event::VoterView(view) => self.voter_view(now, view, &mut effects),
-            Event::Disk(space) => (self.disk, self.disk_hangs) = (Some(space), false),
-            Event::DiskHangs => self.disk_hangs = true,
-            Event::Outdated(why) => self.outdated = why,
+            Event::Disk(space) => (self.health.disk, self.health.disk_hangs) = (Some(space), false),
+            Event::DiskHangs => self.health.disk_hangs = true,
+            Event::Outdated(why) => self.health.outdated = why,
             Event::Standing(standing) => self.stand(now, standing, &mut effects),
             Event::ProposalDone { key, outcome } => self.proposal_done(now, &key, outcome, &mut effects),
             Event::Request(asked) => self.request(now, asked, &mut effects),
@@ -180,69 +181,7 @@ impl Machine {
     /// Whether this supervisor leads and a quorum acknowledged it lately enough for it to act.
     #[must_use]
     pub fn may_act(&self, now: Moment) -> bool {
-        self.leading.is_some()
-            && self
-                .quorum
-                .is_some_and(|quorum| now.since(quorum) < self.settings.authority)
-    }
-
-    /// How long this supervisor has been observing.
-    #[must_use]
-    pub const fn watches_for(&self, now: Moment) -> Duration {
-        now.since(self.started)
-    }
-
-    /// On the leader: how long ago a quorum last acknowledged it.
-    #[must_use]
-    pub fn quorum_silence(&self, now: Moment) -> Option<Duration> {
-        self.leading?;
-        Some(now.since(self.quorum?))
-    }
-
-    /// The room on this supervisor's own disk; none until it was measured.
-    #[must_use]
-    pub const fn disk(&self) -> Option<DiskSpace> {
-        self.disk
-    }
-
-    /// The room on the disks of the supervisors, this one's included, as last told.
-    pub fn disks(&self) -> impl Iterator<Item = (&SupervisorId, DiskSpace)> {
-        let others = self.seen.voters.iter();
-        let others = others.filter_map(|(voter, seen)| Some((voter, seen.value.disk?)));
-        others.chain(self.disk.map(|disk| (&self.settings.me, disk)))
-    }
-
-    /// Why a supervisor cannot write its log, as last told: its disk "is full" or "hangs".
-    #[must_use]
-    pub fn disk_fault(&self, id: &SupervisorId) -> Option<&'static str> {
-        let other = self
-            .seen
-            .voters
-            .get(id)
-            .map(|seen| (seen.value.disk, seen.value.disk_hangs));
-        let (space, hangs) = if *id == self.settings.me {
-            (self.disk, self.disk_hangs)
-        } else {
-            other?
-        };
-        let full = space.is_some_and(|space| space.free == 0);
-        hangs.then_some("hangs").or_else(|| full.then_some("is full"))
-    }
-
-    /// Supervisors that are too old to understand the log, and where they stopped.
-    pub fn outdated(&self) -> impl Iterator<Item = (&SupervisorId, &str)> {
-        let others = self.seen.voters.iter();
-        let others = others.filter_map(|(voter, seen)| Some((voter, seen.value.outdated.as_deref()?)));
-        others.chain(self.outdated.as_deref().map(|why| (&self.settings.me, why)))
-    }
-
-    /// Supervisors of an older build than another one, and the newest format that they understand.
-    pub fn behind(&self) -> impl Iterator<Item = (&SupervisorId, u32)> {
-        let others = self.seen.voters.iter();
-        let all = others.map(|(voter, seen)| (voter, seen.value.understands));
-        let all: Vec<_> = all.chain([(&self.settings.me, FORMAT)]).collect();
-        let newest = all.iter().map(|(_, format)| *format).max().unwrap_or_default();
-        all.into_iter().filter(move |(_, format)| *format < newest)
+        self.authority.may_act(now)
     }
 
     /// Peers that are there twice, by their full names: see [`Event::Replaced`].
@@ -266,13 +205,13 @@ impl Machine {
     /// Whether this supervisor leads; see [`Machine::may_act`].
     #[must_use]
     pub const fn leads(&self) -> bool {
-        self.leading.is_some()
+        self.authority.term().is_some()
     }
 
     /// The Raft term in which this supervisor leads.
     #[must_use]
     pub const fn term(&self) -> Option<u64> {
-        self.leading
+        self.authority.term()
     }
 
     /// What would be planned on what is known here now; for whoever wants to look, follower or leader.
@@ -326,7 +265,7 @@ impl Machine {
     }
 
     fn tick(&mut self, now: Moment, unix: UnixMillis, effects: &mut Vec<Effect>) {
-        self.wall = (now, unix);
+        self.proposals.tick(now, unix);
         self.view_if_due(now, effects);
         self.decide(now, effects);
     }

@@ -8,11 +8,12 @@ use metrics::{Gauge, counter, describe_counter, describe_gauge, describe_histogr
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use quorate_api::rest::{SeaweedfsStatus, SeverityView};
 use quorate_api::tls::Life;
-use quorate_model::redis::Examination;
 use quorate_model::{Moment, NodeId, NodeState, Phase, Plan, Task};
 
-use crate::group::{Group, SILENT_AFTER};
+use crate::group::{Group, SILENT_AFTER, Voters};
 use crate::machine::{Machine, ProposalOutcome};
+use crate::runner::Voter;
+use crate::tier::TierMachine;
 
 /// What was heard longer ago is not told as if it were so now.
 const LATELY: Duration = Duration::from_secs(2);
@@ -174,16 +175,42 @@ fn describe_nodes() {
     );
 }
 
-/// Sets the gauges that follow the machine.
-pub(crate) fn observe(machine: &mut Machine, group: Group, now: Moment) {
-    let (group, voters, plan) = group.look(machine, now);
-    let (machine, state) = (&*machine, machine.state());
-    let cluster = machine.settings().spec.name.as_str();
+/// Sets the gauges about the supervisors in a tier without MariaDB.
+pub(crate) fn observe_tier(tier: &TierMachine, group: Group, now: Moment) {
+    let (group, voters) = group.seen_by(tier, now);
+    supervisors(tier, &group, voters, now);
+}
+
+fn supervisors(machine: &impl Voter, group: &Group, voters: Voters, now: Moment) {
     #[expect(clippy::cast_precision_loss, reason = "terms stay far below 2^52")]
     gauge!("quorate_raft_term").set(group.view.term as f64);
     gauge!("quorate_voters").set(count(voters.all));
     gauge!("quorate_voters_reachable").set(count(voters.reachable));
     gauge!("quorate_quorum").set(flag(group.view.quorum));
+    gauge!("quorate_leading").set(flag(
+        machine
+            .quorum_silence(now)
+            .is_some_and(|silence| silence < SILENT_AFTER),
+    ));
+    gauge!("quorate_acting").set(flag(machine.may_act(now)));
+    #[expect(clippy::cast_precision_loss, reason = "a gauge needs no single bytes")]
+    if let Some(disk) = machine.health().disk {
+        gauge!("quorate_supervisor_disk_size_bytes").set(disk.size as f64);
+        gauge!("quorate_supervisor_disk_free_bytes").set(disk.free as f64);
+    }
+}
+
+/// Sets `quorate_paused` for a Redis or SeaweedFS cluster.
+pub(crate) fn paused(cluster: &str, is_paused: bool) {
+    of_cluster("quorate_paused", cluster).set(flag(is_paused));
+}
+
+/// Sets the gauges that follow the machine.
+pub(crate) fn observe(machine: &mut Machine, group: Group, now: Moment) {
+    let (group, voters, plan) = group.look(machine, now);
+    let (machine, state) = (&*machine, machine.state());
+    let cluster = machine.settings().spec.name.as_str();
+    supervisors(machine, &group, voters, now);
     let is_blind = plan.blocked.as_ref().is_some_and(|blocked| blocked.unknown);
     let if_known = |set| unless(is_blind, flag(set));
     of_cluster("quorate_writable", cluster).set(if_known(is_writable(machine, &plan)));
@@ -198,12 +225,6 @@ pub(crate) fn observe(machine: &mut Machine, group: Group, now: Moment) {
     ] {
         gauge!("quorate_phase", "cluster" => cluster.to_owned(), "phase" => name).set(flag(state.phase == phase));
     }
-    gauge!("quorate_leading").set(flag(
-        machine
-            .quorum_silence(now)
-            .is_some_and(|silence| silence < SILENT_AFTER),
-    ));
-    gauge!("quorate_acting").set(flag(machine.may_act(now)));
     of_cluster("quorate_paused", cluster).set(flag(state.paused.is_some()));
     of_cluster("quorate_writes_blocked", cluster).set(if_known(plan.blocked.is_some()));
     let has_successor = group.view.quorum && plan.forecast.successor.is_some();
@@ -283,18 +304,21 @@ fn disks(machine: &Machine, now: Moment) {
         of_node("quorate_node_disk_size_bytes", cluster, node).set(disk.size as f64);
         of_node("quorate_node_disk_free_bytes", cluster, node).set(free);
     }
-    if let Some(disk) = machine.disk() {
-        gauge!("quorate_supervisor_disk_size_bytes").set(disk.size as f64);
-        gauge!("quorate_supervisor_disk_free_bytes").set(disk.free as f64);
-    }
 }
 
-/// How a Redis Cluster is, and the takeovers since the last call with the bytes that each has lost.
-pub(crate) fn redis(cluster: &str, found: &Examination, takeovers: &[u64]) {
-    let cluster = [("cluster", cluster.to_owned())];
-    let unprotected = found.shards.iter().filter(|shard| shard.successor.is_none());
-    gauge!("quorate_redis_slots_served", &cluster).set(count(found.served));
+/// The state of a Redis Cluster.
+pub(crate) fn redis(status: &quorate_api::rest::RedisStatus) {
+    let cluster = [("cluster", status.name.clone())];
+    let unprotected = status.shards.iter().filter(|shard| shard.successor.is_none());
+    gauge!("quorate_redis_slots_served", &cluster).set(status.served);
     gauge!("quorate_redis_shards_unprotected", &cluster).set(count(unprotected.count()));
+    // The counters must exist before their first increase.
+    redis_takeovers(&status.name, &[]);
+}
+
+/// Counts takeovers, each given by the bytes that it lost.
+pub(crate) fn redis_takeovers(cluster: &str, takeovers: &[u64]) {
+    let cluster = [("cluster", cluster.to_owned())];
     counter!("quorate_redis_takeovers_total", &cluster).increment(takeovers.len() as u64);
     counter!("quorate_redis_lost_bytes_total", &cluster).increment(takeovers.iter().sum());
 }

@@ -5,7 +5,6 @@ mod disk;
 mod raft;
 mod renew;
 
-use std::collections::BTreeSet;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -17,7 +16,6 @@ use quorate_api::files::raise_file_limit;
 use quorate_api::tls::{Role, Tls, keep_fresh};
 use quorate_kubernetes::Kubernetes;
 use quorate_model::ClusterSpec;
-use quorate_model::redis::PublishedMaps;
 use quorate_raft::Node;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::{mpsc, watch};
@@ -28,16 +26,16 @@ use tracing::{info, warn};
 
 use crate::builds::Builds;
 use crate::certificates::Certificates;
-use crate::config::{Config, ConfigError};
+use crate::config::Config;
 use crate::core::{Core, INPUTS_MAX, Input, Views};
+use crate::engines::Engines;
 use crate::error::Error;
-use crate::lanes::Lanes;
+use crate::lanes::{Declared, Lanes};
 use crate::link::{Dialler, Fanout, Gate, Rules, dial, listen};
-use crate::machine::Settings;
 use crate::pods::{Mirror, Signer};
-use crate::redis::{self, Watcher};
 use crate::rest::{self, Api, Keys};
-use crate::seaweedfs::{self, Keeper};
+use crate::runner::{Environment, Leadership, Settings};
+use crate::tier::TierMachine;
 
 /// How long everything may take to end.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -71,7 +69,14 @@ pub async fn run_with_build(config: Config, build: BuildInfo, shutdown: Cancella
     let _stopping = stop.clone().drop_guard();
     let tasks = TaskTracker::new();
 
-    let lanes = Lanes::new(settings(&config), Clock.now()).ok_or(ConfigError::NoClusters)?;
+    let (confirmed, leadership) = watch::channel(Leadership::default());
+    let environment = Environment {
+        node: raft.node().clone(),
+        leadership,
+        tasks: tasks.clone(),
+        stop: stop.clone(),
+    };
+    let lanes = start_clusters(&config, &environment)?;
     let (core, inputs) = mpsc::channel(INPUTS_MAX);
     let (views, told) = watch::channel(Views::new());
     let builds = Builds::new(build.clone());
@@ -82,12 +87,10 @@ pub async fn run_with_build(config: Config, build: BuildInfo, shutdown: Cancella
         rules: rules(&config, &lanes),
         core: core.clone(),
         routes: Fanout::new(tasks.clone()),
-        redis: watch_redis(&config, raft.node(), lanes.redis(), &tasks, &stop),
         ids: AtomicU64::new(0),
     };
     listen(links, gate, &tasks, stop.clone()).map_err(Error::Thread)?;
     dial_peers((&config, &tls), build, &told, &lanes, &tasks, &stop);
-    keep_seaweedfs(&config, raft.node(), lanes.seaweedfs(), &tasks, &stop);
     tasks.spawn(keep_fresh(tls.clone(), stop.clone()));
     let node = raft.node().clone();
     let renewal = renew::renew(tls.clone(), certificates.clone(), keys.clone(), node, stop.clone());
@@ -100,13 +103,13 @@ pub async fn run_with_build(config: Config, build: BuildInfo, shutdown: Cancella
     let api = Api::new(
         &config,
         known,
-        raft.node().clone(),
+        environment.node,
         core.clone(),
-        lanes.directory(),
+        &lanes,
         signer,
         stop.clone(),
     );
-    let core = Core::new(&config, raft.node(), lanes, (core, inputs), views, &tasks);
+    let core = Core::new(&config, raft.node(), lanes, (core, inputs), views, confirmed, &tasks);
     info!(id = config.id, link = %config.listen.link, api = %config.listen.api, "supervisor runs");
     let ended = tokio::select! {
         ended = core.run(stop.clone()) => ended,
@@ -131,50 +134,6 @@ fn start_resolver(config: &Config) {
     quorate_dns::prefetch(config.seaweedfs.values().flat_map(|store| &store.masters));
 }
 
-fn watch_redis(
-    config: &Config,
-    node: &Node,
-    board: &Arc<redis::Board>,
-    tasks: &TaskTracker,
-    stop: &CancellationToken,
-) -> watch::Receiver<PublishedMaps> {
-    let (published, maps) = watch::channel(PublishedMaps::new());
-    for (name, cluster) in &config.redis {
-        let watcher = Watcher {
-            name: name.clone(),
-            config: cluster.clone(),
-            me: config.me(),
-            others_needed: config.others_needed(),
-            node: node.clone(),
-            board: board.clone(),
-            published: published.clone(),
-        };
-        tasks.spawn(watcher.run(stop.clone()));
-    }
-    maps
-}
-
-fn keep_seaweedfs(
-    config: &Config,
-    node: &Node,
-    board: &Arc<seaweedfs::Board>,
-    tasks: &TaskTracker,
-    stop: &CancellationToken,
-) {
-    for (name, cluster) in &config.seaweedfs {
-        let keeper = Keeper {
-            name: name.clone(),
-            config: cluster.clone(),
-            node: node.clone(),
-            data_dir: config.data_dir.clone(),
-            me: config.me(),
-            others_needed: config.others_needed(),
-            board: board.clone(),
-        };
-        tasks.spawn(keeper.run(stop.clone()));
-    }
-}
-
 fn dial_peers(
     (config, tls): (&Config, &Arc<Tls>),
     build: BuildInfo,
@@ -183,17 +142,13 @@ fn dial_peers(
     tasks: &TaskTracker,
     stop: &CancellationToken,
 ) {
-    let Some(cluster) = config.specs().map(|spec| spec.cluster).next() else {
-        return;
-    };
     let dialler = Dialler {
         me: config.me(),
         build,
-        cluster,
+        cluster: config.tier_id().into(),
         tls: tls.clone(),
         views: views.clone(),
-        repairs: lanes.redis().opinions(),
-        fences: lanes.seaweedfs().opinions(),
+        engines: lanes.engines().clone(),
     };
     for peer in config.peers.iter().filter(|peer| peer.id != config.id) {
         tasks.spawn(dial(dialler.clone(), peer.id.clone(), peer.link.clone(), stop.clone()));
@@ -219,6 +174,8 @@ fn serve_pods(
             config: wanted.clone(),
             node: node.clone(),
             clusters: lanes.directory(),
+            tier: config.tier_id().into(),
+            engines: lanes.engines().clone(),
             core: core.clone(),
         };
         tasks.spawn(stop.clone().run_until_cancelled_owned(Box::pin(mirror.run())));
@@ -237,11 +194,11 @@ fn check_name(config: &Config, tls: &Tls) -> Result<(), Error> {
     if found != wanted {
         return Err(Error::Certificate { found, wanted });
     }
-    match config.specs().find(|spec| !own.is_for(spec.cluster.as_str())) {
+    match config.cluster_ids().find(|id| !own.is_for(id)) {
         None => Ok(()),
-        Some(spec) => Err(Error::Certificate {
+        Some(id) => Err(Error::Certificate {
             found: format!("{found} of cluster `{}`", own.clusters.join("`, `")),
-            wanted: format!("{wanted} of cluster `{}`", spec.cluster),
+            wanted: format!("{wanted} of cluster `{id}`"),
         }),
     }
 }
@@ -257,29 +214,34 @@ fn rules(config: &Config, lanes: &Lanes) -> Rules {
     Rules {
         me: config.me(),
         clusters: lanes.directory(),
+        tier: config.tier_id().into(),
+        engines: lanes.engines().clone(),
         supervisors: config.peers.iter().map(|peer| peer.id.clone()).collect(),
     }
 }
 
-/// Of each declared cluster, with the routers that may come.
-fn settings(config: &Config) -> Vec<(Settings, Option<BTreeSet<String>>)> {
+/// Creates the machines of the tier and of the MariaDB clusters, and starts the threads of the other clusters.
+fn start_clusters(config: &Config, environment: &Environment) -> Result<Lanes, Error> {
     let profile = quorate_raft::Profile::from(config.raft_profile);
-    let nonce = rand::random();
-    let clusters = config.declared().map(|(name, cluster)| {
+    let settings = Settings {
+        me: config.me(),
+        supervisors: config.peers.len(),
+        nonce: rand::random(),
+        // Twice the leader's own lease: a delayed heartbeat on a busy machine is forgiven, a lost quorum is not.
+        authority: profile.election_max().saturating_mul(2),
+    };
+    let engines = Engines::start(config, &settings, environment).map_err(Error::Thread)?;
+    let mut tier = TierMachine::new(settings, Duration::from_secs(config.upgrade_patience_s), Clock.now());
+    tier.declare(engines.declarations.clone());
+    let declared = config.declared().map(|(name, cluster)| {
         let spec = cluster.spec(name);
-        let settings = Settings {
-            me: config.me(),
-            declares: Some(digest(&spec)),
+        Declared {
+            digest: Some(digest(&spec)),
             spec,
-            supervisors: config.peers.len(),
-            nonce,
-            upgrade_patience: Duration::from_secs(config.upgrade_patience_s),
-            // Twice the leader's own lease: a delayed heartbeat on a busy machine is forgiven, a lost quorum is not.
-            authority: profile.election_max().saturating_mul(2),
-        };
-        (settings, cluster.routers)
+            routers: cluster.routers,
+        }
     });
-    clusters.collect()
+    Ok(Lanes::new(tier, declared.collect(), Arc::new(engines), Clock.now()))
 }
 
 /// Tells two declarations apart.

@@ -40,8 +40,13 @@ pub enum ConfigError {
         value: String,
     },
     /// Nothing to supervise.
-    #[error("clusters is empty; declare at least one")]
+    #[error("clusters is empty; declare at least one cluster under `clusters`, `redis` or `seaweedfs`")]
     NoClusters,
+    /// No id for certificates and links.
+    #[error(
+        "tier: required because `clusters` is empty; set it to the id in the certificates (`quorate pki init --cluster ID`)"
+    )]
+    NoTier,
     /// Both forms of the declaration are used.
     #[error("cluster: cannot be combined with `clusters`; move it there")]
     BothForms,
@@ -88,6 +93,9 @@ impl Config {
                 }
             }
         }
+        if let Some(tier) = &self.tier {
+            check_name("tier", tier)?;
+        }
         self.check_mariadb()?;
         self.check_redis()?;
         self.check_seaweedfs()
@@ -95,13 +103,14 @@ impl Config {
 
     fn check_mariadb(&self) -> Result<(), ConfigError> {
         match (&self.cluster, self.clusters.is_empty()) {
-            (None, true) => return Err(ConfigError::NoClusters),
+            (None, true) if self.redis.is_empty() && self.seaweedfs.is_empty() => return Err(ConfigError::NoClusters),
+            (None, true) if self.tier.is_none() => return Err(ConfigError::NoTier),
             (Some(_), false) => return Err(ConfigError::BothForms),
             (Some(single), true) => {
                 check_name("cluster.id", &single.id)?;
                 return ClusterConfig::from(single).check("cluster", &mut BTreeSet::new());
             }
-            (None, false) => {}
+            (None, _) => {}
         }
         let (mut ids, mut doors) = (BTreeSet::new(), BTreeSet::new());
         for (name, cluster) in &self.clusters {
@@ -262,6 +271,16 @@ mod tests {
     }
 
     #[test]
+    fn a_tier_needs_a_cluster_of_any_engine() {
+        let mut config: Config = serde_json::from_value(json()).unwrap();
+        config.clusters.clear();
+        config.tier = Some("shop".to_owned());
+        assert_eq!((config.check(), config.tier_id()), (Ok(()), "shop"));
+        config.redis.clear();
+        assert_eq!(config.check(), Err(ConfigError::NoClusters));
+    }
+
+    #[test]
     fn unknown_fields_are_refused() {
         let mut typo = json();
         typo["clusters"]["main"]["policy"]["leese_ttl_ms"] = 1.into();
@@ -280,7 +299,7 @@ mod tests {
             ("/peers/1/id", "s1".into(), "twice"),
             ("/peers/0/link", "nowhere".into(), "peers: link"),
             ("/peers/0/api", "127.0.0.1:1".into(), "base URL"),
-            ("/clusters", serde_json::json!({}), "clusters is empty"),
+            ("/clusters", serde_json::json!({}), "tier: required"),
             ("/clusters/main/id", "The Lab".into(), "clusters: id"),
             (
                 "/redis/cache/nodes",

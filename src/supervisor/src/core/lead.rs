@@ -1,9 +1,10 @@
 //! What Raft tells: the agreed state, who leads, how lately a quorum said so.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::clock::Clock;
-use quorate_model::{ClusterId, Hindrance, Reply, SupervisorId, Tier};
+use quorate_model::{ClusterId, Hindrance, Moment, Reply, SupervisorId, Tier};
 use quorate_raft::{Leadership, Node, Role};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
@@ -13,6 +14,7 @@ use super::{Core, Input};
 use crate::error::Error;
 use crate::group::Group;
 use crate::machine::{Event, Machine, ProposalOutcome, Standing};
+use crate::runner::{Voter as _, leads};
 
 /// Pause before leadership is proven again.
 const PROOF_PAUSE: Duration = Duration::from_millis(20);
@@ -32,6 +34,7 @@ impl Core {
                 if self.term.take().is_some() {
                     info!(term = now.term, "this supervisor leads no longer");
                 }
+                self.confirm(None);
                 self.feed_all(&Event::Leadership {
                     leading: false,
                     term: now.term,
@@ -50,6 +53,7 @@ impl Core {
         info!(term, "this supervisor leads");
         self.adopt(&self.node.state());
         self.term = Some(term);
+        self.confirm(None);
         self.feed_all(&Event::Leadership { leading: true, term });
         self.quorum();
     }
@@ -71,8 +75,20 @@ impl Core {
             }
         };
         if let Some(age) = age.filter(|age| *age < awake) {
+            if self.lanes.tier().is_founding(Clock.now()) {
+                return self.feed_tier(Event::QuorumAcked { age });
+            }
+            self.confirm(Some(Clock.now().before(age)));
             self.feed_all(&Event::QuorumAcked { age });
         }
+    }
+
+    /// Passes the leadership to the clusters' threads. They are woken only for a new term, and read acknowledgements when they run.
+    fn confirm(&self, acked: Option<Moment>) {
+        self.confirmed.send_if_modified(|confirmed| {
+            confirmed.acked = acked;
+            std::mem::replace(&mut confirmed.term, self.term) != self.term
+        });
     }
 
     /// Hands the leadership to a supervisor that hears more agents, or as many and more routers. Each such handover is to a better
@@ -130,13 +146,13 @@ impl Core {
     fn next_if_deaf(&mut self) -> Option<(u64, String)> {
         let now = Clock.now();
         let is_deaf = |it: &Machine| it.agents_heard(now) == 0 && it.hindrance(now) == Some(Hindrance::Unlinked);
-        if !self.lanes.machines().all(|machine| is_deaf(machine)) {
+        let is_unlinked = self.lanes.tier().hindrance(now) == Some(Hindrance::Unlinked);
+        if !is_unlinked || !self.lanes.machines().all(|machine| is_deaf(machine)) {
             return None;
         }
-        let me = self.lanes.machines().next()?.settings().me.clone();
         let voters = self.node.members().into_iter().filter(|(_, _, votes)| *votes);
         let mut voters: Vec<(u64, String)> = voters.map(|(id, member, _)| (id, member.name)).collect();
-        let own = voters.iter().position(|(_, name)| name == me.as_str())?;
+        let own = voters.iter().position(|(_, name)| *name == self.me)?;
         voters.rotate_left(own);
         // One that does not take over is passed by the next time.
         let attempts = usize::try_from(self.outheard / OUTHEARD_CHECKS).ok()?;
@@ -152,7 +168,11 @@ impl Core {
         let voters = members.filter(|(id, _, votes)| *votes && late.contains(id));
         let names = voters.map(|(_, member, _)| SupervisorId::new(member.name));
         let is_led = |machine: &Machine| group.clone().seen_by(machine, Clock.now()).0.view.quorum;
-        let has_quorum = self.lanes.machines().all(|machine| is_led(machine));
+        let has_quorum = if self.lanes.has_mariadb() {
+            self.lanes.machines().all(|machine| is_led(machine))
+        } else {
+            group.clone().seen_by(self.lanes.tier(), Clock.now()).0.view.quorum
+        };
         let role = self.node.leadership().borrow().role;
         self.feed_all(&Event::Standing(Standing {
             has_quorum,
@@ -165,7 +185,7 @@ impl Core {
         self.node.members().iter().filter(|(_, _, votes)| *votes).count() == 1
     }
 
-    pub(super) fn applied(&mut self, tier: &Tier) -> Result<(), Error> {
+    pub(super) fn applied(&mut self, tier: &Arc<Tier>) -> Result<(), Error> {
         let known = |id: &ClusterId| tier.clusters.contains_key(id) || tier.removed.contains_key(id);
         // Some may be new in the file, and others not in it any more. But if it has none of them, this is another tier's folder.
         if let Some(found) = tier.clusters.keys().next()
@@ -181,7 +201,11 @@ impl Core {
         Ok(())
     }
 
-    fn adopt(&mut self, tier: &Tier) {
+    fn adopt(&mut self, tier: &Arc<Tier>) {
+        if let Some(effect) = self.lanes.tier_mut().applied(tier.clone()) {
+            self.perform(&ClusterId::default(), effect);
+        }
+        self.lanes.engines().publish_maps(tier);
         // The lane ends with its cluster, so whoever asked for that gets the answer now.
         for (cluster, removed) in &tier.removed {
             let reply = Reply::Applied { index: removed.index };
@@ -213,8 +237,3 @@ async fn prove(node: Node, term: u64, back: mpsc::Sender<Input>) {
     }
 }
 
-pub(super) fn leads(node: &Node, term: u64) -> bool {
-    let leadership = node.leadership();
-    let now = leadership.borrow();
-    now.role == Role::Leader && now.term == term
-}

@@ -5,11 +5,12 @@ use quorate_model::{ClusterId, Command, NodeId};
 use quorate_planner::Violation;
 use tracing::{error, info};
 
-use super::{Core, propose};
+use super::{Core, Input};
 use crate::lanes::Issued;
 use crate::link::Outbox;
 use crate::machine::Effect;
 use crate::metric;
+use crate::runner::commit;
 
 impl Core {
     pub(super) fn perform(&mut self, cluster: &ClusterId, effect: Effect) {
@@ -59,8 +60,13 @@ impl Core {
     fn propose(&self, command: Command) {
         info!(key = %command.key, by = command.by, change = ?command.change, "proposal");
         let Some(term) = self.term else { return };
-        self.tasks
-            .spawn(propose::propose(self.node.clone(), term, command, self.back.clone()));
+        let (node, back) = (self.node.clone(), self.back.clone());
+        self.tasks.spawn(async move {
+            let outcome = commit(&node, term, &command).await;
+            let Command { cluster, key, .. } = command;
+            // The core is gone only at shutdown.
+            let _ = back.send(Input::Proposed { cluster, key, outcome }).await;
+        });
     }
 
     fn outbox(&self, cluster: &ClusterId, node: &NodeId) -> Option<&Outbox> {

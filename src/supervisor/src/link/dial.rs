@@ -10,7 +10,7 @@ use quorate_api::backoff::Backoff;
 use quorate_api::link::{Hello, LinkError, PROTOCOL, Peer, RefusalCode, ToSupervisor, Welcome, receive, send};
 use quorate_api::tls::{Role, Tls, TlsError, server_name};
 use quorate_dns::Freshness;
-use quorate_model::{ClusterId, SupervisorId, redis, seaweedfs};
+use quorate_model::{ClusterId, SupervisorId, VoterView};
 use rustix::net::sockopt::set_tcp_user_timeout;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -19,11 +19,13 @@ use tokio_rustls::TlsConnector;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
-use crate::board::Opinions;
 use crate::core::Views;
+use crate::engines::Engines;
 
 /// For the connection, TLS and the greeting.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Declarations are repeated, because a busy receiver may drop them.
+const DECLARE_EVERY: Duration = Duration::from_secs(2);
 /// For one view.
 const SEND_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -44,10 +46,8 @@ pub(crate) struct Dialler {
     pub(crate) tls: Arc<Tls>,
     /// The newest view of each cluster.
     pub(crate) views: watch::Receiver<Views>,
-    /// What is to be done about each Redis Cluster.
-    pub(crate) repairs: watch::Receiver<Opinions<redis::Step>>,
-    /// Which volume servers of SeaweedFS do not answer.
-    pub(crate) fences: watch::Receiver<Opinions<seaweedfs::Fence>>,
+    /// Declarations and votes of the Redis and SeaweedFS clusters.
+    pub(crate) engines: Arc<Engines>,
 }
 
 /// Why a link to another supervisor failed.
@@ -108,7 +108,11 @@ async fn tell(
     let mut stream = connect_in_time(dialler, id, addr).await?;
     *up = Some(Instant::now());
     let mut views = dialler.views.clone();
-    let (mut repairs, mut fences) = (dialler.repairs.clone(), dialler.fences.clone());
+    let (mut repairs, mut fences) = (
+        dialler.engines.redis_votes.subscribe(),
+        dialler.engines.seaweedfs_votes.subscribe(),
+    );
+    let mut declare_at = Instant::now();
     let (mut sent_views, mut sent_repairs, mut sent_fences) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
     loop {
         tokio::select! {
@@ -121,8 +125,14 @@ async fn tell(
                 continue;
             }
         }
+        let mut declarations = Vec::new();
+        if Instant::now() >= declare_at {
+            declare_at = Instant::now() + DECLARE_EVERY;
+            declarations.push(ToSupervisor::Declarations(dialler.engines.declarations.clone()));
+        }
         let frames = [
-            unsent(&mut views, &mut sent_views, ToSupervisor::Voter),
+            declarations,
+            unsent(&mut views, &mut sent_views, view_frame),
             unsent(&mut repairs, &mut sent_repairs, ToSupervisor::Redis),
             unsent(&mut fences, &mut sent_fences, ToSupervisor::Seaweedfs),
         ];
@@ -131,6 +141,14 @@ async fn tell(
                 .await
                 .map_err(|_| DialError::Slow)??;
         }
+    }
+}
+
+fn view_frame(view: VoterView) -> ToSupervisor {
+    if view.cluster.as_str().is_empty() {
+        ToSupervisor::Tier(view)
+    } else {
+        ToSupervisor::Voter(view)
     }
 }
 

@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use quorate_api::tls::Tls;
-use quorate_model::redis::PublishedMaps;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 
 use super::fanout::Fanout;
 use super::greet::Rules;
@@ -28,8 +27,6 @@ pub(crate) struct Gate {
     pub(crate) core: mpsc::Sender<Input>,
     /// Where routers get their tables.
     pub(crate) routes: Fanout,
-    /// Where they get the maps of Redis Clusters.
-    pub(crate) redis: watch::Receiver<PublishedMaps>,
     /// Numbers connections.
     pub(crate) ids: AtomicU64,
 }

@@ -4,11 +4,24 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use quorate_api::link::{Hello, PROTOCOL, Peer, RefusalCode, Welcome};
+use quorate_api::link::{Hello, PROTOCOL, Peer, RefusalCode};
 use quorate_api::tls::{Certificate, PeerName, Role};
-use quorate_model::SupervisorId;
+use quorate_model::cluster::EngineKind;
+use quorate_model::{ClusterId, SupervisorId};
 
+use crate::engines::Engines;
 use crate::lanes::Directory;
+
+/// The longest name of a SeaweedFS agent, which no certificate limits.
+const NODE_BYTES_MAX: usize = 255;
+
+/// An accepted peer.
+#[derive(Debug)]
+pub(super) struct Identity {
+    /// The name of a Redis or SeaweedFS agent's cluster; otherwise the id in the hello.
+    pub(super) cluster: ClusterId,
+    pub(super) peer: PeerName,
+}
 
 /// What a peer is checked against.
 #[derive(Debug, Clone)]
@@ -17,19 +30,37 @@ pub(crate) struct Rules {
     pub(crate) me: SupervisorId,
     /// The clusters, with their nodes and routers.
     pub(crate) clusters: Arc<ArcSwap<Directory>>,
+    /// The id that peers outside any MariaDB cluster use.
+    pub(crate) tier: ClusterId,
+    /// The Redis and SeaweedFS clusters.
+    pub(crate) engines: Arc<Engines>,
     /// Configured supervisors.
     pub(crate) supervisors: BTreeSet<String>,
 }
 
 impl Rules {
-    /// The answer to a hello from a peer with this certificate.
-    pub(super) fn answer(&self, hello: &Hello, certificate: &Certificate) -> Welcome {
-        match self.check(hello, certificate) {
-            Ok(()) => Welcome::Accepted {
-                supervisor: self.me.clone(),
-            },
-            Err((code, why)) => Welcome::Refused { code, why },
-        }
+    /// Accepts or refuses a peer with this certificate.
+    pub(super) fn identify(&self, hello: &Hello, certificate: &Certificate) -> Result<Identity, (RefusalCode, String)> {
+        self.check(hello, certificate)?;
+        let cluster = match &hello.peer {
+            Peer::RedisAgent { cluster, .. } => {
+                select(EngineKind::Redis, cluster.as_deref(), self.engines.redis.keys())?
+            }
+            Peer::SeaweedfsAgent { cluster, node } => {
+                if node.is_empty() || node.len() > NODE_BYTES_MAX || node.contains(char::is_control) {
+                    let why = format!(
+                        "the node name must be 1 to {NODE_BYTES_MAX} bytes of printable text; correct `--node`"
+                    );
+                    return Err((RefusalCode::WrongName, why));
+                }
+                select(EngineKind::Seaweedfs, cluster.as_deref(), self.engines.seaweedfs.keys())?
+            }
+            Peer::Agent { .. } | Peer::Router { .. } | Peer::Supervisor { .. } => hello.cluster.clone(),
+        };
+        Ok(Identity {
+            cluster,
+            peer: claimed(&hello.peer),
+        })
     }
 
     fn check(&self, hello: &Hello, certificate: &Certificate) -> Result<(), (RefusalCode, String)> {
@@ -42,7 +73,8 @@ impl Rules {
             return Err((RefusalCode::Protocol, why));
         }
         let claimed = claimed(&hello.peer);
-        if claimed != *name {
+        // SeaweedFS servers may share one certificate.
+        if claimed.role != name.role || (claimed.name != name.name && name.role != Role::Seaweedfs) {
             let why = format!("the certificate is for {name}, not for {claimed}; use the certificate of {claimed}");
             return Err((RefusalCode::WrongName, why));
         }
@@ -63,25 +95,49 @@ impl Rules {
     fn is_of_cluster(&self, hello: &Hello, certificate: &Certificate) -> Result<bool, (RefusalCode, String)> {
         let clusters = self.clusters.load();
         let (cluster, name) = (&hello.cluster, &certificate.holder);
-        let Some(listed) = clusters.get(cluster) else {
-            let known: Vec<&str> = clusters.keys().map(quorate_model::ClusterId::as_str).collect();
+        let listed = clusters.get(cluster);
+        if listed.is_none() && *cluster != self.tier {
+            let known: BTreeSet<&str> = clusters.keys().chain([&self.tier]).map(ClusterId::as_str).collect();
+            let known = Vec::from_iter(known);
             let why = format!(
                 "cluster `{cluster}` is not supervised here, `{}` is; correct the cluster id or the addresses of the supervisors",
                 known.join("`, `")
             );
             return Err((RefusalCode::ForeignCluster, why));
-        };
+        }
         if !certificate.is_for(cluster.as_str()) {
             let theirs = certificate.clusters.join("`, `");
             let why = format!("the certificate of {name} is for cluster `{theirs}`, not for `{cluster}`");
             return Err((RefusalCode::ForeignCluster, why));
         }
         Ok(match name.role {
-            Role::Agent => listed.nodes.contains(&name.name),
-            Role::Router => listed.routers.as_ref().is_none_or(|them| them.contains(&name.name)),
-            Role::Supervisor | Role::Redis | Role::Seaweedfs => false,
+            Role::Agent => listed.is_some_and(|listed| listed.nodes.contains(&name.name)),
+            Role::Router => listed
+                .and_then(|listed| listed.routers.as_ref())
+                .is_none_or(|them| them.contains(&name.name)),
+            Role::Redis | Role::Seaweedfs => true,
+            Role::Supervisor => false,
         })
     }
+}
+
+/// The configured cluster that an agent names, or the only one.
+fn select<'a>(
+    engine: EngineKind,
+    wanted: Option<&'a str>,
+    configured: impl Iterator<Item = &'a String>,
+) -> Result<ClusterId, (RefusalCode, String)> {
+    let configured: Vec<&str> = configured.map(String::as_str).collect();
+    let why = match (wanted, configured.as_slice()) {
+        (None, [only]) => return Ok((*only).into()),
+        (Some(name), all) if all.contains(&name) => return Ok(name.into()),
+        (_, []) => format!("no {engine} cluster is supervised here; add it to the supervisors' configuration"),
+        (_, all) => format!(
+            "the agent names no supervised {engine} cluster; set `--cluster` to one of: {}",
+            all.join(", ")
+        ),
+    };
+    Err((RefusalCode::ForeignCluster, why))
 }
 
 fn claimed(peer: &Peer) -> PeerName {
@@ -89,6 +145,8 @@ fn claimed(peer: &Peer) -> PeerName {
         Peer::Agent { node } => (Role::Agent, node.as_str()),
         Peer::Router { router } => (Role::Router, router.as_str()),
         Peer::Supervisor { supervisor } => (Role::Supervisor, supervisor.as_str()),
+        Peer::RedisAgent { node, .. } => (Role::Redis, node.as_str()),
+        Peer::SeaweedfsAgent { node, .. } => (Role::Seaweedfs, node.as_str()),
     };
     PeerName {
         role,
@@ -118,6 +176,8 @@ mod tests {
         let clusters = Directory::from([("lab".into(), listed("m1")), ("billing".into(), listed("m4"))]);
         let rules = Rules {
             me: "s1".into(),
+            tier: "lab".into(),
+            engines: Arc::default(),
             clusters: Arc::new(ArcSwap::from_pointee(clusters)),
             supervisors: ["s1".to_owned(), "s2".to_owned()].into(),
         };
@@ -140,10 +200,7 @@ mod tests {
             renews: None,
             life: Life { begins: 0, ends: 1 },
         };
-        match rules.answer(&hello, &certificate) {
-            Welcome::Accepted { .. } => None,
-            Welcome::Refused { code, .. } => Some(code),
-        }
+        rules.identify(&hello, &certificate).err().map(|(code, _)| code)
     }
 
     #[test]

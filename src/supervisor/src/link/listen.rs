@@ -9,7 +9,7 @@ use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_api::link::{Hello, LinkError, RefusalCode, Welcome, receive, send};
 use quorate_api::strangers::{Places, Strangers};
-use quorate_api::tls::{Certificate, PeerName, Role};
+use quorate_api::tls::{Certificate, Role};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
@@ -20,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{debug, warn};
 
+use super::greet::Identity;
 use super::outlet::End;
 use super::{Gate, LinkEvent, Live, session, thread};
 use crate::core::Input;
@@ -38,7 +39,7 @@ const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
 /// After a failed accept (out of file descriptors, mostly).
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Accepts links until `stop`, on a thread of their own. Those of agents and supervisors then run on the caller's.
+/// Accepts links until `stop`, on a thread of their own. Those of MariaDB agents and supervisors then run on the caller's.
 ///
 /// # Errors
 /// If the thread does not start.
@@ -85,21 +86,22 @@ async fn accept(listener: TcpListener, gate: Arc<Gate>, decider: Handle, tasks: 
                 () = stranger.evicted() => return debug!(%from, "link dropped: silent while others wait"),
             };
             match greeted {
-                Ok(Ok((hello, certificate, mut stream))) => {
+                Ok(Ok((hello, identity, certificate, mut stream))) => {
                     stranger.proven();
                     let is_router = certificate.holder.role == Role::Router;
                     let places = if is_router { routers } else { servers };
                     let Ok(place) = places.try_acquire_owned() else {
                         return warn!(peer = %certificate.holder, "link dropped: too many peers of this role are linked");
                     };
+                    let is_urgent = matches!(certificate.holder.role, Role::Agent | Role::Supervisor);
                     let link = async move {
-                        if !is_router && let Err(error) = thread::adopt(stream.get_mut().0) {
+                        if is_urgent && let Err(error) = thread::adopt(stream.get_mut().0) {
                             warn!(%error, peer = %certificate.holder, "the link stays on the routers' thread");
                         }
-                        run(&gate, hello, certificate, stream, &stop).await;
+                        run(&gate, hello, identity, certificate, stream, &stop).await;
                         drop(place);
                     };
-                    tracker.spawn_on(link, &if is_router { Handle::current() } else { decider });
+                    tracker.spawn_on(link, &if is_urgent { decider } else { Handle::current() });
                 }
                 Ok(Err(error @ GreetError::Refused { .. })) => warn!(%from, %error, "link refused"),
                 // Port scanners and plain probes end here; a peer with a wrong certificate says so itself.
@@ -128,33 +130,39 @@ async fn greet(
     gate: &Gate,
     acceptor: &TlsAcceptor,
     stream: TcpStream,
-) -> Result<(Hello, Certificate, TlsStream<TcpStream>), GreetError> {
+) -> Result<(Hello, Identity, Certificate, TlsStream<TcpStream>), GreetError> {
     stream.set_nodelay(true).map_err(GreetError::Handshake)?;
     let mut stream = acceptor.accept(stream).await.map_err(GreetError::Handshake)?;
     let certificate = Certificate::read(stream.get_ref().1.peer_certificates().unwrap_or_default())?;
     let hello: Hello = receive(&mut stream).await?;
-    let welcome = gate.rules.answer(&hello, &certificate);
-    if let Welcome::Refused { code, why } = welcome.clone() {
-        send(&mut stream, &welcome).await?;
-        return Err(GreetError::Refused { code, why });
+    match gate.rules.identify(&hello, &certificate) {
+        Ok(identity) => Ok((hello, identity, certificate, stream)),
+        Err((code, why)) => {
+            send(&mut stream, &Welcome::Refused { code, why: why.clone() }).await?;
+            Err(GreetError::Refused { code, why })
+        }
     }
-    Ok((hello, certificate, stream))
 }
 
 async fn run(
     gate: &Gate,
     hello: Hello,
+    Identity { cluster, peer }: Identity,
     certificate: Certificate,
     mut stream: TlsStream<TcpStream>,
     stop: &CancellationToken,
 ) {
     let id = gate.ids.fetch_add(1, Ordering::Relaxed);
-    let peer: PeerName = certificate.holder.clone();
     let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
     let due = certificate.life.is_due(Clock.unix());
     let _shown = gate.certificates.show(id, certificate);
-    let _registered = gate.builds.register(id, &hello);
-    let cluster = hello.cluster;
+    let _registered = gate.builds.register(
+        id,
+        &Hello {
+            cluster: cluster.clone(),
+            ..hello
+        },
+    );
     let stop = stop.child_token();
     let (outbox, sources) = session::queues(peer.role, id, &cluster, gate);
     let live = Live::new(id, stop.clone(), outbox, due);
@@ -188,7 +196,7 @@ async fn run(
     };
     // Supervisors renew their own, and read nothing on the links that they dial.
     let renewal = || (peer.role != Role::Supervisor).then(|| gate.certificates.renewal(&chain))?;
-    let end = session::run((&cluster, &peer), stream, sources, renewal, &gate.core, ended).await;
+    let end = session::run((&cluster, &peer), stream, sources, renewal, gate, ended).await;
     debug!(%peer, why = end.why, "link ended");
     // At the very end there is no core left to tell.
     let _ = gate

@@ -1,5 +1,6 @@
 //! One open link: frames in, newest of everything out.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,9 +11,9 @@ use futures_util::{FutureExt as _, StreamExt as _};
 use quorate_api::link::{FromSupervisor, LinkError, ToSupervisor, encode, receive_known};
 use quorate_api::tls::{PeerName, Role};
 use quorate_model::redis::PublishedMaps;
-use quorate_model::{ClusterId, LeaseGrant, Order};
+use quorate_model::{ClusterId, LeaseGrant, Order, redis, seaweedfs};
 use tokio::io::{AsyncRead, AsyncWrite, split};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, interval_at, sleep, timeout};
 
 use super::fanout::Subscribers;
@@ -42,12 +43,19 @@ pub(super) enum Sources {
     },
     /// To the router on the connection with this number.
     Routes(Arc<Subscribers>, u64, watch::Receiver<PublishedMaps>),
+    /// To a router without a MariaDB cluster.
+    Maps(watch::Receiver<PublishedMaps>),
+    /// To a Redis agent: the orders of its cluster, by node.
+    Redis(watch::Receiver<BTreeMap<String, redis::AgentOrder>>),
+    /// The same to a SeaweedFS agent.
+    Seaweedfs(watch::Receiver<BTreeMap<String, seaweedfs::AgentOrder>>),
     /// Other supervisors are told on the links that are dialled to them.
     Nothing,
 }
 
 /// The queues of a new session; the core gets the writing end of an agent's.
 pub(super) fn queues(role: Role, id: u64, cluster: &ClusterId, gate: &Gate) -> (Option<Outbox>, Sources) {
+    let engines = &gate.rules.engines;
     match role {
         Role::Agent => {
             let (orders, ordered) = watch::channel(None);
@@ -61,12 +69,25 @@ pub(super) fn queues(role: Role, id: u64, cluster: &ClusterId, gate: &Gate) -> (
         }
         Role::Router => {
             let clusters = gate.rules.clusters.load();
-            let sources = clusters.get(cluster).map_or(Sources::Nothing, |listed| {
-                Sources::Routes(gate.routes.of(cluster, &listed.routes), id, gate.redis.clone())
-            });
+            let maps = engines.redis_maps.subscribe();
+            let sources = match clusters.get(cluster) {
+                Some(listed) => Sources::Routes(gate.routes.of(cluster, &listed.routes), id, maps),
+                None => Sources::Maps(maps),
+            };
             (None, sources)
         }
-        Role::Supervisor | Role::Redis | Role::Seaweedfs => (None, Sources::Nothing),
+        Role::Redis => {
+            let orders = engines.redis.get(cluster.as_str()).map(|handle| handle.orders.clone());
+            (None, orders.map_or(Sources::Nothing, Sources::Redis))
+        }
+        Role::Seaweedfs => {
+            let orders = engines
+                .seaweedfs
+                .get(cluster.as_str())
+                .map(|handle| handle.orders.clone());
+            (None, orders.map_or(Sources::Nothing, Sources::Seaweedfs))
+        }
+        Role::Supervisor => (None, Sources::Nothing),
     }
 }
 
@@ -78,15 +99,15 @@ pub(super) async fn run(
     stream: impl AsyncRead + AsyncWrite + Send + 'static,
     sources: Sources,
     renewal: impl Fn() -> Option<String> + Send,
-    core: &mpsc::Sender<Input>,
+    gate: &Gate,
     ended: impl Future<Output = End> + Send,
 ) -> End {
     let (from, to) = split(stream);
     let to = Arc::new(Outlet::new(to));
     // Neither direction survives the other, so a frame cut in half by the end of the race harms nothing.
     let mut race = FuturesUnordered::from_iter([
-        read((cluster, peer), from, core).boxed(),
-        write(&to, cluster, sources).boxed(),
+        read((cluster, peer), from, gate).boxed(),
+        write(&to, cluster, &peer.name, sources).boxed(),
         renew(&to, renewal).boxed(),
         to.failed().boxed(),
         ended.boxed(),
@@ -94,11 +115,7 @@ pub(super) async fn run(
     race.next().await.unwrap_or_else(End::stopping)
 }
 
-async fn read(
-    (cluster, peer): (&ClusterId, &PeerName),
-    mut from: impl AsyncRead + Unpin,
-    core: &mpsc::Sender<Input>,
-) -> End {
+async fn read((cluster, peer): (&ClusterId, &PeerName), mut from: impl AsyncRead + Unpin, gate: &Gate) -> End {
     loop {
         let frame = match timeout(SILENCE_MAX, receive_known::<ToSupervisor>(&mut from)).await {
             Ok(Ok(frame)) => frame,
@@ -116,8 +133,12 @@ async fn read(
                 why: "it spoke for somebody else".to_owned(),
             };
         }
+        let Some(frame) = gate.rules.engines.deliver(cluster.as_str(), peer, frame) else {
+            continue;
+        };
         let cluster = cluster.clone();
-        if core
+        if gate
+            .core
             .send(Input::Link(LinkEvent::Frame { cluster, frame }))
             .await
             .is_err()
@@ -133,12 +154,15 @@ fn speaks_for(peer: &PeerName, frame: &ToSupervisor) -> bool {
         ToSupervisor::Router(report) => (Role::Router, report.router.as_str()),
         ToSupervisor::Redis(opinion) => (Role::Supervisor, opinion.voter.as_str()),
         ToSupervisor::Seaweedfs(opinion) => (Role::Supervisor, opinion.voter.as_str()),
-        ToSupervisor::Voter(view) => (Role::Supervisor, view.voter.as_str()),
+        ToSupervisor::RedisAgent(report) => (Role::Redis, report.node.as_str()),
+        ToSupervisor::SeaweedfsAgent(report) => (Role::Seaweedfs, report.node.as_str()),
+        ToSupervisor::Declarations(declarations) => (Role::Supervisor, declarations.voter.as_str()),
+        ToSupervisor::Voter(view) | ToSupervisor::Tier(view) => (Role::Supervisor, view.voter.as_str()),
     };
     role == peer.role && name == peer.name
 }
 
-async fn write(to: &Arc<Outlet>, cluster: &ClusterId, sources: Sources) -> End {
+async fn write(to: &Arc<Outlet>, cluster: &ClusterId, node: &str, sources: Sources) -> End {
     match sources {
         Sources::Orders {
             mut orders,
@@ -167,14 +191,40 @@ async fn write(to: &Arc<Outlet>, cluster: &ClusterId, sources: Sources) -> End {
             () = subscribers.serve(id, to.clone()) => {}
             Err(error) = publish(to, maps) => return error.into(),
         },
+        Sources::Maps(maps) => return publish(to, maps).await.map_or_else(End::from, |()| End::stopping()),
+        Sources::Redis(orders) => return forward(to, node, orders, FromSupervisor::RedisOrder).await,
+        Sources::Seaweedfs(orders) => return forward(to, node, orders, FromSupervisor::SeaweedfsOrder).await,
         Sources::Nothing => std::future::pending().await,
     }
     End::stopping()
 }
 
-/// Sends a router the maps of the Redis Clusters. Returns at once if there is no such cluster.
+/// Sends an agent its current order, and each later one.
+async fn forward<O: Clone + PartialEq>(
+    to: &Outlet,
+    node: &str,
+    mut orders: watch::Receiver<BTreeMap<String, O>>,
+    frame: fn(Box<O>) -> FromSupervisor,
+) -> End {
+    let mut sent = None;
+    orders.mark_changed();
+    while orders.changed().await.is_ok() {
+        let order = orders.borrow_and_update().get(node).cloned();
+        if order != sent {
+            sent.clone_from(&order);
+            if let Err(error) = send(to, order.map(Box::new).map(frame)).await {
+                return error.into();
+            }
+        }
+    }
+    End::stopping()
+}
+
+/// Sends a router the maps of the Redis Clusters.
 async fn publish(to: &Outlet, mut maps: watch::Receiver<PublishedMaps>) -> Result<(), LinkError> {
-    // The gate's receiver has seen no version, so the present maps count as a change.
+    if !maps.borrow().is_empty() {
+        maps.mark_changed();
+    }
     while maps.changed().await.is_ok() {
         let frame = FromSupervisor::Redis(maps.borrow_and_update().clone());
         send(to, Some(frame)).await?;

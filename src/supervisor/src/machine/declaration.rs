@@ -1,8 +1,10 @@
 //! Whether the cluster in this supervisor's file becomes the agreed one, and why not.
 
+use quorate_model::cluster::EngineKind;
 use quorate_model::{Finding, NodeId, Severity};
 
 use super::Machine;
+use crate::runner::{differs, majority};
 
 impl Machine {
     /// Whether the file differs from what is agreed, and may replace it.
@@ -34,14 +36,12 @@ impl Machine {
         }
         let voters = self.seen.voters.iter();
         let unlike = voters.filter(|(_, seen)| seen.value.declares != self.settings.declares);
-        let unlike: Vec<&str> = unlike.map(|(voter, _)| voter.as_str()).collect();
-        (!unlike.is_empty()).then(|| {
-            finding(
-                "config.differs",
-                format!("this cluster is configured differently for supervisor {me} than for {}", unlike.join(", ")),
-                "give all supervisors the same `clusters` and restart them in turn; a change is applied once the leader and a majority have it".to_owned(),
-            )
-        })
+        differs(
+            EngineKind::Mariadb,
+            &self.settings.spec.name,
+            me,
+            unlike.map(|(voter, _)| voter),
+        )
     }
 
     fn declares_otherwise(&self) -> bool {
@@ -50,11 +50,9 @@ impl Machine {
 
     /// Whether a majority of the supervisors has the same declaration in its file. So leaders with different files do not undo each other's.
     fn is_backed(&self) -> bool {
-        let others = self.seen.voters.values();
-        let alike = others
-            .filter(|seen| seen.value.declares == self.settings.declares)
-            .count();
-        (alike + 1) * 2 > self.settings.supervisors
+        let others = self.seen.voters.values().map(|seen| &seen.value.declares);
+        let own = &self.settings.declares;
+        majority(others.chain([own]), self.settings.supervisors) == Some(own)
     }
 
     /// A node on which acknowledged writes rest, and which the file leaves out.

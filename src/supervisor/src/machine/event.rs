@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_model::{
-    AgentReport, Command, DiskSpace, LeaseGrant, NodeId, OperationId, Order, Reply, RouteTable, RouterId, RouterReport,
-    State, SupervisorId, UnixMillis, VoterView,
+    AgentReport, Command, DiskSpace, LeaseGrant, NodeId, OperationId, Order, RouteTable, RouterId, RouterReport, State,
+    UnixMillis, VoterView,
 };
 use quorate_planner::Violation;
 
-use super::{Asked, Denied, Done, RequestId};
+use super::{Asked, Denied, Done, ProposalOutcome, RequestId, Standing};
 
 /// Something happened.
 #[derive(Debug, Clone, PartialEq)]
@@ -78,17 +78,6 @@ pub enum Event {
     },
 }
 
-/// How a proposal ended.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ProposalOutcome {
-    /// Committed and applied; the state machine's answer.
-    Replied(Reply),
-    /// It never entered the log; it may be proposed again.
-    NotProposed(String),
-    /// It may be in the log. Reported only when this leader's term ends; the next term settles it.
-    Unknown(String),
-}
-
 /// Something is to be done.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
@@ -121,15 +110,4 @@ pub enum Effect {
     },
     /// The audit stopped a plan: a defect of this program. Sent when the findings change.
     Alarm(Vec<Violation>),
-}
-
-/// What only Raft knows of a supervisor's place in its group. For people; nothing is decided by it.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Standing {
-    /// It is in touch with a leader that can fail over.
-    pub has_quorum: bool,
-    /// Its own log has it as a voter.
-    pub has_vote: bool,
-    /// The voters that its log does not reach; none unless Raft has it lead.
-    pub stragglers: Vec<SupervisorId>,
 }

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use quorate_model::{Change, LeaseGrant, Moment, NodeId, State};
 
-use super::understood::Understood;
 use super::{Effect, Machine};
 
 /// A shorter lease would end before its grant arrives.
@@ -13,20 +12,16 @@ const LEASE_MIN: Duration = Duration::from_millis(50);
 impl Machine {
     /// Leadership began, ended, or went through another election: what was in flight is another leader's business now.
     pub(super) fn leadership(&mut self, now: Moment, term: Option<u64>, effects: &mut Vec<Effect>) {
-        if self.leading == term {
+        if !self.authority.set_term(term) {
             return;
         }
-        self.leading = term;
-        self.quorum = None;
         self.plan = None;
         if !std::mem::take(&mut self.violations).is_empty() {
             effects.push(Effect::Alarm(Vec::new()));
         }
-        self.cooling = Moment::ZERO;
         self.sent.clear();
         self.published = None;
         self.forget_proposals(effects);
-        self.understood = Understood::default();
         self.seen.leader_since = self.leases_begin(now);
         self.seen.last_grant = None;
         self.seen.phase_since = now;
@@ -50,14 +45,7 @@ impl Machine {
     }
 
     pub(super) fn quorum_acked(&mut self, now: Moment, age: Duration, effects: &mut Vec<Effect>) {
-        if self.leading.is_none() {
-            return;
-        }
-        let could = self.may_act(now);
-        let age = u64::try_from(age.as_micros()).unwrap_or(u64::MAX);
-        let at = Moment::from_micros(now.as_micros().saturating_sub(age));
-        self.quorum = self.quorum.max(Some(at));
-        if !could && self.may_act(now) {
+        if self.authority.acknowledge(now, age) {
             self.decide(now, effects);
         }
     }
@@ -69,7 +57,7 @@ impl Machine {
             return;
         }
         let leased = self.plan.as_ref().and_then(|plan| plan.lease.as_ref());
-        let (Some((primary, epoch)), Some(quorum)) = (leased, self.quorum) else {
+        let (Some((primary, epoch)), Some(quorum)) = (leased, self.authority.acked()) else {
             return;
         };
         if primary != node || *epoch != self.state.epoch {

@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_model::{
-    Admission, AgentReport, Cause, FORMAT, Link, Moment, NodeId, OperationId, Phase, Progress, RebuildStep,
-    RouterReport, Seen, ServerState, State, VoterView,
+    Admission, AgentReport, Cause, Link, Moment, NodeId, OperationId, Phase, Progress, RebuildStep, RouterReport, Seen,
+    ServerState, State, VoterView,
 };
 
 use super::{Effect, Machine, Standing};
+use crate::runner::Voter as _;
 
 /// How often the other voters are told what is seen here: a little less than two ticks, lest a late tick cost a third one.
 const VIEW_EVERY: Duration = Duration::from_millis(90);
@@ -176,8 +177,8 @@ impl Machine {
 
     /// A change is told at once: the others show this supervisor by its last view.
     pub(super) fn stand(&mut self, now: Moment, standing: Standing, effects: &mut Vec<Effect>) {
-        if self.standing != standing {
-            self.standing = standing;
+        if self.health.standing != standing {
+            self.health.standing = standing;
             self.view(now, effects);
         }
     }
@@ -197,7 +198,7 @@ impl Machine {
         nodes
             .map(|node| {
                 let linked = self.seen.links.get(node).filter(|link| link.connected);
-                let since = linked.map_or(self.started, |link| link.since.max(self.started));
+                let since = linked.map_or(self.health.started, |link| link.since.max(self.health.started));
                 (node.clone(), now.since(since))
             })
             .collect()
@@ -208,7 +209,6 @@ impl Machine {
         let unheard = self.unheard(now);
         let links = self.seen.links.iter();
         effects.push(Effect::View(VoterView {
-            voter: self.settings.me.clone(),
             cluster: self.settings.spec.cluster.clone(),
             silence: self
                 .seen
@@ -221,16 +221,9 @@ impl Machine {
                 .map(|(node, _)| node.clone())
                 .collect(),
             unheard,
-            disk: self.disk,
             routers: Some(self.routers_heard(now, RouterReport::AGE_MAX)),
-            disk_hangs: self.disk_hangs,
-            outdated: self.outdated.clone(),
-            understands: FORMAT,
             declares: self.settings.declares.clone(),
-            hindrance: self.hindrance(now),
-            stragglers: self.standing.stragglers.clone(),
-            has_quorum: self.standing.has_quorum,
-            lacks_vote: !self.standing.has_vote,
+            ..self.own_view(now)
         }));
     }
 

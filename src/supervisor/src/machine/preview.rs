@@ -81,6 +81,15 @@ impl Machine {
     }
 
     /// Size of a node's data directory, once it was measured.
+    /// The steps that begin or end a node's maintenance.
+    pub(super) fn preview_maintenance(&self, now: Moment, node: &NodeId, on: bool) -> Result<Vec<String>, Denied> {
+        self.must_be_declared(node)?;
+        if !self.state.supports_maintenance() {
+            return Err(Denied::NotReplicated);
+        }
+        quorate_planner::maintenance_precheck(&self.state, &self.seen, now, node, on).map_err(unfit)
+    }
+
     fn data_bytes(&self, node: &NodeId) -> Option<u64> {
         let bytes = self.seen.report(node).map(|report| report.data_bytes);
         bytes.filter(|bytes| *bytes > 0)

@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use quorate_model::{Epoch, NodeId, OperationId, Phase};
+use quorate_model::{Epoch, NodeId, OperationId};
 
-/// Number of a request, chosen by the shell.
-pub type RequestId = u64;
+use crate::runner::RequestId;
 
 /// A request and who made it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,6 +65,17 @@ pub enum Request {
         /// Why.
         why: String,
     },
+    /// Begin or end maintenance of a node.
+    Maintenance {
+        /// The node.
+        node: NodeId,
+        /// Whether it begins.
+        on: bool,
+        /// The operator's reason.
+        why: String,
+        /// Only return the plan.
+        dry_run: bool,
+    },
     /// Supervise this cluster no longer, for ever.
     Remove {
         /// Why.
@@ -96,60 +106,8 @@ pub enum Done {
     Preview(SwitchoverPreview),
     /// A dry run of a rebuild: nothing was changed.
     RebuildPreview(RebuildPreview),
-}
-
-/// A request was not carried out, and nothing was changed (except for [`Denied::LeadershipLost`], where it is not known).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Denied {
-    /// Ask the leader.
-    NotLeader,
-    /// This leader has no quorum's word.
-    NoQuorum,
-    /// Leadership ended while it was under way: look at the events whether it was committed.
-    LeadershipLost,
-    /// Automatic action is paused.
-    Paused {
-        /// By whom.
-        by: String,
-        /// Why.
-        why: String,
-    },
-    /// The epoch is not open.
-    NotOpen {
-        /// What it is.
-        phase: Phase,
-    },
-    /// The epoch moved on.
-    StaleEpoch {
-        /// The present one.
-        current: Epoch,
-    },
-    /// No such node is declared.
-    UnknownNode {
-        /// The node.
-        node: NodeId,
-    },
-    /// Nobody, or not the one asked for, can take over now.
-    Unfit {
-        /// Why.
-        why: String,
-        /// What to do.
-        hint: String,
-    },
-    /// The state machine refused it.
-    Refused {
-        /// Why.
-        why: String,
-    },
-    /// Raft did not take it.
-    NotCommitted {
-        /// Why.
-        why: String,
-    },
-    /// Too many requests wait.
-    Busy,
-    /// The audit found a defect in the plan; nothing is done until it is gone.
-    Defect,
+    /// The steps of another dry run.
+    Plan(Vec<String>),
 }
 
 /// What a rebuild would do.

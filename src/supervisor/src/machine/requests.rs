@@ -1,26 +1,17 @@
 //! What operators ask for.
 
-use std::time::Duration;
-
-use quorate_model::{Cause, Change, Evidence, Moment, UnixMillis};
+use quorate_model::{Cause, Change, Epoch, Evidence, Moment, NodeId};
 
 use super::{Asked, Denied, Done, Effect, Machine, Request};
+use crate::runner::deadline;
 
 /// Requests that may wait for the proposal before them.
 const WAITING_MAX: usize = 16;
 
 impl Machine {
     pub(super) fn request(&mut self, now: Moment, asked: Asked, effects: &mut Vec<Effect>) {
-        let deny = if self.leading.is_none() {
-            Some(Denied::NotLeader)
-        } else if !self.may_act(now) {
-            Some(Denied::NoQuorum)
-        } else if self.waiting.len() >= WAITING_MAX {
-            Some(Denied::Busy)
-        } else {
-            None
-        };
-        if let Some(denied) = deny {
+        let busy = (self.waiting.len() >= WAITING_MAX).then_some(Denied::Busy);
+        if let Some(denied) = self.authority.check(now).err().or(busy) {
             effects.push(Effect::Answer {
                 request: asked.id,
                 answer: Err(denied),
@@ -49,6 +40,12 @@ impl Machine {
                 }
                 .map(Done::RebuildPreview),
             ),
+            Request::Maintenance {
+                node,
+                on,
+                dry_run: true,
+                ..
+            } => Some(self.preview_maintenance(now, node, *on).map(Done::Plan)),
             _ => None,
         };
         if let Some(answer) = preview {
@@ -61,7 +58,7 @@ impl Machine {
         self.waiting.push_back(asked);
         self.decide(now, effects);
         // A defective plan stops the planner, not the operator who wants to pause it.
-        if !self.violations.is_empty() && self.in_flight.is_none() {
+        if !self.violations.is_empty() && self.proposing().is_none() {
             self.propose_waiting(now, effects);
         }
     }
@@ -84,13 +81,25 @@ impl Machine {
         false
     }
 
-    fn change_for(&self, now: Moment, asked: &Asked) -> Result<Change, Denied> {
+    /// The change that a request would commit now.
+    ///
+    /// # Errors
+    /// The request is not possible now.
+    pub fn change_for(&self, now: Moment, asked: &Asked) -> Result<Change, Denied> {
         Ok(match &asked.request {
             Request::Pause { why, lasts } => Change::Paused {
                 why: why.clone(),
-                until: lasts.map(|lasts| UnixMillis(self.unix(now).0.saturating_add(millis(lasts)))),
+                until: lasts.map(|lasts| deadline(self.proposals.unix(now), lasts)),
             },
             Request::Resume { why } => Change::Resumed { why: why.clone() },
+            Request::Maintenance { node, on, why, .. } => {
+                self.preview_maintenance(now, node, *on)?;
+                Change::Maintenance {
+                    node: node.clone(),
+                    on: *on,
+                    why: why.clone(),
+                }
+            }
             Request::Remove { why } => {
                 self.must_be_left(now)?;
                 self.must_be_unused(now)?;
@@ -115,12 +124,10 @@ impl Machine {
                 }
                 let asked = (from.as_ref(), *unprotected || *accept_loss, *accept_loss);
                 self.must_be_new(node, asked)?;
-                let record = self.state.nodes.get(node);
+                let unknown = || Denied::UnknownNode { node: node.clone() };
                 Change::RebuildBegan {
                     node: node.clone(),
-                    incarnation: record
-                        .map(|record| record.incarnation.clone())
-                        .ok_or_else(|| Denied::UnknownNode { node: node.clone() })?,
+                    incarnation: self.state.nodes.get(node).ok_or_else(unknown)?.incarnation.clone(),
                     source: from.clone(),
                     // Whoever is left may be alone.
                     unprotected: *unprotected || *accept_loss,
@@ -135,28 +142,28 @@ impl Machine {
                     why: why.clone(),
                 }
             }
-            Request::Switchover { to, why, epoch, .. } => {
-                if !self.violations.is_empty() {
-                    return Err(Denied::Defect);
-                }
-                let preview = self.preview(now, to.as_ref(), *epoch)?;
-                let fact = format!(
-                    "switchover from {} asked for; {} is fit to take over",
-                    preview.from, preview.to
-                );
-                Change::Begin {
-                    epoch: self.state.epoch.next(),
-                    cause: Cause::Switchover {
-                        target: to.clone(),
-                        why: why.clone(),
-                    },
-                    evidence: vec![Evidence::new(&asked.by, fact)],
-                }
-            }
+            Request::Switchover { to, why, epoch, .. } => Change::Begin {
+                epoch: self.state.epoch.next(),
+                cause: Cause::Switchover {
+                    target: to.clone(),
+                    why: why.clone(),
+                },
+                evidence: vec![Evidence::new(
+                    &asked.by,
+                    self.switchover_fact(now, to.as_ref(), *epoch)?,
+                )],
+            },
         })
     }
-}
 
-pub(super) fn millis(span: Duration) -> u64 {
-    u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
+    fn switchover_fact(&self, now: Moment, to: Option<&NodeId>, epoch: Option<Epoch>) -> Result<String, Denied> {
+        if !self.violations.is_empty() {
+            return Err(Denied::Defect);
+        }
+        let preview = self.preview(now, to, epoch)?;
+        Ok(format!(
+            "switchover from {} asked for; {} is fit to take over",
+            preview.from, preview.to
+        ))
+    }
 }

@@ -58,7 +58,7 @@ impl Machine {
         }
         let last = self.published.as_ref();
         let count = last.map_or(0, |published| published.count.saturating_add(1));
-        table.revision = (self.leading.unwrap_or_default() << TERM_SHIFT).saturating_add(count);
+        table.revision = (self.term().unwrap_or_default() << TERM_SHIFT).saturating_add(count);
         effects.push(Effect::Routes(table.clone()));
         self.published = Some(Published {
             table,

@@ -6,4 +6,3 @@ mod orders;
 mod proposals;
 mod requests;
 mod rig;
-mod upgrades;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_model::{Moment, NodeId, Progress, RouterReport, Seen, SupervisorId, VoterView};
 
 use super::Machine;
-use crate::group::SILENT_AFTER;
+use crate::runner::{SILENT_AFTER, Voter as _};
 
 /// An agent that was heard within this time counts as heard by another supervisor.
 const HEARD_WITHIN: Duration = Duration::from_secs(1);

@@ -5,9 +5,10 @@ use quorate_api::clock::Clock;
 use quorate_kubernetes::PodView;
 use quorate_model::{Moment, SupervisorId};
 
+use crate::engines::Engines;
 use crate::lanes::Lanes;
 
-/// For about so long after a repair of SeaweedFS only the leader knows which volumes must rest.
+/// For about so long after a repair of SeaweedFS only the leader knows which volumes must rest, unless the record is replicated.
 const REPAIR_REST_MS: u64 = 11 * 60 * 1000;
 
 /// The voter that should lead instead. None while anything is amiss: then the leader has better things to do.
@@ -31,16 +32,27 @@ pub(super) fn successor(
         .machines()
         .map(|machine| machine.agents_heard_by(&voter, now))
         .sum::<Option<_>>()?;
-    let stores = lanes.seaweedfs().status(|_| true);
-    let lately = Clock.unix().0.saturating_sub(REPAIR_REST_MS);
-    let is_calm = stores
-        .iter()
-        .all(|it| it.troubles.is_empty() && it.repairs.iter().all(|repair| repair.at_unix_ms < lately));
+    let is_calm = is_idle(lanes.engines());
     let is_paused = lanes.machines().any(|machine| machine.state().paused.is_some());
     let has_routers = lanes
         .machines()
         .all(|machine| machine.compare_routers(&voter, now).is_le());
     (heard >= agents && has_routers && is_calm && !is_paused).then(|| better.to_owned())
+}
+
+/// Whether a change of leader would interrupt no job and no SeaweedFS repair.
+fn is_idle(engines: &Engines) -> bool {
+    let lately = Clock.unix().0.saturating_sub(REPAIR_REST_MS);
+    let mut redis = engines.redis.values().map(|handle| handle.snapshot());
+    let mut stores = engines.seaweedfs.values().map(|handle| handle.snapshot());
+    redis.all(|cluster| cluster.record.active_jobs().next().is_none())
+        && stores.all(|store| {
+            let is_calm = store.status.as_ref().is_none_or(|status| {
+                status.troubles.is_empty()
+                    && (store.is_replicated || status.repairs.iter().all(|repair| repair.at_unix_ms < lately))
+            });
+            is_calm && store.record.active_jobs().next().is_none()
+        })
 }
 
 /// A voter whose machine has fewer primaries than this one's, so that handovers come to an end. All voters must be ready.

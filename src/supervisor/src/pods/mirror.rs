@@ -1,6 +1,6 @@
 //! Tells Kubernetes what the leading supervisor knows: roles, decisions, and which routers are lost. Nothing waits for it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,7 +8,8 @@ use arc_swap::ArcSwap;
 use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_kubernetes::{Kubernetes, KubernetesError, PodView};
-use quorate_model::{ClusterId, Moment, RouterId, RouterReport};
+use quorate_model::cluster::Engine as _;
+use quorate_model::{ClusterId, JournalEntry, Moment, RouterId, RouterReport};
 use quorate_raft::{Node, Role};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep;
@@ -19,7 +20,9 @@ use super::news::{self, ROLE_LABEL};
 use super::sign::router_id;
 use crate::config::KubernetesConfig;
 use crate::core::Input;
+use crate::engines::Engines;
 use crate::lanes::{Directory, Lanes, Listed};
+use crate::runner::{Controller, Handle};
 
 /// By this label our pods are found.
 const OURS: &str = "app.kubernetes.io/part-of=quorate";
@@ -42,6 +45,8 @@ pub(crate) struct Mirror {
     pub(crate) config: KubernetesConfig,
     pub(crate) node: Node,
     pub(crate) clusters: Arc<ArcSwap<Directory>>,
+    pub(crate) tier: ClusterId,
+    pub(crate) engines: Arc<Engines>,
     pub(crate) core: mpsc::Sender<Input>,
 }
 
@@ -103,7 +108,6 @@ impl Mirror {
         begun: Moment,
     ) -> Vec<KubernetesError> {
         let (listed, clusters, mut failures) = (Clock.now(), self.clusters.load_full(), Vec::new());
-        told.retain(|id, _| clusters.contains_key(id));
         told.values_mut().for_each(|told| told.roles.clear());
         while failures.is_empty() && Clock.now().since(listed) < LIST_EVERY {
             for (id, cluster) in clusters.iter() {
@@ -117,14 +121,26 @@ impl Mirror {
                     .collect();
                 // One that has just begun may not have heard everybody.
                 if self.config.endpoints && Clock.now().since(begun) > RouterReport::AGE_MAX {
-                    failures.extend(self.take_out(id, cluster, pods, told).await.err());
+                    failures.extend(self.take_out(id, &cluster.name, pods, told).await.err());
                 }
                 if self.config.role_labels {
                     failures.extend(self.label(cluster, &nodes, told).await.err());
                 }
                 if self.config.events && !nodes.is_empty() {
-                    failures.extend(self.publish(id, &nodes, told).await.err());
+                    let state = self.node.state().mariadb(id).cloned().unwrap_or_default();
+                    failures.extend(self.publish(&state.journal, &nodes, told).await.err());
                 }
+            }
+            if !self.leads() || failures.iter().any(KubernetesError::is_outage) {
+                return failures;
+            }
+            if clusters.is_empty() && self.config.endpoints && Clock.now().since(begun) > RouterReport::AGE_MAX {
+                let told = told.entry(self.tier.clone()).or_default();
+                failures.extend(self.take_out(&self.tier, self.tier.as_str(), pods, told).await.err());
+            }
+            if self.config.events {
+                failures.extend(self.publish_records(&self.engines.redis, pods, told).await.err());
+                failures.extend(self.publish_records(&self.engines.seaweedfs, pods, told).await.err());
             }
             sleep(ROUND_EVERY).await;
         }
@@ -147,10 +163,40 @@ impl Mirror {
         Ok(())
     }
 
+    /// Publishes an engine's committed events on the pods of its agents, or on the supervisors if no agent is linked.
+    async fn publish_records<C: Controller>(
+        &self,
+        clusters: &BTreeMap<String, Handle<C>>,
+        pods: &[PodView],
+        told: &mut BTreeMap<ClusterId, Told>,
+    ) -> Result<(), KubernetesError> {
+        let (tier, me) = (self.node.state(), self.node.leader().map(|(_, member)| member.name));
+        for (name, record) in C::Engine::records(&tier) {
+            let Some(handle) = clusters.get(name.as_str()) else {
+                continue;
+            };
+            let mut about: Vec<&PodView> = pods
+                .iter()
+                .filter(|pod| handle.orders.borrow().contains_key(&pod.object.name))
+                .collect();
+            if about.is_empty() {
+                about.extend(pods.iter().find(|pod| Some(&pod.object.name) == me.as_ref()));
+            }
+            let key = ClusterId::new(format!("{}/{name}", C::Engine::KIND.as_str()));
+            self.publish(&record.events, &about, told.entry(key).or_default())
+                .await?;
+        }
+        Ok(())
+    }
+
     /// The journal is the buffer while the API server is away.
-    async fn publish(&self, id: &ClusterId, nodes: &[&PodView], told: &mut Told) -> Result<(), KubernetesError> {
-        let state = self.node.state().mariadb(id).cloned().unwrap_or_default();
-        let (journal, oldest) = (&state.journal, Clock.unix().0.saturating_sub(EVENT_AGE_MAX_MS));
+    async fn publish(
+        &self,
+        journal: &VecDeque<JournalEntry>,
+        nodes: &[&PodView],
+        told: &mut Told,
+    ) -> Result<(), KubernetesError> {
+        let oldest = Clock.unix().0.saturating_sub(EVENT_AGE_MAX_MS);
         let from =
             journal.partition_point(|entry| told.published.map_or(entry.at.0 < oldest, |last| entry.index <= last));
         for entry in journal.range(from..).take(EVENTS_MAX) {
@@ -166,11 +212,11 @@ impl Mirror {
     async fn take_out(
         &self,
         id: &ClusterId,
-        cluster: &Listed,
+        name: &str,
         pods: &[PodView],
         told: &mut Told,
     ) -> Result<(), KubernetesError> {
-        let part = format!("{}-router", cluster.name);
+        let part = format!("{name}-router");
         let routers: Vec<&PodView> = pods.iter().filter(|pod| pod.labels.get(PART) == Some(&part)).collect();
         let mut heard = self.heard(id.clone(), &routers).await.unwrap_or_default();
         told.silent.retain(|pod| heard.get(pod) == Some(&false));
@@ -192,10 +238,12 @@ impl Mirror {
         let names: Vec<String> = pods.iter().map(|pod| pod.object.name.clone()).collect();
         let namespace = self.kubernetes.namespace().to_owned();
         self.look(move |lanes, now| {
-            let lane = lanes.get(&id)?;
+            let routers = lanes
+                .get(&id)
+                .map_or_else(|| lanes.tier().routers(), |lane| &lane.machine.observations().routers);
             let heard = names.into_iter().map(|pod| {
                 let router = RouterId::from(router_id(&namespace, &pod).as_str());
-                let seen = lane.machine.observations().routers.get(&router);
+                let seen = routers.get(&router);
                 (
                     pod,
                     seen.is_some_and(|seen| now.since(seen.at) <= RouterReport::AGE_MAX),

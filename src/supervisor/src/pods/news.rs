@@ -68,14 +68,7 @@ fn reason(entry: &JournalEntry) -> Option<(String, bool)> {
         "open" => "PrimaryOpened".to_owned(),
         kind => kind.split('_').filter_map(capital).collect(),
     };
-    let warning = match entry.kind.as_str() {
-        "begin" => !["begins: switchover", "begins: first primary"]
-            .iter()
-            .any(|it| entry.what.contains(it)),
-        "protection" => entry.what.contains("without"),
-        kind => matches!(kind, "rebuild_began" | "paused"),
-    };
-    Some((reason, warning))
+    Some((reason, entry.is_warning()))
 }
 
 #[cfg(test)]

@@ -96,6 +96,7 @@ impl Group {
                 tokens_file: tokens_file.clone(),
                 raft_profile: RaftProfile::Balanced,
                 upgrade_patience_s: 600,
+                tier: None,
                 cluster: None,
                 kubernetes: None,
                 renewal: None,

@@ -110,7 +110,6 @@ impl Rig {
             spec: spec(),
             declares: Some(String::new()),
             supervisors: 1,
-            upgrade_patience: Duration::from_secs(600),
             nonce: 7,
             authority,
         };
@@ -277,7 +276,7 @@ impl Rig {
     pub(super) fn dead(&mut self, name: &str) -> AgentReport {
         let mut report = self.healthy(name);
         report.server = ServerState::Down {
-            exit: Some("killed by signal 9".to_owned()),
+            exit: Some("killed by signal 9".into()),
         };
         report.progress = Progress::Idle;
         report.door = DoorState::Closed;

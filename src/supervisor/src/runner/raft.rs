@@ -1,32 +1,39 @@
-//! Carrying a proposal to its end.
+//! Submits proposals to Raft.
 
 use std::time::Duration;
 
 use quorate_model::Command;
-use quorate_raft::{Node, ProposeError};
-use tokio::sync::mpsc;
+use quorate_raft::{Node, ProposeError, Role};
 use tokio::time::sleep;
 use tracing::warn;
 
-use super::{Input, lead};
-use crate::machine::ProposalOutcome;
+use super::ProposalOutcome;
 use crate::metric;
 
 /// Pause before a proposal whose outcome is unknown is repeated under its key.
 const REPEAT_PAUSE: Duration = Duration::from_millis(50);
 
 /// Proposes until the outcome is known or the term is over. Repeating is harmless: the state machine knows the key.
-pub(super) async fn propose(node: Node, term: u64, command: Command, back: mpsc::Sender<Input>) {
+pub(crate) async fn commit(node: &Node, term: u64, command: &Command) -> ProposalOutcome {
+    #[cfg(feature = "next")]
+    let command = &Command {
+        news: (node.state().format >= quorate_model::FORMAT).then(|| "of the next version".to_owned()),
+        ..command.clone()
+    };
     #[cfg(debug_assertions)]
-    failpoint_before_open(&node, term, &command).await;
+    failpoint_before_open(node, term, command).await;
     let outcome = loop {
-        match node.propose(&command).await {
+        // The command was planned on this term's state, and must not enter the log in a later one.
+        if !leads(node, term) {
+            break ProposalOutcome::Unknown("leadership has ended".to_owned());
+        }
+        match node.propose(command).await {
             Ok((_, reply)) => break ProposalOutcome::Replied(reply),
             Err(error @ (ProposeError::NotReady | ProposeError::TooLarge { .. } | ProposeError::Encode(_))) => {
                 break ProposalOutcome::NotProposed(error.to_string());
             }
             // Even "not the leader" may come after the entry was appended, when leadership is lost in between.
-            Err(error) if !lead::leads(&node, term) => break ProposalOutcome::Unknown(error.to_string()),
+            Err(error) if !leads(node, term) => break ProposalOutcome::Unknown(error.to_string()),
             Err(error) => {
                 warn!(%error, key = %command.key, "proposal without an answer; repeating it");
                 sleep(REPEAT_PAUSE).await;
@@ -34,13 +41,13 @@ pub(super) async fn propose(node: Node, term: u64, command: Command, back: mpsc:
         }
     };
     metric::proposal(&outcome);
-    let _ = back
-        .send(Input::Proposed {
-            cluster: command.cluster,
-            key: command.key,
-            outcome,
-        })
-        .await;
+    outcome
+}
+
+/// Whether Raft has this node lead in `term`.
+pub(crate) fn leads(node: &Node, term: u64) -> bool {
+    let now = *node.leadership().borrow();
+    now.role == Role::Leader && now.term == term
 }
 
 /// For tests, and absent from release builds: holds back the opening of an epoch while the file named by
@@ -50,7 +57,7 @@ async fn failpoint_before_open(node: &Node, term: u64, command: &Command) {
     if matches!(command.change, quorate_model::Change::Open { .. })
         && let Some(file) = std::env::var_os("QUORATE_FAILPOINT_BEFORE_OPEN")
     {
-        while std::path::Path::new(&file).exists() && lead::leads(node, term) {
+        while std::path::Path::new(&file).exists() && leads(node, term) {
             sleep(REPEAT_PAUSE).await;
         }
     }

@@ -1,0 +1,130 @@
+//! The Redis and SeaweedFS clusters of this supervisor's configuration.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use quorate_api::clock::Clock;
+use quorate_api::link::{Declarations, ToSupervisor};
+use quorate_api::tls::{PeerName, Role};
+use quorate_model::Tier;
+use quorate_model::redis::{PublishedMaps, Step};
+use quorate_model::seaweedfs::Fence;
+use tokio::sync::watch;
+
+use crate::config::{Config, RedisConfig};
+use crate::metric;
+use crate::redis::{self, RedisController};
+use crate::runner::{Controller, Environment, Event, Handle, Runner, Settings, Votes, spawn};
+use crate::seaweedfs::{self, SeaweedfsController};
+
+/// The running clusters by name, and what they send to other supervisors and to routers.
+#[derive(Debug, Default)]
+pub(crate) struct Engines {
+    pub(crate) redis: BTreeMap<String, Handle<RedisController>>,
+    pub(crate) seaweedfs: BTreeMap<String, Handle<SeaweedfsController>>,
+    pub(crate) redis_config: BTreeMap<String, RedisConfig>,
+    pub(crate) declarations: Declarations,
+    pub(crate) redis_votes: watch::Sender<Votes<Step>>,
+    pub(crate) seaweedfs_votes: watch::Sender<Votes<Fence>>,
+    pub(crate) redis_maps: watch::Sender<PublishedMaps>,
+}
+
+impl Engines {
+    /// Starts a thread for each cluster.
+    pub(crate) fn start(config: &Config, settings: &Settings, environment: &Environment) -> io::Result<Self> {
+        let mut engines = Self {
+            redis_config: config.redis.clone(),
+            ..Self::default()
+        };
+        engines.declarations.voter = config.me();
+        for (name, cluster) in &config.redis {
+            let (spec, controller, driver) = redis::build(name, cluster, config);
+            engines.declarations.redis.insert(name.clone(), Clone::clone(&spec));
+            let runner = Runner::new(settings.clone(), name, spec, controller, Clock.now());
+            let handle = spawn(runner, driver, engines.redis_votes.clone(), environment.clone())?;
+            engines.redis.insert(name.clone(), handle);
+        }
+        for (name, cluster) in &config.seaweedfs {
+            let (spec, controller, driver) = seaweedfs::build(name, cluster, config);
+            engines.declarations.seaweedfs.insert(name.clone(), Clone::clone(&spec));
+            let runner = Runner::new(settings.clone(), name, spec, controller, Clock.now());
+            let handle = spawn(runner, driver, engines.seaweedfs_votes.clone(), environment.clone())?;
+            engines.seaweedfs.insert(name.clone(), handle);
+        }
+        Ok(engines)
+    }
+
+    /// Sets the gauges that all engines share.
+    pub(crate) fn export(&self) {
+        for (name, handle) in &self.redis {
+            metric::paused(name, handle.snapshot().record.paused.is_some());
+        }
+        for (name, handle) in &self.seaweedfs {
+            metric::paused(name, handle.snapshot().record.paused.is_some());
+        }
+    }
+
+    /// Publishes the committed Redis maps that have changed.
+    pub(crate) fn publish_maps(&self, tier: &Tier) {
+        for name in self.redis.keys() {
+            let published = self.redis_maps.borrow().get(name).map_or(0, |map| map.generation);
+            if let Some(map) = tier
+                .redis_map(&name.as_str().into())
+                .filter(|map| map.generation != published)
+            {
+                self.redis_maps
+                    .send_modify(|maps| drop(maps.insert(name.clone(), map.published())));
+            }
+        }
+    }
+
+    /// Passes a frame to the runners that it concerns, and returns it if the core needs it. `cluster` is an agent's cluster.
+    pub(crate) fn deliver(&self, cluster: &str, peer: &PeerName, frame: ToSupervisor) -> Option<ToSupervisor> {
+        match frame {
+            ToSupervisor::Redis(vote) => self.redis.get(&vote.cluster)?.deliver(Event::Vote(vote)),
+            ToSupervisor::Seaweedfs(vote) => self.seaweedfs.get(&vote.cluster)?.deliver(Event::Vote(vote)),
+            ToSupervisor::RedisAgent(report) => self.redis.get(cluster)?.deliver(reported(peer, *report)),
+            ToSupervisor::SeaweedfsAgent(report) => self.seaweedfs.get(cluster)?.deliver(reported(peer, *report)),
+            ToSupervisor::Declarations(theirs) => {
+                let Declarations {
+                    voter,
+                    mut redis,
+                    mut seaweedfs,
+                } = theirs.clone();
+                for (name, handle) in &self.redis {
+                    handle.deliver(Event::Declared {
+                        voter: voter.clone(),
+                        spec: redis.remove(name),
+                    });
+                }
+                for (name, handle) in &self.seaweedfs {
+                    handle.deliver(Event::Declared {
+                        voter: voter.clone(),
+                        spec: seaweedfs.remove(name),
+                    });
+                }
+                return Some(ToSupervisor::Declarations(theirs));
+            }
+            ToSupervisor::Agent(_) | ToSupervisor::Router(_) | ToSupervisor::Voter(_) | ToSupervisor::Tier(_) => {
+                return Some(frame);
+            }
+        }
+        None
+    }
+
+    /// The link of a Redis or SeaweedFS agent has closed.
+    pub(crate) fn disconnected(&self, cluster: &str, peer: PeerName) {
+        match (peer.role, self.redis.get(cluster), self.seaweedfs.get(cluster)) {
+            (Role::Redis, Some(handle), _) => handle.deliver(Event::AgentDisconnected { node: peer.name }),
+            (Role::Seaweedfs, _, Some(handle)) => handle.deliver(Event::AgentDisconnected { node: peer.name }),
+            _ => {}
+        }
+    }
+}
+
+fn reported<C: Controller>(peer: &PeerName, report: C::Report) -> Event<C> {
+    Event::Report {
+        node: peer.name.clone(),
+        report,
+    }
+}

@@ -1,0 +1,37 @@
+//! Compares the supervisors' configurations. Only a majority changes a spec, so leaders with different files cannot undo each other.
+
+use quorate_model::cluster::EngineKind;
+use quorate_model::{Finding, Severity, SupervisorId};
+
+/// The declaration that more than half of `supervisors` share.
+pub(crate) fn majority<T: PartialEq>(declared: impl Iterator<Item = T>, supervisors: usize) -> Option<T> {
+    let mut all: Vec<T> = declared.collect();
+    let at = all
+        .iter()
+        .position(|one| all.iter().filter(|other| *other == one).count() * 2 > supervisors)?;
+    Some(all.swap_remove(at))
+}
+
+/// The finding `config.differs`, if any supervisors are configured `unlike` this one.
+pub(crate) fn differs<'a>(
+    engine: EngineKind,
+    name: &str,
+    me: &'a SupervisorId,
+    unlike: impl Iterator<Item = &'a SupervisorId>,
+) -> Option<Finding> {
+    let unlike: Vec<&str> = unlike.map(SupervisorId::as_str).collect();
+    let section = match engine {
+        EngineKind::Mariadb => "clusters",
+        EngineKind::Redis | EngineKind::Seaweedfs => engine.as_str(),
+    };
+    (!unlike.is_empty()).then(|| Finding {
+        code: "config.differs".to_owned(),
+        severity: Severity::Warning,
+        problem: format!(
+            "cluster `{name}` is configured differently for supervisor {me} than for {}",
+            unlike.join(", ")
+        ),
+        lost_guarantee: "none: the committed settings stay in force".to_owned(),
+        remedy: format!("give all supervisors the same `{section}` and restart them in turn"),
+    })
+}

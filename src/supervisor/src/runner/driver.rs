@@ -1,0 +1,40 @@
+//! The IO side of a controller.
+
+use std::convert::Infallible;
+
+use quorate_raft::Node;
+use tokio::sync::{mpsc, watch};
+use tokio_util::sync::CancellationToken;
+
+use super::{Controller, leads};
+
+/// Observes and changes one cluster's servers. All calls run concurrently on the cluster's own thread.
+pub(crate) trait Driver<C: Controller>: Send + 'static {
+    /// Observes until dropped. `poll` has the controller's latest [`Effect::Poll`](super::Effect::Poll).
+    async fn observe(&self, poll: watch::Receiver<C::Poll>, observations: mpsc::Sender<C::Observation>) -> Infallible;
+
+    /// Runs an action. After cancellation it has four seconds to release its locks and return; then it is dropped.
+    async fn execute(&self, action: C::Action, execution: Execution<C>) -> C::Outcome;
+
+    /// Exports a new status as metrics.
+    fn export(&self, status: &C::Status);
+}
+
+/// A running action's connection to the runner.
+#[derive(Debug)]
+pub(crate) struct Execution<C: Controller> {
+    /// Cancelled by the controller, at the end of leadership, and at shutdown.
+    pub(crate) cancel: CancellationToken,
+    /// For progress reports. They reach the controller before the outcome.
+    pub(crate) progress: mpsc::Sender<C::Observation>,
+    pub(super) node: Node,
+    pub(super) term: Option<u64>,
+}
+
+impl<C: Controller> Execution<C> {
+    /// Confirms with a quorum that this supervisor still leads in the term in which the action started. It ignores `cancel`.
+    pub(crate) async fn confirm_leadership(&self) -> bool {
+        let in_term = || self.term.is_some_and(|term| leads(&self.node, term));
+        in_term() && self.node.read_index().await.is_ok() && in_term()
+    }
+}
