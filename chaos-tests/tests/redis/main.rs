@@ -17,6 +17,7 @@
 //!   sessions   a refused SELECT, a lost subscription (no lab)
 //!   cache      locks, invalidation and TTLs on the cache port (no lab)
 //!   buffers    stalls and memory limits (no lab)
+//!   durability replicated writes (no lab)
 //!   pacing     random sizes and pacing, compared with one server (no lab)
 //! ```
 //! One lab serves the other tests, one after the other; those that kill come last. Nothing here asserts a time.
@@ -28,6 +29,7 @@ mod cases;
 mod clients;
 mod control;
 mod differ;
+mod durability;
 mod failover;
 mod garbage;
 mod healing;
@@ -72,7 +74,13 @@ fn main() -> ExitCode {
             healing::CASES,
             tls::CASES,
         ],
-        alone: &[sessions::CASES, cache::CASES, buffers::CASES, pacing::CASES],
+        alone: &[
+            sessions::CASES,
+            cache::CASES,
+            buffers::CASES,
+            pacing::CASES,
+            durability::CASES,
+        ],
     };
     cases::run(&cases, World::up)
 }

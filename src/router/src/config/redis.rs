@@ -13,6 +13,8 @@ use super::memory;
 /// Bounds of the default total. The upper one leaves room for Redis's largest value, 512 MiB, in both directions.
 const TOTAL_BUFFER_MIN_MIB: usize = 64;
 const TOTAL_BUFFER_MAX_MIB: usize = 2048;
+/// The first replicated write to a master waits while the router connects to its replicas.
+const REPLICATED_WAIT_MIN_MS: u64 = 100;
 
 /// A Redis Cluster or a Valkey cluster, which looks like one server here.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -26,6 +28,9 @@ pub struct RedisSide {
     /// For data that counts: while a master is replaced, commands wait for the next one.
     #[serde(default = "usual_listen")]
     pub listen: SocketAddr,
+    /// When a write at `listen` is acknowledged. It does not apply to `cache`.
+    #[serde(default, skip_serializing_if = "Durability::is_default")]
+    pub durability: Durability,
     /// For data that can be had again: while a master is away, nothing is there, at once. None unless set.
     #[serde(default)]
     pub cache: Option<SocketAddr>,
@@ -38,7 +43,7 @@ pub struct RedisSide {
     /// Encrypted connections to the nodes. Clients may encrypt theirs if the router has `client_tls`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<RedisTls>,
-    /// Longest wait of a command for a master.
+    /// Longest wait of a command for a master. With `durability: replicated`, also for an eligible replica and for its confirmation.
     #[serde(default = "usual_wait_ms")]
     pub wait_ms: u64,
     /// After so long a cache that has not answered has nothing.
@@ -64,6 +69,24 @@ pub struct RedisSide {
     /// The same at `cache`.
     #[serde(default, skip_serializing_if = "ReplicaReads::is_default")]
     pub cache_replica_reads: ReplicaReads,
+}
+
+/// When a write is acknowledged.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Durability {
+    /// When the master has executed it. A failover can lose it. The default.
+    #[default]
+    Asynchronous,
+    /// When the replica that would be promoted has it too. Writes fail while a master has no eligible replica.
+    Replicated,
+}
+
+impl Durability {
+    #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+    fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 /// Whose reads replicas may answer. They may miss the writes of the last half second, the client's own too.
@@ -111,6 +134,7 @@ impl RedisSide {
             nodes,
             cluster: None,
             listen,
+            durability: Durability::Asynchronous,
             cache: None,
             user: None,
             password_file: None,
@@ -170,6 +194,13 @@ impl RedisSide {
                 format!("{} is `redis.listen` too; give each a port", self.listen),
             ));
         }
+        if self.durability == Durability::Replicated && self.wait_ms < REPLICATED_WAIT_MIN_MS {
+            let problem = format!(
+                "is {}; `durability: replicated` needs at least {REPLICATED_WAIT_MIN_MS}",
+                self.wait_ms
+            );
+            return Some(("redis.wait_ms", problem));
+        }
         let (client, total) = self.buffer_limits();
         if total == 0 {
             return Some(("redis.total_buffer_mib", "is 0; it must be at least 1".to_owned()));
@@ -215,6 +246,9 @@ mod tests {
             };
             assert_eq!(side.wrong().unwrap().0, "redis.client_buffer_mib");
         }
+        let mut hasty = side(&["db1:6379"]);
+        (hasty.durability, hasty.wait_ms) = (Durability::Replicated, 0);
+        assert_eq!(hasty.wrong().unwrap().0, "redis.wait_ms");
         let mut twice = side(&["db1:6379"]);
         twice.cache = Some(twice.listen);
         assert_eq!(twice.wrong().unwrap().0, "redis.cache");

@@ -117,9 +117,7 @@ pub(crate) async fn reload(cluster: Arc<Cluster>, stop: CancellationToken) {
 }
 
 async fn take_up(cluster: &Cluster) -> Result<(), String> {
-    let Some(side) = cluster.config.load().redis.clone() else {
-        return Ok(());
-    };
+    let side = cluster.config.load_full();
     let (present, mut addresses) = (cluster.access(), side.nodes.clone());
     let read = spawn_blocking(move || present.changed(&side)).await;
     let read = read.map_err(|error| error.to_string())?;

@@ -19,9 +19,10 @@ use tokio::time::{Instant, sleep, timeout};
 use super::access::Access;
 use super::commands::Commands;
 use super::dial::{Lost, SILENCE_MAX};
+use super::durability::Monitors;
 use super::map::{Map, Node};
 use super::metrics::RedisMetrics;
-use crate::config::Live;
+use crate::config::LiveRedis;
 
 pub(crate) use watcher::Watcher;
 
@@ -56,14 +57,17 @@ pub(crate) struct Cluster {
     /// Connections with the router's own login for questions beside the looks, by address.
     peers: Mutex<BTreeMap<String, Peer>>,
     /// The router's settings as they are now.
-    pub(crate) config: Live,
+    pub(crate) config: LiveRedis,
+    /// Of the masters that take replicated writes.
+    pub(crate) monitors: Monitors,
     metrics: Arc<RedisMetrics>,
 }
 
 impl Cluster {
-    pub(crate) fn new(config: Live, access: Access, metrics: Arc<RedisMetrics>) -> Arc<Self> {
+    pub(crate) fn new(config: LiveRedis, access: Access, metrics: Arc<RedisMetrics>) -> Arc<Self> {
         Arc::new(Self {
             config,
+            monitors: Monitors::default(),
             access: ArcSwap::from_pointee(access),
             answered: Mutex::default(),
             awaited: Mutex::default(),

@@ -5,9 +5,10 @@
     reason = "a ticket is handed back; a box would cost an allocation"
 )]
 
+mod admission;
 mod judge;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
@@ -22,6 +23,7 @@ use super::absent::Absent;
 use super::budget::Budget;
 use super::cluster::Cluster;
 use super::dial::Login;
+use super::durability::Guard;
 use super::line::{Lane, Line, Role};
 use super::map::{Map, Node};
 use super::metrics::RedisMetrics;
@@ -55,6 +57,8 @@ pub(crate) struct Hub {
     pub(crate) pool: Pool,
     lines: Mutex<Vec<Arc<Line>>>,
     parked: Mutex<VecDeque<Ticket>>,
+    /// Clients with a parked write that waits for a replica. Their later reads are parked behind it.
+    unadmitted: Mutex<BTreeSet<usize>>,
     /// Masters that took no connection, and when.
     avoided: Mutex<BTreeMap<NodeId, Moment>>,
     absent: Mutex<Absent>,
@@ -94,6 +98,7 @@ impl Hub {
             pool: Pool::default(),
             lines: Mutex::default(),
             parked: Mutex::default(),
+            unadmitted: Mutex::default(),
             avoided: Mutex::default(),
             absent: Mutex::default(),
             news: news.clone(),
@@ -127,7 +132,12 @@ impl Hub {
         // A replica that is told something, for example. Whoever leads must go on doing so.
         let leads = !matches!(ticket.place, Place::Node(_)) || map.has_master(node);
         let role = if leads { Role::Master } else { Role::Any };
-        self.line(node, role, ticket.large).send(ticket)
+        let line = self.line(node, role, ticket.large);
+        if ticket.guard == Guard::Off {
+            return line.send(ticket);
+        }
+        self.admit(map, &line.node.address, ticket)
+            .map_or(Ok(()), |ticket| line.send(ticket))
     }
 
     /// Who can answer now.
@@ -277,6 +287,7 @@ impl Hub {
     fn try_again(self: &Arc<Self>) -> bool {
         let now = self.clock.now();
         let all = std::mem::take(&mut *locked(&self.parked));
+        locked(&self.unadmitted).clear();
         let map = self.cluster.map();
         for ticket in all {
             // A master that lacks a replica is asked once more: its own reply is passed on.

@@ -7,6 +7,8 @@ use std::sync::Arc;
 
 use quorate_model::redis::{NodeId, NodeLine, Role, SLOTS};
 
+use super::durability::{Barrier, Barriers};
+
 /// What one node said, by the address at which it was asked, and the name of its process.
 #[derive(Debug, Clone)]
 pub(crate) struct Said {
@@ -42,6 +44,7 @@ pub(crate) struct Map {
     masters: Vec<Arc<Node>>,
     replicas: Vec<Arc<Node>>,
     torn: BTreeSet<u16>,
+    barriers: Barriers,
 }
 
 impl Map {
@@ -60,6 +63,16 @@ impl Map {
     /// The same map with these slots [torn](Self::is_torn).
     pub(crate) fn with_torn(self, torn: BTreeSet<u16>) -> Self {
         Self { torn, ..self }
+    }
+
+    /// What confirms replicated writes to the master at `address`; none while it admits none.
+    pub(crate) fn barrier(&self, address: &str) -> Option<&Arc<Barrier>> {
+        self.barriers.get(address)
+    }
+
+    /// The same map with these [barriers](Self::barrier).
+    pub(crate) fn with_barriers(self, barriers: Barriers) -> Self {
+        Self { barriers, ..self }
     }
 
     /// All that own slots, always in the same order as long as they are the same.
@@ -168,6 +181,7 @@ impl Map {
             masters: order.iter().filter_map(|id| masters.remove(id)).map(Arc::new).collect(),
             replicas,
             torn: self.torn.clone(),
+            barriers: self.barriers.clone(),
         }
     }
 
@@ -249,6 +263,11 @@ impl Map {
             && self.masters == other.masters
             && self.replicas == other.replicas
             && self.torn == other.torn
+            && self
+                .barriers
+                .values()
+                .map(Arc::as_ptr)
+                .eq(other.barriers.values().map(Arc::as_ptr))
     }
 }
 

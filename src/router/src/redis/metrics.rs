@@ -14,6 +14,8 @@ pub(crate) struct RedisMetrics {
     pub(crate) parked: Counter,
     /// Commands whose outcome nobody knows.
     pub(crate) uncertain: Counter,
+    /// Replicated writes that were refused before they were sent.
+    pub(crate) unreplicated: Counter,
     /// Replies of a cache that could not be asked.
     pub(crate) missed: Counter,
     /// Clients that exceeded a buffer limit.
@@ -39,6 +41,7 @@ impl RedisMetrics {
             redirected: counter!("quorate_router_redis_redirected_total"),
             parked: counter!("quorate_router_redis_waited_total"),
             uncertain: counter!("quorate_router_redis_uncertain_total"),
+            unreplicated: counter!("quorate_router_redis_replicated_refused_total"),
             missed: counter!("quorate_router_redis_missed_total"),
             evicted: counter!("quorate_router_redis_evicted_clients_total"),
             buffered: gauge!("quorate_router_redis_buffered_bytes"),
@@ -76,7 +79,11 @@ pub(crate) fn describe() {
     );
     describe_counter!(
         "quorate_router_redis_uncertain_total",
-        "Redis commands whose master was lost before it answered, and that could not be repeated."
+        "Redis commands whose master was lost before it answered, and that could not be repeated; also replicated writes that no replica confirmed."
+    );
+    describe_counter!(
+        "quorate_router_redis_replicated_refused_total",
+        "Writes with `durability: replicated` that were refused for lack of an eligible replica, except blocking commands."
     );
     describe_counter!(
         "quorate_router_redis_missed_total",

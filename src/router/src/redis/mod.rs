@@ -17,6 +17,7 @@ mod carrier;
 mod cluster;
 mod commands;
 mod dial;
+pub(crate) mod durability;
 mod entry;
 mod expiry;
 mod gather;
@@ -46,7 +47,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::config::{Live, RedisSide};
+use crate::config::{LiveRedis, RedisSide};
 use crate::core::client_tls::ClientTls;
 use crate::core::listener::Slot;
 use crate::{Config, Error};
@@ -86,22 +87,21 @@ impl Files {
     ///
     /// # Errors
     /// If one cannot be used.
-    pub(crate) fn load(config: &Config) -> Result<Option<Self>, Error> {
-        let Some(side) = &config.redis else { return Ok(None) };
+    pub(crate) fn load(config: &Config, side: &RedisSide) -> Result<Self, Error> {
         let clients = config.client_tls.as_ref().map(ClientTls::load).transpose();
-        Ok(Some(Self {
+        Ok(Self {
             access: Access::load(side)?,
             clients: clients
                 .map_err(|error| wrong("client_tls", error.to_string()))?
                 .map(Arc::new),
-        }))
+        })
     }
 }
 
 impl Redis {
     /// Begins to look at the cluster.
     pub(crate) fn start(
-        config: Live,
+        config: LiveRedis,
         files: Files,
         published: watch::Receiver<PublishedMaps>,
         metrics: Arc<RedisMetrics>,

@@ -37,7 +37,7 @@ impl Refused {
         replaced: bool,
     ) {
         let refused = lacks_replicas(reply.bytes());
-        let is_turned_away = ticket.is_turned_away(reply.bytes());
+        let is_turned_away = ticket.is_turned_away(reply.bytes()) || hub.awaits_importer(&ticket, reply.bytes());
         if !refused && !is_turned_away && self.0.is_empty() {
             return hub.judge(ticket, reply, by, replaced);
         }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_model::Moment;
 
+use super::durability::{Barrier, Guard};
 use super::expiry::{Expiry, Probe};
 use super::gather::Gather;
 use super::map::Node;
@@ -45,6 +46,11 @@ pub(crate) struct Ticket {
     held: bool,
     /// Why it was parked last.
     pub(crate) cause: Cause,
+    pub(crate) guard: Guard,
+    /// What admitted a replicated write when it was last sent, and must confirm it.
+    pub(crate) barrier: Option<Arc<Barrier>>,
+    /// An earlier attempt of this replicated write may have been executed.
+    pub(crate) in_doubt: bool,
 }
 
 /// Why a request is parked.
@@ -104,6 +110,19 @@ pub(crate) enum Recipient {
 }
 
 impl Recipient {
+    pub(crate) fn give(&self, reply: Reply<'_>) {
+        match self {
+            Self::Client { replies, number } => replies.give(*number, reply),
+            Self::Part { gather, part } => gather.give(*part, reply),
+            Self::Scan { replies, number, shard } => {
+                let translated = shard.translate(reply.bytes());
+                replies.give(*number, translated.map_or(reply, Reply::Large));
+            }
+            Self::Probe(probe) => probe.record(reply.bytes()),
+            Self::Nobody => {}
+        }
+    }
+
     pub(crate) fn replies(&self) -> Option<&Arc<Replies>> {
         match self {
             Self::Client { replies, .. } | Self::Scan { replies, .. } => Some(replies),
@@ -129,6 +148,9 @@ impl Ticket {
             expiry: None,
             held: false,
             cause: Cause::NoMaster,
+            guard: Guard::Off,
+            barrier: None,
+            in_doubt: false,
         }
     }
 
@@ -163,21 +185,19 @@ impl Ticket {
     /// The answer is there.
     pub(crate) fn answer(mut self, reply: Reply<'_>) {
         self.release();
-        match &self.to {
-            Recipient::Client { replies, number } => replies.give(*number, reply),
-            Recipient::Part { gather, part } => gather.give(*part, reply),
-            Recipient::Scan { replies, number, shard } => {
-                let translated = shard.translate(reply.bytes());
-                replies.give(*number, translated.map_or(reply, Reply::Large));
-            }
-            Recipient::Probe(probe) => probe.record(reply.bytes()),
-            Recipient::Nobody => {}
-        }
+        self.to.give(reply);
     }
 
     /// There is none.
     pub(crate) fn refuse(self, why: &str) {
-        let reply = error(why);
+        let is_part = self.guard == Guard::Write && matches!(self.to, Recipient::Part { .. });
+        let reply = if (self.in_doubt || is_part) && !why.starts_with("UNCERTAIN ") {
+            error(&format!(
+                "UNCERTAIN the command may have been executed, in whole or in part: {why}"
+            ))
+        } else {
+            error(why)
+        };
         self.answer(Reply::Small(&reply));
     }
 

@@ -14,7 +14,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::Cluster;
 use super::moves::Moves;
-use crate::config::RedisSide;
 use crate::redis::access::Access;
 use crate::redis::commands::Commands;
 use crate::redis::map::{Map, Said, speakers};
@@ -155,7 +154,7 @@ impl Watcher {
         }
         self.moves.expire(&map, Instant::now());
         let torn = self.moves.torn(&map, &before);
-        let map = map.with_torn(torn);
+        let map = map.with_torn(torn).with_barriers(self.cluster.monitors.open_barriers());
         if !map.is_like(&before) {
             let (slots, masters) = (map.covered(), map.masters().len());
             tracing::info!(slots, masters, "the Redis Cluster's masters or replicas changed");
@@ -192,7 +191,7 @@ impl Watcher {
         });
         let mut found: Vec<String> = Vec::new();
         let config = self.cluster.config.load();
-        let seeds = config.redis.iter().flat_map(|side| &side.nodes);
+        let seeds = config.nodes.iter();
         let seeds = seeds.map(|address| (address.clone(), self.silent));
         for (address, is_needed) in known.chain(seeds) {
             if (found.len() < ASKED || is_needed) && !found.contains(&address) {
@@ -206,10 +205,7 @@ impl Watcher {
     fn remembered(&self, targets: &[String]) -> BTreeMap<String, NodeId> {
         let is_lost = self.silent || self.cluster.map().masters().is_empty();
         let (config, published) = (self.cluster.config.load(), self.published.borrow());
-        let map = config
-            .redis
-            .as_ref()
-            .and_then(|side| published.get(side.cluster.as_ref()?));
+        let map = config.cluster.as_ref().and_then(|name| published.get(name));
         let mut nodes = map.filter(|_| is_lost).map(|map| map.nodes.clone()).unwrap_or_default();
         nodes.retain(|address, _| !targets.contains(address));
         nodes
@@ -260,8 +256,8 @@ async fn ask(address: &str, known: Option<Known>, cluster: &Cluster) -> Result<(
     };
     let nodes = known.peer.nodes().await?;
     // Nodes call each other by IP. A seed's name in the map would make its node seem to move, which ends all connections to it.
-    let is_seed = |side: &RedisSide| side.nodes.iter().any(|seed| seed == address);
-    let address = if cluster.config.load().redis.as_ref().is_some_and(is_seed) {
+    let is_seed = cluster.config.load().nodes.iter().any(|seed| seed == address);
+    let address = if is_seed {
         known.peer.resolved_address()
     } else {
         address.to_owned()

@@ -6,6 +6,7 @@ use quorate_model::redis::NodeId;
 
 use super::Hub;
 use crate::redis::dial::Lost;
+use crate::redis::durability::Guard;
 use crate::redis::line::Role;
 use crate::redis::map::Node;
 use crate::redis::replies::Reply;
@@ -29,7 +30,7 @@ impl Hub {
             }
             self.note_writer(&ticket, by);
             self.set_ttls(&ticket);
-            return ticket.answer(reply);
+            return self.finish(ticket, reply);
         }
         let line = reply.bytes().get(1..).unwrap_or_default();
         let mut words = line.split(u8::is_ascii_whitespace);
@@ -61,7 +62,7 @@ impl Hub {
                 // A script may have written before it failed.
                 self.note_writer(&ticket, by);
                 self.set_ttls(&ticket);
-                ticket.answer(reply);
+                self.finish(ticket, reply);
             }
         }
     }
@@ -74,6 +75,8 @@ impl Hub {
             Cause::AddressLost
         } else if reply.starts_with(b"-TRYAGAIN ") {
             Cause::HalfMoved
+        } else if ticket.guard != Guard::Off && reply.starts_with(b"-ASK ") {
+            Cause::NoReplica
         } else {
             Cause::NoMaster
         };
@@ -129,7 +132,12 @@ impl Hub {
             Some(node) => {
                 let leads = self.cluster.map().has_master(&node);
                 let role = if leads { Role::Master } else { Role::Importer };
-                self.line(&node, role, ticket.large).send_asking(ticket)
+                let line = self.line(&node, role, ticket.large);
+                let admitted = match ticket.guard {
+                    Guard::Off => Some(ticket),
+                    Guard::Read | Guard::Write => self.admit(&self.cluster.map(), address, ticket),
+                };
+                admitted.map_or(Ok(()), |ticket| line.send_asking(ticket))
             }
             None => Err(ticket),
         };
@@ -144,6 +152,7 @@ impl Hub {
             return ticket.refuse(said);
         }
         if sent {
+            ticket.in_doubt = ticket.guard == Guard::Write;
             self.set_ttls(&ticket);
         }
         if matches!(why, Lost::Silent) && ticket.again != Again::Never {

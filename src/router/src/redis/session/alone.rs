@@ -149,21 +149,7 @@ impl Session {
         let expiry = self.expiry(request);
         loop {
             let node = self.hub.node(&place);
-            let waiting = async {
-                let Some(node) = node.clone() else {
-                    return Err(Lost::Replaced);
-                };
-                let mut alone = self.open_master(&node).await?;
-                self.pin_stream_ends(&mut alone, &mut pinned).await?;
-                self.probe_ttls(&mut alone, expiry.as_deref()).await?;
-                let rest = limit.zip(waited).map(|(limit, waited)| limit.rest(&pinned, waited));
-                let bytes = rest.unwrap_or_else(|| pinned.bytes.clone());
-                // What it has taken out of a queue is gone at its successor too (docs/decisions/redis-replies.md).
-                let answer = self.await_master(&mut alone, &bytes, Duration::MAX).await;
-                let reply = answer.map(|(Answer::Current(reply) | Answer::Overtaken(reply))| reply);
-                self.set_ttls(expiry.as_deref(), reply.as_ref().ok());
-                reply
-            };
+            let waiting = self.block_at(node.as_ref(), &mut pinned, limit.zip(waited), expiry.as_deref());
             let reply = tokio::select! {
                 reply = waiting => reply,
                 () = self.gone() => return Err(()),
@@ -187,7 +173,8 @@ impl Session {
                 Ok(_) | Err(_) if matches!(self.manner, Manner::Cache { .. }) => {
                     return Ok(error("CLUSTERDOWN the cache cannot be asked now"));
                 }
-                Ok(_) | Err(_) => {}
+                // The next master gets its own `wait_ms` to find a replica.
+                Ok(_) | Err(_) => refused_until = None,
             }
             self.hub.cluster.look_again().await;
             sleep(RETRY).await;
@@ -203,6 +190,30 @@ impl Session {
                 waited = Some(now.since(began));
             }
         }
+    }
+
+    /// One attempt of [`Self::block`]. `spent` is the request's timeout and how much of it earlier attempts have used.
+    async fn block_at(
+        &self,
+        node: Option<&Arc<Node>>,
+        request: &mut Request,
+        spent: Option<(Timeout, Duration)>,
+        expiry: Option<&Expiry>,
+    ) -> Result<Bytes, Lost> {
+        let node = node.ok_or(Lost::Replaced)?;
+        let barrier = match self.admit(node, self.writes(request)) {
+            Ok(barrier) => barrier,
+            Err(refusal) => return Ok(refusal),
+        };
+        let mut alone = self.open_master(node).await?;
+        self.pin_stream_ends(&mut alone, request).await?;
+        self.probe_ttls(&mut alone, expiry).await?;
+        let bytes = spent.map_or_else(|| request.bytes.clone(), |(limit, waited)| limit.rest(request, waited));
+        // What it has taken out of a queue is gone at its successor too (docs/decisions/redis-replies.md).
+        let answer = self.await_master(&mut alone, &bytes, Duration::MAX).await;
+        let reply = answer.map(|(Answer::Current(reply) | Answer::Overtaken(reply))| reply);
+        self.set_ttls(expiry, reply.as_ref().ok());
+        Ok(self.replicated(barrier, reply?).await)
     }
 
     /// Finds the persistent keys before a write on a dedicated connection.

@@ -19,6 +19,7 @@ mod in_flight;
 mod local;
 mod near;
 mod patience;
+mod replicated;
 mod route;
 mod subscribe;
 mod transaction;
@@ -45,7 +46,7 @@ use super::wire::compose::{Protocol, error};
 use super::wire::outgoing::Outgoing;
 use super::wire::request::{Reader, Request};
 use super::wire::socket::Socket;
-use crate::config::ReplicaReads;
+use crate::config::{Durability, ReplicaReads};
 use backlog::Backlog;
 use cork::Cork;
 use in_flight::InFlight;
@@ -78,6 +79,7 @@ pub(crate) struct Session {
     hubs: Arc<Hubs>,
     hub: Arc<Hub>,
     manner: Manner,
+    durability: Durability,
     id: u64,
     name: Bytes,
     /// A request that waits until all earlier ones are answered.
@@ -132,6 +134,7 @@ impl Session {
             hubs,
             hub,
             manner,
+            durability: Durability::default(),
             id,
             name: Bytes::new(),
             next: None,
@@ -200,13 +203,15 @@ impl Session {
 
     /// Takes up changed settings.
     fn reload(&mut self) {
-        let config = self.hub.cluster.config.load();
-        let Some(side) = &config.redis else { return };
+        let side = self.hub.cluster.config.load();
         let (client_mib, total_mib) = side.buffer_limits();
         self.hub.budget.set_limits(client_mib, total_mib);
-        let (store, cache) = super::manners(side);
+        let (store, cache) = super::manners(&side);
         (self.manner, self.replica_reads) = match &mut self.patience {
-            None => (store, side.replica_reads),
+            None => {
+                self.durability = side.durability;
+                (store, side.replica_reads)
+            }
             Some(patience) => {
                 patience.wait = side.cache_wait();
                 patience.strict_wait = side.wait().max(patience.wait);

@@ -8,6 +8,7 @@ use quorate_model::redis::{Asks, Command, Joins};
 use super::local::wrong_number;
 use super::{Asked, Manner, Session};
 use crate::redis::commands::{Known, Special, lowered};
+use crate::redis::durability::may_write;
 use crate::redis::expiry::Expiry;
 use crate::redis::gather::Gather;
 use crate::redis::miss::{Miss, is_ttl_option};
@@ -26,11 +27,12 @@ const WRONG_DATABASE: &str = "ERR the last SELECT on this connection was refused
 struct Way {
     place: Place,
     again: Again,
+    writes: bool,
 }
 
 impl Way {
-    const fn new(place: Place, again: Again) -> Self {
-        Self { place, again }
+    const fn new(place: Place, again: Again, writes: bool) -> Self {
+        Self { place, again, writes }
     }
 }
 
@@ -62,7 +64,8 @@ impl Session {
             if self.transaction.is_open() {
                 self.transaction.spoil();
             }
-            let way = Way::new(self.anybody(), Again::Harmless);
+            // It may be a write of a module that has just been loaded.
+            let way = Way::new(self.anybody(), Again::Harmless, true);
             self.one(&request, &way, now);
             return Asked::Done(request);
         };
@@ -108,14 +111,14 @@ impl Session {
         let mut slots = keys.iter().filter_map(|at| request.get(*at)).map(slot);
         let first = slots.next();
         let together = first.is_none_or(|first| slots.all(|slot| slot == first));
-        let again = repeatable(command, request);
+        let (again, writes) = (repeatable(command, request), may_write(command, request));
         match (first, command.asks) {
             (None, Asks::Shards | Asks::Nodes) if command.takes(request.len()) && command.joins != Joins::Special => {
                 self.everywhere(command, request, now);
             }
-            (None, _) => self.one(request, &Way::new(self.anybody(), again), now),
+            (None, _) => self.one(request, &Way::new(self.anybody(), again, writes), now),
             (Some(slot), _) if together => {
-                let way = Way::new(self.place(command, slot, keys.len()), again);
+                let way = Way::new(self.place(command, slot, keys.len()), again, writes);
                 self.one(request, &way, now);
             }
             (Some(_), Asks::Owners) => self.split(command, request, &keys, again, now),
@@ -132,6 +135,9 @@ impl Session {
     fn ticket(&self, bytes: bytes::Bytes, way: &Way, now: Moment, to: Recipient) -> Ticket {
         let mut ticket = Ticket::new(bytes, way.place.clone(), way.again, self.until(now), to);
         ticket.large = self.large;
+        if ticket.to.replies().is_some() {
+            ticket.guard = self.guard(way.writes);
+        }
         ticket
     }
 
@@ -189,9 +195,10 @@ impl Session {
                 words.extend((*at..at + step).filter_map(|at| request.get(at)));
             }
         }
+        let writes = may_write(rules, request);
         let ways = parts
             .iter()
-            .map(|(slot, words)| Way::new(self.place(rules, *slot, (words.len() - 1) / step), again));
+            .map(|(slot, words)| Way::new(self.place(rules, *slot, (words.len() - 1) / step), again, writes));
         let ways: Vec<Way> = ways.collect();
         let number = self.replies.ask();
         // Only lists of values have an order.
@@ -221,9 +228,9 @@ impl Session {
     pub(super) fn everywhere(&mut self, command: &Command, request: &Request, now: Moment) {
         let map = self.hub.cluster.map();
         let shards = map.one_slot_each();
-        let again = repeatable(command, request);
+        let (again, writes) = (repeatable(command, request), may_write(command, request));
         if shards.is_empty() {
-            return self.one(request, &Way::new(self.anybody(), again), now);
+            return self.one(request, &Way::new(self.anybody(), again, writes), now);
         }
         let number = self.replies.ask();
         let miss = self.expect(number, request, None, now);
@@ -235,7 +242,7 @@ impl Session {
         let replicas = map.replicas().iter().filter(|_| command.asks == Asks::Nodes);
         let replicas = replicas.map(|node| (Place::Node(node.clone()), Recipient::Nobody));
         for (place, to) in parts.chain(replicas) {
-            let mut ticket = self.ticket(request.bytes.clone(), &Way::new(place, again), now, to);
+            let mut ticket = self.ticket(request.bytes.clone(), &Way::new(place, again, writes), now, to);
             ticket.miss = miss;
             self.send(ticket);
         }
@@ -261,7 +268,7 @@ impl Session {
             number,
             shard,
         };
-        let way = Way::new(Place::Node(master), Again::Harmless);
+        let way = Way::new(Place::Node(master), Again::Harmless, false);
         let mut ticket = self.ticket(command(&words), &way, now, to);
         ticket.miss = miss;
         self.send(ticket);

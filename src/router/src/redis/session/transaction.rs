@@ -14,6 +14,7 @@ use super::local::{ONE_DATABASE, is_for_all, wrong_number};
 use super::route::repeatable;
 use crate::redis::commands::{Known, Special};
 use crate::redis::dial::{Alone, Lost, SILENCE_MAX};
+use crate::redis::durability::may_write;
 use crate::redis::expiry::Expiry;
 use crate::redis::ticket::{Again, Place, Recipient, Ticket};
 use crate::redis::wire::compose::{OK, error, no_list};
@@ -48,6 +49,8 @@ struct Queue {
     harmless: bool,
     /// One of them reads. Repeated, it would see what the later ones wrote.
     reads: bool,
+    /// One of them may change data.
+    writes: bool,
     expiry: Option<Box<Expiry>>,
 }
 
@@ -125,6 +128,7 @@ impl Session {
         }
         queue.bytes.extend_from_slice(&request.bytes);
         queue.commands += 1;
+        queue.writes |= may_write(known.command(request), request);
         match (&mut queue.expiry, expiry) {
             (Some(all), Some(more)) => all.merge(*more),
             (None, first) => queue.expiry = first,
@@ -192,6 +196,7 @@ impl Session {
         let before = queue.commands + 1;
         let mut ticket = Ticket::new(whole(&queue.bytes), place, again, self.until(now), to);
         (ticket.before, ticket.large) = (before, self.large);
+        ticket.guard = self.guard(queue.writes);
         ticket.expiry = queue.expiry;
         self.send(ticket);
     }
@@ -253,11 +258,19 @@ impl Session {
         let Some(Watching::On(mut alone)) = transaction.watching else {
             return changed;
         };
+        let admitted = self.await_admission(&alone.node, queue.writes).await;
         // Only the master that remembers the keys can tell whether they changed, and only if it is the master still.
         self.hub.cluster.look_again().await;
         if alone.has_ended() || !self.hub.cluster.map().has_master(&alone.node) {
             return changed;
         }
+        let barrier = match admitted {
+            Ok(barrier) => barrier,
+            Err(refusal) => {
+                self.hub.metrics.unreplicated.increment(1);
+                return refusal;
+            }
+        };
         if self.probe_ttls(&mut alone, queue.expiry.as_deref()).await.is_err() {
             return changed;
         }
@@ -269,7 +282,7 @@ impl Session {
             Ok(reply) if is_error(&reply) => reply,
             Ok(reply) => {
                 self.replies.wrote(&alone.node);
-                reply
+                self.replicated(barrier, reply).await
             }
             Err(why) => {
                 self.hub.metrics.uncertain.increment(1);

@@ -1,0 +1,152 @@
+//! The acknowledgement rule of `durability: replicated`, without IO.
+//!
+//! Read the master's offset after its reply to a write, and then its replicas. The write may be acknowledged if [`replicated_offset`]
+//! covers that offset, and the master has had the same replication ID since before the write was sent.
+
+use quorate_model::redis::Replication;
+
+/// A node that the master lists as its replica.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Replica {
+    /// What the last poll found.
+    pub state: ReplicaState,
+    /// It is on the master's host, although the cluster has other hosts.
+    pub shares_host: bool,
+}
+
+/// The result of polling a replica.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ReplicaState {
+    /// Its `INFO replication`. A node without a `source` is a master.
+    Answers(Box<Replication>),
+    /// It refuses connections, or a majority of masters has flagged it `fail`.
+    Down,
+    /// It did not answer. It may have been promoted.
+    Silent,
+}
+
+/// How much of a master's replication stream survives the loss of that master.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Verdict {
+    /// Everything up to this offset. New writes may be sent.
+    Through(u64),
+    /// A replica was promoted at this offset. Later writes are lost.
+    Promoted(u64),
+    /// Nothing more may be acknowledged or sent for now.
+    Blocked(Blocker),
+}
+
+/// Why a master cannot take replicated writes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum Blocker {
+    /// Its replicas are missing, down, barred or still synchronizing.
+    #[error("it has no replica that is in sync and eligible for promotion")]
+    NoEligibleReplica,
+    /// One host has all copies.
+    #[error("its only eligible replicas are on the same host")]
+    SameHost,
+    /// A replica could win a promotion without the write.
+    #[error("a replica that could be promoted is not responding or not replicating")]
+    CandidateCutOff,
+}
+
+/// The offset that every possible successor has, in the stream with the replication ID `history`.
+#[must_use]
+pub fn replicated_offset(history: &str, replicas: &[Replica]) -> Verdict {
+    if let Some(offset) = replicas.iter().filter_map(|it| promoted_at(history, it)).min() {
+        return Verdict::Promoted(offset);
+    }
+    let (mut offset, mut blocker) = (u64::MAX, Some(Blocker::NoEligibleReplica));
+    for replica in replicas {
+        match &replica.state {
+            ReplicaState::Answers(stream) if stream.is_in_sync() && stream.history == history => {
+                // A barred replica is waited for too, because it may be readmitted at any moment.
+                offset = offset.min(stream.offset);
+                if !stream.barred {
+                    blocker = blocker.and(replica.shares_host.then_some(Blocker::SameHost));
+                }
+            }
+            ReplicaState::Answers(stream) if must_sync_first(stream) => {}
+            ReplicaState::Down => {}
+            ReplicaState::Answers(_) | ReplicaState::Silent => return Verdict::Blocked(Blocker::CandidateCutOff),
+        }
+    }
+    blocker.map_or(Verdict::Through(offset), Verdict::Blocked)
+}
+
+fn promoted_at(history: &str, replica: &Replica) -> Option<u64> {
+    let ReplicaState::Answers(stream) = &replica.state else {
+        return None;
+    };
+    let (former, end) = stream.inherited.as_ref()?;
+    (stream.source.is_none() && former == history).then_some(*end)
+}
+
+/// Whether a disconnected replica is not promoted before it has synchronized. One that never had a link has no `down_ms`.
+const fn must_sync_first(stream: &Replication) -> bool {
+    stream.source.is_some() && !stream.link_up && (stream.barred || stream.syncing || stream.down_ms.is_none())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Blocker::{CandidateCutOff, NoEligibleReplica, SameHost};
+    use super::Verdict::{Blocked, Promoted, Through};
+    use super::*;
+
+    fn remote(state: ReplicaState) -> Replica {
+        Replica {
+            state,
+            shares_host: false,
+        }
+    }
+
+    fn at(offset: u64, adjust: impl FnOnce(&mut Replication)) -> Replica {
+        let mut stream = Replication {
+            source: Some("master:6379".to_owned()),
+            link_up: true,
+            history: "h".to_owned(),
+            offset,
+            ..Replication::default()
+        };
+        adjust(&mut stream);
+        remote(ReplicaState::Answers(Box::new(stream)))
+    }
+
+    fn cut_off(adjust: impl FnOnce(&mut Replication)) -> Replica {
+        at(5, |it| {
+            (it.link_up, it.down_ms) = (false, Some(1000));
+            adjust(it);
+        })
+    }
+
+    #[test]
+    fn each_kind_of_replica_alone_and_beside_a_healthy_one() {
+        let (none, cut) = (Blocked(NoEligibleReplica), Blocked(CandidateCutOff));
+        let local = Replica {
+            shares_host: true,
+            ..at(5, |_| {})
+        };
+        let promoted = cut_off(|it| (it.source, it.inherited) = (None, Some(("h".to_owned(), 4))));
+        for (replica, alone, beside) in [
+            (at(5, |_| {}), Through(5), Through(5)),
+            (at(5, |it| it.barred = true), none, Through(5)),
+            (local, Blocked(SameHost), Through(5)),
+            (remote(ReplicaState::Down), none, Through(9)),
+            (cut_off(|it| it.barred = true), none, Through(9)),
+            (cut_off(|it| it.syncing = true), none, Through(9)),
+            (cut_off(|it| it.down_ms = None), none, Through(9)),
+            (cut_off(|_| {}), cut, cut),
+            (remote(ReplicaState::Silent), cut, cut),
+            (at(99, |it| it.history = "other".to_owned()), cut, cut),
+            (cut_off(|it| (it.source, it.down_ms) = (None, None)), cut, cut),
+            (promoted, Promoted(4), Promoted(4)),
+        ] {
+            let mut both = [replica, at(9, |_| {})];
+            assert_eq!(replicated_offset("h", &both[..1]), alone, "{both:?}");
+            assert_eq!(replicated_offset("h", &both), beside, "{both:?}");
+            both.reverse();
+            assert_eq!(replicated_offset("h", &both), beside, "{both:?}");
+        }
+        assert_eq!(replicated_offset("h", &[]), none);
+    }
+}
