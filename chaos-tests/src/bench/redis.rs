@@ -9,6 +9,8 @@
 //! Every path does the same work in the same round, one after the other, and the order turns each round.
 
 #[cfg(feature = "bench")]
+mod durability;
+#[cfg(feature = "bench")]
 mod load;
 mod memory;
 #[cfg(feature = "bench")]
@@ -24,6 +26,8 @@ mod stalls;
 #[cfg(feature = "bench")]
 mod unaided;
 
+#[cfg(feature = "bench")]
+pub use durability::durability;
 #[cfg(feature = "bench")]
 pub use load::{Load, loads};
 pub use memory::{idle_kib, memory};

@@ -62,8 +62,8 @@ const VALUE: &str = "256";
 const KEYS: &str = "10000";
 
 #[derive(Debug, Clone, Copy)]
-struct Sample {
-    rate: f64,
+pub(super) struct Sample {
+    pub(super) rate: f64,
     median_us: f64,
     p99_ms: f64,
     cpu_us: Option<f64>,
@@ -155,7 +155,7 @@ fn compare(what: &str, load: Load, all: &BTreeMap<&str, Vec<Sample>>) -> Vec<Fig
     figures
 }
 
-fn measure(path: &Path, test: &str, load: Load) -> Result<Sample> {
+pub(super) fn measure(path: &Path, test: &str, load: Load) -> Result<Sample> {
     let port = path.address.rsplit_once(':').context("no port")?.1;
     let (clients, pipeline, commands) = (
         load.clients.to_string(),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use clap::{Parser, ValueEnum};
-use quorate_chaos::bench::redis::{Fault, Stage, loads, memory, outages, paced, scale, stalls, unaided};
+use quorate_chaos::bench::redis::{Fault, Stage, durability, loads, memory, outages, paced, scale, stalls, unaided};
 use quorate_chaos::bench::{Program, say};
 use quorate_chaos::lab::Lab;
 
@@ -29,6 +29,8 @@ struct Arguments {
 enum Part {
     /// redis-benchmark: latency, throughput, CPU.
     Load,
+    /// The throughput of `durability: replicated`.
+    Durability,
     /// The router's memory with a slow reader, and with idle clients.
     Memory,
     /// Servers that are slow but alive; only if it is named.
@@ -47,6 +49,10 @@ fn main() -> Result<ExitCode> {
     arguments.program.run("redis.json", async |binary, report| {
         if wants(Part::Scale) {
             report.figures.extend(scale()?);
+        }
+        if wants(Part::Durability) {
+            say("comparing replicated and asynchronous writes …");
+            report.figures.extend(durability(binary, arguments.rounds)?);
         }
         if wants(Part::Unaided) {
             say("losing servers that have no parent …");
