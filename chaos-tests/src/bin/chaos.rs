@@ -4,23 +4,32 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use clap::{Parser, ValueEnum as _};
 use quorate_api::clock::Clock;
 use quorate_chaos::bench::{Figure, Program, Report, Unit, interrupted, say};
-use quorate_chaos::chaos::{self, Kind, LATER, Options, Tally};
+use quorate_chaos::chaos::{self, Kind, LATER, Options, Tally, Target};
 use quorate_chaos::lab::binary;
 
 /// Breaks a lab of real servers in random ways while a second program writes, and looks whether it heals and loses nothing.
 #[derive(Debug, Parser)]
 struct Arguments {
-    /// How many rounds.
-    #[arg(long, default_value_t = 20)]
-    rounds: u64,
+    /// How many rounds [default: 20, or 5 with --against]
+    #[arg(long)]
+    rounds: Option<u64>,
+    /// Inject faults only into these, separated by commas [default: all]
+    #[arg(long, value_enum, value_delimiter = ',')]
+    targets: Vec<Target>,
+    /// Directory for timeline.html and the logs of rounds with findings [default: `chaos` in the target directory]
+    #[arg(long, value_name = "DIR")]
+    output: Option<PathBuf>,
+    /// Instead of random faults, compare the failover gaps of all engines with those of this `quorate`.
+    #[arg(long, value_name = "BINARY", conflicts_with_all = ["targets", "only", "without"])]
+    against: Option<PathBuf>,
     /// Seed of the first round; the next has the next number [default: of the time of day]
     #[arg(long)]
     seed: Option<u64>,
-    /// Only these kinds of faults, separated by commas.
+    /// Only these kinds of MariaDB faults, separated by commas.
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<Kind>,
     /// Without these kinds.
@@ -55,9 +64,21 @@ fn main() -> Result<ExitCode> {
         chaos::serve(&binary()?, lab)?;
         return Ok(ExitCode::SUCCESS);
     }
+    if let Some(baseline) = &arguments.against {
+        let (rounds, heal) = (arguments.rounds.unwrap_or(5), Duration::from_secs(arguments.heal));
+        return arguments.program.run("gaps.json", async |binary, report| {
+            report.figures = outside_runtime(|| chaos::compare_gaps(binary, baseline, rounds, heal))?;
+            Ok(true)
+        });
+    }
     arguments
         .program
         .run("chaos.json", async |binary, report| measure(&arguments, binary, report))
+}
+
+/// The harness blocks on runtimes of its own.
+fn outside_runtime<T: Send>(work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
+    std::thread::scope(|scope| scope.spawn(work).join()).map_err(|_| anyhow!("the harness panicked"))?
 }
 
 /// Fills the report; whether nothing was lost and no node needs a person.
@@ -65,20 +86,30 @@ fn measure(arguments: &Arguments, binary: &Path, report: &mut Report) -> Result<
     let kinds = arguments.kinds();
     ensure!(!kinds.is_empty(), "no kind of fault is left");
     let built = quorate_chaos::lab::binary()?;
+    let default = built.parent().context("this program has no folder")?.join("../chaos");
+    let output = arguments.output.clone().unwrap_or(default);
+    let mut targets = Target::value_variants().to_vec();
+    targets.retain(|target| arguments.targets.is_empty() || arguments.targets.contains(target));
     let options = Options {
-        rounds: arguments.rounds,
+        rounds: arguments.rounds.unwrap_or(20),
+        targets,
+        timeline: output.join("timeline.html"),
         seed: arguments.seed.unwrap_or_else(|| Clock.unix().0 / 1000 % 1_000_000),
         kinds,
         heal: Duration::from_secs(arguments.heal),
-        evidence: built.parent().context("this program has no folder")?.join("../chaos"),
-        stop: interrupted("no further round; taking the lab down …")?,
+        evidence: output,
+        stop: interrupted("finishing this round, then checking the ledgers …")?,
     };
     say(&format!("{} rounds from seed {}", options.rounds, options.seed));
     for (kind, why) in LATER.iter().filter(|(kind, _)| !options.kinds.contains(kind)) {
         say(&format!("left out: {kind}, {why}"));
     }
-    let tally = chaos::run(binary, &options, &mut |round| say(&round.to_string()))?;
+    let tally = outside_runtime(|| chaos::run(binary, &options, &mut |round| say(&round.to_string())))?;
     summarise(&tally, &options.kinds, report)?;
+    say(&format!("timeline: {}", options.timeline.display()));
+    if let Some(error) = tally.error {
+        bail!(error);
+    }
     Ok(tally.lost_later == 0 && !tally.rounds.iter().any(chaos::Round::failed))
 }
 
@@ -113,8 +144,26 @@ fn summarise(tally: &Tally, kinds: &[Kind], report: &mut Report) -> Result<()> {
             .figures
             .extend(Figure::of(name, Unit::Count, count, &[("max", 0.0)]));
     }
+    for (target, totals) in &tally.totals {
+        let counts = [
+            ("faults", totals.faults),
+            ("acknowledged writes", totals.acknowledged),
+            ("lost writes", totals.lost),
+        ];
+        let known = if *target == Target::Supervisors {
+            1
+        } else {
+            counts.len() - usize::from(totals.unchecked)
+        };
+        for (name, count) in counts.into_iter().take(known) {
+            let count = vec![f64::from(u32::try_from(count)?)];
+            report
+                .figures
+                .extend(Figure::of(&format!("{target}: {name}"), Unit::Count, count, &[]));
+        }
+    }
     say(&format!(
-        "{} rounds, {} writes acknowledged, {failed} failed, {} with other findings",
+        "{} rounds, {} SQL writes acknowledged, {failed} failed, {} with other findings",
         tally.rounds.len(),
         tally.rounds.iter().map(|round| round.acknowledged).sum::<usize>(),
         found.saturating_sub(failed)

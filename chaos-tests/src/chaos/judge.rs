@@ -7,6 +7,7 @@ use quorate_model::Moment;
 use serde::Serialize;
 
 use super::ledger::Account;
+use super::timeline::Target;
 
 /// Longest pause of writes while two nodes and two supervisors live.
 const PAUSE_MAX: Duration = Duration::from_secs(5);
@@ -54,6 +55,8 @@ pub(super) struct Look {
 pub enum Finding {
     /// Acknowledged and not there.
     Lost(Vec<u64>),
+    /// Acknowledged by this engine, perhaps in an earlier round, and missing or corrupt.
+    LostIn(Target, Vec<u64>),
     /// There and never sent.
     Phantom(Vec<u64>),
     /// Not whole again by itself in time; the text says who is not.
@@ -80,7 +83,12 @@ impl Finding {
     #[must_use]
     pub const fn is_grave(&self) -> bool {
         match self {
-            Self::Lost(_) | Self::Phantom(_) | Self::NeedsPerson(_) | Self::NotCompared(_) | Self::Failed(_) => true,
+            Self::Lost(_)
+            | Self::LostIn(..)
+            | Self::Phantom(_)
+            | Self::NeedsPerson(_)
+            | Self::NotCompared(_)
+            | Self::Failed(_) => true,
             Self::Unread(_) | Self::LongPause { .. } | Self::StatusDisagrees(..) => false,
         }
     }
@@ -95,6 +103,7 @@ impl fmt::Display for Finding {
                 ids.len(),
                 ids.first()
             ),
+            Self::LostIn(target, ids) => write!(f, "{target}: {}", Self::Lost(ids.clone())),
             Self::Phantom(ids) => write!(f, "{} rows that nobody sent, the first is {:?}", ids.len(), ids.first()),
             Self::NeedsPerson(why) => write!(f, "NEEDS A PERSON: {why}"),
             Self::NotCompared(why) => write!(f, "the ledger could not be compared: {why}"),

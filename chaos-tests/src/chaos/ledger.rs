@@ -4,6 +4,7 @@
 //! It is a process of its own and takes one word a line: `begin N`, `end`, `all`; each is answered with one line of JSON.
 
 use std::io::{BufRead as _, BufReader, Write as _};
+use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::Duration;
@@ -14,6 +15,7 @@ use quorate_api::clock::Clock;
 use quorate_model::Moment;
 use serde::{Deserialize, Serialize};
 
+use super::timeline::{Span, summarize};
 use crate::checkers::{lost_writes, stored_ids_from};
 use crate::lab::Lab;
 use crate::workloads::{EchoWorkload, History, Outcome, SetWorkload};
@@ -21,9 +23,9 @@ use crate::workloads::{EchoWorkload, History, Outcome, SetWorkload};
 /// Clients that write.
 const WRITERS: u64 = 4;
 /// Between two writes of one.
-const PACE: Duration = Duration::from_millis(10);
+const PACE: Duration = Duration::from_millis(40);
 /// Writes that must flow before faults begin, and how long that may take.
-const WARM: u64 = 40;
+const WARM: u64 = 20;
 const WARM_MAX: Duration = Duration::from_secs(30);
 /// How long reading everything back may take.
 const READ_MAX: Duration = Duration::from_secs(60);
@@ -43,6 +45,8 @@ pub(super) struct Account {
     pub(super) unread: Vec<u64>,
     /// Times without an acknowledgement, longest first.
     pub(super) silences: Vec<(Moment, Moment)>,
+    /// The outcomes of all writes, for the timeline.
+    pub(super) spans: Vec<Span>,
     /// Why nothing could be compared, if so.
     pub(super) unknown: Option<String>,
 }
@@ -65,7 +69,11 @@ pub fn serve(binary: &Path, lab: &Path) -> Result<()> {
         round: None,
     };
     for line in std::io::stdin().lines() {
-        let account = runtime.block_on(ledger.answer(&line?))?;
+        // The ledger outlasts a failed round.
+        let account = runtime.block_on(ledger.answer(&line?)).unwrap_or_else(|error| Account {
+            unknown: Some(format!("{error:#}")),
+            ..Account::default()
+        });
         let mut out = std::io::stdout().lock();
         serde_json::to_writer(&mut out, &account)?;
         out.write_all(b"\n")?;
@@ -110,6 +118,7 @@ impl Ledger {
         let mut account = Account {
             acknowledged: history.acknowledged().count(),
             unread,
+            spans: summarize(&history.writes),
             silences: silences(&history, began, ended),
             ..Account::default()
         };
@@ -174,6 +183,8 @@ impl Clerk {
             .arg(lab.binary())
             .arg("--ledger")
             .arg(lab.dir())
+            // It must outlive Ctrl-C to check its ledger. It ends with its input.
+            .process_group(0)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
@@ -183,7 +194,8 @@ impl Clerk {
     }
 
     pub(super) fn begin(&mut self, number: u64) -> Result<()> {
-        self.ask(&format!("begin {number}")).map(drop)
+        let failure = self.ask(&format!("begin {number}"))?.unknown;
+        failure.map_or(Ok(()), |why| bail!(why))
     }
 
     pub(super) fn end(&mut self) -> Result<Account> {

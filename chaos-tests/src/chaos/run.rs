@@ -1,5 +1,6 @@
 //! The rounds, one after the other on one lab; a lab that does not come back by itself is replaced by a new one.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,12 +12,15 @@ use anyhow::{Context as _, Result};
 use quorate_api::clock::Clock;
 use serde::Serialize;
 
-use super::draw::{Kind, draw};
+use super::draw::{Kind, Step, draw};
+use super::injector::Injector;
 use super::judge::{Finding, judge};
-use super::ledger::Clerk;
-use super::strike;
+use super::page::Page;
+use super::stage::Stage;
+use super::timeline::{Target, Timeline, Totals};
 use super::watch::{Watch, wait_caught_up, wait_whole};
-use crate::lab::{ClusterStatus, Lab, Setup};
+use super::{strike, supervisors};
+use crate::lab::{ClusterStatus, Lab};
 
 /// What to run.
 #[derive(Debug, Clone)]
@@ -25,7 +29,11 @@ pub struct Options {
     pub rounds: u64,
     /// Seed of the first; the next has the next number.
     pub seed: u64,
-    /// Kinds to draw from.
+    /// What gets faults. The lab always has MariaDB and its writers.
+    pub targets: Vec<Target>,
+    /// Where the HTML timeline goes.
+    pub timeline: PathBuf,
+    /// Kinds of MariaDB faults to draw from.
     pub kinds: Vec<Kind>,
     /// Longest that the tier may take to be whole again.
     pub heal: Duration,
@@ -44,6 +52,8 @@ pub struct Round {
     pub kind: Kind,
     /// What happened, with the nodes that it met.
     pub faults: Vec<String>,
+    /// Faults of Redis, SeaweedFS and the supervisors that began meanwhile.
+    pub other_faults: Vec<String>,
     /// The longest pause of writes while two nodes and two supervisors lived, in milliseconds.
     pub pause_ms: Option<u64>,
     /// How long the next primary would have had to apply, as the forecast had said before that pause, in milliseconds.
@@ -82,6 +92,9 @@ impl fmt::Display for Round {
             self.acknowledged,
             self.faults.join(", then ")
         )?;
+        if !self.other_faults.is_empty() {
+            write!(f, "\n      {}", self.other_faults.join("; "))?;
+        }
         if self.forecast_ms > 0 && self.pause_ms > Some(self.forecast_ms) {
             write!(
                 f,
@@ -108,78 +121,75 @@ impl fmt::Display for Round {
 pub struct Tally {
     /// In the order in which they were run.
     pub rounds: Vec<Round>,
-    /// Acknowledged writes that were there at the end of their round and not at the end of the run.
+    /// Acknowledged SQL writes that were missing at the end of their lab.
     pub lost_later: usize,
+    /// Faults and ledgers by target.
+    pub totals: BTreeMap<Target, Totals>,
+    /// Why the run ended early, such as a lab that did not start.
+    pub error: Option<String>,
 }
 
 /// Whoever is not whole by then is looked at while it lasts, even if it ends by itself: why is seldom seen afterwards.
 const SLOW: Duration = Duration::from_secs(30);
 
-/// A lab and the second program on it.
-struct Stage {
-    // Ends before the lab does.
-    clerk: Clerk,
-    lab: Lab,
-}
-
-impl Stage {
-    fn set(binary: &Path, options: &Options) -> Result<Self> {
-        // Machines that lost power are back after a while, not at once.
-        let arguments = ["--restart-delay", "3s"];
-        let setup = Setup {
-            own_disks: options.kinds.contains(&Kind::DiskFull),
-            by_name: options.kinds.contains(&Kind::Dns),
-        };
-        let lab = Lab::up_as(binary, &arguments, setup)?;
-        wait_whole(&lab, options.heal)?;
-        let clerk = Clerk::start(&lab)?;
-        Ok(Self { clerk, lab })
-    }
-
-    /// What was acknowledged in any round and is gone.
-    fn close(&mut self) -> Result<usize> {
-        let account = self.clerk.all()?;
-        account
-            .unknown
-            .map_or(Ok(account.lost.len()), |why| Err(anyhow::anyhow!(why)))
-    }
-}
-
-/// Runs the rounds; `tell` gets each when it is over.
+/// Runs the rounds; `tell` gets each when it is over. The ledgers are checked and the timeline is written also after a failure or
+/// [`Options::stop`]. Must not be called inside a runtime.
 ///
 /// # Errors
-/// If no lab comes up.
+/// If the timeline cannot be written.
 pub fn run(binary: &Path, options: &Options, tell: &mut dyn FnMut(&Round)) -> Result<Tally> {
-    let mut tally = Tally::default();
-    let mut stage = None;
-    for number in 0..options.rounds {
-        if options.stop.load(Ordering::Relaxed) {
-            break;
-        }
-        let mut set = match stage.take() {
+    let write = |page: String| {
+        let made = options.timeline.parent().map_or(Ok(()), fs::create_dir_all);
+        made.and_then(|()| fs::write(&options.timeline, page))
+            .with_context(|| format!("writing {}", options.timeline.display()))
+    };
+    // A wrong path fails now, and an earlier run's page is not mistaken for this one's.
+    write("This chaos run has not finished.".to_owned())?;
+    let (mut tally, timeline) = (Tally::default(), Arc::new(Timeline::new()));
+    tally.error = rounds(binary, options, &timeline, &mut tally, tell)
+        .err()
+        .map(|error| format!("{error:#}"));
+    let record = timeline.record();
+    let page = Page {
+        record: &record,
+        rounds: &tally.rounds,
+        planned: options.rounds,
+        error: tally.error.clone(),
+    };
+    write(page.to_string())?;
+    tally.totals.clone_from(&record.totals);
+    Ok(tally)
+}
+
+fn rounds(
+    binary: &Path,
+    options: &Options,
+    timeline: &Arc<Timeline>,
+    tally: &mut Tally,
+    tell: &mut dyn FnMut(&Round),
+) -> Result<()> {
+    let mut kept = None;
+    for number in 1..=options.rounds {
+        let mut stage = match kept.take() {
             Some(stage) => stage,
-            None => Stage::set(binary, options).context("starting a lab")?,
+            None if options.stop.load(Ordering::Relaxed) => break,
+            None => Stage::set(binary, options, timeline).context("starting a lab")?,
         };
-        let round = round(&mut set, options, number.saturating_add(1))?;
+        let mut round = round(&mut stage, options, number)?;
+        stage.injectors.iter().for_each(|injector| injector.report(&mut round));
+        stage.collect_events();
+        let is_last = round.failed() || number == options.rounds || options.stop.load(Ordering::Relaxed);
+        if is_last {
+            tally.lost_later += stage.close(&mut round);
+        }
         tell(&round);
         if !round.findings.is_empty() || round.healed_ms > Some(millis(SLOW)) {
-            let folder = evidence(options, &round);
-            keep_evidence(&set.lab, &folder).with_context(|| format!("keeping logs in {}", folder.display()))?;
-        }
-        if !round.failed() {
-            stage = Some(set);
+            keep_evidence(&stage.lab, &evidence(options, &round));
         }
         tally.rounds.push(round);
+        kept = (!is_last).then_some(stage);
     }
-    if let (Some(mut stage), Some(last)) = (stage, tally.rounds.last_mut()) {
-        match stage.close() {
-            Ok(lost) => tally.lost_later = lost,
-            Err(error) => last
-                .findings
-                .push(Finding::NotCompared(format!("all rounds at the end: {error:#}"))),
-        }
-    }
-    Ok(tally)
+    Ok(())
 }
 
 fn round(stage: &mut Stage, options: &Options, number: u64) -> Result<Round> {
@@ -189,32 +199,20 @@ fn round(stage: &mut Stage, options: &Options, number: u64) -> Result<Round> {
         seed,
         kind,
         faults: Vec::new(),
+        other_faults: Vec::new(),
         pause_ms: None,
         forecast_ms: 0,
         healed_ms: None,
         acknowledged: 0,
         findings: Vec::new(),
     };
-    let lab = &stage.lab;
-    if let Err(error) = strike::prepare(lab).and_then(|()| stage.clerk.begin(number)) {
+    if let Err(error) = strike::prepare(&stage.lab).and_then(|()| stage.clerk.begin(number)) {
         round.findings.push(Finding::Failed(format!("{error:#}")));
         return Ok(round);
     }
-    let watch = Watch::start(lab);
-    if let Err(error) = strike::strike(lab, &steps, &mut |fault| round.faults.push(fault)) {
+    let watch = Watch::start(&stage.api);
+    if let Err(error) = disturb(stage, options, &steps, &mut round) {
         round.findings.push(Finding::Failed(format!("{error:#}")));
-    }
-    let over = Clock.now();
-    let slow = evidence(options, &round).join("slow");
-    match wait_whole(lab, options.heal.min(SLOW)).or_else(|_| {
-        keep_evidence(lab, &slow).with_context(|| format!("keeping logs in {}", slow.display()))?;
-        wait_whole(lab, options.heal.saturating_sub(SLOW))
-    }) {
-        Ok(()) => round.healed_ms = Some(millis(Clock.now().since(over))),
-        Err(_) => round.findings.push(Finding::NeedsPerson(who(lab))),
-    }
-    if round.healed_ms.is_some() && wait_caught_up(lab).is_err() {
-        round.findings.push(Finding::NeedsPerson(who(lab)));
     }
     let looks = watch.finish()?;
     let account = match stage.clerk.end() {
@@ -225,12 +223,60 @@ fn round(stage: &mut Stage, options: &Options, number: u64) -> Result<Round> {
             return Ok(round);
         }
     };
+    stage.timeline.clients(Target::Mariadb, &account.spans);
     let verdict = judge(&account, &looks);
     round.acknowledged = account.acknowledged;
     round.pause_ms = Some(millis(verdict.pause));
     round.forecast_ms = millis(verdict.forecast);
     round.findings.extend(verdict.findings);
     Ok(round)
+}
+
+/// Injects the round's faults, and waits until MariaDB and the supervisors have recovered.
+fn disturb(stage: &Stage, options: &Options, steps: &[Step], round: &mut Round) -> Result<()> {
+    let Stage { lab, api, timeline, .. } = stage;
+    let (seed, leader) = (round.seed, supervisors::await_voters(api, options.heal)?);
+    stage.injectors.iter().for_each(|injector| injector.begin(seed));
+    let (began, strikes) = (Clock.now(), options.targets.contains(&Target::Mariadb));
+    let struck = strike::strike(lab, if strikes { steps } else { &[] }, &mut |fault| {
+        round.faults.push(fault)
+    });
+    let over = Clock.now();
+    let of_supervisors = if options.targets.contains(&Target::Supervisors) {
+        supervisors::disturb(api, &mut Target::Supervisors.rng(seed), &leader)
+    } else {
+        Ok(None)
+    };
+    let healed = wait_whole(api, options.heal.min(SLOW)).or_else(|_| {
+        keep_evidence(lab, &evidence(options, round).join("slow"));
+        wait_whole(api, options.heal.saturating_sub(SLOW))
+    });
+    round.healed_ms = healed.is_ok().then(|| millis(Clock.now().since(over)));
+    if healed.and_then(|()| wait_caught_up(api)).is_err() {
+        round.findings.push(Finding::NeedsPerson(who(lab)));
+    }
+    if strikes {
+        timeline.fault(
+            Target::Mariadb,
+            began,
+            format!("{} (seed {seed})", round.faults.join(", then ")),
+        );
+    }
+    if let Some(fault) = of_supervisors? {
+        let formed = supervisors::await_voters(api, options.heal);
+        timeline.fault(Target::Supervisors, over, format!("{fault} (seed {seed})"));
+        round.other_faults.push(format!("supervisors, {fault}"));
+        formed?;
+    }
+    if !strikes {
+        stage.injectors.iter().for_each(Injector::await_idle);
+    }
+    // Ctrl-C also ends the clients that inject faults.
+    if options.stop.load(Ordering::Relaxed) {
+        Ok(())
+    } else {
+        struck
+    }
 }
 
 /// Who is not healthy, and why.
@@ -256,8 +302,15 @@ fn evidence(options: &Options, round: &Round) -> PathBuf {
     options.evidence.join(format!("{}-{}", round.kind, round.seed))
 }
 
+/// A failure here must not keep the ledgers from being checked.
+fn keep_evidence(lab: &Lab, folder: &Path) {
+    if let Err(error) = copy_logs(lab, folder) {
+        crate::bench::say(&format!("cannot keep the logs in {}: {error:#}", folder.display()));
+    }
+}
+
 /// Logs, and what the operator's verbs say.
-fn keep_evidence(lab: &Lab, folder: &Path) -> Result<()> {
+fn copy_logs(lab: &Lab, folder: &Path) -> Result<()> {
     fs::create_dir_all(folder)?;
     for verb in ["status", "explain", "events", "epochs", "doctor"] {
         let output = lab.run(&[verb])?;

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 
+use super::api::Api;
 use super::draw::{Fault, Place, Step};
 use super::sql::{self, Client, Way};
 use super::watch::wait_whole;
@@ -187,7 +188,7 @@ fn one(lab: &Lab, aim: &Aim, fault: &Fault) -> Result<()> {
 
 fn restore_dns(lab: &Lab) -> Result<()> {
     let write = |()| sql::must(lab, Way::Rw, "INSERT INTO app.chaos_rows VALUES (0, 0)");
-    let recovered = wait_whole(lab, BACK_MAX).and_then(write);
+    let recovered = wait_whole(&Api::of(lab)?, BACK_MAX).and_then(write);
     lab.dns()?.answer(Ipv4Addr::LOCALHOST);
     recovered.context("no recovery without DNS")
 }
@@ -283,7 +284,7 @@ fn read_memory_tables(lab: &Lab, aim: &Aim, count: u8) -> Result<()> {
     for node in aim.replicas.iter().take(usize::from(count)) {
         lab.must(&["lab", "restart", node])?;
         // As the upgrade guide says: the next one when this one is back.
-        wait_whole(lab, BACK_MAX)?;
+        wait_whole(&Api::of(lab)?, BACK_MAX)?;
         // Read there, not where the router would send it.
         sql::must(lab, Way::Server(node), "SELECT COUNT(*) FROM app.chaos_memory")?;
     }

@@ -6,9 +6,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use anyhow::{Result, anyhow};
+use anyhow::{Result, anyhow, ensure};
 use quorate_api::clock::Clock;
 
+use super::api::{Api, within};
 use super::judge::{Look, Says};
 use crate::lab::{ClusterStatus, Lab};
 
@@ -26,13 +27,13 @@ pub(super) struct Watch {
 }
 
 impl Watch {
-    pub(super) fn start(lab: &Lab) -> Self {
+    pub(super) fn start(api: &Arc<Api>) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
-        let (lab, stopped) = (Lab::join(lab.binary(), lab.dir()), stop.clone());
+        let (api, stopped) = (api.clone(), stop.clone());
         let thread = thread::spawn(move || {
             let mut looks = Vec::new();
             while !stopped.load(Ordering::Relaxed) {
-                looks.push(look(&lab));
+                looks.push(look(&api));
                 thread::sleep(EVERY);
             }
             looks
@@ -53,34 +54,42 @@ const APPLYING_MAX: Duration = Duration::from_mins(10);
 const CAUGHT_UP_MS: u64 = 1000;
 
 /// Waits until every replica has applied what it received, or the next round would be blamed for it.
-pub(super) fn wait_caught_up(lab: &Lab) -> Result<()> {
+pub(super) fn wait_caught_up(api: &Api) -> Result<()> {
     let behind = |lag: Option<u64>| lag.is_some_and(|lag| lag >= CAUGHT_UP_MS);
     let done = |status: &ClusterStatus| status.is_whole() && !status.nodes.iter().any(|node| behind(node.lag_ms));
-    lab.wait("every replica up to date", APPLYING_MAX, done).map(drop)
+    wait(api, APPLYING_MAX, done)
+}
+
+fn wait(api: &Api, limit: Duration, wanted: impl Fn(&ClusterStatus) -> bool) -> Result<()> {
+    within(limit, || {
+        let status = api.mariadb()?;
+        ensure!(wanted(&status), "MariaDB is not healthy: {status:?}");
+        Ok(())
+    })
 }
 
 /// Waits until every process runs and every node is healthy, or has only to apply, and still is a moment later: the status needs a while
 /// to miss somebody.
-pub(super) fn wait_whole(lab: &Lab, limit: Duration) -> Result<()> {
-    let begun = Clock.now();
+pub(super) fn wait_whole(api: &Api, limit: Duration) -> Result<()> {
+    let (lab, begun) = (&api.lab, Clock.now());
     let whole = |status: &ClusterStatus| {
         let everybody = lab.info().map(|info| (info.mariadb.len(), info.supervisors.len()));
         status.is_whole_but_for(&["lagging"]) && everybody.is_ok_and(|all| all == living(lab))
     };
     loop {
         let left = limit.saturating_sub(Clock.now().since(begun));
-        lab.wait("every node healthy", left, whole)?;
+        wait(api, left, whole)?;
         thread::sleep(SETTLED);
-        if lab.status().is_ok_and(|status| whole(&status)) {
+        if api.mariadb().is_ok_and(|status| whole(&status)) {
             return Ok(());
         }
     }
 }
 
-fn look(lab: &Lab) -> Look {
-    let (nodes, supervisors) = living(lab);
+fn look(api: &Api) -> Look {
+    let (nodes, supervisors) = living(&api.lab);
     let asked = Clock.now();
-    let status = lab.status();
+    let status = api.mariadb();
     Look {
         asked,
         answered: Clock.now(),
@@ -116,7 +125,7 @@ fn living(lab: &Lab) -> (usize, usize) {
 }
 
 /// Whether a process is there and neither stopped nor dead.
-fn runs(pid: Option<i32>) -> bool {
+pub(super) fn runs(pid: Option<i32>) -> bool {
     let stat = pid.and_then(|pid| fs::read_to_string(format!("/proc/{pid}/stat")).ok());
     // The state follows the name, which is in parentheses and may hold any character.
     let state = stat

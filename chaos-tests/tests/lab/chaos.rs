@@ -5,23 +5,30 @@ use std::sync::PoisonError;
 
 use super::{ONE_AT_A_TIME, binary};
 
-/// Scenario: Anything of it at random, one after the other: crashes, freezes, power cuts, locks, restarts, two failures at once.
+/// Scenario: Random faults in all three engines and the supervisors at once: crashes, freezes, power cuts, lost disks, locks, restarts.
 #[test]
 fn random_faults_lose_nothing_and_heal_by_themselves() {
     // Full disks and DNS need root and have their own tests; the minutes that replicas need for a large update are not for each run.
     chaos(&["--rounds", "8", "--without", "disk-full,dns,update"]);
+    let timeline = binary().unwrap().with_file_name("../chaos/timeline.html");
+    let page = std::fs::read_to_string(timeline).unwrap();
+    assert!(page.contains("run passed: 8 of 8"));
+    for engine in ["MariaDB", "Redis", "SeaweedFS"] {
+        assert!(page.contains(&format!("<td>{engine}<td>Fault")), "no fault of {engine}");
+    }
+    assert!(page.contains("<td>Decision") && page.contains("class=Acknowledged"));
 }
 
 /// Scenario: Nodes are addressed by name, and servers fail while DNS is down.
 #[test]
 fn random_faults_heal_without_dns() {
-    chaos(&["--rounds", "2", "--only", "dns"]);
+    chaos(&["--rounds", "2", "--only", "dns", "--targets", "mariadb"]);
 }
 
 /// Scenario: Clients cancel commits that wait for a replica, and then the primary is lost.
 #[test]
 fn cancelled_commits_lose_no_acknowledged_write() {
-    chaos(&["--rounds", "1", "--only", "cancel"]);
+    chaos(&["--rounds", "1", "--only", "cancel", "--targets", "mariadb"]);
 }
 
 fn chaos(arguments: &[&str]) {
