@@ -219,14 +219,20 @@ fn has_fields(new: &Value, old: &Value, path: &str) -> Result<()> {
     pairs.try_for_each(|(new, old)| has_fields(&new, &old, &format!("{path}[]")))
 }
 
-/// Scenario: A tier with all three engines is upgraded from a release under load and rolled back, with failovers after each.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the binary of a release in QUORATE_RELEASE: `make test-upgrade` builds it and runs this"]
-async fn upgrade_and_rollback_lose_no_acknowledged_write() {
+/// The release and this build.
+fn binaries() -> (PathBuf, PathBuf) {
     let release = std::env::var_os("QUORATE_RELEASE").expect("QUORATE_RELEASE is not set; run `make test-upgrade`");
     let release = fs::canonicalize(release).unwrap();
     let current = fs::canonicalize(binary().unwrap()).unwrap();
     assert_ne!(release, current);
+    (release, current)
+}
+
+/// Scenario: A tier with all three engines is upgraded from a release under load and rolled back, with failovers after each.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the binary of a release in QUORATE_RELEASE: `make test-upgrade` builds it and runs this"]
+async fn upgrade_and_rollback_lose_no_acknowledged_write() {
+    let (release, current) = binaries();
     let mut tier = Tier::up(&release).await;
     let dir = tier.alone.lab.dir();
     let (old_cli, new_cli) = (Lab::join(&release, dir), Lab::join(&current, dir));
@@ -253,5 +259,60 @@ async fn upgrade_and_rollback_lose_no_acknowledged_write() {
     tier.fail_over_every_engine().await;
 
     assert_eq!(policies(&old_cli), json!([[BUCKET, 3, 2, 300], ["videos", 2, 1, null]]));
+    tier.load.assert_nothing_lost().await;
+}
+
+/// Scenario: A release's tier with storage policies is upgraded under load, and its rollback window closes. The supervisors import the
+/// policies into Raft, and keep them when the policy file is deleted and all of them restart.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the binary of a release in QUORATE_RELEASE: `make test-upgrade` builds it and runs this"]
+async fn storage_policies_survive_the_upgrade_to_format_3() {
+    let (release, current) = binaries();
+    let mut tier = Tier::up(&release).await;
+    let dir = tier.alone.lab.dir();
+    let (old_cli, new_cli) = (Lab::join(&release, dir), Lab::join(&current, dir));
+    old_cli
+        .must(&["storage", "policy", BUCKET, "--copies", "3", "--grace", "300"])
+        .unwrap();
+    old_cli.must(&["storage", "policy", "videos", "--copies", "2"]).unwrap();
+    let mut expected = json!([[BUCKET, 3, 2, 300], ["videos", 2, 1, null]]);
+
+    tier.alone
+        .configure_supervisors("upgrade_patience_s: 3600\n", "upgrade_patience_s: 1\n");
+    tier.roll_supervisors(&current).await;
+    tier.roll_router(&current).await;
+    // One agent of each engine. The others show that older agents work under the new format.
+    for id in ["m3", "c1", "v1"] {
+        tier.restart(id, &current).await;
+    }
+    new_cli.must_say(&["events"], "format 3", RECOVERY).unwrap();
+    assert_eq!(policies(&new_cli), expected);
+    new_cli
+        .must(&[
+            "storage",
+            "policy",
+            "weights",
+            "--copies",
+            "3",
+            "--why",
+            "after the upgrade",
+        ])
+        .unwrap();
+    new_cli.must_say(&["events"], "after the upgrade", RECOVERY).unwrap();
+    expected.as_array_mut().unwrap().push(json!(["weights", 3, 2, null]));
+
+    for id in SUPERVISORS {
+        old_cli.must(&["lab", "freeze", id]).unwrap();
+    }
+    let filer = old_cli.info().unwrap().seaweedfs.unwrap().filers.remove(0).address;
+    let deletion = reqwest::Client::new().delete(format!("http://{filer}/etc/quorate/storage-policy.json"));
+    deletion.send().await.unwrap().error_for_status().unwrap();
+    for id in SUPERVISORS {
+        old_cli.must(&["lab", "kill", id]).unwrap();
+    }
+    tier.settle().await;
+    assert_eq!(policies(&new_cli), expected);
+    // The release's command reads the file.
+    until("a restored policy file", || Ok(policies(&old_cli) == expected)).unwrap();
     tier.load.assert_nothing_lost().await;
 }
