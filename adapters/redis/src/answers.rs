@@ -29,7 +29,7 @@ pub struct Answers {
     pub id: NodeId,
     /// `CLUSTER INFO`.
     pub cluster: String,
-    /// `INFO server replication memory persistence`.
+    /// `INFO server replication memory persistence stats`.
     pub info: String,
     /// `DBSIZE`.
     pub keys: u64,
@@ -82,6 +82,7 @@ impl Answers {
             current_epoch: cluster.number("cluster_current_epoch").unwrap_or(0),
             replication: replication(&info),
             keys: self.keys,
+            commands: info.number("total_commands_processed").unwrap_or(0),
             version: version.to_owned(),
             valkey: valkey.is_some(),
             moving: false,

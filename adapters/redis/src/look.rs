@@ -20,7 +20,7 @@ use crate::{Answers, Client, witnesses};
 /// Addresses looked at; the largest clusters have a thousand nodes.
 const ADDRESSES_MAX: usize = 4096;
 /// Sections of `INFO` that say all that is needed.
-const INFO: [&str; 4] = ["server", "replication", "memory", "persistence"];
+const INFO: [&str; 5] = ["server", "replication", "memory", "persistence", "stats"];
 /// Looked at together.
 const AT_ONCE: usize = 64;
 /// For a whole look over a kept connection; by so much a silent node is noticed later.

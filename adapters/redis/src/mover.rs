@@ -64,6 +64,18 @@ pub struct Mover<'a> {
 }
 
 impl Client {
+    /// Disconnects every running slot migration from the masters, which releases its lock.
+    ///
+    /// # Errors
+    /// If a master does not answer any more.
+    pub async fn disconnect_movers(&self, sights: &Sights) -> Result<(), StepError> {
+        let masters: Vec<_> = views(sights).filter(|view| view.master().is_none()).collect();
+        for master in masters {
+            self.line(&master.id, sights, STEP_MAX).await?.stop_movers().await?;
+        }
+        Ok(())
+    }
+
     /// A mover from one master to another. `sights` are those that the moves were planned on.
     ///
     /// # Errors

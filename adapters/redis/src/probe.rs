@@ -19,7 +19,7 @@ impl Client {
     /// Why the master of `slots` at `address` takes no write although it serves a read; none if it does, or if that cannot be told.
     ///
     /// The write is `SET … XX` of a key that does not exist. It passes every check of a write, and changes nothing.
-    pub async fn refused_write(&self, address: &str, slots: &SlotSet) -> Option<String> {
+    pub async fn refused_write(&self, address: &str, slots: &SlotSet) -> Option<WriteRefusal> {
         let mut keys = (0..KEYS_MAX).map(|nth| format!("quorate:probe:{nth}"));
         let key = keys.find(|key| slots.contains(key_slot(key.as_bytes())))?;
         let mut connection = self.open(address, WRITE_MAX).await.ok()?;
@@ -32,11 +32,15 @@ impl Client {
             .query_async::<Value>(&mut connection)
             .await;
         let error = written.and_then(Value::extract_error).err()?;
-        match error.code() {
-            Some("OOM" | "MISCONF" | "NOREPLICAS") => Some(error.to_string()),
-            None if error.is_timeout() => Some("a test write gets no answer: writes are paused".to_owned()),
-            _ => None,
-        }
+        let why = match error.code() {
+            Some("OOM" | "MISCONF" | "NOREPLICAS") => error.to_string(),
+            None if error.is_timeout() => "a test write gets no answer: writes are paused".to_owned(),
+            _ => return None,
+        };
+        Some(WriteRefusal {
+            why,
+            lacks_replicas: error.code() == Some("NOREPLICAS"),
+        })
     }
 
     /// Whether the server at `address` has `cluster-require-full-coverage yes`; none if it does not tell.
@@ -58,6 +62,15 @@ impl Client {
             disk_percent: names.iter().filter_map(percent).max(),
         })
     }
+}
+
+/// Why a master refused a test write.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct WriteRefusal {
+    /// For display.
+    pub why: String,
+    /// Whether the cause is `min-replicas-to-write`.
+    pub lacks_replicas: bool,
 }
 
 /// A server's parent, as others see it.

@@ -57,6 +57,8 @@ pub(crate) fn replication(info: &Info<'_>) -> Replication {
             .filter_map(|line| Some((address(line)?, field(line, "lag")?.parse().ok()?)))
             .collect(),
         barred: bar.is_some(),
+        excluded: None,
+        lacks_replicas: master && info.number("min_slaves_good_slaves") == Some(0),
         awaited_bytes: bar.unwrap_or(0),
         // The first offset of the new history, or -1.
         inherited: info

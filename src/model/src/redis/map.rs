@@ -3,6 +3,7 @@
 //! The map is memory, not authority: every repair is planned from what the nodes say now (`docs/decisions/redis-failover.md`).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
@@ -137,19 +138,48 @@ pub fn masters(members: &Members) -> BTreeSet<&NodeId> {
     owners.map(|(id, _)| id).collect()
 }
 
-/// Joins a master's name and its epoch.
-const LEADS: &str = " leads with epoch ";
-
-/// The step of an incident that tells one takeover from all others: each has a new epoch.
+/// The name of a node in messages and views: its address, or the start of its ID if it has none.
 #[must_use]
-pub fn takeover_step(master: &NodeId, epoch: u64) -> String {
-    format!("{master}{LEADS}{epoch}")
+pub fn name_of(members: &Members, node: &NodeId) -> String {
+    let address = members.get(node).and_then(|member| member.address.clone());
+    address.unwrap_or_else(|| node.to_string())
 }
 
-/// Whether the steps of two incidents tell of one takeover, in whatever words.
+/// Identifies one takeover: each has a new configuration epoch.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TakeoverId {
+    /// The new master.
+    pub master: NodeId,
+    /// Its epoch.
+    pub epoch: u64,
+    /// One of the slots that it took.
+    pub slot: u16,
+}
+
+impl TakeoverId {
+    /// Whether `members` show this takeover, or a later state of its slot.
+    #[must_use]
+    pub fn is_in(&self, members: &Members) -> bool {
+        let mut owners = members.iter().filter(|(_, member)| member.slots.contains(self.slot));
+        owners.any(|(id, owner)| {
+            owner.config_epoch > self.epoch || (*id == self.master && owner.config_epoch == self.epoch)
+        })
+    }
+}
+
+/// Earlier releases match this text, so it must not change.
+impl fmt::Display for TakeoverId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} leads with epoch {}", self.master, self.epoch)
+    }
+}
+
+/// Whether two supervisors without a replicated event log describe the same takeover. For display only.
 #[must_use]
 pub fn is_same_takeover(steps: &[String], others: &[String]) -> bool {
-    steps.iter().any(|step| step.contains(LEADS) && others.contains(step))
+    steps
+        .iter()
+        .any(|step| crate::legacy::is_redis_promotion(step) && others.contains(step))
 }
 
 impl Incidents {
@@ -165,21 +195,9 @@ impl Incidents {
         self.0.push_back(new);
     }
 
-    /// Drops those that `committed` has.
-    pub fn remove_all(&mut self, committed: &Self) {
-        let is_same = |one: &Incident, other: &Incident| one == other || is_same_takeover(&one.steps, &other.steps);
-        self.0
-            .retain(|incident| !committed.0.iter().any(|it| is_same(it, incident)));
-    }
-
     /// The oldest first.
     pub fn iter(&self) -> impl Iterator<Item = &Incident> {
         self.0.iter()
-    }
-
-    /// The newest first.
-    pub fn newest_mut(&mut self) -> impl Iterator<Item = &mut Incident> {
-        self.0.iter_mut().rev()
     }
 }
 

@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{NodeId, NodeLine, SlotSet};
+use super::{Exclusion, NodeId, NodeLine, SlotSet};
 
 /// What was seen at each `host:port` that any node, or a person, has named.
 pub type Sights = BTreeMap<String, Sight>;
@@ -69,6 +69,9 @@ pub struct View {
     pub replication: Replication,
     /// How many keys it has.
     pub keys: u64,
+    /// Commands processed since its start.
+    #[serde(default)]
+    pub commands: u64,
     /// `7.0.15`, for example.
     pub version: String,
     /// Whether it is a Valkey, which repairs some things by itself and takes others amiss.
@@ -142,6 +145,12 @@ pub struct Replication {
     /// Whether Quorate has barred it from Redis's own elections.
     #[serde(default)]
     pub barred: bool,
+    /// Why the committed [`Eligibility`](super::Eligibility) forbids its promotion.
+    #[serde(default)]
+    pub excluded: Option<Exclusion>,
+    /// Of a master: whether it has fewer replicas than `min-replicas-to-write`.
+    #[serde(default)]
+    pub lacks_replicas: bool,
     /// Of one that a mover of slots has barred: the bytes of the stream that it must still get to have all moved keys.
     #[serde(default)]
     pub awaited_bytes: u64,

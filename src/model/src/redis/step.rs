@@ -1,21 +1,19 @@
 //! What is wrong, and what mends it.
 
 use std::fmt;
+use std::ops::Deref;
 
 use serde::{Deserialize, Serialize};
 
-use super::{NodeId, SlotSet};
-use crate::Severity;
+use super::{Members, NodeId, SlotSet, name_of};
+use crate::{Finding, Severity};
 
 /// One thing that is wrong.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trouble {
-    /// Stable code, for example `master.dead`.
-    pub code: String,
-    /// How bad it is.
-    pub severity: Severity,
-    /// What was found, and who says so.
-    pub problem: String,
+    /// Its code, severity and description.
+    #[serde(flatten)]
+    pub finding: Finding,
     /// What mends it, or why a person must decide.
     pub repair: Repair,
 }
@@ -23,7 +21,45 @@ pub struct Trouble {
 /// Steps of one repair that are agreed on and carried out together; the next look finds the rest.
 const PART: usize = 256;
 
+impl Deref for Trouble {
+    type Target = Finding;
+
+    fn deref(&self) -> &Finding {
+        &self.finding
+    }
+}
+
 impl Trouble {
+    /// A finding with its repair.
+    #[must_use]
+    pub fn new(code: &str, severity: Severity, problem: String, repair: Repair) -> Self {
+        let remedy = match &repair {
+            Repair::Person { remedy } => remedy.clone(),
+            Repair::Steps(_) | Repair::Wait { .. } => String::new(),
+        };
+        Self {
+            finding: Finding::new(code, severity, problem, remedy),
+            repair,
+        }
+    }
+
+    /// The repair in words. A long one is abridged.
+    #[must_use]
+    pub fn describe_repair(&self, members: &Members) -> String {
+        const SHOWN: usize = 8;
+        match &self.repair {
+            Repair::Steps(steps) => {
+                let mut lines: Vec<String> = steps.iter().take(SHOWN).map(|step| step.describe(members)).collect();
+                if let Some(more @ 1..) = steps.len().checked_sub(SHOWN) {
+                    lines.push(format!("and {more} more such steps"));
+                }
+                lines.join("; ")
+            }
+            Repair::Wait { why } => format!("wait for {why}"),
+            Repair::Person { remedy } => remedy.clone(),
+        }
+    }
+
     /// What can be done without a person.
     #[must_use]
     pub fn steps(&self) -> &[Step] {
@@ -201,30 +237,79 @@ pub enum Step {
     },
 }
 
+impl Step {
+    /// Whether it gives up acknowledged writes.
+    #[must_use]
+    pub const fn loses_data(&self) -> bool {
+        matches!(self, Self::TakeOverLossy { .. } | Self::Reassign { .. })
+    }
+
+    /// The node that gets a whole shard's slots by it.
+    #[must_use]
+    pub const fn promoted(&self) -> Option<&NodeId> {
+        match self {
+            Self::TakeOver { node, .. }
+            | Self::TakeOverLossy { node, .. }
+            | Self::Reassign { node, .. }
+            | Self::HandOver { node, .. } => Some(node),
+            _ => None,
+        }
+    }
+
+    /// Whether it is a promotion, or decides which replica Redis may elect.
+    #[must_use]
+    pub const fn is_failover(&self) -> bool {
+        self.promoted().is_some() || matches!(self, Self::Bar { .. })
+    }
+
+    /// The step in words, with the nodes called as in [`name_of`].
+    #[must_use]
+    pub fn describe(&self, members: &Members) -> String {
+        let name = |node| name_of(members, node);
+        match self {
+            Self::TakeOver { node, from } => format!("{} takes over from {}", name(node), name(from)),
+            Self::TakeOverLossy { node, from } => {
+                format!("{} takes over from {}, although it lacks data", name(node), name(from))
+            }
+            Self::Reassign { node, from, slots } => {
+                format!(
+                    "{} takes slots {slots} of {}, without their keys",
+                    name(node),
+                    name(from)
+                )
+            }
+            Self::Withdraw { node, owner, slots } => format!("{} leaves slots {slots} to {}", name(node), name(owner)),
+            Self::HandOver { node, from } => format!("{} hands over to {}", name(from), name(node)),
+            Self::Bar { node, barred: true } => format!("{} is barred from Redis's own elections", name(node)),
+            Self::Bar { node, barred: false } => format!("{} may be elected again", name(node)),
+            Self::Meet { on, node, address } => format!("{} meets {node} at {address}", name(on)),
+            Self::Forget { on, node } => format!("{} forgets {}", name(on), name(node)),
+            Self::Replicate { node, master } => format!("{} follows {}", name(node), name(master)),
+            Self::Settle { node, slot } => format!("{} ends the migration of slot {slot}", name(node)),
+            Self::Reopen { slot, from, to } => {
+                format!(
+                    "{} learns that keys of slot {slot} have left for {}",
+                    name(from),
+                    name(to)
+                )
+            }
+            Self::Finish { slot, from, to, .. } => format!(
+                "slot {slot} moves on from {} to {}, with its keys",
+                name(from),
+                name(to)
+            ),
+            Self::Return { slot, from, to } => {
+                format!("keys of slot {slot} go back from {} to {}", name(from), name(to))
+            }
+            Self::Reset { node } => format!("{} is emptied and forgets the cluster", name(node)),
+            Self::Functions { node, from } => format!("{} gets the functions of {}", name(node), name(from)),
+            Self::Claim { node, slots } => format!("{} claims slots {slots}", name(node)),
+        }
+    }
+}
+
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::TakeOver { node, from } => write!(f, "{node} takes over from {from}"),
-            Self::TakeOverLossy { node, from } => write!(f, "{node} takes over from {from}, although it lacks data"),
-            Self::Reassign { node, from, slots } => {
-                write!(f, "{node} takes slots {slots} of {from}, without their keys")
-            }
-            Self::Withdraw { node, owner, slots } => write!(f, "{node} leaves slots {slots} to {owner}"),
-            Self::HandOver { node, from } => write!(f, "{from} hands over to {node}"),
-            Self::Bar { node, barred: true } => write!(f, "{node} is barred from Redis's own elections"),
-            Self::Bar { node, barred: false } => write!(f, "{node} may be elected again"),
-            Self::Meet { on, node, address } => write!(f, "{on} meets {node} at {address}"),
-            Self::Forget { on, node } => write!(f, "{on} forgets {node}"),
-            Self::Replicate { node, master } => write!(f, "{node} follows {master}"),
-            Self::Settle { node, slot } => write!(f, "{node} ends the migration of slot {slot}"),
-            Self::Reopen { slot, from, to } => {
-                write!(f, "{from} learns that keys of slot {slot} have left for {to}")
-            }
-            Self::Finish { slot, from, to, .. } => write!(f, "slot {slot} moves on from {from} to {to}, with its keys"),
-            Self::Return { slot, from, to } => write!(f, "keys of slot {slot} go back from {from} to {to}"),
-            Self::Reset { node } => write!(f, "{node} is emptied and forgets the cluster"),
-            Self::Functions { node, from } => write!(f, "{node} gets the functions of {from}"),
-            Self::Claim { node, slots } => write!(f, "{node} claims slots {slots}"),
-        }
+        f.write_str(&self.describe(&Members::new()))
     }
 }

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
-use quorate_model::redis::{Due, Examination, Opinion, SLOTS, Trouble};
+use quorate_model::redis::{Due, Examination, Grace, Opinion, SLOTS, Trouble};
 use quorate_model::{Moment, Severity};
+
+use super::maintenance::MAINTENANCE;
 
 /// An outage is mended once it was seen in two looks in a row.
 const OUTAGE: Duration = Duration::from_millis(150);
@@ -11,34 +13,14 @@ const OUTAGE: Duration = Duration::from_millis(150);
 const FORGOTTEN: Duration = Duration::from_secs(1);
 /// A replica that is restarted is mostly back by then. A spare one needs a full copy.
 const SPARE: Duration = Duration::from_secs(2);
+/// Writes with `durability: replicated` wait while the only replica is barred.
+const READMITTED: Duration = Duration::from_millis(500);
 /// A master that is restarted with its data is mostly back by then.
 const LOST: Duration = Duration::from_secs(5);
 /// Replicas that were just added may be on their way to other masters.
 const MISPLACED: Duration = Duration::from_secs(5);
 /// A person who empties a node on purpose makes the others forget it at once.
 const REPLACED: Duration = Duration::from_secs(5);
-
-/// How long a repair waits when the finding may be an operator's work in progress. Outages are repaired without it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Grace {
-    /// For a slot migration that has stopped. Multi-key commands on that slot fail meanwhile.
-    pub open_slot: Duration,
-    /// For slots without an owner, and for an empty master while another master has no replica.
-    pub unassigned: Duration,
-    /// For findings that affect no client.
-    pub harmless: Duration,
-}
-
-impl Default for Grace {
-    fn default() -> Self {
-        Self {
-            // Other tools rarely take longer for one slot.
-            open_slot: Duration::from_secs(30),
-            unassigned: Duration::from_secs(60),
-            harmless: Duration::from_secs(600),
-        }
-    }
-}
 
 /// The troubles that have lasted for long enough, of those with a repair.
 pub fn due<'a>(found: &'a Examination, due: &'a Due, grace: Grace, now: Moment) -> impl Iterator<Item = &'a Trouble> {
@@ -73,12 +55,13 @@ fn patience(found: &Examination, grace: Grace, trouble: &Trouble) -> Duration {
         "node.ghost" if !alone && found.troubles.iter().all(|it| it.code != "node.replaced") => REPLACED,
         "master.empty" if whole && alone => grace.unassigned,
         "node.unknown" if whole => FORGOTTEN,
-        "master.alone" | "replica.barred" => SPARE,
+        "master.alone" => SPARE,
+        "replica.barred" => READMITTED,
         "slot.open" => grace.open_slot,
         "shard.lost" => LOST,
         "shard.one_host" => MISPLACED,
         // Its master has no second copy until it is told the new address.
-        "replica.astray" => OUTAGE,
+        "replica.astray" | MAINTENANCE => OUTAGE,
         _ if trouble.severity == Severity::Critical => OUTAGE,
         _ => grace.harmless,
     }

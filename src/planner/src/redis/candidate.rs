@@ -2,13 +2,13 @@
 
 use std::cmp::Reverse;
 
-use quorate_model::redis::{NodeId, Sight, View};
+use quorate_model::redis::{Exclusion, NodeId, Sight, View};
 
 use super::migrations::bound_for;
 use super::picture::Picture;
 
 /// How long before its master's end a replica's stream may have broken. Others hear of each other only every few seconds.
-const STALE_MAX_MS: u64 = 3_000;
+pub(super) const STALE_MAX_MS: u64 = 3_000;
 
 /// The best replica, or why there is none.
 pub(super) fn choose<'a>(picture: &Picture<'a>, master: &NodeId) -> Result<&'a NodeId, String> {
@@ -41,7 +41,24 @@ pub(super) fn choose<'a>(picture: &Picture<'a>, master: &NodeId) -> Result<&'a N
     let best = fit
         .iter()
         .max_by_key(|(id, view)| (view.replication.offset, Reverse(*id)));
-    let (best, view) = best.ok_or_else(String::new)?;
+    let (best, view) = *best.ok_or_else(String::new)?;
+    // Whatever is known against a replica, it loses less than an eligible one that is behind it.
+    let ahead = picture
+        .views
+        .iter()
+        .filter(|(_, other)| !is_in_maintenance(other) && supersedes(other, view, master));
+    let ahead = ahead.max_by_key(|(id, other)| (other.replication.offset, Reverse(**id)));
+    let (best, view) = ahead.map_or((best, view), |(id, other)| (*id, *other));
+    let mut withheld = picture
+        .views
+        .values()
+        .filter(|other| is_in_maintenance(other) && supersedes(other, view, master));
+    if let Some(other) = withheld.next().filter(|_| view.replication.behind_bytes != Some(0)) {
+        return Err(format!(
+            "{best} lacks writes that {} has, which is in maintenance mode",
+            other.id
+        ));
+    }
     match view.replication.behind_bytes.zip(silent_replica(picture, master)) {
         Some((bytes @ 1.., other)) => Err(format!(
             "{best} lacks {bytes} bytes, and {other}, which may have them, is silent"
@@ -50,9 +67,18 @@ pub(super) fn choose<'a>(picture: &Picture<'a>, master: &NodeId) -> Result<&'a N
     }
 }
 
+fn supersedes(other: &View, eligible: &View, master: &NodeId) -> bool {
+    let stream = &other.replication;
+    let is_whole = !stream.syncing && (stream.link_up || stream.down_ms.is_some());
+    let is_ahead = stream.history == eligible.replication.history && stream.offset > eligible.replication.offset;
+    other.master() == Some(master) && is_whole && is_ahead && knows_slots(other, master)
+}
+
 /// Whether a replica is known to lack more than it may.
 pub(super) fn is_stale(picture: &Picture<'_>, master: &NodeId, replica: &View) -> bool {
-    replica.replication.behind_bytes > Some(0) && objection(picture, master, replica).is_some()
+    let stream = &replica.replication;
+    (stream.behind_bytes > Some(0) || stream.excluded == Some(Exclusion::Lagging))
+        && objection(picture, master, replica).is_some()
 }
 
 /// One whose process is there: it may have confirmed what the others lack.
@@ -67,8 +93,13 @@ pub(super) fn silent_replica<'a>(picture: &Picture<'a>, master: &NodeId) -> Opti
 pub(super) fn least_bad<'a>(picture: &Picture<'a>, master: &NodeId) -> Option<&'a NodeId> {
     let replicas = picture.views.iter().filter(|(_, view)| view.master() == Some(master));
     let usable = replicas.filter(|(_, view)| knows_slots(view, master) && !is_foreign(picture, view));
+    let usable = usable.filter(|(_, view)| !is_in_maintenance(view));
     let best = usable.max_by_key(|(id, view)| (!view.replication.syncing, view.replication.offset, Reverse(**id)));
     best.map(|(id, _)| *id)
+}
+
+pub(super) fn is_in_maintenance(node: &View) -> bool {
+    node.replication.excluded == Some(Exclusion::Maintenance)
 }
 
 fn knows_slots(replica: &View, master: &NodeId) -> bool {
@@ -93,6 +124,9 @@ fn is_foreign(picture: &Picture<'_>, replica: &View) -> bool {
 /// Why this replica would lose more than the last moment.
 fn objection(picture: &Picture<'_>, master: &NodeId, view: &View) -> Option<String> {
     let replication = &view.replication;
+    if is_in_maintenance(view) {
+        return Some("is in maintenance mode".to_owned());
+    }
     if replication.syncing {
         return Some("is in the middle of its first copy: it has nothing whole".to_owned());
     }
@@ -129,6 +163,9 @@ fn objection(picture: &Picture<'_>, master: &NodeId, view: &View) -> Option<Stri
             0 => "does not know how much of its master's history it has".to_owned(),
             _ => lacks(behind, "it had fallen behind"),
         });
+    }
+    if replication.excluded == Some(Exclusion::Lagging) {
+        return Some("is recorded as lagging and was not seen to catch up".to_owned());
     }
     // Keys that a move has brought are gone at their sender, however old they are.
     if let Some(bytes @ 1..) = replication.behind_bytes

@@ -80,13 +80,10 @@ fn blind(picture: &Picture<'_>) -> Option<Trouble> {
         ));
     }
     let (answering, known) = (picture.views.len(), picture.known().count());
-    (answering * 2 < known || answering == 0).then(|| Trouble {
-        code: "view.partial".to_owned(),
-        severity: Severity::Critical,
-        problem: format!("only {answering} of {known} nodes answer here"),
-        repair: Repair::Person {
-            remedy: "look from a machine that reaches them, or start the servers that are down; nothing is done on half a view"
-                .to_owned(),
-        },
+    (answering * 2 < known || answering == 0).then(|| {
+        let problem = format!("only {answering} of {known} nodes answer here");
+        let remedy =
+            "start the servers that are down, or check the network; repairs need at least half of the nodes".to_owned();
+        trouble("view.partial", Severity::Critical, problem, Repair::Person { remedy })
     })
 }

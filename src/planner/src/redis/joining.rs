@@ -70,13 +70,14 @@ pub fn follow(sights: &Sights, node: &NodeId, master: Option<&NodeId>) -> Result
     attach(&Picture::new(sights), node, master)
 }
 
-/// A replica that followed `master` in `before`, and leads with slots now.
+/// The one of a master's former `replicas` that has slots now.
 #[must_use]
-pub fn replaced_by(before: &Sights, sights: &Sights, master: &NodeId) -> Option<NodeId> {
-    let (before, picture) = (Picture::new(before), Picture::new(sights));
-    let replicas = before.views.iter().filter(|(_, view)| view.master() == Some(master));
-    let mut replicas = replicas.map(|(id, _)| *id);
-    replicas.find(|id| !picture.slots_of(Some(id)).is_empty()).cloned()
+pub fn replaced_by(replicas: &[NodeId], sights: &Sights) -> Option<NodeId> {
+    let picture = Picture::new(sights);
+    replicas
+        .iter()
+        .find(|id| !picture.slots_of(Some(id)).is_empty())
+        .cloned()
 }
 
 /// How a node without slots leaves: its replicas follow others, it forgets everything, and everybody forgets it.

@@ -83,6 +83,24 @@ pub fn rebalance(sights: &Sights, weights: &BTreeMap<NodeId, u32>) -> Result<Vec
     accepted(&picture, level(masters, &wanted))
 }
 
+/// What is left of a [`rebalance`] that began with these `masters`. A weight passes to the replica that has replaced its master.
+///
+/// # Errors
+/// As [`rebalance`].
+pub fn resume_rebalance(
+    sights: &Sights,
+    weights: &BTreeMap<NodeId, u32>,
+    masters: &[NodeId],
+) -> Result<Vec<Shift>, String> {
+    let picture = Picture::new(sights);
+    let holder = |(id, weight): (&NodeId, &u32)| match picture.views.get(id).and_then(|view| view.master()) {
+        // A master that gives away its last slot follows the one that got it.
+        Some(master) if masters.contains(master) => None,
+        master => Some((master.unwrap_or(id).clone(), *weight)),
+    };
+    rebalance(sights, &weights.iter().filter_map(holder).collect())
+}
+
 /// The moves that bring a master what is wanted.
 ///
 /// # Errors
@@ -134,18 +152,17 @@ pub fn reshard(sights: &Sights, to: &NodeId, wanted: &Wanted) -> Result<Vec<Shif
     accepted(&picture, shifts.filter(|shift| !shift.slots.is_empty()).collect())
 }
 
-/// What is left of `begun`, the moves of a [`reshard`] that was planned on `before`. Whoever has taken over from the receiver gets them.
+/// What is left of `begun`, the moves of a [`reshard`] whose receiver `had` this slot. Whoever has taken over from the receiver gets them.
 ///
 /// # Errors
 /// If the cluster must be mended first, or nobody leads in the receiver's place.
-pub fn resume(sights: &Sights, before: &Sights, begun: &[Shift]) -> Result<Vec<Shift>, String> {
+pub fn resume(sights: &Sights, had: Option<u16>, begun: &[Shift]) -> Result<Vec<Shift>, String> {
     let Some(Shift { to, .. }) = begun.first() else {
         return Ok(Vec::new());
     };
     let picture = sound(sights)?;
     let masters = masters(&picture);
     let coming: SlotSet = begun.iter().flat_map(|shift| shift.slots.iter()).collect();
-    let had = Picture::new(before).slots_of(Some(to)).iter().next();
     let follows = picture.views.get(to).and_then(|view| view.master());
     let is_successor = |(id, slots): &(&&NodeId, &SlotSet)| match had {
         Some(slot) => slots.contains(slot),

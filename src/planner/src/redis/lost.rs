@@ -67,10 +67,9 @@ pub(super) fn unbar(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
     let awaits =
         |view: &View| (1..=written.saturating_sub(view.replication.offset)).contains(&view.replication.awaited_bytes);
     let is_fit = |node: &&NodeId| {
-        picture
-            .views
-            .get(node)
-            .is_some_and(|view| view.replication.barred && receives(view) && !awaits(view))
+        picture.views.get(node).is_some_and(|view| {
+            view.replication.barred && !candidate::is_in_maintenance(view) && receives(view) && !awaits(view)
+        })
     };
     let node = shard.replicas.iter().map(|(node, _)| node).find(is_fit)?;
     let problem = format!(

@@ -70,7 +70,7 @@ fn refusing(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
             node: node.clone(),
             from: shard.master.clone(),
         }]),
-        None if problem.contains("min-replicas-to-write") || problem.contains("NOREPLICAS") => Repair::Person {
+        None if view.replication.lacks_replicas => Repair::Person {
             remedy: "start its replica, or CONFIG SET min-replicas-to-write 0. Under `--fence-writes` its parent does that, unless it hangs \
                      (`kill -CONT`) or reaches too few nodes"
                 .to_owned(),

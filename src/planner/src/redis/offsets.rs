@@ -5,17 +5,23 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::time::Duration;
 
 use quorate_model::Moment;
-use quorate_model::redis::{NodeId, Replication, Sight, Sights, View};
+use quorate_model::redis::{Eligibility, Exclusion, NodeId, Replication, Sight, Sights, View};
 
 /// Positions of a master that are remembered; more than twenty seconds of looks.
 const POSITIONS_MAX: usize = 64;
+
+/// With a longer pause between a master's last answer and the next poll, the observer may have missed any number of writes.
+const UNOBSERVED_MAX: Duration = Duration::from_secs(5);
 
 /// Where masters were of late.
 #[derive(Debug, Clone, Default)]
 pub struct Offsets {
     masters: BTreeMap<NodeId, Vec<Position>>,
+    /// When each of them was first found not to answer.
+    missed: BTreeMap<NodeId, Moment>,
 }
 
 /// A master's position, and when it was there.
@@ -77,6 +83,8 @@ impl Offsets {
         self.masters.retain(|master, _| known(master));
         let silent = self.masters.iter().filter(|(master, _)| !answering.contains(master));
         let silent: BTreeMap<_, _> = silent.collect();
+        let first_missed = |master: &&NodeId| ((*master).clone(), self.missed.get(*master).copied().unwrap_or(now));
+        self.missed = silent.keys().map(first_missed).collect();
         for sight in sights.values_mut() {
             if let Sight::Answers(view) = sight {
                 let positions = view.master().and_then(|master| silent.get(master));
@@ -86,6 +94,45 @@ impl Offsets {
                 view.replication.behind_bytes = last.map(|last| last.offset.saturating_sub(view.replication.offset));
             }
         }
+    }
+
+    /// Marks the nodes that `eligibility` rules out. Call it after [`Offsets::compare`].
+    ///
+    /// A lagging replica is not marked if this observer has measured its lag. An observer that knows less therefore permits less.
+    pub fn exclude(&self, sights: &mut Sights, eligibility: &Eligibility) {
+        for sight in sights.values_mut() {
+            if let Sight::Answers(view) = sight {
+                view.replication.excluded = if eligibility.maintenance.contains(&view.id) {
+                    Some(Exclusion::Maintenance)
+                } else {
+                    let master = view.master().filter(|_| eligibility.lagging.contains(&view.id));
+                    master
+                        .filter(|it| self.measured_lag_ms(it, &view.replication).is_none())
+                        .map(|_| Exclusion::Lagging)
+                };
+            }
+        }
+    }
+
+    /// A lower bound on a replica's lag, in milliseconds. None unless `master` was last seen in the replica's history.
+    #[must_use]
+    pub fn lag_ms(&self, master: &NodeId, replica: &Replication) -> Option<u64> {
+        behind(self.masters.get(master)?, replica)
+    }
+
+    /// The same if it is more than a bound: the master was observed from the replica's offset until now, or until it failed.
+    pub(super) fn measured_lag_ms(&self, master: &NodeId, replica: &Replication) -> Option<u64> {
+        let positions = self.masters.get(master)?;
+        let reached = positions
+            .iter()
+            .rposition(|it| it.history == replica.history && it.offset <= replica.offset)?;
+        let since = positions.get(reached..)?;
+        let next_polls = since.iter().skip(1).map(|it| &it.since).chain(self.missed.get(master));
+        let is_unbroken = since
+            .iter()
+            .zip(next_polls)
+            .all(|(position, next)| next.since(position.until) <= UNOBSERVED_MAX);
+        behind(positions, replica).filter(|_| is_unbroken)
     }
 
     fn note(&mut self, view: &View, now: Moment) {
@@ -106,7 +153,8 @@ impl Offsets {
     }
 }
 
-fn answers(sights: &Sights) -> impl Iterator<Item = &View> {
+/// The nodes that answer.
+pub fn answers(sights: &Sights) -> impl Iterator<Item = &View> {
     sights.values().filter_map(|sight| match sight {
         Sight::Answers(view) => Some(view.as_ref()),
         _ => None,

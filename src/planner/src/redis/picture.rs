@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use quorate_model::redis::{Failing, NodeId, NodeLine, Role, SLOTS, Shard, Sight, Sights, SlotSet, View};
+use quorate_model::redis::{Exclusion, Failing, NodeId, NodeLine, Role, SLOTS, Shard, Sight, Sights, SlotSet, View};
 
 /// Of a machine that lost its power the others' connections still stand. After so long without a word it is taken for gone.
 const UNHEARD_MIN_MS: u64 = 3000;
@@ -208,6 +208,7 @@ impl<'a> Picture<'a> {
         };
         let successor = |master| {
             let fit = of(master).filter(|view| view.replication.is_in_sync() && !self.is_stalled(view));
+            let fit = fit.filter(|view| view.replication.excluded != Some(Exclusion::Maintenance));
             let best = fit.max_by_key(|view| (view.replication.offset, std::cmp::Reverse(&view.id)));
             best.map(|view| view.id.clone())
         };

@@ -3,6 +3,7 @@
 use quorate_model::Severity;
 use quorate_model::redis::{NodeId, Repair, Shard, Sight, Step, Trouble, View};
 
+use super::candidate::is_in_maintenance;
 use super::picture::Picture;
 use super::trouble::{named, trouble};
 
@@ -112,7 +113,7 @@ fn bare(picture: &Picture<'_>, shards: &[Shard], shard: &Shard) -> Option<Troubl
 fn spare<'a>(picture: &Picture<'_>, shards: &'a [Shard], master: &NodeId) -> Option<&'a NodeId> {
     let receives = |(node, _): &&(NodeId, String)| {
         let view = picture.views.get(node);
-        view.is_some_and(|view| view.replication.is_in_sync() && !picture.is_stalled(view))
+        view.is_some_and(|view| view.replication.is_in_sync() && !picture.is_stalled(view) && !is_in_maintenance(view))
     };
     let spares = shards.iter().filter_map(|shard| {
         let mut replicas: Vec<&NodeId> = shard.replicas.iter().filter(receives).map(|(node, _)| node).collect();

@@ -6,12 +6,7 @@ use quorate_model::redis::{NodeId, Repair, Trouble};
 use super::picture::Picture;
 
 pub(super) fn trouble(code: &str, severity: Severity, problem: String, repair: Repair) -> Trouble {
-    Trouble {
-        code: code.to_owned(),
-        severity,
-        problem,
-        repair,
-    }
+    Trouble::new(code, severity, problem, repair)
 }
 
 /// A node as people know it.

@@ -97,16 +97,16 @@ fn who_takes_over_from_the_receiver_gets_the_rest() {
     let mut scene = Scene::whole();
     let before = scene.sights.clone();
     let begun = reshard(&before, &id(1), &Wanted::Number(10, vec![id(2)])).unwrap();
-    assert_eq!(resume(&before, &before, &begun).unwrap(), begun);
-    assert_eq!(replaced_by(&before, &before, &id(1)), None);
+    assert_eq!(resume(&before, Some(0), &begun).unwrap(), begun);
+    assert_eq!(replaced_by(&[id(4)], &before), None);
     scene.follows(1, 4);
     scene.each(|view| {
         let slots = std::mem::take(&mut view.nodes.get_mut(&id(1)).unwrap().slots);
         let next = view.nodes.get_mut(&id(4)).unwrap();
         (next.slots, next.role) = (slots, Role::Master);
     });
-    assert_eq!(replaced_by(&before, &scene.sights, &id(1)), Some(id(4)));
-    let rest = resume(&scene.sights, &before, &begun).unwrap();
+    assert_eq!(replaced_by(&[id(4)], &scene.sights), Some(id(4)));
+    let rest = resume(&scene.sights, Some(0), &begun).unwrap();
     assert_eq!((&rest[0].to, &rest[0].slots), (&id(4), &begun[0].slots));
 }
 
@@ -114,7 +114,7 @@ fn who_takes_over_from_the_receiver_gets_the_rest() {
 fn the_master_that_an_empty_receiver_follows_now_gets_nothing() {
     let before = with_an_empty_master().sights;
     let begun = reshard(&before, &id(4), &Wanted::Number(10, vec![id(2)])).unwrap();
-    let refusal = resume(&Scene::whole().sights, &before, &begun).unwrap_err();
+    let refusal = resume(&Scene::whole().sights, None, &begun).unwrap_err();
     assert!(refusal.contains("is no master"), "{refusal}");
 }
 

@@ -1,0 +1,151 @@
+//! Checks each automatic step against the safety rules. It reads only the record and the nodes' own replies, and shares no rule with the
+//! planner, so a defect there is refused here.
+
+use std::fmt;
+
+use quorate_model::cluster::Record;
+use quorate_model::redis::{NodeId, Policy, Redis, Sights, Step, View};
+
+use super::offsets::answers;
+
+/// The documented limit on the lag of a promoted replica.
+const LAG_MAX_MS: u64 = 3000;
+
+/// The rule that a step would break.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Violation {
+    /// The cluster is paused or has `repair: manual`, and no operator requested the step.
+    Halted,
+    /// It promotes or forgets a node in maintenance mode.
+    Maintenance,
+    /// It replaces a master that answers, without a handover.
+    MasterAlive,
+    /// It promotes a node that is no complete replica of that master.
+    NoCopy,
+    /// It promotes a replica that may be too far behind.
+    Stale,
+    /// Another replica has more data.
+    NotBest,
+    /// It loses data, and the policy or the commit for that is missing.
+    UnapprovedLoss,
+    /// It erases data that may have no other copy.
+    OnlyCopy,
+}
+
+impl fmt::Display for Violation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Halted => "automatic repairs are switched off",
+            Self::Maintenance => "the node is in maintenance mode",
+            Self::MasterAlive => "the master still answers",
+            Self::NoCopy => "the node is not a synchronized replica of that master",
+            Self::Stale => "the replica may be more than 3 s behind",
+            Self::NotBest => "another replica has more data",
+            Self::UnapprovedLoss => "the loss of data is not committed under `policy: cache`",
+            Self::OnlyCopy => "the node may have the only copy of its data",
+        })
+    }
+}
+
+/// Checks a step that the controller is about to execute.
+///
+/// # Errors
+/// The first rule that it breaks.
+pub fn audit(record: &Record<Redis>, sights: &Sights, step: &Step) -> Result<(), Violation> {
+    let in_maintenance = |node: &NodeId| record.maintenance.contains_key(node.as_str());
+    let is_exempt = match step {
+        Step::Bar { node, barred } => !barred || record.spec.automatic || in_maintenance(node),
+        Step::HandOver { from, .. } => in_maintenance(from),
+        _ => false,
+    };
+    let is_automatic = record.spec.automatic && record.paused.is_none();
+    require(is_automatic || is_exempt || record.fix().is_some(), Violation::Halted)?;
+    require(!step.promoted().is_some_and(in_maintenance), Violation::Maintenance)?;
+    match step {
+        Step::TakeOver { node, from } => {
+            require(member(sights, from).is_none(), Violation::MasterAlive)?;
+            takeover(record, sights, replica(sights, node, from)?, from)
+        }
+        Step::TakeOverLossy { from, .. } | Step::Reassign { from, .. } => {
+            require(member(sights, from).is_none(), Violation::MasterAlive)?;
+            require(
+                record.policy() == Policy::Cache && record.state.approved.contains(step),
+                Violation::UnapprovedLoss,
+            )
+        }
+        Step::HandOver { node, from } => require(replica(sights, node, from)?.replication.link_up, Violation::NoCopy),
+        Step::Replicate { node, master } => {
+            let moved = member(sights, node).filter(|view| view.master() != Some(master));
+            require(moved.is_none_or(|view| is_redundant(sights, view)), Violation::OnlyCopy)
+        }
+        Step::Forget { node, .. } => require(
+            !in_maintenance(node) || member(sights, node).is_some(),
+            Violation::Maintenance,
+        ),
+        Step::Reset { .. } => Err(Violation::OnlyCopy),
+        // These keep every key, and check ownership again at the servers.
+        Step::Bar { .. }
+        | Step::Meet { .. }
+        | Step::Withdraw { .. }
+        | Step::Settle { .. }
+        | Step::Reopen { .. }
+        | Step::Finish { .. }
+        | Step::Return { .. }
+        | Step::Functions { .. }
+        | Step::Claim { .. } => Ok(()),
+    }
+}
+
+fn takeover(record: &Record<Redis>, sights: &Sights, candidate: &View, master: &NodeId) -> Result<(), Violation> {
+    let own = &candidate.replication;
+    let comparable = || {
+        answers(sights)
+            .filter(|it| it.master() == Some(master) && it.replication.history == own.history && has_copy(it))
+    };
+    let is_recent = |view: &View| {
+        let stream = &view.replication;
+        let is_measured = stream.behind_ms.is_some() && stream.excluded.is_none();
+        stream.behind_ms <= Some(LAG_MAX_MS) && (is_measured || !record.state.lagging.contains(&view.id))
+    };
+    require(
+        comparable().any(|it| is_recent(it) && it.replication.offset <= own.offset),
+        Violation::Stale,
+    )?;
+    let could_lead = |view: &&View| {
+        !record.maintenance.contains_key(view.id.as_str())
+            && view.nodes.get(master).is_some_and(|it| !it.slots.is_empty())
+    };
+    require(
+        comparable()
+            .filter(could_lead)
+            .all(|it| it.replication.offset <= own.offset),
+        Violation::NotBest,
+    )
+}
+
+fn is_redundant(sights: &Sights, node: &View) -> bool {
+    let Some(master) = node.master() else {
+        return node.keys == 0;
+    };
+    member(sights, master).is_some()
+        || answers(sights).any(|it| it.id != node.id && it.master() == Some(master) && has_copy(it))
+}
+
+fn replica<'a>(sights: &'a Sights, node: &NodeId, master: &NodeId) -> Result<&'a View, Violation> {
+    member(sights, node)
+        .filter(|view| view.master() == Some(master) && has_copy(view))
+        .ok_or(Violation::NoCopy)
+}
+
+const fn has_copy(replica: &View) -> bool {
+    let stream = &replica.replication;
+    !stream.syncing && (stream.link_up || stream.down_ms.is_some())
+}
+
+fn member<'a>(sights: &'a Sights, node: &NodeId) -> Option<&'a View> {
+    answers(sights).find(|view| view.id == *node)
+}
+
+const fn require(holds: bool, otherwise: Violation) -> Result<(), Violation> {
+    if holds { Ok(()) } else { Err(otherwise) }
+}

@@ -1,0 +1,112 @@
+//! Maintenance mode: the node hands its slots over, is never promoted, and is not replaced while it is away.
+
+use std::collections::BTreeSet;
+
+use quorate_model::Severity;
+use quorate_model::redis::{Examination, NodeId, Repair, Sights, Step, Trouble};
+
+use super::candidate::is_in_maintenance;
+use super::picture::Picture;
+use super::trouble::{named, trouble};
+
+/// The code of a node that is in maintenance mode and not yet out of service.
+pub(super) const MAINTENANCE: &str = "maintenance.pending";
+
+/// Adapts an examination to the `nodes` in maintenance mode.
+pub fn respect_maintenance(found: &mut Examination, sights: &Sights, nodes: &BTreeSet<NodeId>) {
+    if nodes.is_empty() || found.members.is_none() {
+        return;
+    }
+    let picture = Picture::new(sights);
+    for node in nodes {
+        for held in &mut found.troubles {
+            if held
+                .steps()
+                .iter()
+                .any(|step| displaces(&picture, &held.code, step, node))
+            {
+                let why = format!("the maintenance of {} to end", named(&picture, node));
+                held.repair = Repair::Wait { why };
+            }
+        }
+    }
+    let pending: Vec<Trouble> = nodes.iter().filter_map(|node| pending(&picture, found, node)).collect();
+    found.troubles.extend(pending);
+    found
+        .troubles
+        .sort_by_key(|trouble| std::cmp::Reverse(trouble.severity));
+}
+
+/// Whether a step gives `node` another role, makes up for its absence, or gives up data that it has.
+fn displaces(picture: &Picture<'_>, code: &str, step: &Step, node: &NodeId) -> bool {
+    let is_away = !picture.views.contains_key(node);
+    let follows = |master: &NodeId| picture.others(node).any(|(_, line)| line.master() == Some(master));
+    match step {
+        Step::Forget { node: forgotten, .. } => forgotten == node && is_away,
+        Step::Replicate { node: moved, master } if moved == node => !follows(master),
+        Step::Replicate { master, .. } => is_away && follows(master) && code != "replica.astray",
+        Step::Meet { .. } => is_away && code == "node.replaced",
+        Step::TakeOverLossy { node: heir, from } | Step::Reassign { node: heir, from, .. } => {
+            heir == node || from == node || follows(from)
+        }
+        _ => false,
+    }
+}
+
+fn pending(picture: &Picture<'_>, found: &Examination, node: &NodeId) -> Option<Trouble> {
+    let view = picture.views.get(node)?;
+    let (state, repair) = match found.shards.iter().find(|shard| shard.master == *node) {
+        Some(shard) => {
+            let repair = match &shard.successor {
+                Some(successor) => Repair::Steps(vec![Step::HandOver {
+                    node: successor.clone(),
+                    from: node.clone(),
+                }]),
+                None => Repair::Wait {
+                    why: "a replica that is in sync and not in maintenance; do not stop the master yet".to_owned(),
+                },
+            };
+            (format!("still serves slots {}", shard.slots), repair)
+        }
+        None if view.master().is_some() && !view.replication.barred => (
+            "can still be elected".to_owned(),
+            Repair::Steps(vec![Step::Bar {
+                node: node.clone(),
+                barred: true,
+            }]),
+        ),
+        None => return None,
+    };
+    let problem = format!("{} is in maintenance mode and {state}", named(picture, node));
+    Some(trouble(MAINTENANCE, Severity::Warning, problem, repair))
+}
+
+/// The replica that takes over from `master` in a switchover: `to`, or else the most advanced one.
+///
+/// # Errors
+/// If `master` is no reachable master with slots, or the replica cannot take over without loss.
+pub fn switchover_target(sights: &Sights, master: &NodeId, to: Option<&NodeId>) -> Result<NodeId, String> {
+    let picture = Picture::new(sights);
+    let name = named(&picture, master);
+    let shard = picture
+        .shards()
+        .into_iter()
+        .find(|shard| shard.master == *master && shard.answers);
+    let shard = shard.ok_or_else(|| format!("{name} is not a reachable master with slots"))?;
+    let Some(to) = to else {
+        return shard
+            .successor
+            .ok_or_else(|| format!("{name} has no replica that is in sync and not in maintenance"));
+    };
+    let objection = match picture.views.get(to) {
+        None => "does not answer",
+        Some(view) if view.master() != Some(master) => "is not its replica",
+        Some(view) if is_in_maintenance(view) => "is in maintenance mode",
+        Some(view) if !view.replication.is_in_sync() || picture.is_stalled(view) => "is not in sync",
+        Some(_) => return Ok(to.clone()),
+    };
+    Err(format!(
+        "{name} cannot hand over to {}, which {objection}",
+        named(&picture, to)
+    ))
+}

@@ -1,0 +1,93 @@
+//! What one supervisor remembers between polls. All of it may be lost: the replicated record has what safety depends on.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use quorate_model::Moment;
+use quorate_model::redis::{Members, NodeId, Policy, Replication, Role, Sights, View};
+
+use super::offsets::{Offsets, answers};
+use super::recovery::RestartGrace;
+use super::stalls::Stalls;
+
+/// A replica is recorded as lagging at half the lag that forbids its promotion, which leaves time for a poll and a commit.
+const LAGGING: Duration = Duration::from_millis(super::candidate::STALE_MAX_MS / 2);
+/// It is readmitted at a much smaller lag, so that the record does not flap.
+const CAUGHT_UP_MS: u64 = 500;
+
+/// The history of one supervisor's polls.
+#[derive(Debug, Clone, Default)]
+pub struct PollHistory {
+    /// Recent offsets of the masters.
+    pub offsets: Offsets,
+    stalls: Stalls,
+    restarts: RestartGrace,
+    /// What each replica last reported.
+    streams: BTreeMap<NodeId, Replication>,
+    /// Since when the offset of each replica of a live master has been unknown, or of another history.
+    incomparable: BTreeMap<NodeId, Moment>,
+}
+
+impl PollHistory {
+    /// Takes in a poll, and adds to it what earlier polls have shown.
+    pub fn observe(&mut self, sights: &mut Sights, policy: Policy, now: Moment) {
+        self.stalls.correct(sights, now);
+        self.offsets.compare(sights, now);
+        if policy == Policy::Store {
+            self.restarts.apply(sights, now);
+        }
+    }
+
+    /// The replicas that are to be recorded as lagging after this poll. One leaves `recorded` only on evidence.
+    pub fn lagging(
+        &mut self,
+        recorded: &BTreeSet<NodeId>,
+        members: &Members,
+        sights: &Sights,
+        now: Moment,
+    ) -> BTreeSet<NodeId> {
+        let views: BTreeMap<&NodeId, &View> = answers(sights).map(|view| (&view.id, view)).collect();
+        self.streams
+            .extend(views.values().map(|view| (view.id.clone(), view.replication.clone())));
+        self.streams.retain(|id, _| members.contains_key(id));
+        let incomparable = std::mem::take(&mut self.incomparable);
+        // A node that was forgotten may return while its master is down.
+        let is_whole = members
+            .iter()
+            .all(|(id, member)| member.slots.is_empty() || views.contains_key(id));
+        let mut lagging = recorded.clone();
+        lagging.retain(|id| members.get(id).map_or(!is_whole, |member| member.slots.is_empty()));
+        for (id, member) in members {
+            let Role::Replica { of: master } = &member.role else {
+                continue;
+            };
+            let is_master_up = views.contains_key(master);
+            let lag = match self
+                .streams
+                .get(id)
+                .and_then(|stream| self.offsets.lag_ms(master, stream))
+            {
+                Some(ms) => Duration::from_millis(ms),
+                None if is_master_up => {
+                    let since = incomparable.get(id).copied().unwrap_or(now);
+                    self.incomparable.insert(id.clone(), since);
+                    now.since(since)
+                }
+                None => Duration::ZERO,
+            };
+            let stream = views
+                .get(id)
+                .map(|view| &view.replication)
+                .filter(|it| it.is_in_sync() && is_master_up);
+            if lag > LAGGING {
+                lagging.insert(id.clone());
+            } else if stream
+                .and_then(|it| self.offsets.measured_lag_ms(master, it))
+                .is_some_and(|ms| ms <= CAUGHT_UP_MS)
+            {
+                lagging.remove(id);
+            }
+        }
+        lagging
+    }
+}

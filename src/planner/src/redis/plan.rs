@@ -1,0 +1,117 @@
+//! Decides which repairs run now, and what each of the others waits for.
+
+use std::collections::BTreeSet;
+
+use quorate_model::Moment;
+use quorate_model::cluster::Record;
+use quorate_model::redis::{
+    Due, Examination, Exclusion, NodeId, Opinion, Policy, Redis, Repair, Sights, Step, Trouble, View,
+};
+
+use super::agreement::{agree, due_at};
+use super::candidate::STALE_MAX_MS;
+use super::examine::examine_declared;
+use super::maintenance::{MAINTENANCE, respect_maintenance};
+use super::offsets::answers;
+
+/// A finding that has a repair.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Planned<'a> {
+    /// The finding.
+    pub finding: &'a Trouble,
+    /// The end of its grace period. From then on this supervisor votes for the repair.
+    pub due_at: Moment,
+    /// None if the leader executes it now.
+    pub hold: Option<Hold>,
+}
+
+/// What a repair waits for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Hold {
+    /// The end of the cluster's pause.
+    Paused,
+    /// An operator, because of `repair: manual`.
+    Manual,
+    /// The end of its grace period.
+    Grace,
+    /// The votes of a majority.
+    Votes,
+    /// The commit that must precede a loss of data.
+    Commit,
+}
+
+impl Hold {
+    /// Whether the record forbids the automatic repair of `finding`.
+    #[must_use]
+    pub fn by_record(record: &Record<Redis>, finding: &Trouble) -> Option<Self> {
+        let all = |is: fn(&Step) -> bool| finding.steps().iter().all(is);
+        let is_requested = finding.code == MAINTENANCE || (record.fix().is_some() && all(Step::is_failover));
+        if is_requested || all(|step| matches!(step, Step::Bar { barred: false, .. })) {
+            None
+        } else if !record.spec.automatic {
+            Some(Self::Manual)
+        } else {
+            // Redis holds its own elections during a pause.
+            (record.paused.is_some() && !all(|step| matches!(step, Step::Bar { .. }))).then_some(Self::Paused)
+        }
+    }
+}
+
+/// Examines a poll under the record's policy. [`Offsets::exclude`](super::Offsets::exclude) must have marked it.
+#[must_use]
+pub fn assess(record: &Record<Redis>, sights: &Sights) -> Examination {
+    let mut found = examine_declared(sights, record.spec.nodes, record.policy());
+    for finding in &mut found.troubles {
+        if matches!(finding.steps(), [Step::Bar { node, barred: false }] if record.state.lagging.contains(node)) {
+            finding.repair = Repair::Wait {
+                why: "it to catch up with its master".to_owned(),
+            };
+        }
+    }
+    respect_maintenance(&mut found, sights, &record.eligibility().maintenance);
+    found
+}
+
+/// The repairs for a poll made at `polled`, the most urgent first. Each needs `needed` of the other supervisors' `votes`.
+#[must_use]
+pub fn plan<'a>(
+    record: &Record<Redis>,
+    found: &'a Examination,
+    due: &Due,
+    votes: &[Opinion],
+    needed: usize,
+    polled: Moment,
+) -> Vec<Planned<'a>> {
+    let planned = found.troubles.iter().filter_map(|finding| {
+        let due_at = due_at(found, due, record.spec.grace, finding)?;
+        let is_uncommitted = |step: &Step| step.loses_data() && !record.state.approved.contains(step);
+        let hold = Hold::by_record(record, finding)
+            .or_else(|| (polled < due_at).then_some(Hold::Grace))
+            .or_else(|| (!agree(finding, votes, needed)).then_some(Hold::Votes))
+            .or_else(|| finding.steps().iter().any(is_uncommitted).then_some(Hold::Commit));
+        Some(Planned { finding, due_at, hold })
+    });
+    planned.collect()
+}
+
+/// Replicas that are recorded as lagging and that Redis might elect. Any supervisor bars them at once, without a vote: the decision is
+/// committed, and a replica that wakes up can start an election within half a second.
+#[must_use]
+pub fn urgent_bars(record: &Record<Redis>, sights: &Sights) -> Vec<NodeId> {
+    if !record.spec.automatic || record.spec.policy != Policy::Store || record.state.lagging.is_empty() {
+        return Vec::new();
+    }
+    let answering: BTreeSet<&NodeId> = answers(sights).map(|view| &view.id).collect();
+    let is_at_risk = |view: &&View| {
+        let stream = &view.replication;
+        match view
+            .master()
+            .filter(|_| record.state.lagging.contains(&view.id) && !stream.barred && !stream.syncing)
+        {
+            None => false,
+            Some(master) if answering.contains(master) => !stream.link_up && stream.down_ms.is_some(),
+            Some(_) => stream.excluded == Some(Exclusion::Lagging) || stream.behind_ms > Some(STALE_MAX_MS),
+        }
+    };
+    answers(sights).filter(is_at_risk).map(|view| view.id.clone()).collect()
+}
