@@ -1,22 +1,32 @@
-//! Redis Clusters: every supervisor looks at all their nodes, and the leader mends what another one sees as well.
+//! Redis Clusters: every supervisor polls all nodes, and the leader makes the repairs that a majority votes for.
 //!
 //! ```text
-//!   watcher ─ looks at every node ─► planner: what is wrong ─► opinion ─► the other supervisors
-//!      ▲                                       │
-//!      └── their opinions ── agreed, and this one leads ─► the steps, one by one
+//!   driver ── poll ──► controller: assess ─► plan ─► audit ──► driver ──► executor, or an operator's job
+//!                          │  ▲
+//!                          ▼  │  lagging replicas, approved losses, jobs, events
+//!                         Raft record
 //! ```
 //!
-//! The truth about a Redis Cluster is in its nodes, and each step is right or refused there whoever sends it. Raft makes one supervisor
-//! act, which proves before each step that it still leads. The log keeps the map and the incidents, so that both outlast a supervisor.
+//! The nodes own the topology, so an ordinary takeover waits for no commit. Start with [`RedisController`].
 
+pub mod operation;
+
+mod controller;
+#[cfg(test)]
+mod controller_test;
+mod credentials;
+mod driver;
+mod executor;
 mod history;
-mod outage;
+mod job_host;
+mod jobs;
+mod journal;
 mod probes;
-mod recorder;
+mod protocol;
+mod repairs;
 mod status;
-mod watcher;
 
-pub(crate) use watcher::Watcher;
-
-/// Opinions on Redis Clusters, and their status.
-pub(crate) type Board = crate::board::Board<quorate_model::redis::Step, quorate_api::rest::RedisStatus>;
+pub use controller::RedisController;
+pub(crate) use credentials::client;
+pub(crate) use driver::build;
+pub use protocol::{Action, Failure, Observation, Outcome, Poll, Repaired, Request};

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{HeldBackView, SeverityView};
+use super::{HeldBackView, ServerView, SeverityView, VitalsView};
 
 /// A Redis Cluster, as the answering supervisor sees it through all its nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -14,6 +14,12 @@ pub struct RedisStatus {
     pub served: u32,
     /// Masters with their replicas, in the order of their slots.
     pub shards: Vec<RedisShardView>,
+    /// Every node, including those that are down.
+    #[serde(default)]
+    pub members: Vec<ServerView>,
+    /// Figures for the whole cluster.
+    #[serde(default)]
+    pub vitals: VitalsView,
     /// What is wrong, worst first.
     pub troubles: Vec<TroubleView>,
     /// Whether it is mended without being asked.

@@ -4,8 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_api::redis::RedisTls;
-use quorate_model::redis::Policy;
-use quorate_planner::redis::Grace;
+use quorate_model::redis::{Grace, Policy, Spec};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -18,13 +17,13 @@ pub struct RedisConfig {
     /// User to log in as; unless set, `default`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
-    /// File with the password; read again at each look.
+    /// File with the password; re-read every few seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password_file: Option<PathBuf>,
     /// Encrypted connections to its nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<RedisTls>,
-    /// Whether it is mended without being asked.
+    /// Whether supervisors and agents fail over and repair automatically.
     #[serde(default)]
     pub repair: RepairConfig,
     /// What happens when a master is dead and no replica has all of its data.
@@ -33,6 +32,19 @@ pub struct RedisConfig {
     /// How long a repair waits when the finding may be an operator's work in progress.
     #[serde(default, skip_serializing_if = "RedisGrace::is_default")]
     pub grace: RedisGrace,
+}
+
+impl RedisConfig {
+    /// The settings that are replicated.
+    #[must_use]
+    pub fn spec(&self) -> Spec {
+        Spec {
+            automatic: self.repair == RepairConfig::Automatic,
+            policy: self.policy.into(),
+            grace: self.grace.into(),
+            nodes: self.nodes.len(),
+        }
+    }
 }
 
 /// Grace periods before automatic repairs, in seconds. Outages are repaired without one.
@@ -104,13 +116,13 @@ impl From<RedisPolicy> for Policy {
     }
 }
 
-/// Who mends.
+/// Who repairs a cluster.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum RepairConfig {
     /// The leading supervisor, once another one sees the same.
     #[default]
     Automatic,
-    /// People, with `quorate redis fix`; supervisors only look.
+    /// The operator; supervisors only report findings.
     Manual,
 }

@@ -1,9 +1,10 @@
 //! What happened to a Redis Cluster of late, whoever did it, until the committed map has it.
 
-use quorate_api::clock::Clock;
-use quorate_model::redis::{
-    Incident, Incidents, Map, MapUpdate, Member, Members, NodeId, Role, masters, takeover_step,
-};
+use std::collections::VecDeque;
+
+use quorate_model::UnixMillis;
+use quorate_model::cluster::Note;
+use quorate_model::redis::{Incident, Incidents, Map, MapUpdate, Members, NodeId, Role, TakeoverId, masters, name_of};
 use quorate_planner::redis::Gap;
 
 /// Steps of one incident that are kept; the log has all.
@@ -13,13 +14,23 @@ const AT_ONCE_MAX: usize = 8;
 /// A new master that is seen later than this after a promotion is not taken for its result, in milliseconds.
 const OWN_WITHIN_MS: u64 = 60_000;
 
+/// Uncommitted incidents that are kept: as many as the map holds.
+const PENDING_MAX: usize = 50;
+
+#[derive(Debug)]
+struct Pending {
+    incident: Incident,
+    /// The takeover that it completes, with its event.
+    takeover: Option<(TakeoverId, Note)>,
+}
+
 /// Repairs of this supervisor, and changes that it has only seen: a server's parent replaces a dead master sooner than it can.
 #[derive(Debug, Default)]
 pub(super) struct History {
     /// What the committed map lacks.
-    pending: Incidents,
-    /// What this supervisor has done, committed or not: a promotion is completed when its result is seen.
-    own: Incidents,
+    pending: VecDeque<Pending>,
+    /// This supervisor's promotions, by the promoted node. Each is completed when its result is seen.
+    own: Vec<(NodeId, Incident)>,
     /// The nodes, as seen last.
     members: Members,
     /// Whether `pending` has everything since a committed map. After a start it has not.
@@ -32,17 +43,40 @@ impl History {
     /// The committed incidents and then the others.
     pub(super) fn incidents(&self, map: Option<&Map>) -> Incidents {
         let mut all = map.map(|map| map.incidents.clone()).unwrap_or_default();
-        self.pending.iter().for_each(|incident| all.push(incident.clone()));
+        self.pending.iter().for_each(|it| all.push(it.incident.clone()));
         all
     }
 
-    pub(super) fn push(&mut self, mut incident: Incident) {
+    pub(super) fn push(&mut self, mut incident: Incident, promoted: Option<&NodeId>) {
         if incident.steps.len() > STEPS_MAX {
             let more = incident.steps.drain(STEPS_MAX - 1..).count();
             incident.steps.push(format!("and {more} more steps"));
         }
-        self.own.push(incident.clone());
-        self.pending.push(incident);
+        self.own
+            .retain(|(node, own)| Some(node) != promoted && incident.at.0.abs_diff(own.at.0) < OWN_WITHIN_MS);
+        self.own.extend(promoted.map(|node| (node.clone(), incident.clone())));
+        self.enqueue(incident, None);
+    }
+
+    /// As in the map, a repeated incident replaces the last one, and a completed one its first form.
+    fn enqueue(&mut self, incident: Incident, takeover: Option<(TakeoverId, Note)>) {
+        self.pending.pop_back_if(|last| {
+            Incident {
+                at: incident.at,
+                ..last.incident.clone()
+            } == incident
+        });
+        self.pending
+            .retain(|old| (old.incident.at, &old.incident.problem) != (incident.at, &incident.problem));
+        if self.pending.len() == PENDING_MAX {
+            self.pending.pop_front();
+        }
+        self.pending.push_back(Pending { incident, takeover });
+    }
+
+    /// The takeovers that the map lacks, with their events.
+    pub(super) fn takeovers(&self) -> impl Iterator<Item = &(TakeoverId, Note)> {
+        self.pending.iter().filter_map(|it| it.takeover.as_ref())
     }
 
     pub(super) const fn is_complete(&self) -> bool {
@@ -58,36 +92,51 @@ impl History {
     pub(super) fn resume(&mut self, map: &Map) {
         self.is_complete = true;
         if !map.members.is_empty() {
-            self.pending = Incidents::default();
+            self.pending.clear();
             self.members.clone_from(&map.members);
         }
     }
 
     /// Forgets what is committed. Another supervisor that leads has seen the same takeovers, and committed its own words for them.
     pub(super) fn settle(&mut self, map: &Map, another_leads: bool) {
-        self.pending.remove_all(&map.incidents);
+        self.pending.retain(|it| {
+            let is_mapped = it.takeover.as_ref().is_some_and(|(id, _)| id.is_in(&map.members));
+            !is_mapped && map.incidents.iter().all(|committed| *committed != it.incident)
+        });
         if map.members.is_empty() || masters(&map.members) != masters(&self.members) {
             return;
         }
         // A takeover and one back lead to the same masters again, without any commit.
         let is_newer = self.agreed.replace(map.index) != Some(map.index);
         if another_leads && is_newer {
-            (self.pending, self.is_complete) = (Incidents::default(), true);
+            (self.pending, self.is_complete) = (VecDeque::new(), true);
         }
     }
 
     /// What the map lacks.
     pub(super) fn update(&self, map: &Map) -> Option<MapUpdate> {
         // The map must not change before its incidents: a successor would take them for committed.
-        let is_last = self.pending.iter().count() <= AT_ONCE_MAX;
+        let is_last = self.pending.len() <= AT_ONCE_MAX;
         let members = (is_last && !self.members.is_empty()).then(|| self.members.clone());
-        let update = map.update(members, self.pending.iter().take(AT_ONCE_MAX).cloned().collect());
+        let update = map.update(
+            members,
+            self.pending
+                .iter()
+                .take(AT_ONCE_MAX)
+                .map(|it| it.incident.clone())
+                .collect(),
+        );
         update.filter(|_| self.is_complete)
     }
 
     /// Notes who leads now, and who took over from whom. `gap` tells what a takeover from one node by another has cost. Returns the bytes that
     /// each new takeover has lost for certain.
-    pub(super) fn note(&mut self, members: &Members, gap: impl Fn(&NodeId, &NodeId) -> Option<Gap>) -> Vec<u64> {
+    pub(super) fn note(
+        &mut self,
+        members: &Members,
+        now: UnixMillis,
+        gap: impl Fn(&NodeId, &NodeId) -> Option<Gap>,
+    ) -> Vec<u64> {
         let before = std::mem::replace(&mut self.members, members.clone());
         let (led, lead) = (masters(&before), masters(members));
         let mut lost = Vec::new();
@@ -105,31 +154,43 @@ impl History {
             lost.push(gap.map_or(0, Gap::bytes));
             let was_replica = before.get(*new).map(|it| &it.role) == Some(&Role::Replica { of: (*former).clone() });
             let cost = gap.map_or_else(|| unknown_gap(was_replica), |gap| gap.to_string());
-            self.takeover((former, &before[*former]), (new, &members[*new]), cost);
+            let (slots, taken) = (&before[*former].slots, &members[*new]);
+            let slot = slots
+                .iter()
+                .find(|slot| taken.slots.contains(*slot))
+                .unwrap_or_default();
+            let id = TakeoverId {
+                master: (*new).clone(),
+                epoch: taken.config_epoch,
+                slot,
+            };
+            let incident = Incident {
+                at: now,
+                problem: format!("{} leads slots {slots} no longer", name_of(&before, former)),
+                steps: vec![format!("{} took over", name_of(members, new)), cost, id.to_string()],
+                failed: None,
+            };
+            self.takeover(id, incident);
         }
         lost
     }
 
-    /// Completes the incident of this supervisor's own takeover, or makes one.
-    fn takeover(&mut self, former: (&NodeId, &Member), new: (&NodeId, &Member), cost: String) {
-        let (now, epoch) = (Clock.unix(), takeover_step(new.0, new.1.config_epoch));
-        let promotions = [format!("{} takes ", new.0), format!("hands over to {}", new.0)];
-        let is_own = |incident: &&mut Incident| {
-            let promotes = |step: &String| promotions.iter().any(|words| step.contains(words));
-            now.0.abs_diff(incident.at.0) < OWN_WITHIN_MS && incident.steps.last().is_some_and(promotes)
+    /// Completes the incident of this supervisor's own promotion, or else adds the `observed` one.
+    fn takeover(&mut self, id: TakeoverId, observed: Incident) {
+        let event = Note::new(
+            "takeover",
+            format!("{}: {}", observed.problem, observed.steps.join("; ")),
+        );
+        let is_own =
+            |(node, own): &(NodeId, Incident)| *node == id.master && observed.at.0.abs_diff(own.at.0) < OWN_WITHIN_MS;
+        let incident = match self.own.iter().position(is_own).map(|at| self.own.remove(at)) {
+            Some((_, mut own)) => {
+                own.steps.extend(observed.steps.into_iter().skip(1));
+                own
+            }
+            None => observed,
         };
-        if let Some(own) = self.own.newest_mut().find(is_own) {
-            own.steps.extend([cost, epoch]);
-            self.pending.push(own.clone());
-            return;
-        }
-        let name = |(id, member): (&NodeId, &Member)| member.address.clone().unwrap_or_else(|| id.to_string());
-        self.pending.push(Incident {
-            at: now,
-            problem: format!("{} leads slots {} no longer", name(former), former.1.slots),
-            steps: vec![format!("{} took over", name(new)), cost, epoch],
-            failed: None,
-        });
+        self.enqueue(incident, Some((id, event)));
     }
 }
 
@@ -144,7 +205,11 @@ fn unknown_gap(was_replica: bool) -> String {
 
 #[cfg(test)]
 mod tests {
+    use quorate_model::redis::Member;
+
     use super::*;
+
+    const NOW: UnixMillis = UnixMillis(1000);
 
     fn led_by(masters: [(&str, &str); 2]) -> Members {
         let member = |(id, slots): (&str, &str)| {
@@ -160,7 +225,10 @@ mod tests {
     }
 
     fn sees(history: &mut History, master: &str) {
-        history.note(&led_by([(master, "0-5"), ("b", "6-19")]), |_, _| None);
+        let (mut members, id) = (led_by([(master, "0-5"), ("b", "6-19")]), NodeId::new(master));
+        let highest = history.members.values().map(|it| it.config_epoch).max().unwrap_or(0);
+        members.get_mut(&id).unwrap().config_epoch = highest + u64::from(!history.members.contains_key(&id));
+        history.note(&members, NOW, |_, _| None);
     }
 
     fn shown(history: &History, map: Option<&Map>) -> Vec<Incident> {
@@ -185,7 +253,7 @@ mod tests {
     #[test]
     fn a_takeover_that_others_did_is_noted_once_and_moved_slots_are_none() {
         let mut history = History::default();
-        history.note(&led_by([("a", "0-9"), ("b", "10-19")]), |_, _| None);
+        history.note(&led_by([("a", "0-9"), ("b", "10-19")]), NOW, |_, _| None);
         sees(&mut history, "a");
         assert_eq!(shown(&history, None), []);
         sees(&mut history, "c");
@@ -194,13 +262,16 @@ mod tests {
         assert_eq!(incidents.len(), 1);
         assert_eq!(incidents[0].problem, "a:6379 leads slots 0-5 no longer");
         assert_eq!(incidents[0].steps[0], "c:6379 took over");
-        history.push(Incident {
-            problem: "c is dead".to_owned(),
-            steps: vec!["d takes over from c".to_owned()],
-            ..incidents[0].clone()
-        });
+        history.push(
+            Incident {
+                problem: "c is dead".to_owned(),
+                steps: vec!["d takes over from c".to_owned()],
+                ..incidents[0].clone()
+            },
+            Some(&NodeId::new("d")),
+        );
         let gap = |_: &NodeId, _: &NodeId| Some(Gap { seen: 90, kept: 60 });
-        assert_eq!(history.note(&led_by([("d", "0-5"), ("b", "6-19")]), gap), [30]);
+        assert_eq!(history.note(&led_by([("d", "0-5"), ("b", "6-19")]), NOW, gap), [30]);
         let incidents = shown(&history, None);
         assert!(incidents[1].steps[1].starts_with("offset gap: 30 bytes"));
         assert_eq!(incidents.len(), 2, "it was told already");
@@ -214,12 +285,15 @@ mod tests {
             "c takes slots 0-5 of a, without their keys",
         ] {
             let (mut leader, mut map) = mapped();
-            leader.push(Incident {
-                at: Clock.unix(),
-                problem: "a is dead".to_owned(),
-                steps: vec![step.to_owned()],
-                failed: None,
-            });
+            leader.push(
+                Incident {
+                    at: NOW,
+                    problem: "a is dead".to_owned(),
+                    steps: vec![step.to_owned()],
+                    failed: None,
+                },
+                Some(&NodeId::new("c")),
+            );
             commit(&mut leader, &mut map);
             sees(&mut leader, "c");
             commit(&mut leader, &mut map);
@@ -234,7 +308,7 @@ mod tests {
         sees(&mut leader, "c");
         commit(&mut leader, &mut map);
         sees(&mut woken, "c");
-        woken.pending.newest_mut().for_each(|incident| incident.at.0 += 5000);
+        woken.pending.iter_mut().for_each(|it| it.incident.at.0 += 5000);
         woken.settle(&map, false);
         assert_eq!(shown(&woken, Some(&map)).len(), 1);
     }
@@ -246,7 +320,7 @@ mod tests {
         let mut amid = led_by([("a", "0-5"), ("c", "0-5")]);
         amid.get_mut(&new).unwrap().slots = quorate_model::redis::SlotSet::default();
         assert!(!history.had_no_slots(&new), "an adopted cluster is left alone");
-        history.note(&amid, |_, _| None);
+        history.note(&amid, NOW, |_, _| None);
         assert!(history.had_no_slots(&new));
         sees(&mut history, "c");
         assert!(!history.had_no_slots(&new));

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use quorate_model::redis::{Shard, Sight, Sights};
-use quorate_redis::{Client, Parent};
+use quorate_redis::{Client, Parent, WriteRefusal};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -26,7 +26,7 @@ pub(super) type Targets = Option<(Client, Vec<Shard>)>;
 #[derive(Debug, Default)]
 pub(super) struct Probes {
     /// Why masters refuse writes, by address.
-    refusals: BTreeMap<String, String>,
+    refusals: BTreeMap<String, WriteRefusal>,
     /// Addresses of servers without a parent.
     unattended: BTreeSet<String>,
     /// How full disks are that are filling, in percent, by address. That is believed at once.
@@ -83,13 +83,16 @@ impl Probes {
                 view.unattended = self.unattended.contains(address);
                 view.requires_coverage = self.requiring_coverage.contains(address);
                 view.disk_percent = self.disks.get(address).copied();
-                view.refuses = view.refuses.take().or_else(|| self.refusals.get(address).cloned());
+                if let Some(refusal) = self.refusals.get(address).filter(|_| view.refuses.is_none()) {
+                    view.refuses = Some(refusal.why.clone());
+                    view.replication.lacks_replicas = refusal.lacks_replicas;
+                }
             }
         }
     }
 }
 
-async fn refusals(client: &Client, shards: &[Shard]) -> BTreeMap<String, String> {
+async fn refusals(client: &Client, shards: &[Shard]) -> BTreeMap<String, WriteRefusal> {
     let write = |shard: &Shard| {
         let (address, slots) = (shard.address.clone().filter(|_| shard.serves), shard.slots.clone());
         async move {

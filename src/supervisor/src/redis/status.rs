@@ -1,49 +1,184 @@
 //! A Redis Cluster as the API shows it.
 
-use quorate_api::clock::Clock;
-use quorate_api::rest::{HeldBackView, RedisShardView, RedisStatus, RepairView, TroubleView};
-use quorate_model::redis::{Due, Examination, Incident, Map, Repair, Shard, Trouble};
-use quorate_planner::redis::due_at;
+use std::collections::BTreeMap;
+use std::time::Duration;
 
+use quorate_api::rest::{
+    HeldBackView, NodeStateView, RedisShardView, RedisStatus, RepairView, ServerRole, ServerView, SeverityView,
+    TroubleView, VitalsView,
+};
+use quorate_model::Moment;
+use quorate_model::redis::{
+    Examination, Incident, Member, Members, NodeId, Policy, Role, SLOTS, Shard, Sight, Trouble, View, name_of,
+};
+use quorate_planner::redis::{Hold, answers};
+
+use super::controller::{Cx, Polled, committed_map};
 use super::history::History;
-use crate::config::{RedisConfig, RepairConfig};
+use super::repairs::{Held, Repairs};
 
-/// Steps of one repair that are shown.
-const STEPS_SHOWN: usize = 8;
+type Views<'a> = BTreeMap<&'a NodeId, &'a View>;
+
+/// For how long this supervisor has seen writes blocked.
+#[derive(Debug, Default)]
+pub(super) struct Availability {
+    pub(super) blocked_since: Option<Moment>,
+    earlier: Duration,
+}
+
+impl Availability {
+    pub(super) fn observe(&mut self, polled: &Polled) {
+        // A cluster that was never created has no outage.
+        if is_blocked(&polled.found) && !polled.members.is_empty() {
+            self.blocked_since.get_or_insert(polled.at);
+        } else if let Some(since) = self.blocked_since.take() {
+            self.earlier += polled.at.since(since);
+        }
+    }
+}
+
+fn is_blocked(found: &Examination) -> bool {
+    found.served < usize::from(SLOTS) || found.troubles.iter().any(|it| it.code == "master.refuses")
+}
 
 pub(super) fn status(
-    name: &str,
-    config: &RedisConfig,
-    found: &Examination,
-    due: &Due,
-    (map, history): (Option<&Map>, &History),
+    cx: &Cx<'_>,
+    polled: &Polled,
+    repairs: &Repairs,
+    history: &History,
+    availability: &Availability,
 ) -> RedisStatus {
-    let automatic = config.repair == RepairConfig::Automatic;
-    let held_back = found.troubles.iter().filter_map(|trouble| {
-        let left = due_at(found, due, config.grace.into(), trouble)?.since(Clock.now());
-        let waiting_for = match (automatic, left.is_zero()) {
-            (false, _) => "`quorate redis fix`, since `repair` is `manual`",
-            (true, false) => "the trouble to last, since it may pass or be somebody's work",
-            (true, true) => "a leader, and a majority of the supervisors that sees the same",
-        };
-        Some(HeldBackView {
-            what: shown(trouble).repair,
-            waiting_for: waiting_for.to_owned(),
-            until_ms: u64::try_from(left.as_millis()).ok().filter(|ms| automatic && *ms > 0),
-        })
-    });
+    let (found, map) = (&polled.found, committed_map(cx));
+    let views: Views<'_> = answers(&polled.sights).map(|view| (&view.id, view)).collect();
+    let gap = availability.earlier
+        + availability
+            .blocked_since
+            .map_or(Duration::ZERO, |since| cx.now.since(since));
+    let mut members: Vec<ServerView> = polled
+        .members
+        .iter()
+        .map(|(id, member)| server(cx, polled, &views, id, member))
+        .collect();
+    members.sort_by(|one, other| one.name.cmp(&other.name));
+    let findings = found.troubles.iter().map(|it| shown(it, &polled.members));
     RedisStatus {
-        name: name.to_owned(),
+        name: cx.name.to_owned(),
         served: u32::try_from(found.served).unwrap_or(u32::MAX),
         shards: found.shards.iter().map(shard).collect(),
-        troubles: found.troubles.iter().map(shown).collect(),
-        automatic,
-        cache: !config.policy.is_store(),
-        held_back: held_back.collect(),
-        generation: map.map(|map| map.generation).filter(|generation| *generation > 0),
-        repairs: history.incidents(map).iter().map(repair).collect(),
-        at_unix_ms: Clock.unix().0,
+        members,
+        vitals: VitalsView {
+            writes_blocked: is_blocked(found),
+            write_gap_ms: u64::try_from(gap.as_millis()).unwrap_or(u64::MAX),
+            lag: views.values().filter_map(|view| lag_bytes(view, &views)).max(),
+        },
+        troubles: repairs.held.iter().filter_map(refused).chain(findings).collect(),
+        automatic: cx.record.spec.automatic,
+        cache: cx.record.spec.policy == Policy::Cache,
+        held_back: repairs.held.iter().map(|held| held_back(held, cx.now)).collect(),
+        generation: map
+            .as_ref()
+            .map(|map| map.generation)
+            .filter(|generation| *generation > 0),
+        repairs: history.incidents(map.as_deref()).iter().map(repair).collect(),
+        at_unix_ms: polled.unix_ms,
     }
+}
+
+fn lag_bytes(replica: &View, views: &Views<'_>) -> Option<u64> {
+    let stream = &replica.replication;
+    let master = views
+        .get(replica.master()?)
+        .map(|it| &it.replication)
+        .filter(|it| it.history == stream.history);
+    master
+        .map(|it| it.offset.saturating_sub(stream.offset))
+        .or(stream.behind_bytes)
+}
+
+fn server(cx: &Cx<'_>, polled: &Polled, views: &Views<'_>, id: &NodeId, member: &Member) -> ServerView {
+    let (view, address) = (views.get(id).copied(), member.address.clone().unwrap_or_default());
+    let state = match (view, polled.sights.get(&address)) {
+        (Some(view), _) if view.master().is_none() && (!view.ok || view.refuses.is_some()) => NodeStateView::Stuck,
+        (Some(view), _) if view.replication.syncing => NodeStateView::Joining,
+        (Some(view), _)
+            if view.master().is_some() && (!view.replication.link_up || cx.record.state.lagging.contains(id)) =>
+        {
+            NodeStateView::Lagging
+        }
+        (Some(_), _) => NodeStateView::Healthy,
+        (None, Some(Sight::Busy { .. } | Sight::Denies { .. })) => NodeStateView::Stuck,
+        (None, Some(Sight::Silent)) => NodeStateView::Silent,
+        (None, _) => NodeStateView::Down,
+    };
+    let (role, detail) = match &member.role {
+        Role::Master if member.slots.is_empty() => (ServerRole::Master, "no slots".to_owned()),
+        Role::Master => (ServerRole::Master, format!("slots {}", member.slots)),
+        Role::Replica { of } => {
+            let lag = view
+                .and_then(|view| lag_bytes(view, views))
+                .map(|bytes| format!(", lag {bytes} bytes"));
+            (
+                ServerRole::Replica,
+                format!("replica of {}{}", name_of(&polled.members, of), lag.unwrap_or_default()),
+            )
+        }
+    };
+    // The other nodes remember an announced name when the node and its agent are down.
+    let announced = views
+        .values()
+        .find_map(|view| view.nodes.get(id))
+        .and_then(|line| line.host.as_deref());
+    let reported = || {
+        cx.agents
+            .values()
+            .map(|it| &it.report)
+            .find(|it| it.id.as_ref() == Some(id))
+            .map(|it| it.host.as_str())
+    };
+    let host = announced
+        .or_else(reported)
+        .or_else(|| address.rsplit_once(':').map(|(host, _)| host));
+    ServerView {
+        name: name_of(&polled.members, id),
+        id: Some(id.as_str().to_owned()),
+        host: host.unwrap_or_default().to_owned(),
+        address,
+        role,
+        state,
+        detail,
+        maintenance: cx.record.maintenance.contains_key(id.as_str()),
+        requests: view.map(|view| view.commands),
+    }
+}
+
+fn held_back(held: &Held, now: Moment) -> HeldBackView {
+    let waiting_for = match held.hold {
+        Some(Hold::Paused) => "`quorate resume` or `quorate redis fix`, since the cluster is paused",
+        Some(Hold::Manual) => "`quorate redis fix`, since `repair` is `manual`",
+        Some(Hold::Grace) => "the grace period: the fault may be transient or a manual change",
+        Some(Hold::Commit) => "the commit that must precede a loss of data",
+        None if held.violation.is_some() => "a plan that passes the safety audit",
+        Some(Hold::Votes) | None => "a leader, and the votes of a majority of the supervisors",
+    };
+    HeldBackView {
+        what: held.what.clone(),
+        waiting_for: waiting_for.to_owned(),
+        until_ms: u64::try_from(held.due_at.since(now).as_millis())
+            .ok()
+            .filter(|ms| held.hold == Some(Hold::Grace) && *ms > 0),
+    }
+}
+
+fn refused(held: &Held) -> Option<TroubleView> {
+    Some(TroubleView {
+        code: "repair.unsafe".to_owned(),
+        severity: SeverityView::Critical,
+        problem: format!(
+            "the safety audit refused the repair \"{}\": {}",
+            held.what, held.violation?
+        ),
+        repair: "if this persists, report it as a bug, with the output of `quorate --json redis check`".to_owned(),
+    })
 }
 
 fn repair(incident: &Incident) -> RepairView {
@@ -69,18 +204,8 @@ fn shard(shard: &Shard) -> RedisShardView {
     }
 }
 
-fn shown(trouble: &Trouble) -> TroubleView {
-    let repair = match &trouble.repair {
-        Repair::Steps(steps) => {
-            let mut lines: Vec<String> = steps.iter().take(STEPS_SHOWN).map(ToString::to_string).collect();
-            if let Some(more @ 1..) = steps.len().checked_sub(STEPS_SHOWN) {
-                lines.push(format!("and {more} more such steps"));
-            }
-            lines.join("; ")
-        }
-        Repair::Wait { why } => format!("wait for {why}"),
-        Repair::Person { remedy } => remedy.clone(),
-    };
+fn shown(trouble: &Trouble, members: &Members) -> TroubleView {
+    let repair = trouble.describe_repair(members);
     TroubleView {
         code: trouble.code.clone(),
         severity: trouble.severity.into(),

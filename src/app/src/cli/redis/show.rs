@@ -71,13 +71,13 @@ pub(super) fn show(console: Console, found: &Examination) -> anyhow::Result<()> 
     let troubles = found.troubles.iter().map(row).collect();
     console.line(table(console, &["severity", "problem", "repair"], troubles));
     if found.steps().next().is_some() {
-        let policy = if found.steps().any(super::loses_data) {
+        let policy = if found.steps().any(Step::loses_data) {
             " --policy cache"
         } else {
             ""
         };
         console.line(format_args!(
-            "`quorate redis fix{policy}` carries out the steps above, and looks again after them"
+            "`quorate redis fix{policy}` executes these steps and checks again"
         ));
     }
     Ok(())

@@ -1,12 +1,9 @@
 //! Which cluster is meant, and how one logs in there.
 
-use std::net::ToSocketAddrs as _;
 use std::path::PathBuf;
 
 use anyhow::Context as _;
 use clap::Args;
-use quorate_model::redis::{NodeId, Sights};
-use quorate_planner::redis::find;
 use quorate_redis::{Account, Client, Tls};
 
 use crate::cli::global::Global;
@@ -16,7 +13,7 @@ use crate::output::Problem;
 /// Which cluster.
 #[derive(Debug, Args)]
 pub(super) struct Target {
-    /// `host:port` of any node; give several if all may have new addresses. With --lab the lab's own are the default
+    /// `host:port` of any node; give several if all may have new addresses. Optional with --lab, and for jobs of the supervisors
     #[arg(value_name = "ADDRESS")]
     pub(super) nodes: Vec<String>,
     #[command(flatten)]
@@ -53,9 +50,9 @@ pub(super) struct Login {
 
 impl Target {
     /// Without an address it is the lab's.
-    pub(super) fn complete(&mut self, global: &Global) -> anyhow::Result<()> {
+    pub(super) fn complete(&mut self, global: &Global, cluster: Option<&str>) -> anyhow::Result<()> {
         if self.nodes.is_empty() {
-            self.nodes = redis_servers(global.lab.as_deref())?;
+            self.nodes = redis_servers(global.lab.as_deref(), cluster)?;
             if let Some(tls) = redis_tls(global.lab.as_deref())? {
                 let login = &mut self.login;
                 (login.cacert, login.cert, login.key, login.tls_name) = (Some(tls.ca), tls.cert, tls.key, tls.name);
@@ -67,7 +64,7 @@ impl Target {
         Ok(())
     }
 
-    pub(super) fn client(&self) -> anyhow::Result<Client> {
+    pub(super) fn validate(&self) -> anyhow::Result<()> {
         for node in &self.nodes {
             if node
                 .rsplit_once(':')
@@ -77,6 +74,11 @@ impl Target {
                 return Err(Problem::usage(what, "write host:port, for example 10.0.0.1:6379").into());
             }
         }
+        Ok(())
+    }
+
+    pub(super) fn client(&self) -> anyhow::Result<Client> {
+        self.validate()?;
         self.login.client()
     }
 }
@@ -102,18 +104,4 @@ impl Login {
             Problem::usage("the nodes cannot be spoken to by TLS", "check the files").because(error)
         })?))
     }
-}
-
-/// The node that a person means: by address, by `hostname:port`, or by the beginning of its name.
-pub(super) fn find_node(sights: &Sights, name: &str) -> Result<NodeId, String> {
-    find(sights, &known_address(sights, name))
-}
-
-/// For `hostname:port` the address by which the cluster knows that node; anything else as it is.
-pub(super) fn known_address(sights: &Sights, name: &str) -> String {
-    let resolved = name.to_socket_addrs().into_iter().flatten();
-    let mut addresses = resolved.map(|address| format!("{}:{}", address.ip(), address.port()));
-    addresses
-        .find(|address| find(sights, address).is_ok())
-        .unwrap_or_else(|| name.to_owned())
 }

@@ -3,11 +3,11 @@
 //! They are not restored unasked: a key that a client has deleted since is missing in the same way.
 
 use std::io::{self, Write as _};
+use std::path::PathBuf;
 
-use quorate_redis::{Backup, Client};
-use tempfile::NamedTempFile;
+use quorate_redis::Backup;
 
-use crate::output::{Console, Problem};
+use super::{OperationError, Session};
 
 /// The only folder that can be written in a supervisor's pod.
 const POD_DIR: &str = "/var/lib/quorate";
@@ -16,17 +16,19 @@ const POD_DIR: &str = "/var/lib/quorate";
 #[derive(Debug, Default)]
 pub(super) struct AtRisk {
     keys: Vec<Backup>,
-    /// They outlast only a command that is killed.
-    files: Vec<NamedTempFile>,
+    /// Deleted once the keys are accounted for, so they outlast an operation that is killed or abandoned.
+    files: Vec<PathBuf>,
 }
 
 impl AtRisk {
     /// Writes them to disk at once: it can take a minute until it is known whether they have arrived.
-    pub(super) fn add(&mut self, console: Console, keys: Vec<Backup>) {
-        if let Ok((file, saved @ 1..)) = save("quorate-moving-", &Vec::from_iter(&keys)) {
-            console.remark(format_args!(
+    pub(super) fn add(&mut self, session: &Session<'_>, keys: Vec<Backup>) {
+        if !keys.is_empty()
+            && let Ok((file, saved)) = save(session, "quorate-moving-", &Vec::from_iter(&keys))
+        {
+            session.host.warn(format!(
                 "{saved} keys were on their way; should this command be killed, `redis-cli -c` restores missing ones from {}",
-                file.path().display()
+                file.display()
             ));
             self.files.push(file);
         }
@@ -35,61 +37,75 @@ impl AtRisk {
 }
 
 /// Saves those of these keys that the cluster is not known to have, and fails if some are known to be gone.
-pub(super) async fn account_for(
-    console: Console,
-    client: &Client,
-    seeds: &[String],
-    AtRisk { keys: at_risk, .. }: &AtRisk,
-) -> anyhow::Result<()> {
-    if at_risk.is_empty() {
+pub(super) async fn account_for(session: &Session<'_>, at_risk: AtRisk) -> Result<(), OperationError> {
+    if at_risk.keys.is_empty() {
         return Ok(());
     }
-    let found = client.exist(at_risk, &client.look_patiently(seeds).await).await;
+    let sights = Box::pin(session.client.look_patiently(&session.addresses())).await;
+    let found = Box::pin(session.client.exist(&at_risk.keys, &sights)).await;
+    report(session, &at_risk, &found)
+}
+
+fn report(
+    session: &Session<'_>,
+    AtRisk { keys: at_risk, files }: &AtRisk,
+    found: &[Option<bool>],
+) -> Result<(), OperationError> {
+    let remove_files = || files.iter().for_each(|file| drop(std::fs::remove_file(file)));
     let those = |answer: Option<bool>| {
-        let all = at_risk.iter().zip(&found);
+        let all = at_risk.iter().zip(found);
         all.filter_map(move |(backup, exists)| (*exists == answer).then_some(backup))
     };
     let unconfirmed: Vec<&Backup> = those(Some(false)).chain(those(None)).collect();
     if unconfirmed.is_empty() {
+        remove_files();
         return Ok(());
     }
     let what = format!(
         "{} keys that were on their way are not known to have arrived",
         unconfirmed.len()
     );
-    let (host, port) = seeds
+    let (host, port) = session
+        .seeds
         .first()
         .and_then(|seed| seed.rsplit_once(':'))
         .unwrap_or(("HOST", "PORT"));
-    match save("quorate-keys-", &unconfirmed).and_then(|(file, saved)| Ok((file.keep()?.1, saved))) {
-        Ok((path, saved)) => console.remark(format_args!(
+    match save(session, "quorate-keys-", &unconfirmed).inspect(|_| remove_files()) {
+        Ok((path, saved)) => session.host.warn(format!(
             "warning: {what}; {saved} of them are saved with their values from just before the move. Once the cluster is whole, this restores \
              the missing ones, including any deleted since: redis-cli -c -h {host} -p {port} < {}",
             path.display()
         )),
-        Err(error) => console.remark(format_args!("warning: {what}, and cannot be saved: {error}")),
+        Err(error) => session.host.warn(format!("warning: {what}, and cannot be saved: {error}")),
     }
     let gone: Vec<String> = those(Some(false)).map(Backup::name).collect();
     if gone.is_empty() {
         return Ok(());
     }
-    let what = format!(
-        "the slots have moved, but {} keys that were moving when a server failed are gone: {}",
-        gone.len(),
+    // Key names may be secret, and the result of a job goes into the Raft log.
+    let names = if session.supervision.is_some() {
+        "see the saved file on the leading supervisor".to_owned()
+    } else {
         gone.join(" ")
+    };
+    let what = format!(
+        "the slots have moved, but {} keys that were moving when a server failed are gone: {names}",
+        gone.len()
     );
-    Err(Problem::new(
+    Err(OperationError::failed(
         what,
-        "unless they have expired or were deleted, restore them from the file, if one is named above, or write them again",
-    )
-    .into())
+        "unless they have expired or were deleted, restore them from the file, or write them again",
+    ))
 }
 
 /// Writes a file that only this user can read. Says which, and how many keys are in it.
-fn save(prefix: &str, backups: &[&Backup]) -> io::Result<(NamedTempFile, usize)> {
+fn save(session: &Session<'_>, prefix: &str, backups: &[&Backup]) -> io::Result<(PathBuf, usize)> {
     let mut builder = tempfile::Builder::new();
     builder.prefix(prefix).suffix(".redis");
-    let file = builder.tempfile().or_else(|_| builder.tempfile_in("."));
+    let dir = session.supervision.as_ref().and_then(|it| it.rescue_dir.clone());
+    let file = builder
+        .tempfile_in(dir.unwrap_or_else(std::env::temp_dir))
+        .or_else(|_| builder.tempfile_in("."));
     let mut file = file.or_else(|_| builder.tempfile_in(POD_DIR))?;
     let mut saved = 0;
     // A key may have been on its way twice, and the first `RESTORE` of it counts.
@@ -98,5 +114,5 @@ fn save(prefix: &str, backups: &[&Backup]) -> io::Result<(NamedTempFile, usize)>
         saved += 1;
     }
     file.as_file().sync_all()?;
-    Ok((file, saved))
+    Ok((file.keep()?.1, saved))
 }

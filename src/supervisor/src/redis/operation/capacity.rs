@@ -1,6 +1,7 @@
 //! Measures planned slot migrations and checks that their targets have the memory for them.
 
 use std::collections::BTreeSet;
+use std::fmt;
 
 use indicatif::HumanBytes;
 use quorate_model::redis::{NodeId, Shift, Sights};
@@ -8,49 +9,45 @@ use quorate_planner::redis::migration_capacity;
 use quorate_redis::{Client, Footprint, StepError};
 use serde::Serialize;
 
-use crate::output::{Console, Exit, Problem};
+use super::{ErrorKind, OperationError, Session};
 
 /// A planned migration with its size.
 #[derive(Serialize)]
-struct Measured<'a> {
+pub(super) struct Measured<'a> {
     #[serde(flatten)]
     shift: &'a Shift,
     keys: u64,
     bytes: u64,
 }
 
-async fn measure<'a>(client: &Client, shift: &'a Shift, sights: &Sights) -> Result<Measured<'a>, StepError> {
+pub(super) async fn measure<'a>(client: &Client, shift: &'a Shift, sights: &Sights) -> Result<Measured<'a>, StepError> {
     let slots: Vec<u16> = shift.slots.iter().collect();
-    let Footprint { keys, bytes } = client.footprint(&shift.from, &slots, sights).await?;
+    let Footprint { keys, bytes } = Box::pin(client.footprint(&shift.from, &slots, sights)).await?;
     Ok(Measured { shift, keys, bytes })
 }
 
-/// Prints what a dry run would migrate.
-pub(super) async fn show(console: Console, client: &Client, shifts: &[Shift], sights: &Sights) -> anyhow::Result<()> {
-    let mut all = Vec::new();
-    for shift in shifts {
-        all.push(measure(client, shift, sights).await?);
+impl fmt::Display for Measured<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{} ({} keys, about {})",
+            self.shift,
+            self.keys,
+            HumanBytes(self.bytes)
+        )
     }
-    if console.json {
-        return console.document(&all);
-    }
-    if all.is_empty() {
-        console.line("nothing would move");
-    }
-    for Measured { shift, keys, bytes } in all {
-        console.line(format_args!("{shift} ({keys} keys, about {})", HumanBytes(bytes)));
-    }
-    Ok(())
 }
 
 /// Returns the refusal if a target would run out of memory. One that evicts keys only gets a warning, because a cache is normally full.
 pub(super) async fn refusal(
-    console: Console,
-    client: &Client,
+    session: &Session<'_>,
     shifts: &[Shift],
     sights: &Sights,
-) -> Result<Option<Problem>, StepError> {
-    for target in shifts.iter().map(|shift| &shift.to).collect::<BTreeSet<&NodeId>>() {
+    warnings: &mut Vec<String>,
+) -> Result<Option<OperationError>, StepError> {
+    let client = session.client;
+    let targets: BTreeSet<&NodeId> = shifts.iter().map(|shift| &shift.to).collect();
+    for target in targets {
         let Some(memory) = client.memory(target, sights).await? else {
             continue;
         };
@@ -68,9 +65,9 @@ pub(super) async fn refusal(
         );
         if !memory.evicts {
             let remedy = "raise `maxmemory` on it and its replicas, migrate fewer slots, or choose another master";
-            return Ok(Some(Problem::new(what, remedy).exiting(Exit::Refused)));
+            return Ok(Some(OperationError::new(ErrorKind::Refused, what, remedy)));
         }
-        console.remark(format_args!("warning: {what}; it will evict keys"));
+        warnings.push(format!("warning: {what}; it will evict keys"));
     }
     Ok(None)
 }

@@ -1,0 +1,104 @@
+//! `redis create`: forms a cluster of empty servers. There is nothing to supervise yet, so it always acts directly.
+
+use std::time::Duration;
+
+use anyhow::Context as _;
+use quorate_model::redis::{Examination, Policy, Sight, Sights, Step};
+use quorate_redis::Client;
+use quorate_supervisor::redis::operation::{Host, Session, not_converging, repair};
+
+use super::execute::{Terminal, problem};
+use super::show::{exit, show};
+use super::target::Target;
+use crate::output::{Console, Exit, Problem};
+
+/// Polls of servers that are starting, and the pause between them.
+const STARTS_MAX: usize = 100;
+const START_PAUSE: Duration = Duration::from_millis(200);
+
+/// Makes a cluster of empty servers, the first `masters` of which get the slots. Servers that are one already are left alone.
+pub(crate) async fn form(client: &Client, nodes: &[String], masters: usize) -> anyhow::Result<()> {
+    for _ in 0..STARTS_MAX {
+        let sights = client.look(nodes).await;
+        let known = |sight: &Sight| matches!(sight, Sight::Answers(view) if view.nodes.len() > 1);
+        if nodes.iter().filter_map(|node| sights.get(node)).all(known) {
+            return Ok(());
+        }
+        if sights.values().all(|sight| matches!(sight, Sight::Answers(_))) {
+            // Whoever was to make it may have died half way: then the rest joins.
+            let steps = if sights.values().any(known) {
+                let lonely = nodes.iter().filter(|node| !sights.get(*node).is_some_and(known));
+                let invited = lonely.map(|node| quorate_planner::redis::invite(&sights, node));
+                let steps: Result<Vec<Vec<Step>>, String> = invited.collect();
+                steps.map_err(anyhow::Error::msg)?.concat()
+            } else {
+                planned(nodes, &sights, masters)?
+            };
+            return join(client, nodes, &steps, &sights, &()).await.map(drop);
+        }
+        tokio::time::sleep(START_PAUSE).await;
+    }
+    Err(Problem::new("the Redis servers do not answer", "see their logs").into())
+}
+
+fn planned(nodes: &[String], sights: &Sights, masters: usize) -> anyhow::Result<Vec<Step>> {
+    let steps = quorate_planner::redis::create(nodes, sights, masters);
+    steps.map_err(|why| {
+        let remedy = "name empty servers that run with `cluster-enabled yes`; a cluster that exists is repaired by `quorate redis fix`";
+        Problem::usage(why, remedy).into()
+    })
+}
+
+pub(super) async fn create(
+    console: Console,
+    target: &Target,
+    masters: Option<usize>,
+    dry_run: bool,
+) -> anyhow::Result<Exit> {
+    let client = target.client()?;
+    let sights = client.look_patiently(&target.nodes).await;
+    let steps = planned(&target.nodes, &sights, masters.unwrap_or(target.nodes.len() / 2))?;
+    if dry_run {
+        if console.json {
+            console.document(&steps)?;
+        } else {
+            steps.iter().for_each(|step| console.line(step));
+            console.line("then the other nodes become replicas, each of a master that has none");
+        }
+        return Ok(Exit::Ok);
+    }
+    let found = join(&client, &target.nodes, &steps, &sights, &Terminal::new(console)).await?;
+    show(console, &found)?;
+    Ok(exit(&found))
+}
+
+/// Carries out a creation, and lets the nodes that are left follow a master each.
+async fn join(
+    client: &Client,
+    nodes: &[String],
+    steps: &[Step],
+    sights: &Sights,
+    host: &dyn Host,
+) -> anyhow::Result<Examination> {
+    for step in steps {
+        host.note(step.to_string());
+        client.carry_out(step, sights).await.with_context(|| step.to_string())?;
+    }
+    // Until all have heard of each other some seem to belong elsewhere.
+    for _ in 0..STARTS_MAX {
+        let sights = client.look(nodes).await;
+        let knows_all = |sight: &Sight| matches!(sight, Sight::Answers(view) if view.nodes.len() >= nodes.len());
+        if sights.values().all(knows_all) {
+            break;
+        }
+        tokio::time::sleep(START_PAUSE).await;
+    }
+    let (found, whole) = repair(&mut Session::new(client, nodes, host), Policy::Store)
+        .await
+        .map_err(problem)?;
+    if whole {
+        Ok(found)
+    } else {
+        Err(problem(not_converging()))
+    }
+}

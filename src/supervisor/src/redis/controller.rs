@@ -1,0 +1,313 @@
+//! The decisions about one Redis Cluster, without IO.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use quorate_api::rest::RedisStatus;
+use quorate_model::Moment;
+use quorate_model::cluster::{Note, RecordChange};
+use quorate_model::redis::{
+    AgentOrder, AgentReport, Change, Examination, Map, Members, NodeId, Redis, Sights, Step, name_of,
+};
+use quorate_planner::redis::{PollHistory, assess, find, switchover_target};
+
+use super::jobs::{self, Jobs};
+use super::journal::Journal;
+use super::repairs::Repairs;
+use super::status::{Availability, status};
+use super::{Action, Observation, Outcome, Poll, Request};
+use crate::runner::{ActionId, Context, Controller, Denied, Effect, Input, Prepared};
+
+pub(super) type Cx<'a> = Context<'a, RedisController>;
+
+/// The controller of one Redis Cluster.
+#[derive(Debug, Default)]
+pub struct RedisController {
+    polls: PollHistory,
+    /// Replicas that this supervisor has seen lagging and that the record lacks.
+    unrecorded: BTreeSet<NodeId>,
+    latest: Option<Polled>,
+    repairs: Repairs,
+    jobs: Jobs,
+    journal: Journal,
+    availability: Availability,
+    out: Effects,
+}
+
+/// An examined poll.
+#[derive(Debug)]
+pub(super) struct Polled {
+    pub(super) sights: Arc<Sights>,
+    pub(super) found: Examination,
+    /// The last known members, also if too few nodes answer now.
+    pub(super) members: Members,
+    pub(super) at: Moment,
+    pub(super) unix_ms: u64,
+    pub(super) generation: u64,
+}
+
+/// Collects the effects of one input, and numbers the actions.
+#[derive(Debug, Default)]
+pub(super) struct Effects {
+    list: Vec<Effect<RedisController>>,
+    last_id: ActionId,
+}
+
+impl Effects {
+    pub(super) fn push(&mut self, effect: Effect<RedisController>) {
+        self.list.push(effect);
+    }
+
+    pub(super) fn execute(&mut self, action: Action) -> ActionId {
+        self.last_id += 1;
+        let id = self.last_id;
+        self.push(match action {
+            Action::Repair { .. } | Action::Search { .. } | Action::Job { .. } => Effect::Execute { id, action },
+            Action::Bar { .. } | Action::StopJob(_) | Action::CountTakeovers(_) => Effect::ExecuteLocal { id, action },
+        });
+        id
+    }
+
+    /// Proposes a change, unless it is pending or this supervisor may not.
+    pub(super) fn record(&mut self, cx: &Cx<'_>, change: Change, event: Option<Note>) {
+        let is_pending = cx
+            .pending
+            .iter()
+            .any(|it| matches!(it, RecordChange::Engine { change: pending, .. } if *pending == change));
+        if cx.may_record && !is_pending {
+            self.push(Effect::Propose(RecordChange::Engine { change, event }));
+        }
+    }
+}
+
+pub(super) fn committed_map(cx: &Cx<'_>) -> Option<Arc<Map>> {
+    cx.tier.redis_map(&cx.name.into())
+}
+
+impl Controller for RedisController {
+    type Engine = Redis;
+    type Observation = Observation;
+    type Poll = Poll;
+    type Action = Action;
+    type Outcome = Outcome;
+    type Vote = Step;
+    type Request = Request;
+    type Report = AgentReport;
+    type Order = AgentOrder;
+    type Status = RedisStatus;
+
+    fn handle(&mut self, cx: &Cx<'_>, input: Input<Self>) -> Vec<Effect<Self>> {
+        match input {
+            Input::Tick => {}
+            Input::Observed(Observation::Polled { sights, generation }) => self.observe(cx, sights, generation),
+            Input::Observed(Observation::Migrated { done, left }) => self.jobs.progress(done, left),
+            Input::Replicated { local } => self.unrecorded.extend(local.state.lagging.iter().cloned()),
+            Input::RecordChanged | Input::LeadershipChanged => {
+                cx.agents.keys().for_each(|agent| self.order(cx, agent));
+                self.reassess(cx);
+                self.act(cx);
+            }
+            Input::Voted => self.act(cx),
+            Input::Reported { node } => self.order(cx, &node),
+            Input::Finished { id, outcome } => self.finished(cx, id, Some(&outcome)),
+            Input::Aborted { id } => self.finished(cx, id, None),
+        }
+        self.jobs.drive(cx, self.latest.as_ref(), &mut self.out);
+        std::mem::take(&mut self.out.list)
+    }
+
+    fn request(&self, cx: &Cx<'_>, request: &Request) -> Result<Prepared<Redis>, Denied> {
+        jobs::admit(cx.record, request)
+    }
+
+    fn maintenance_node(&self, cx: &Cx<'_>, node: &str, entering: bool) -> Result<String, Denied> {
+        if cx.record.maintenance.contains_key(node) {
+            return Ok(node.to_owned());
+        }
+        let unknown = || Denied::Unknown {
+            what: "node",
+            name: node.to_owned(),
+        };
+        let latest = self.latest.as_ref().ok_or_else(unknown)?;
+        let id = (find(&latest.sights, node).ok())
+            .or_else(|| {
+                latest
+                    .members
+                    .keys()
+                    .find(|id| name_of(&latest.members, id) == node)
+                    .cloned()
+            })
+            .or_else(|| cx.agents.get(node)?.report.id.clone())
+            .ok_or_else(unknown)?;
+        if entering
+            && latest
+                .found
+                .shards
+                .iter()
+                .any(|shard| shard.master == id && shard.answers)
+        {
+            switchover_target(&latest.sights, &id, None).map_err(|why| Denied::Unfit {
+                why,
+                hint: "wait for its replica, or add one with `quorate redis add`".to_owned(),
+            })?;
+        }
+        Ok(id.as_str().to_owned())
+    }
+
+    fn status(&self, cx: &Cx<'_>) -> Option<RedisStatus> {
+        Some(status(
+            cx,
+            self.latest.as_ref()?,
+            &self.repairs,
+            &self.journal.history,
+            &self.availability,
+        ))
+    }
+}
+
+impl RedisController {
+    fn observe(&mut self, cx: &Cx<'_>, mut sights: Sights, generation: u64) {
+        self.polls.observe(&mut sights, cx.record.policy(), cx.now);
+        let found = self.assess(cx, &mut sights);
+        let map = committed_map(cx);
+        let members = (found.members.clone())
+            .or_else(|| self.latest.take().map(|it| it.members).filter(|it| !it.is_empty()))
+            .or_else(|| map.as_ref().map(|map| map.members.clone()));
+        let polled = Polled {
+            sights: Arc::new(sights),
+            found,
+            members: members.unwrap_or_default(),
+            at: cx.now,
+            unix_ms: cx.unix.0,
+            generation,
+        };
+        self.track_lag(cx, &polled);
+        self.availability.observe(&polled);
+        self.journal.resume(cx);
+        self.repairs.observe(cx, &polled, &self.journal.history, &mut self.out);
+        self.out
+            .push(Effect::Vote(self.repairs.vote(cx, &polled, &self.unrecorded)));
+        // A promotion and its result are one incident, so the result waits for it.
+        if !self.repairs.is_promoting() {
+            self.journal.observe(cx, &polled, &self.polls.offsets, &mut self.out);
+        }
+        super::journal::report_outage(cx, &polled, &self.availability, &mut self.out);
+        self.latest = Some(polled);
+        self.act(cx);
+        self.steer(cx);
+    }
+
+    fn assess(&self, cx: &Cx<'_>, sights: &mut Sights) -> Examination {
+        let mut eligibility = cx.record.eligibility();
+        eligibility.lagging.extend(self.unrecorded.iter().cloned());
+        self.polls.offsets.exclude(sights, &eligibility);
+        assess(cx.record, sights)
+    }
+
+    /// No step may be planned under an older record than the one in force.
+    fn reassess(&mut self, cx: &Cx<'_>) {
+        if let Some(mut latest) = self.latest.take() {
+            latest.found = self.assess(cx, Arc::make_mut(&mut latest.sights));
+            self.latest = Some(latest);
+        }
+    }
+
+    fn track_lag(&mut self, cx: &Cx<'_>, polled: &Polled) {
+        let (members, recorded) = (&polled.members, &cx.record.state.lagging);
+        let mut known = recorded | &self.unrecorded;
+        // Another supervisor may reach a master that the leader does not.
+        for step in cx.votes.iter().filter(|_| cx.leads).flat_map(|vote| &vote.steps) {
+            if let Step::Bar { node, barred: true } = step
+                && !cx.record.maintenance.contains_key(node.as_str())
+            {
+                known.insert(node.clone());
+            }
+        }
+        let mut lagging = self.polls.lagging(&known, members, &polled.sights, cx.now);
+        if polled.found.members.is_none() {
+            // Half a view is no evidence for a readmission.
+            lagging.extend(known);
+        }
+        let names = |nodes: &BTreeSet<NodeId>| {
+            nodes
+                .iter()
+                .map(|id| name_of(members, id))
+                .collect::<Vec<_>>()
+                .join(", ")
+        };
+        self.unrecorded = &lagging - recorded;
+        if !self.unrecorded.is_empty() {
+            let event = Note::new(
+                "replica_lagging",
+                format!(
+                    "replica {} is behind its master or unreachable",
+                    names(&self.unrecorded)
+                ),
+            );
+            self.out
+                .record(cx, Change::Lagging(self.unrecorded.clone()), Some(event));
+        }
+        let mut readmitted = recorded - &lagging;
+        if !readmitted.is_empty() {
+            let change = Change::Readmitted(readmitted.clone());
+            readmitted.retain(|id| members.get(id).is_some_and(|it| it.slots.is_empty()));
+            let event = Note::new(
+                "replica_caught_up",
+                format!("replica {} has caught up", names(&readmitted)),
+            );
+            self.out.record(cx, change, (!readmitted.is_empty()).then_some(event));
+        }
+    }
+
+    fn act(&mut self, cx: &Cx<'_>) {
+        if let Some(latest) = &self.latest {
+            self.repairs.act(cx, latest, &mut self.out);
+        }
+    }
+
+    fn finished(&mut self, cx: &Cx<'_>, id: ActionId, outcome: Option<&Outcome>) {
+        self.jobs.finished(cx, id, outcome);
+        let results = self.repairs.finished(cx, id, outcome);
+        let Some(latest) = &self.latest else { return };
+        for (finding, result) in &results {
+            self.journal
+                .repaired(cx, finding, result, &latest.members, &mut self.out);
+        }
+        self.act(cx);
+        self.steer(cx);
+    }
+
+    fn steer(&mut self, cx: &Cx<'_>) {
+        let Some(Polled { found, .. }) = &self.latest else {
+            return;
+        };
+        self.out.push(Effect::Poll(Poll {
+            generation: self.repairs.generation(),
+            urgent: found.steps().next().is_some(),
+            // Other repairs name the nodes that are wrong, and those would change with the sample.
+            all_views: found.steps().any(|step| !matches!(step, Step::TakeOver { .. })),
+            probed: cx.term.map(|_| found.shards.clone()),
+            known: committed_map(cx).map(|map| map.published()),
+        }));
+    }
+
+    fn order(&mut self, cx: &Cx<'_>, agent: &str) {
+        let record = cx.record;
+        let order = AgentOrder {
+            index: cx.order_index,
+            policy: record.spec.policy,
+            manual: !record.spec.automatic,
+            paused: record.paused.clone(),
+            maintenance: record
+                .maintenance
+                .iter()
+                .map(|(id, pause)| (NodeId::new(id), pause.clone()))
+                .collect(),
+            ineligible: &record.state.lagging | &self.unrecorded,
+        };
+        self.out.push(Effect::Order {
+            node: agent.to_owned(),
+            order,
+        });
+    }
+}

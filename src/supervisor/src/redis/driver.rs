@@ -1,0 +1,229 @@
+//! The IO of one Redis Cluster: polls its nodes and dispatches the controller's actions.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::future::pending;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use quorate_api::chain;
+use quorate_api::clock::Clock;
+use quorate_api::log_limit::LogLimit;
+use quorate_api::rest::RedisStatus;
+use quorate_model::Moment;
+use quorate_model::cluster::JobId;
+use quorate_model::redis::{NodeId, Published, Sight, Sights, Spec, Step};
+use quorate_planner::redis::{answers, is_still_there};
+use quorate_redis::{Account, Client, Tls};
+use tokio::sync::{mpsc, watch};
+use tokio::time::sleep;
+use tracing::{info, warn};
+
+use super::job_host::JobHost;
+use super::operation::Supervision;
+use super::probes::{Probes, Targets};
+use super::{Action, Observation, Outcome, Poll, RedisController, credentials, executor};
+use crate::config::RedisConfig;
+use crate::runner::{Driver, Execution};
+use crate::{Config, metric};
+
+/// The least time between two polls, after a server has closed its connection.
+const POLL_PAUSE_MIN: Duration = Duration::from_millis(20);
+/// Reconnecting shows whether the nodes still accept logins.
+const LOG_IN_EVERY: Duration = Duration::from_secs(3);
+/// How often a lasting fault is logged.
+const WARN_EVERY: Duration = Duration::from_secs(60);
+
+/// The driver of one Redis Cluster.
+#[derive(Debug)]
+pub(crate) struct RedisDriver {
+    name: String,
+    config: RedisConfig,
+    data_dir: PathBuf,
+    /// The client of the latest poll. Repairs use it, so that a failover reads no file.
+    client: watch::Sender<Client>,
+    /// The job that is to stop.
+    stopped: watch::Sender<Option<JobId>>,
+    warnings: LogLimit<&'static str>,
+}
+
+/// The parts of one cluster, for the runner.
+pub(crate) fn build(name: &str, cluster: &RedisConfig, config: &Config) -> (Spec, RedisController, RedisDriver) {
+    let driver = RedisDriver {
+        name: name.to_owned(),
+        config: cluster.clone(),
+        data_dir: config.data_dir.clone(),
+        client: watch::Sender::default(),
+        stopped: watch::Sender::default(),
+        warnings: LogLimit::new(WARN_EVERY),
+    };
+    (cluster.spec(), RedisController::default(), driver)
+}
+
+impl Driver<RedisController> for RedisDriver {
+    async fn observe(&self, poll: watch::Receiver<Poll>, observations: mpsc::Sender<Observation>) -> Infallible {
+        let (targets, probes) = (watch::Sender::new(None), watch::Sender::default());
+        tokio::select! {
+            never = Box::pin(self.poll(poll, &observations, &targets, probes.subscribe())) => never,
+            never = Box::pin(Probes::run(targets.subscribe(), probes.clone())) => never,
+        }
+    }
+
+    async fn execute(&self, action: Action, execution: Execution<RedisController>) -> Outcome {
+        let client = self.client.borrow().clone();
+        match action {
+            Action::Repair { findings, sights } => {
+                Outcome::Repaired(executor::repair(&self.name, &client, &findings, &sights, &execution).await)
+            }
+            Action::Bar { nodes, sights } => {
+                let barred = join_all(nodes.into_iter().map(|node| self.bar(&client, node, &sights))).await;
+                Outcome::Done(!barred.contains(&false))
+            }
+            Action::Search { shard, sights } => {
+                let searched = Box::pin(client.mark_orphans(&shard.master, &shard.slots, &sights)).await;
+                if let Err(error) = &searched {
+                    warn!(cluster = self.name, error = %chain(error), "a new master was not searched for stranded keys");
+                }
+                Outcome::Done(searched.is_ok())
+            }
+            Action::Job {
+                id,
+                task,
+                mut seeds,
+                eligibility,
+                resumed,
+            } => {
+                seeds.extend(self.config.nodes.iter().cloned());
+                let supervision = Supervision {
+                    eligibility,
+                    resumed,
+                    rescue_dir: Some(self.data_dir.clone()),
+                };
+                let host = JobHost::new(&self.name, id, &execution);
+                let outcome =
+                    Box::pin(host.run(&self.config, &task, &seeds, supervision, self.stopped.subscribe())).await;
+                self.stopped.send_replace(None);
+                outcome
+            }
+            Action::StopJob(id) => {
+                self.stopped.send_replace(Some(id));
+                Outcome::Done(true)
+            }
+            Action::CountTakeovers(lost_bytes) => {
+                info!(cluster = self.name, ?lost_bytes, "a Redis master was replaced");
+                metric::redis_takeovers(&self.name, &lost_bytes);
+                Outcome::Done(true)
+            }
+        }
+    }
+
+    fn export(&self, status: &RedisStatus) {
+        metric::redis(status);
+    }
+}
+
+impl RedisDriver {
+    async fn poll(
+        &self,
+        mut wanted: watch::Receiver<Poll>,
+        observations: &mpsc::Sender<Observation>,
+        targets: &watch::Sender<Targets>,
+        probes: watch::Receiver<Probes>,
+    ) -> Infallible {
+        let (tls, mut seeds) = (self.tls().await, self.config.nodes.clone());
+        let (mut round, mut log_in_at) = (0_usize, Moment::ZERO);
+        loop {
+            if Clock.now() >= log_in_at {
+                self.client
+                    .send_replace(Client::new(self.account().await).encrypted(tls.clone()).persistent());
+                log_in_at = Clock.now().after(LOG_IN_EVERY);
+            }
+            let (client, poll) = (self.client.borrow().clone(), wanted.borrow().clone());
+            targets.send_replace(poll.probed.map(|shards| (client.clone(), shards)));
+            round = round.wrapping_add(1);
+            let mut sights = if poll.all_views {
+                client.look(&seeds).await
+            } else {
+                client.sample(&seeds, round).await
+            };
+            probes.borrow().complete(&mut sights);
+            seeds = self.seeds(&client, &sights, poll.known).await;
+            if observations
+                .send(Observation::Polled {
+                    sights,
+                    generation: poll.generation,
+                })
+                .await
+                .is_err()
+            {
+                return pending().await;
+            }
+            tokio::select! {
+                () = interval(&mut wanted) => {}
+                () = client.connection_closed() => sleep(POLL_PAUSE_MIN).await,
+            }
+        }
+    }
+
+    /// Where the next poll begins. The committed addresses help when all configured nodes have been replaced.
+    async fn seeds(&self, client: &Client, sights: &Sights, known: Option<Published>) -> Vec<String> {
+        let answering = sights
+            .iter()
+            .filter(|(_, sight)| matches!(sight, Sight::Answers(_)))
+            .map(|(address, _)| address);
+        let mut seeds: BTreeSet<String> = answering.chain(&self.config.nodes).cloned().collect();
+        if let Some(known) = known.filter(|_| answers(sights).all(|view| view.nodes.len() < 2)) {
+            let unseen = known.nodes.iter().filter(|(address, _)| !sights.contains_key(*address));
+            let polls = unseen
+                .map(async |(address, id)| is_still_there(id, &client.look_at(address).await).then(|| address.clone()));
+            seeds.extend(join_all(polls).await.into_iter().flatten());
+        }
+        seeds.into_iter().collect()
+    }
+
+    async fn bar(&self, client: &Client, node: NodeId, sights: &Sights) -> bool {
+        let step = Step::Bar { node, barred: true };
+        let Err(error) = Box::pin(client.carry_out(&step, sights)).await else {
+            info!(cluster = self.name, %step, "barred a lagging Redis replica");
+            return true;
+        };
+        if let Some(left_out) = self.warnings.due("bar", Clock.now()) {
+            warn!(cluster = self.name, error = %chain(&error), left_out, "cannot bar a lagging Redis replica from elections");
+        }
+        false
+    }
+
+    /// Without the password the nodes refuse the login, which becomes a finding.
+    async fn account(&self) -> Account {
+        credentials::account(&self.config).await.unwrap_or_else(|error| {
+            if let Some(left_out) = self.warnings.due("password", Clock.now()) {
+                warn!(cluster = self.name, file = ?self.config.password_file, %error, left_out, "no password for Redis");
+            }
+            Account::default()
+        })
+    }
+
+    /// Waits until the files can be used: a missing certificate must not send the password in clear text.
+    async fn tls(&self) -> Option<Tls> {
+        loop {
+            match credentials::tls(&self.config) {
+                Ok(tls) => return tls,
+                Err(error) => warn!(cluster = self.name, %error, "this Redis cluster is not polled"),
+            }
+            sleep(WARN_EVERY).await;
+        }
+    }
+}
+
+/// Waits for the poll interval. The controller may shorten it once it has examined the last poll.
+async fn interval(wanted: &mut watch::Receiver<Poll>) {
+    let begun = Clock.now();
+    loop {
+        let left = begun.after(wanted.borrow_and_update().interval()).since(Clock.now());
+        tokio::select! {
+            () = sleep(left) => return,
+            Ok(()) = wanted.changed() => {}
+        }
+    }
+}

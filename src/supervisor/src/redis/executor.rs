@@ -1,0 +1,68 @@
+//! Executes automatic repairs. A quorum confirms the leadership before each step.
+
+use std::collections::BTreeSet;
+
+use quorate_api::chain;
+use quorate_model::redis::{Sights, Step, Trouble};
+use quorate_redis::Client;
+use tracing::{info, warn};
+
+use super::repairs::{is_atomic, moves_keys};
+use super::{Failure, RedisController, Repaired};
+use crate::runner::Execution;
+
+/// Repairs the findings in order, until the action is cancelled.
+pub(super) async fn repair(
+    cluster: &str,
+    client: &Client,
+    findings: &[Trouble],
+    sights: &Sights,
+    execution: &Execution<RedisController>,
+) -> Vec<Repaired> {
+    let mut results = Vec::new();
+    for finding in findings.iter().take_while(|_| !execution.cancel.is_cancelled()) {
+        let mut result = Repaired::default();
+        let mut forgot = BTreeSet::new();
+        for step in finding.next_steps() {
+            // A node that was told to forget another meets it again, whatever failed in between.
+            let is_owed = matches!(step, Step::Meet { on, node, .. } if forgot.contains(&(on, node)));
+            if result.failed.is_some() && !is_owed {
+                continue;
+            }
+            if let Err(why) = execute(client, finding, step, sights, execution).await {
+                warn!(cluster, code = finding.code, %step, %why, "a step of a repair failed");
+                result.failed.get_or_insert_with(|| (step.clone(), why));
+                continue;
+            }
+            if let Step::Forget { on, node } = step {
+                forgot.insert((on, node));
+            }
+            info!(cluster, code = finding.code, %step, "repaired a Redis Cluster");
+            result.done.push(step.clone());
+        }
+        result.conflicts = client.take_conflicts().map(|conflicts| {
+            warn!(cluster, %conflicts, "a repair had to choose between values");
+            conflicts.to_string()
+        });
+        results.push(result);
+    }
+    results
+}
+
+async fn execute(
+    client: &Client,
+    finding: &Trouble,
+    step: &Step,
+    sights: &Sights,
+    execution: &Execution<RedisController>,
+) -> Result<(), Failure> {
+    if !execution.confirm_leadership().await {
+        return Err(Failure::NoQuorum);
+    }
+    // Dropping the step closes its connections, which releases the migration lock.
+    tokio::select! {
+        biased;
+        () = execution.cancel.cancelled(), if moves_keys(step) && !is_atomic(finding) => Err(Failure::Interrupted),
+        done = Box::pin(client.carry_out(step, sights)) => done.map_err(|error| Failure::Server(chain(&error))),
+    }
+}

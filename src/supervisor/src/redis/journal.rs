@@ -1,0 +1,213 @@
+//! Commits what has happened to a cluster: its map, and events for takeovers, repairs and outages. No repair waits for this.
+
+use std::time::Duration;
+
+use quorate_model::cluster::{Note, RecordChange};
+use quorate_model::redis::{Change, Incident, Members, NodeId, SLOTS, Sight, Step, TakeoverCause, Trouble, name_of};
+use quorate_model::{Moment, Severity};
+use quorate_planner::redis::{Offsets, answers};
+
+use super::controller::{Cx, Effects, Polled, committed_map};
+use super::history::History;
+use super::status::Availability;
+use super::{Action, Repaired};
+use crate::runner::Effect;
+
+/// Between commits of the map. During a slot migration every poll has a new one.
+const MAP_PACE: Duration = Duration::from_secs(1);
+/// How long a takeover's event waits for an unresponsive successor, which alone can report the offset gap.
+const SUCCESSOR_MAX: Duration = Duration::from_secs(3);
+/// A shorter interruption is an ordinary failover, which has its own event.
+const OUTAGE_MIN: Duration = Duration::from_secs(1);
+/// A repair that repeats gets one event in this time, so that it does not displace the audit trail.
+const REPEAT_AFTER: Duration = Duration::from_secs(600);
+/// Repairs that are remembered for this.
+const RECENT_MAX: usize = 64;
+
+#[derive(Debug, Default)]
+pub(super) struct Journal {
+    pub(super) history: History,
+    successor_silent_since: Option<Moment>,
+    map_after: Option<Moment>,
+    /// Steps whose failure has an event, and when.
+    failures: Vec<(Step, Moment)>,
+}
+
+impl Journal {
+    /// A leader that has just started continues from the committed map.
+    pub(super) fn resume(&mut self, cx: &Cx<'_>) {
+        if cx.leads
+            && !self.history.is_complete()
+            && let Some(map) = committed_map(cx)
+        {
+            self.history.resume(&map);
+        }
+    }
+
+    pub(super) fn observe(&mut self, cx: &Cx<'_>, polled: &Polled, offsets: &Offsets, out: &mut Effects) {
+        let is_silent = polled.found.shards.iter().any(|shard| {
+            let sight = shard.address.as_ref().and_then(|address| polled.sights.get(address));
+            sight == Some(&Sight::Silent) && self.history.had_no_slots(&shard.master)
+        });
+        self.successor_silent_since = is_silent.then(|| self.successor_silent_since.unwrap_or(cx.now));
+        let waits = self
+            .successor_silent_since
+            .is_some_and(|since| cx.now.since(since) < SUCCESSOR_MAX);
+        if let Some(members) = polled.found.members.as_ref().filter(|_| !waits) {
+            let gap = |former: &NodeId, new: &NodeId| {
+                offsets.gap(former, answers(&polled.sights).find(|view| view.id == *new)?)
+            };
+            let lost = self.history.note(members, cx.unix, gap);
+            if !lost.is_empty() {
+                out.execute(Action::CountTakeovers(lost));
+            }
+        }
+        report_agents(cx, &polled.members, out);
+        self.commit(cx, out);
+    }
+
+    /// The events go first: once the map shows a takeover, no later leader reports it.
+    fn commit(&mut self, cx: &Cx<'_>, out: &mut Effects) {
+        let Some(map) = committed_map(cx) else { return };
+        self.history.settle(&map, cx.has_leader && cx.term.is_none());
+        if !cx.leads {
+            return;
+        }
+        let mut is_reported = true;
+        for (id, event) in self
+            .history
+            .takeovers()
+            .filter(|(id, _)| cx.is_replicated && !cx.record.state.takeovers.contains(id))
+        {
+            out.record(cx, Change::TakenOver(id.clone()), Some(event.clone()));
+            is_reported = false;
+        }
+        if is_reported
+            && self.map_after <= Some(cx.now)
+            && let Some(update) = self.history.update(&map)
+        {
+            self.map_after = Some(cx.now.after(MAP_PACE));
+            out.push(Effect::Commit(quorate_model::Change::RedisMapped { update }));
+        }
+    }
+
+    pub(super) fn repaired(
+        &mut self,
+        cx: &Cx<'_>,
+        finding: &Trouble,
+        result: &Repaired,
+        members: &Members,
+        out: &mut Effects,
+    ) {
+        let conflicts = result
+            .conflicts
+            .as_ref()
+            .map(|it| format!("; {it}"))
+            .unwrap_or_default();
+        let incident = Incident {
+            at: cx.unix,
+            problem: format!("{}{conflicts}", finding.problem),
+            steps: result.done.iter().map(|step| step.describe(members)).collect(),
+            failed: result
+                .failed
+                .as_ref()
+                .map(|(step, why)| format!("{}: {why}", step.describe(members))),
+        };
+        let is_repeated = result
+            .failed
+            .as_ref()
+            .is_some_and(|(step, _)| self.has_failed_before(step, cx.now));
+        if cx.is_replicated && cx.may_record && (!is_repeated || result.conflicts.is_some()) {
+            let kind = if incident.failed.is_some() {
+                "repair_failed"
+            } else {
+                "repaired"
+            };
+            let failure = incident.failed.iter().map(|why| format!("failed: {why}"));
+            let steps: Vec<String> = incident.steps.iter().cloned().chain(failure).collect();
+            out.push(Effect::Propose(RecordChange::Noted(Note::new(
+                kind,
+                format!("{}: {}", incident.problem, steps.join("; ")),
+            ))));
+        }
+        self.history.push(incident, result.done.last().and_then(Step::promoted));
+    }
+
+    fn has_failed_before(&mut self, step: &Step, now: Moment) -> bool {
+        self.failures.retain(|(_, at)| now.since(*at) < REPEAT_AFTER);
+        let is_known = self.failures.len() >= RECENT_MAX || self.failures.iter().any(|(it, _)| it == step);
+        if !is_known {
+            self.failures.push((step.clone(), now));
+        }
+        is_known
+    }
+}
+
+/// Reports the oldest promotion of each agent that has no event yet.
+fn report_agents(cx: &Cx<'_>, members: &Members, out: &mut Effects) {
+    for (agent, linked) in cx.agents.iter().filter(|_| cx.is_replicated) {
+        let reported = cx.record.state.reported.get(agent);
+        let Some(takeover) = linked.report.takeovers.iter().find(|it| Some(&it.at) > reported) else {
+            continue;
+        };
+        let cause = match takeover.cause {
+            TakeoverCause::Exited => "exited",
+            TakeoverCause::Frozen => "was frozen",
+            TakeoverCause::RestartFailed => "failed to restart from its AOF",
+            TakeoverCause::DiskLost => "lost its data",
+            TakeoverCause::DiskFull => "was running out of disk space",
+            TakeoverCause::Stopping => "was stopping",
+        };
+        let what = format!(
+            "master {} {cause}, and agent {agent} promoted {} (known gap: {} bytes)",
+            name_of(members, &takeover.from),
+            name_of(members, &takeover.node),
+            takeover.gap_bytes
+        );
+        out.record(
+            cx,
+            Change::Reported {
+                agent: agent.clone(),
+                at: takeover.at,
+            },
+            Some(Note::new("agent_promoted", what)),
+        );
+    }
+}
+
+/// Reports the beginning and the end of an outage, also one that nothing can repair.
+pub(super) fn report_outage(cx: &Cx<'_>, polled: &Polled, availability: &Availability, out: &mut Effects) {
+    match (cx.record.state.outage, availability.blocked_since) {
+        (true, None) => out.record(
+            cx,
+            Change::Outage(false),
+            Some(Note::new("outage_ended", "all slots accept writes again")),
+        ),
+        (false, Some(since)) if cx.now.since(since) >= OUTAGE_MIN => {
+            let worst = polled
+                .found
+                .troubles
+                .iter()
+                .map(|it| it.severity)
+                .max()
+                .max(Some(Severity::Warning));
+            let causes = polled
+                .found
+                .troubles
+                .iter()
+                .filter(|it| Some(it.severity) == worst)
+                .map(|it| it.problem.clone());
+            let summary = format!(
+                "writes are blocked, and {} of {SLOTS} slots are served",
+                polled.found.served
+            );
+            let what: Vec<String> = std::iter::once(summary).chain(causes.take(3)).collect();
+            out.record(
+                cx,
+                Change::Outage(true),
+                Some(Note::new("outage_began", what.join("; "))),
+            );
+        }
+        _ => {}
+    }
+}

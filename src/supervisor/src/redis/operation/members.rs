@@ -1,0 +1,203 @@
+//! Adds and removes servers while clients are served. Each phase is skipped if an earlier attempt completed it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quorate_model::redis::{Admission, Examination, NodeId, Policy, Sight, Sights, Step, View};
+use quorate_planner::redis::{
+    answers, dismiss, follow, invite, is_still_there, outsider, rebalance, replaced_by, vacate,
+};
+use quorate_redis::AskError;
+
+use super::migration::migrate;
+use super::session::SETTLING;
+use super::{ErrorKind, OperationError, Session, repair};
+
+const POLL_PAUSE: Duration = Duration::from_millis(200);
+/// Polls until all nodes know a new one: twenty seconds.
+const JOIN_POLLS_MAX: usize = 100;
+/// Polls of a new replica that has not started its first sync: ten seconds.
+const SYNC_POLLS_MAX: u32 = 50;
+
+pub(super) fn server_at<'a>(sights: &'a Sights, address: &str) -> Result<&'a View, OperationError> {
+    match sights.get(address) {
+        Some(Sight::Answers(view)) => Ok(view),
+        Some(other) => Err(OperationError::refused(format!("{address}: {other}"))),
+        None => Err(OperationError::refused(format!(
+            "the server at {address} announces another address"
+        ))),
+    }
+}
+
+pub(super) async fn add(session: &mut Session<'_>, new: &Admission) -> Result<Examination, OperationError> {
+    let address = &new.address;
+    session.seeds.insert(address.clone());
+    let (mut sights, _) = session.check(Policy::Store).await?;
+    if new.erase.as_ref() == Some(&server_at(&sights, address)?.id) {
+        let keys = outsider(&sights, address).map_err(OperationError::refused)?;
+        session.checkpoint().await?;
+        session.client.peer(address).await?.empty().await?;
+        session
+            .host
+            .warn(format!("{address} is empty: its {keys} keys are gone"));
+        (sights, _) = session.check(Policy::Store).await?;
+    }
+    let server = server_at(&sights, address)?;
+    let has_joined = session.is_resumed() && outsider(&sights, address).is_err();
+    if !has_joined {
+        let mut steps = invite(&sights, address).map_err(OperationError::refused)?;
+        // Last, so that a server that has joined needs none of the other steps.
+        steps.sort_by_key(|step| matches!(step, Step::Meet { .. }));
+        Box::pin(copy_users(session, address, &sights)).await;
+        session.execute(&steps, &sights).await?;
+    }
+    let joined = known(session, &server.id).await?;
+    if new.master {
+        return migrate(session, &|sights| rebalance(sights, &BTreeMap::new())).await;
+    }
+    if server.master().is_none() {
+        let step = follow(&joined, &server.id, new.replica_of.as_ref()).map_err(OperationError::refused)?;
+        session.execute(&[step], &joined).await?;
+    }
+    copied(session, &server.id).await?;
+    finish(session).await
+}
+
+/// Whether slots must be migrated before `node` leaves. A dead node has nothing that could move.
+pub(super) fn needs_vacating(sights: &Sights, node: &NodeId) -> bool {
+    vacate(sights, node).map_or_else(
+        |_| answers(sights).any(|view| view.id == *node),
+        |shifts| !shifts.is_empty(),
+    )
+}
+
+pub(super) fn last_replica_warning(found: &Examination, node: &NodeId) -> Option<String> {
+    let shard = found
+        .shards
+        .iter()
+        .find(|shard| matches!(&shard.replicas[..], [(only, _)] if only == node))?;
+    Some(format!(
+        "warning: it is the only replica of slots {}; `quorate redis add` gives them another",
+        shard.slots
+    ))
+}
+
+pub(super) async fn remove(
+    session: &mut Session<'_>,
+    node: &NodeId,
+    replicas: &[NodeId],
+) -> Result<Examination, OperationError> {
+    let (mut sights, mut found) = session.check(Policy::Store).await?;
+    session.seeds = sights.keys().cloned().collect();
+    if needs_vacating(&sights, node) {
+        migrate(session, &|sights| vacate(sights, node)).await?;
+        (sights, found) = session.check(Policy::Store).await?;
+    }
+    if let Some(successor) = replaced_by(replicas, &sights) {
+        let what = format!("{successor} has taken over from {node} meanwhile, and has the rest of its slots");
+        let remedy = format!("run `quorate redis remove {successor}`, then repeat this command");
+        return Err(OperationError::new(ErrorKind::Refused, what, remedy));
+    }
+    let steps = dismiss(&sights, node).map_err(OperationError::refused)?;
+    if let Some(warning) = last_replica_warning(&found, node) {
+        session.host.warn(warning);
+    }
+    session.execute(&steps, &sights).await?;
+    session
+        .seeds
+        .retain(|address| sights.get(address).is_none_or(|sight| !is_still_there(node, sight)));
+    let name = quorate_model::redis::name_of(&found.members.unwrap_or_default(), node);
+    session
+        .host
+        .warn(format!("{name} is out of the cluster: stop its server"));
+    finish(session).await
+}
+
+async fn finish(session: &mut Session<'_>) -> Result<Examination, OperationError> {
+    session.pause(SETTLING).await?;
+    Ok(repair(session, Policy::Store).await?.0)
+}
+
+/// Gives a new server the ACL users of a master, before any client is sent there. An account without `ACL` may still add servers.
+async fn copy_users(session: &Session<'_>, new: &str, sights: &Sights) {
+    let client = session.client;
+    let has_slots =
+        |sight: &Sight| matches!(sight, Sight::Answers(view) if view.own().is_some_and(|own| !own.slots.is_empty()));
+    let Some((master, _)) = sights.iter().find(|(_, sight)| has_slots(sight)) else {
+        return;
+    };
+    let copying = async {
+        let mut server = client.peer(new).await?;
+        let names = server.copy_users(&mut client.peer(master).await?).await?;
+        Ok::<_, AskError>((server, names))
+    };
+    match copying.await {
+        Ok((_, names)) if names.is_empty() => {}
+        Ok((mut server, names)) => {
+            session
+                .host
+                .note(format!("{new} gets the ACL users {} of {master}", names.join(", ")));
+            if server.save_users().await.is_err() && !client.parent(new).await.is_some_and(|it| it.is_there) {
+                session.host.warn("warning: `ACL SAVE` failed there: put them into its configuration, or it forgets them at its restart".to_owned());
+            }
+        }
+        Err(error) => session.host.warn(format!(
+            "warning: the ACL users of {master} were not copied ({}): make them at {new} yourself",
+            quorate_api::chain(&error)
+        )),
+    }
+}
+
+/// Waits until a node and all others know each other, and it serves.
+async fn known(session: &Session<'_>, node: &NodeId) -> Result<Sights, OperationError> {
+    for _ in 0..JOIN_POLLS_MAX {
+        let sights = session.poll().await;
+        if is_known(&sights, node) {
+            return Ok(sights);
+        }
+        session.pause(POLL_PAUSE).await?;
+    }
+    let remedy = "see whether the nodes reach each other's bus port, which is 10000 above the port for clients";
+    Err(OperationError::failed(
+        format!("{node} has not completed the handshake with the other nodes"),
+        remedy,
+    ))
+}
+
+/// Among the addresses may be servers that were taken out, or that are to join later: they know nobody.
+fn is_known(sights: &Sights, node: &NodeId) -> bool {
+    let members = || {
+        sights.values().filter_map(|sight| match sight {
+            Sight::Answers(view) if view.nodes.len() > 1 => Some(view),
+            _ => None,
+        })
+    };
+    let knows = |view: &View, id: &NodeId| view.nodes.get(id).is_some_and(|line| !line.handshake);
+    let new = members().find(|view| view.id == *node && view.ok);
+    new.is_some_and(|new| members().all(|member| knows(member, node) && knows(new, &member.id)))
+}
+
+/// Waits until a new replica has what its master has.
+async fn copied(session: &Session<'_>, node: &NodeId) -> Result<(), OperationError> {
+    let mut looks = 0;
+    loop {
+        let sights = session.poll().await;
+        let view = sights.values().find_map(|sight| match sight {
+            Sight::Answers(view) if view.id == *node => Some(&view.replication),
+            _ => None,
+        });
+        match view {
+            Some(replication) if replication.link_up => return Ok(()),
+            // A first copy takes as long as it takes.
+            Some(replication) if replication.syncing => looks = 0,
+            _ => looks += 1,
+        }
+        if looks > SYNC_POLLS_MAX {
+            let what = format!("{node} has joined the cluster but does not replicate");
+            let remedy =
+                "see its log: with a password it needs `masterauth`, and `masteruser` if that is not `default`";
+            return Err(OperationError::failed(what, remedy));
+        }
+        session.pause(POLL_PAUSE).await?;
+    }
+}

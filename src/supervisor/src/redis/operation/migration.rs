@@ -1,0 +1,128 @@
+//! Migrates slots while clients are served. It plans again after each round, because masters may fail meanwhile.
+
+use quorate_api::chain;
+use quorate_model::redis::{Examination, Policy, Shift, Sights};
+use quorate_redis::StepError;
+
+use super::rescue::{self, AtRisk};
+use super::session::{ROUNDS_MAX, SETTLING};
+use super::{ErrorKind, OperationError, Session, capacity, not_converging, repair};
+
+/// Slots that are open together.
+const BATCH: usize = 16;
+
+/// The migrations that are left, or why none may start.
+type Remaining<'a> = &'a (dyn Fn(&Sights) -> Result<Vec<Shift>, String> + Sync);
+
+/// Migrates until nothing remains.
+pub(super) async fn migrate(
+    session: &mut Session<'_>,
+    remaining: Remaining<'_>,
+) -> Result<Examination, OperationError> {
+    let mut at_risk = AtRisk::default();
+    let ended = Box::pin(rounds(session, remaining, &mut at_risk)).await;
+    let accounted = rescue::account_for(session, at_risk).await;
+    ended.and_then(|found| accounted.map(|()| found))
+}
+
+async fn rounds(
+    session: &mut Session<'_>,
+    remaining: Remaining<'_>,
+    at_risk: &mut AtRisk,
+) -> Result<Examination, OperationError> {
+    let (mut may_be_open, mut has_begun) = (session.is_resumed(), session.is_resumed());
+    for _ in 0..ROUNDS_MAX {
+        let (sights, found) = session.check(Policy::Store).await?;
+        let shifts = match remaining(&sights) {
+            Ok(shifts) if shifts.is_empty() => return Ok(found),
+            Ok(shifts) => shifts,
+            Err(why) if !may_be_open => return Err(OperationError::refused(why)),
+            Err(_) => {
+                repair(session, Policy::Store).await?;
+                may_be_open = false;
+                continue;
+            }
+        };
+        may_be_open = true;
+        let mut warnings = Vec::new();
+        let checked = Box::pin(capacity::refusal(session, &shifts, &sights, &mut warnings)).await;
+        match checked {
+            Ok(None) => warnings.into_iter().for_each(|line| session.host.warn(line)),
+            Ok(Some(refusal)) => return Err(refusal),
+            Err(error) if !has_begun => return Err(error.into()),
+            // A master has failed since the poll.
+            Err(error) => {
+                session.host.note(chain(&error));
+                continue;
+            }
+        }
+        session.seeds.extend(sights.keys().cloned());
+        if std::mem::replace(&mut has_begun, true) {
+            session.host.note("continuing with the remaining slots".to_owned());
+        }
+        Box::pin(round(session, &shifts, &sights, at_risk)).await?;
+        session.pause(SETTLING).await?;
+    }
+    Err(not_converging())
+}
+
+/// If a node fails, the rest is left to the next round. A cancellation waits for the open slots.
+async fn round(
+    session: &Session<'_>,
+    shifts: &[Shift],
+    sights: &Sights,
+    at_risk: &mut AtRisk,
+) -> Result<(), OperationError> {
+    let total: usize = shifts.iter().map(|shift| shift.slots.len()).sum();
+    let (mut done, mut keys) = (0, 0);
+    for shift in shifts {
+        session.checkpoint().await?;
+        let mut mover = match session.client.mover(&shift.from, &shift.to, sights).await {
+            Ok(mover) => mover,
+            Err(error) => return interrupted(session, &error, done, total),
+        };
+        let slots: Vec<u16> = shift.slots.iter().collect();
+        for batch in slots.chunks(BATCH) {
+            match Box::pin(mover.slots(batch)).await {
+                Ok(moved) => (done, keys) = (done + batch.len(), keys + moved),
+                Err(error) => {
+                    at_risk.add(session, mover.into_backups());
+                    return interrupted(session, &error, done, total);
+                }
+            }
+            session.host.progress(done, total, keys);
+            if session.stop.is_cancelled() {
+                let remedy = format!(
+                    "no slot is open; to continue, repeat the command, with `--slots {}` if it had that option; after `add`, run `quorate redis rebalance`",
+                    total - done
+                );
+                return Err(OperationError::new(
+                    ErrorKind::Cancelled,
+                    format!("stopped after {done} of {total} slots"),
+                    remedy,
+                ));
+            }
+        }
+    }
+    session.host.note(format!("{done} slots with {keys} keys moved"));
+    Ok(())
+}
+
+/// Fails if another round would meet the same error.
+fn interrupted(session: &Session<'_>, error: &StepError, done: usize, total: usize) -> Result<(), OperationError> {
+    let what = format!(
+        "the slot migration stopped after {done} of {total} slots: {}",
+        chain(error)
+    );
+    let remedy = match error {
+        StepError::Busy(_) => "wait until `quorate redis check` no longer reports `slot.moving`",
+        StepError::TargetFull { .. } => {
+            "raise `maxmemory` on the target and its replicas, run `quorate redis fix`, and repeat the command"
+        }
+        _ => {
+            session.host.note(what);
+            return Ok(());
+        }
+    };
+    Err(OperationError::failed(what, remedy))
+}

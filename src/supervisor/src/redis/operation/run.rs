@@ -1,0 +1,107 @@
+//! Brings a cluster to the state that a task describes.
+
+use quorate_api::chain;
+use quorate_model::redis::{Examination, NodeId, Policy, Shift, Sights, Step, Task};
+use quorate_planner::redis::{open_migrations, resume, resume_rebalance, switchover_target};
+use quorate_redis::{Client, StepError};
+
+use super::migration::migrate;
+use super::session::SETTLING;
+use super::{OperationError, Session, members, not_converging, repair};
+
+/// Runs or resumes a task, and returns the state of the cluster afterwards.
+///
+/// # Errors
+/// If it is refused, fails or is stopped.
+pub async fn run(session: &mut Session<'_>, task: &Task) -> Result<Examination, OperationError> {
+    if session.is_resumed() {
+        // A former leader that is frozen or partitioned still holds the migration lock.
+        let sights = session.poll().await;
+        session.checkpoint().await?;
+        if let Err(error) = Box::pin(session.client.disconnect_movers(&sights)).await {
+            session.host.note(chain(&error));
+        }
+    }
+    let ended = match task {
+        Task::Switchover { from, to } => Box::pin(switchover(session, from, to)).await,
+        Task::Fix { policy } => {
+            let repaired = Box::pin(repair(session, *policy)).await;
+            repaired.and_then(|(found, is_done)| is_done.then_some(found).ok_or_else(not_converging))
+        }
+        Task::Reshard { shifts, anchor } => migrate(session, &|sights| resume(sights, *anchor, shifts)).await,
+        Task::Rebalance { weights, masters } => {
+            migrate(session, &|sights| resume_rebalance(sights, weights, masters)).await
+        }
+        Task::Add(new) => Box::pin(members::add(session, new)).await,
+        Task::Remove { node, replicas } => Box::pin(members::remove(session, node, replicas)).await,
+        Task::Rollback { shifts, offline } => Box::pin(rollback(session, shifts, *offline)).await,
+    };
+    session.report_conflicts();
+    ended
+}
+
+async fn switchover(session: &Session<'_>, from: &NodeId, to: &NodeId) -> Result<Examination, OperationError> {
+    let (sights, found) = session.check(Policy::Store).await?;
+    if found.shards.iter().any(|shard| shard.master == *to) {
+        return Ok(found);
+    }
+    let node = switchover_target(&sights, from, Some(to)).map_err(OperationError::refused)?;
+    session
+        .execute(
+            &[Step::HandOver {
+                node,
+                from: from.clone(),
+            }],
+            &sights,
+        )
+        .await?;
+    tokio::time::sleep(SETTLING).await;
+    Ok(session.check(Policy::Store).await?.1)
+}
+
+async fn rollback(session: &mut Session<'_>, planned: &[Shift], offline: bool) -> Result<Examination, OperationError> {
+    let (sights, _) = session.check(Policy::Store).await?;
+    // An interrupted rollback is an open migration in the opposite direction. That one must be finished, not reverted.
+    let mut open = open_migrations(&sights);
+    open.retain(|shift| planned.iter().any(|it| (&it.from, &it.to) == (&shift.from, &shift.to)));
+    if open.is_empty() && !session.is_resumed() {
+        session
+            .host
+            .warn("no slot migration is open between two reachable masters".to_owned());
+    }
+    for shift in &open {
+        session.checkpoint().await?;
+        Box::pin(revert(session.client, shift, offline, &sights))
+            .await
+            .map_err(|error| {
+                let what = format!(
+                    "Redis slots {} were not returned to {}: {}",
+                    shift.slots,
+                    shift.from,
+                    chain(&error)
+                );
+                OperationError::failed(
+                    what,
+                    "`quorate redis check` shows their state; `quorate redis fix` closes them",
+                )
+            })?;
+        session.host.note(format!(
+            "slots {} and their keys are back at {}",
+            shift.slots, shift.from
+        ));
+        session.pause(SETTLING).await?;
+    }
+    if session.is_resumed() {
+        return Ok(repair(session, Policy::Store).await?.0);
+    }
+    Ok(session.check(Policy::Store).await?.1)
+}
+
+async fn revert(client: &Client, shift: &Shift, offline: bool, sights: &Sights) -> Result<(), StepError> {
+    let slots: Vec<u16> = shift.slots.iter().collect();
+    let mut mover = client.mover(&shift.from, &shift.to, sights).await?;
+    match mover.roll_back(&slots).await {
+        Err(StepError::Irreversible(_)) if offline => mover.roll_back_offline(&slots).await,
+        outcome => outcome.map(drop),
+    }
+}

@@ -1,0 +1,161 @@
+//! What an operation runs with: a client, addresses, and the terminal or job that hosts it.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use quorate_api::chain;
+use quorate_model::redis::{Eligibility, Examination, Policy, Sights, Step};
+use quorate_planner::redis::{Offsets, answers, examine_declared, respect_maintenance};
+use quorate_redis::Client;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use super::OperationError;
+
+/// Rounds of changes; one repair reveals the next. More means that something reverts them.
+pub(super) const ROUNDS_MAX: usize = 12;
+/// For a change to spread over the cluster bus.
+pub(super) const SETTLING: Duration = Duration::from_millis(1500);
+
+/// Where an operation runs. By default its output is discarded and it needs no permission.
+pub trait Host: Sync + fmt::Debug {
+    /// Reports a step.
+    fn note(&self, _line: String) {}
+
+    /// Reports something that the operator must still see when the operation has ended.
+    fn warn(&self, line: String) {
+        self.note(line);
+    }
+
+    /// Reports that `done` of the `total` slots of this round have been migrated, with so many `keys`.
+    fn progress(&self, _done: usize, _total: usize, _keys: usize) {}
+
+    /// Whether the operation may make its next change.
+    fn may_act(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async { true })
+    }
+}
+
+impl Host for () {}
+
+/// What differs in a supervisor. There the controller makes all failovers, because it knows the replicas' lag.
+#[derive(Debug, Clone, Default)]
+pub struct Supervision {
+    /// The committed restrictions.
+    pub eligibility: Eligibility,
+    /// Whether an earlier attempt may have left the work half done.
+    pub resumed: bool,
+    /// Where keys are saved that a migration may have lost.
+    pub rescue_dir: Option<PathBuf>,
+}
+
+/// One operation's access to a cluster.
+#[derive(Debug)]
+pub struct Session<'a> {
+    pub(super) client: &'a Client,
+    pub(super) host: &'a dyn Host,
+    /// Grows with each round, because the first addresses may fail.
+    pub(super) seeds: BTreeSet<String>,
+    /// Stops the operation at the next point where no slot is open.
+    pub stop: CancellationToken,
+    /// None for a direct command.
+    pub supervision: Option<Supervision>,
+}
+
+impl<'a> Session<'a> {
+    /// A session with the cluster that `seeds` lead to.
+    #[must_use]
+    pub fn new(client: &'a Client, seeds: &[String], host: &'a dyn Host) -> Self {
+        Self {
+            client,
+            host,
+            seeds: seeds.iter().cloned().collect(),
+            stop: CancellationToken::new(),
+            supervision: None,
+        }
+    }
+
+    /// Polls and examines the cluster. Unresponsive nodes get a few seconds.
+    ///
+    /// # Errors
+    /// If no node answers.
+    pub async fn check(&self, policy: Policy) -> Result<(Sights, Examination), OperationError> {
+        self.examine(Box::pin(self.client.look_patiently(&self.addresses())).await, policy)
+    }
+
+    pub(super) fn addresses(&self) -> Vec<String> {
+        self.seeds.iter().cloned().collect()
+    }
+
+    pub(super) async fn poll(&self) -> Sights {
+        Box::pin(self.client.look(&self.addresses())).await
+    }
+
+    pub(super) fn examine(&self, mut sights: Sights, policy: Policy) -> Result<(Sights, Examination), OperationError> {
+        if answers(&sights).next().is_none() {
+            let errors: Vec<String> = sights
+                .iter()
+                .map(|(address, sight)| format!("{address}: {sight}"))
+                .collect();
+            return Err(OperationError::failed(
+                format!("no node of a Redis Cluster answers ({})", errors.join("; ")),
+                "name a node that runs with `cluster-enabled yes`; with a password: --password-file",
+            ));
+        }
+        let eligibility = self
+            .supervision
+            .as_ref()
+            .map(|it| it.eligibility.clone())
+            .unwrap_or_default();
+        Offsets::default().exclude(&mut sights, &eligibility);
+        let mut found = examine_declared(&sights, usize::MAX, policy);
+        respect_maintenance(&mut found, &sights, &eligibility.maintenance);
+        Ok((sights, found))
+    }
+
+    pub(super) fn is_resumed(&self) -> bool {
+        self.supervision.as_ref().is_some_and(|it| it.resumed)
+    }
+
+    /// Fails if the operation was cancelled or has lost its authority.
+    pub(super) async fn checkpoint(&self) -> Result<(), OperationError> {
+        if self.stop.is_cancelled() {
+            return Err(OperationError::cancelled());
+        }
+        if self.host.may_act().await {
+            return Ok(());
+        }
+        Err(OperationError::no_quorum())
+    }
+
+    pub(super) async fn pause(&self, duration: Duration) -> Result<(), OperationError> {
+        self.stop
+            .run_until_cancelled(sleep(duration))
+            .await
+            .ok_or_else(OperationError::cancelled)
+    }
+
+    /// Executes steps that belong together, until one fails.
+    pub(super) async fn execute(&self, steps: &[Step], sights: &Sights) -> Result<(), OperationError> {
+        self.checkpoint().await?;
+        for step in steps {
+            Box::pin(self.client.carry_out(step, sights)).await.map_err(|error| {
+                OperationError::failed(
+                    format!("step \"{step}\" failed: {}", chain(&error)),
+                    "run `quorate redis fix`, then repeat the command",
+                )
+            })?;
+            self.host.note(step.to_string());
+        }
+        Ok(())
+    }
+
+    pub(super) fn report_conflicts(&self) {
+        if let Some(conflicts) = self.client.take_conflicts() {
+            self.host.warn(format!("warning: {conflicts}"));
+        }
+    }
+}

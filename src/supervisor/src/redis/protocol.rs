@@ -1,0 +1,144 @@
+//! The messages between the Redis controller and its driver.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_model::cluster::JobId;
+use quorate_model::redis::{Eligibility, NodeId, Published, Shard, Sights, Step, Task, Trouble};
+
+use super::operation::{OperationError, Preview};
+
+/// How the driver polls.
+#[derive(Debug, Clone, Default)]
+pub struct Poll {
+    /// Counts the repairs that have ended. A poll that began before the last one is not acted on.
+    pub generation: u64,
+    /// Whether a repair is pending.
+    pub urgent: bool,
+    /// Whether every node of a large cluster is asked for its node list.
+    pub all_views: bool,
+    /// The shards that get test writes; none unless this supervisor leads.
+    pub probed: Option<Vec<Shard>>,
+    /// The committed addresses, in case no configured one leads to the cluster.
+    pub known: Option<Published>,
+}
+
+impl Poll {
+    /// The time from the end of one poll to the next.
+    #[must_use]
+    pub const fn interval(&self) -> Duration {
+        Duration::from_millis(if self.urgent { 160 } else { 300 })
+    }
+}
+
+/// What the driver reports.
+#[derive(Debug, Clone)]
+pub enum Observation {
+    /// The replies of all nodes.
+    Polled {
+        /// By address.
+        sights: Sights,
+        /// [`Poll::generation`] when the poll began.
+        generation: u64,
+    },
+    /// The running job has migrated more slots.
+    Migrated {
+        /// The slots of this round that are done.
+        done: u64,
+        /// Those that are left.
+        left: u64,
+    },
+}
+
+/// Work for the driver.
+#[derive(Debug, Clone)]
+pub enum Action {
+    /// Executes the [next steps](Trouble::next_steps) of each finding, in order.
+    Repair {
+        /// The findings.
+        findings: Vec<Trouble>,
+        /// The poll that they are based on.
+        sights: Arc<Sights>,
+    },
+    /// Bars replicas from Redis's own elections. It needs no leadership.
+    Bar {
+        /// The replicas.
+        nodes: Vec<NodeId>,
+        /// The poll in which they answered.
+        sights: Arc<Sights>,
+    },
+    /// Searches a new master for keys of other masters' slots, and marks those slots for the next poll.
+    Search {
+        /// The master's shard.
+        shard: Shard,
+        /// The poll in which it answered.
+        sights: Arc<Sights>,
+    },
+    /// Runs an operator's job.
+    Job {
+        /// The job.
+        id: JobId,
+        /// Its goal.
+        task: Task,
+        /// The addresses that answer.
+        seeds: Vec<String>,
+        /// The committed restrictions.
+        eligibility: Eligibility,
+        /// Whether an earlier attempt may have been interrupted.
+        resumed: bool,
+    },
+    /// Lets a job stop once its open slots are closed, however long that takes.
+    StopJob(JobId),
+    /// Adds takeovers to the metrics: the lost bytes of each.
+    CountTakeovers(Vec<u64>),
+}
+
+/// The result of an [`Action`].
+#[derive(Debug, Clone)]
+pub enum Outcome {
+    /// One result for each finding that was attempted.
+    Repaired(Vec<Repaired>),
+    /// An attempt at a job has ended.
+    Job {
+        /// How.
+        result: Result<(), OperationError>,
+        /// Its warnings and last steps.
+        output: Vec<String>,
+    },
+    /// Whether any other action succeeded.
+    Done(bool),
+}
+
+/// The result of one finding's repair.
+#[derive(Debug, Clone, Default)]
+pub struct Repaired {
+    /// The steps that succeeded.
+    pub done: Vec<Step>,
+    /// The first one that did not.
+    pub failed: Option<(Step, Failure)>,
+    /// A description of keys that had two values.
+    pub conflicts: Option<String>,
+}
+
+/// Why a step was not completed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Failure {
+    /// No server was contacted, so it can be retried at once.
+    #[error("no quorum has confirmed that this supervisor still leads")]
+    NoQuorum,
+    /// The action was cancelled.
+    #[error("interrupted by a failover, a pause or a leader change")]
+    Interrupted,
+    /// A server failed or refused.
+    #[error("{0}")]
+    Server(String),
+}
+
+/// An operation that was planned against the live cluster.
+#[derive(Debug, Clone)]
+pub struct Request {
+    /// The plan. A failure is passed on too, because the runner answers a repeated request with its first result.
+    pub preview: Result<Preview, OperationError>,
+    /// A dry run is allowed while a job is running.
+    pub dry_run: bool,
+}

@@ -1,0 +1,257 @@
+//! Schedules automatic repairs: votes for them, commits losses, audits, and runs one batch at a time.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use quorate_model::Moment;
+use quorate_model::cluster::Note;
+use quorate_model::redis::{Change, Due, NodeId, Step, Trouble, Winner};
+use quorate_planner::redis::{Hold, Violation, answers, audit, due, plan, urgent_bars};
+
+use super::controller::{Cx, Effects, Polled};
+use super::history::History;
+use super::{Action, Failure, Outcome, Repaired};
+use crate::runner::{ActionId, Effect};
+
+/// After a failure, so that servers and logs are not flooded.
+const RETRY_AFTER: Duration = Duration::from_secs(5);
+/// The same for a bar, which races with Redis's election.
+const BAR_RETRY_AFTER: Duration = Duration::from_millis(300);
+/// A vote or commit that arrives later than this after a poll waits for the next one.
+const POLL_AGE_MAX: Duration = Duration::from_millis(200);
+/// Steps of one vote, so that it fits into a frame. The rest is voted on once these are done.
+const VOTE_MAX: usize = 1024;
+/// Attempts to search a new master for stranded keys.
+const SEARCH_TRIES: u8 = 20;
+
+/// A repair that is not being executed.
+#[derive(Debug)]
+pub(super) struct Held {
+    pub(super) what: String,
+    pub(super) due_at: Moment,
+    pub(super) hold: Option<Hold>,
+    pub(super) violation: Option<Violation>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Repairs {
+    pub(super) held: Vec<Held>,
+    due: Due,
+    running: Option<(ActionId, Vec<Trouble>)>,
+    is_cancelled: bool,
+    generation: u64,
+    /// The last batch's repairs, and from when each counts again if the next poll still needs it.
+    attempted: Vec<(Vec<Step>, Moment)>,
+    barring: Option<ActionId>,
+    bar_after: Option<Moment>,
+    /// New masters, with the searches that are left for each.
+    unsearched: BTreeMap<NodeId, u8>,
+    searching: Option<(ActionId, NodeId)>,
+}
+
+impl Repairs {
+    pub(super) const fn generation(&self) -> u64 {
+        self.generation
+    }
+
+    /// Whether the running batch has a promotion. Such a batch has nothing else.
+    pub(super) fn is_promoting(&self) -> bool {
+        self.running
+            .as_ref()
+            .is_some_and(|(_, batch)| batch.iter().any(promotes))
+    }
+
+    /// Takes in a poll, before `history` does.
+    pub(super) fn observe(&mut self, cx: &Cx<'_>, polled: &Polled, history: &History, out: &mut Effects) {
+        let found = &polled.found;
+        self.due.note(found, cx.now);
+        if polled.generation == self.generation {
+            self.attempted
+                .drain(..)
+                .for_each(|(steps, from)| self.due.postpone(&steps, from));
+        }
+        let nodes = urgent_bars(cx.record, &polled.sights);
+        if !nodes.is_empty() && self.barring.is_none() && self.bar_after <= Some(cx.now) {
+            self.barring = Some(out.execute(Action::Bar {
+                nodes,
+                sights: polled.sights.clone(),
+            }));
+        }
+        for step in cx
+            .record
+            .state
+            .approved
+            .iter()
+            .filter(|step| found.steps().all(|it| it != *step))
+        {
+            out.record(cx, Change::LossSettled(step.clone()), None);
+        }
+        self.unsearched
+            .retain(|id, tries| *tries > 0 && polled.members.contains_key(id));
+        let promoted = found
+            .shards
+            .iter()
+            .map(|shard| &shard.master)
+            .filter(|id| history.had_no_slots(id));
+        self.unsearched.extend(promoted.map(|id| (id.clone(), SEARCH_TRIES)));
+        self.search(cx, polled, out);
+    }
+
+    /// This supervisor's vote: the repairs that are due, and a bar for each `lagging` replica that the leader should record.
+    pub(super) fn vote(&self, cx: &Cx<'_>, polled: &Polled, lagging: &BTreeSet<NodeId>) -> Vec<Step> {
+        let repairs = due(&polled.found, &self.due, cx.record.spec.grace, cx.now).flat_map(Trouble::next_steps);
+        let bars = lagging.iter().map(|node| Step::Bar {
+            node: node.clone(),
+            barred: true,
+        });
+        repairs.cloned().chain(bars).take(VOTE_MAX).collect()
+    }
+
+    /// Starts the repairs that nothing holds back, or interrupts the running ones for a failover or a pause.
+    pub(super) fn act(&mut self, cx: &Cx<'_>, polled: &Polled, out: &mut Effects) {
+        let mut ready = self.ready(cx, polled, out);
+        if let Some((id, batch)) = &self.running {
+            let steps = || batch.iter().flat_map(Trouble::next_steps);
+            let is_outranked = steps().any(moves_keys)
+                && ready
+                    .iter()
+                    .flat_map(Trouble::steps)
+                    .any(|step| is_urgent(step) && steps().all(|it| it != step));
+            let is_forbidden = batch.iter().any(|it| Hold::by_record(cx.record, it).is_some());
+            if (is_outranked || is_forbidden) && !batch.iter().any(is_atomic) && !self.is_cancelled {
+                self.is_cancelled = true;
+                out.push(Effect::Cancel(*id));
+            }
+            return;
+        }
+        // The search marks slots, so only a failover may run beside it.
+        ready.retain(|it| self.searching.is_none() || it.steps().iter().any(is_urgent));
+        if ready.iter().any(promotes) {
+            ready.retain(promotes);
+        }
+        if !ready.is_empty() {
+            ready.truncate(ready.iter().position(is_atomic).map_or(usize::MAX, |at| at + 1));
+            let id = out.execute(Action::Repair {
+                findings: ready.clone(),
+                sights: polled.sights.clone(),
+            });
+            (self.running, self.is_cancelled) = (Some((id, ready)), false);
+        }
+    }
+
+    fn ready(&mut self, cx: &Cx<'_>, polled: &Polled, out: &mut Effects) -> Vec<Trouble> {
+        let may_act = cx.leads && polled.generation == self.generation && cx.now.since(polled.at) <= POLL_AGE_MAX;
+        let mut ready = Vec::new();
+        self.held.clear();
+        for planned in plan(
+            cx.record,
+            &polled.found,
+            &self.due,
+            cx.votes,
+            cx.others_needed,
+            polled.at,
+        ) {
+            let (finding, hold) = (planned.finding, planned.hold);
+            let mut audited = finding.next_steps().iter().filter(|_| hold.is_none());
+            let violation = audited.find_map(|step| audit(cx.record, &polled.sights, step).err());
+            if may_act && hold.is_none() && violation.is_none() {
+                ready.push(finding.clone());
+                continue;
+            }
+            let what = finding.describe_repair(&polled.members);
+            for step in finding
+                .steps()
+                .iter()
+                .filter(|step| may_act && hold == Some(Hold::Commit) && step.loses_data())
+            {
+                let event = Note::new("loss_approved", format!("{}: {what}", finding.problem));
+                out.record(cx, Change::LossApproved(step.clone()), Some(event));
+            }
+            self.held.push(Held {
+                what,
+                due_at: planned.due_at,
+                hold,
+                violation,
+            });
+        }
+        ready
+    }
+
+    /// If Redis has replaced both masters of a migration, only the keys at the target's successor reveal it.
+    fn search(&mut self, cx: &Cx<'_>, polled: &Polled, out: &mut Effects) {
+        let shards = &polled.found.shards;
+        let may_act = cx.leads && cx.record.spec.automatic && cx.record.paused.is_none();
+        let is_calm = shards.iter().all(|shard| shard.serves) && answers(&polled.sights).all(|view| !view.moving);
+        let is_idle = self.running.is_none() && self.searching.is_none() && polled.generation == self.generation;
+        if may_act
+            && is_calm
+            && is_idle
+            && let Some(shard) = shards.iter().find(|it| self.unsearched.contains_key(&it.master))
+        {
+            let id = out.execute(Action::Search {
+                shard: shard.clone(),
+                sights: polled.sights.clone(),
+            });
+            self.searching = Some((id, shard.master.clone()));
+        }
+    }
+
+    /// Takes in the end of an action, and returns the repairs that it attempted.
+    pub(super) fn finished(
+        &mut self,
+        cx: &Cx<'_>,
+        id: ActionId,
+        outcome: Option<&Outcome>,
+    ) -> Vec<(Trouble, Repaired)> {
+        let succeeded = matches!(outcome, Some(Outcome::Done(true)));
+        if self.barring.take_if(|it| *it == id).is_some() && !succeeded {
+            self.bar_after = Some(cx.now.after(BAR_RETRY_AFTER));
+        }
+        if let Some((_, master)) = self.searching.take_if(|(it, _)| *it == id)
+            && let Some(tries) = self.unsearched.get_mut(&master)
+        {
+            *tries = if succeeded { 0 } else { tries.saturating_sub(1) };
+        }
+        let Some((_, batch)) = self.running.take_if(|(it, _)| *it == id) else {
+            return Vec::new();
+        };
+        self.generation += 1;
+        let Some(Outcome::Repaired(results)) = outcome else {
+            return Vec::new();
+        };
+        for (finding, result) in batch.iter().zip(results) {
+            let delay = match result.failed {
+                None | Some((_, Failure::NoQuorum)) => Duration::ZERO,
+                Some((_, Failure::Interrupted | Failure::Server(_))) => RETRY_AFTER,
+            };
+            self.attempted.push((finding.steps().to_vec(), cx.now.after(delay)));
+        }
+        batch.into_iter().zip(results.iter().cloned()).collect()
+    }
+}
+
+fn promotes(finding: &Trouble) -> bool {
+    finding.steps().iter().any(|step| step.promoted().is_some())
+}
+
+const fn is_urgent(step: &Step) -> bool {
+    step.promoted().is_some() || matches!(step, Step::Bar { barred: true, .. })
+}
+
+/// Such a step can take minutes.
+pub(super) const fn moves_keys(step: &Step) -> bool {
+    matches!(step, Step::Finish { .. } | Step::Return { .. })
+}
+
+/// The repair of a torn slot must not be interrupted: afterwards nothing shows which side has the newer keys.
+pub(super) fn is_atomic(finding: &Trouble) -> bool {
+    finding.next_steps().iter().any(|step| {
+        matches!(
+            step,
+            Step::Finish {
+                winner: Winner::Receiver,
+                ..
+            }
+        )
+    })
+}

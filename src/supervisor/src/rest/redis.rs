@@ -1,0 +1,181 @@
+//! Operations on Redis Clusters. Each is planned against the live cluster and then runs as a job.
+
+use std::sync::Arc;
+
+use axum::extract::State;
+use quorate_api::rest::{
+    AccessRole, EngineView, RedisAddRequest, RedisFixRequest, RedisRebalanceRequest, RedisRemoveRequest,
+    RedisReshardRequest, RedisRollbackRequest, RedisSwitchoverRequest,
+};
+use quorate_model::redis::Policy;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::api::Api;
+use super::auth::{Admin, Caller, Operator};
+use super::error::ApiError;
+use super::extract::Body;
+use super::operation::{Answer, Envelope, OperationResponses, reason, submit_redis};
+use crate::redis::operation::{Operation, OperationError, Session, Supervision, prepare};
+use crate::redis::{Request, client};
+
+pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
+    OpenApiRouter::new()
+        .routes(routes!(switchover))
+        .routes(routes!(fix))
+        .routes(routes!(reshard))
+        .routes(routes!(rebalance))
+        .routes(routes!(add))
+        .routes(routes!(remove))
+        .routes(routes!(rollback))
+}
+
+/// Promote a Redis master's replica without losing writes.
+#[utoipa::path(post, path = "/v1/redis/switchover", operation_id = "redis_switchover", tag = "act", security(("bearer" = [])),
+    request_body = RedisSwitchoverRequest, responses(OperationResponses))]
+async fn switchover(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<RedisSwitchoverRequest>) -> Answer {
+    submit(
+        &api,
+        caller,
+        body.cluster.clone(),
+        body.why.clone(),
+        Operation::Switchover(body),
+    )
+    .await
+}
+
+/// Make all possible repairs of a Redis Cluster. `policy: cache` gives up data and needs the admin role.
+#[utoipa::path(post, path = "/v1/redis/fix", operation_id = "redis_fix", tag = "act", security(("bearer" = [])),
+    request_body = RedisFixRequest, responses(OperationResponses))]
+async fn fix(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<RedisFixRequest>) -> Answer {
+    if body.policy == Policy::Cache && !body.dry_run {
+        caller.require(AccessRole::Admin)?;
+    }
+    submit(
+        &api,
+        caller,
+        body.cluster.clone(),
+        body.why.clone(),
+        Operation::Fix(body),
+    )
+    .await
+}
+
+/// Migrate slots to one Redis master.
+#[utoipa::path(post, path = "/v1/redis/reshard", operation_id = "redis_reshard", tag = "act", security(("bearer" = [])),
+    request_body = RedisReshardRequest, responses(OperationResponses))]
+async fn reshard(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<RedisReshardRequest>) -> Answer {
+    submit(
+        &api,
+        caller,
+        body.cluster.clone(),
+        body.why.clone(),
+        Operation::Reshard(body),
+    )
+    .await
+}
+
+/// Give every Redis master its share of the slots.
+#[utoipa::path(post, path = "/v1/redis/rebalance", operation_id = "redis_rebalance", tag = "act", security(("bearer" = [])),
+    request_body = RedisRebalanceRequest, responses(OperationResponses))]
+async fn rebalance(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<RedisRebalanceRequest>) -> Answer {
+    submit(
+        &api,
+        caller,
+        body.cluster.clone(),
+        body.why.clone(),
+        Operation::Rebalance(body),
+    )
+    .await
+}
+
+/// Add a server to a Redis Cluster. It needs the admin role, because the server receives credentials and data.
+#[utoipa::path(post, path = "/v1/redis/add", operation_id = "redis_add", tag = "act", security(("bearer" = [])),
+    request_body = RedisAddRequest, responses(OperationResponses))]
+async fn add(caller: Admin, State(api): State<Arc<Api>>, Body(body): Body<RedisAddRequest>) -> Answer {
+    submit(
+        &api,
+        caller,
+        body.cluster.clone(),
+        body.why.clone(),
+        Operation::Add(body),
+    )
+    .await
+}
+
+/// Remove a node from a Redis Cluster and empty it. It needs the admin role.
+#[utoipa::path(post, path = "/v1/redis/remove", operation_id = "redis_remove", tag = "act", security(("bearer" = [])),
+    request_body = RedisRemoveRequest, responses(OperationResponses))]
+async fn remove(caller: Admin, State(api): State<Arc<Api>>, Body(body): Body<RedisRemoveRequest>) -> Answer {
+    submit(
+        &api,
+        caller,
+        body.cluster.clone(),
+        body.why.clone(),
+        Operation::Remove(body),
+    )
+    .await
+}
+
+/// Revert open slot migrations. `offline` needs the admin role.
+#[utoipa::path(post, path = "/v1/redis/rollback", operation_id = "redis_rollback", tag = "act", security(("bearer" = [])),
+    request_body = RedisRollbackRequest, responses(OperationResponses))]
+async fn rollback(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<RedisRollbackRequest>) -> Answer {
+    if body.offline && !body.dry_run {
+        caller.require(AccessRole::Admin)?;
+    }
+    submit(
+        &api,
+        caller,
+        body.cluster.clone(),
+        body.why.clone(),
+        Operation::Rollback(body),
+    )
+    .await
+}
+
+async fn submit<const ROLE: u8>(
+    api: &Api,
+    caller: Caller<ROLE>,
+    cluster: Option<String>,
+    why: String,
+    operation: Operation,
+) -> Answer {
+    let name = api.cluster_of(&caller, EngineView::Redis, cluster.as_deref())?.name;
+    let (why, dry_run) = (reason(why)?, operation.is_dry_run());
+    api.must_lead()?;
+    let found = api.engines.redis.get(&name).zip(api.engines.redis_config.get(&name));
+    let (handle, config) = found.ok_or_else(|| ApiError::unknown("cluster", &name))?;
+    let snapshot = handle.snapshot();
+    let mut seeds = config.nodes.clone();
+    // The address of a dead member may belong to another cluster by now.
+    seeds.extend(
+        snapshot
+            .status
+            .iter()
+            .flat_map(|it| &it.shards)
+            .filter(|it| it.serves)
+            .filter_map(|it| it.master.clone()),
+    );
+    let planning = async {
+        if !snapshot.is_replicated {
+            // The runner refuses the request.
+            return Err(OperationError::no_quorum());
+        }
+        let client = client(config).await?;
+        let mut session = Session::new(&client, &seeds, &());
+        session.supervision = Some(Supervision {
+            eligibility: snapshot.record.eligibility(),
+            ..Supervision::default()
+        });
+        prepare(&mut session, &operation).await
+    };
+    let preview = Box::pin(planning).await;
+    submit_redis(
+        api,
+        caller,
+        Envelope { cluster, why, dry_run },
+        Request { preview, dry_run },
+    )
+    .await
+}
