@@ -364,6 +364,10 @@ fn a_long_move_holds_up_no_takeover() -> Result<()> {
     move_half(from, to)?;
     let left = keys(from)?;
     until("the repair", || Ok(keys(from)? != left))?;
+    let polled = cluster.control.leader()?.1.at_unix_ms;
+    until("a newer status during the repair", || {
+        Ok(cluster.control.leader()?.1.at_unix_ms > polled)
+    })?;
     cluster.servers[2].kill()?;
     promoted(&cluster.servers[5])?;
     ensure!(
