@@ -2,22 +2,34 @@
 //!
 //! The truth about copies is what the masters' leader says ([`Topology`]); it hears it from the volume servers themselves.
 
+mod agent;
 mod busy;
+mod filer;
 mod master;
 mod member;
 mod objects;
 mod path;
 mod placement;
+mod policies;
 mod policy;
+mod record;
 mod repair;
 mod topology;
+mod volume_map;
 
+pub use agent::{AgentOrder, AgentReport, DataDisk, ServerRole};
 pub use busy::Busy;
+pub use filer::{FilerConfig, FilerUpdate, PathRule, RuleChanges};
 pub use master::MasterRole;
 pub use member::{Member, MemberKind};
 pub use objects::{Access, Copies, Missing, ObjectId, Objects, Spare, Stored, missing, spare, undeleted};
-pub use path::{collection_of, label, path_of};
+pub use path::{PLACEHOLDER, collection_of, label, path_of};
 pub use placement::{Place, Placement};
-pub use policy::{Apart, COPIES_MAX, Policies, Policy};
+pub use policies::{DefaultPolicy, Policies, PolicyEdit, PolicyFile};
+pub use policy::{Apart, COPIES_MAX, Policy};
+pub use record::{
+    Change, Goal, InventoryDelta, KnownAgent, KnownServer, Removal, Roster, Seaweedfs, Spec, State, Task,
+};
 pub use repair::{Allocation, Examination, Fence, Growth, Step, Trouble};
-pub use topology::{Damage, LastSeen, Topology, Volume, VolumeId, VolumeServer, Written};
+pub use topology::{Damage, Disk, LastSeen, Topology, Volume, VolumeId, VolumeServer, Written};
+pub use volume_map::VolumeMap;

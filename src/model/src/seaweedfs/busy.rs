@@ -45,9 +45,6 @@ pub struct Busy {
     load: BTreeMap<(String, Queue), usize>,
     /// A second step for one of these was planned without the result of the first. With the share that the first has taken.
     volumes: BTreeMap<VolumeId, Share>,
-    /// The volumes of the steps that have ended, in that order, and how many of them are released.
-    ended: Vec<VolumeId>,
-    released: usize,
 }
 
 impl Busy {
@@ -90,7 +87,6 @@ impl Busy {
 
     /// Frees the servers of a step that was begun.
     pub fn end(&mut self, step: &Step) {
-        self.ended.push(step.volume());
         let Some(share) = self.volumes.get(&step.volume()) else {
             return;
         };
@@ -101,12 +97,9 @@ impl Busy {
         }
     }
 
-    /// Further steps are planned with the results of the first `count` that have ended.
-    pub fn release(&mut self, count: usize) {
-        for volume in self.ended.iter().take(count).skip(self.released) {
-            self.volumes.remove(volume);
-        }
-        self.released = self.released.max(count);
+    /// Allows another step for a volume, once the result of its last one has been observed.
+    pub fn release(&mut self, volume: VolumeId) {
+        self.volumes.remove(&volume);
     }
 }
 
@@ -152,12 +145,11 @@ mod tests {
     fn a_volume_gets_another_step_only_from_a_look_after_its_last() {
         let holders = vec!["a".to_owned(), "b".to_owned()];
         let (mut busy, step) = (Busy::default(), Step::Reconcile { volume: 1, holders });
-        for ended in 0..2 {
+        for _ in 0..2 {
             assert!(busy.begin(&step, 0));
             busy.end(&step);
-            busy.release(ended);
             assert!(!busy.begin(&step, 0));
-            busy.release(ended + 1);
+            busy.release(1);
         }
     }
 }

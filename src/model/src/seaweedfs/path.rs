@@ -2,6 +2,9 @@
 //!
 //! The collection is named after the path, with `_` for `/` and `=` for `_`. No bucket's name has either.
 
+/// The collection of the empty volume that makes the masters skip ids. No bucket can have this name.
+pub const PLACEHOLDER: &str = "quorate_placeholder";
+
 /// Longest path, in bytes: the collection is part of the names of a volume's files.
 const PATH_MAX: usize = 100;
 
@@ -27,7 +30,7 @@ pub fn path_of(collection: &str) -> Option<String> {
 #[must_use]
 pub fn label(collection: &str) -> String {
     if collection.is_empty() {
-        return "whatever is in no bucket".to_owned();
+        return "the default collection".to_owned();
     }
     path_of(collection).unwrap_or_else(|| collection.to_owned())
 }

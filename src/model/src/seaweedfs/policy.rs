@@ -1,6 +1,5 @@
 //! How many copies a bucket shall have, and with how many it goes on.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -9,9 +8,6 @@ use super::Placement;
 
 /// Most copies of a volume that a policy can ask for.
 pub const COPIES_MAX: usize = 5;
-
-/// What owners want, by collection: that of a bucket, or [of a path](super::collection_of).
-pub type Policies = BTreeMap<String, Policy>;
 
 /// What a bucket's owner wants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,6 +41,14 @@ pub enum Apart {
 }
 
 impl Policy {
+    /// Whether SeaweedFS can express the target, and the minimum is from 1 to the target.
+    #[must_use]
+    pub fn is_valid(&self) -> bool {
+        self.copies <= COPIES_MAX
+            && (1..=self.copies).contains(&self.minimum)
+            && self.placements(self.copies).next().is_some()
+    }
+
     /// The placements that give so many copies, the best first.
     pub fn placements(&self, copies: usize) -> impl Iterator<Item = Placement> {
         // Whatever fits into the byte in which a volume carries it.

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::{ObjectId, Placement, VolumeId};
-use crate::Severity;
+use crate::Finding;
 
 /// One change at one volume server.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -103,16 +103,27 @@ pub struct Allocation {
 /// Something that is wrong.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Trouble {
-    /// Stable code, for example `volumes.copies`.
-    pub code: &'static str,
-    /// How bad it is.
-    pub severity: Severity,
-    /// What was found.
-    pub problem: String,
-    /// What mends it if no step does.
-    pub remedy: String,
+    /// The finding. Its remedy is for what no step repairs.
+    pub finding: Finding,
     /// What mends it, in this order.
     pub steps: Vec<Step>,
+}
+
+impl std::ops::Deref for Trouble {
+    type Target = Finding;
+
+    fn deref(&self) -> &Finding {
+        &self.finding
+    }
+}
+
+impl From<Finding> for Trouble {
+    fn from(finding: Finding) -> Self {
+        Self {
+            finding,
+            steps: Vec::new(),
+        }
+    }
 }
 
 /// What was found out about a cluster.
@@ -147,6 +158,16 @@ impl Step {
             Self::Copy { size, .. } | Self::Replace { size, .. } => *size,
             Self::Raise { size, to, .. } => size.saturating_mul(to.len() as u64),
             Self::Reconcile { .. } | Self::PutAside { .. } | Self::Restore { .. } => 0,
+        }
+    }
+
+    /// The servers that get an additional copy, and its size in bytes.
+    #[must_use]
+    pub fn new_copies(&self) -> (&[String], u64) {
+        match self {
+            Self::Copy { to, size, .. } => (std::slice::from_ref(to), *size),
+            Self::Raise { to, size, .. } => (to, *size),
+            Self::Reconcile { .. } | Self::PutAside { .. } | Self::Replace { .. } | Self::Restore { .. } => (&[], 0),
         }
     }
 

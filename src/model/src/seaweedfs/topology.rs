@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{ObjectId, Place, Placement};
+use super::{ObjectId, Place, Placement, VolumeMap};
 
 /// Number of a volume.
 pub type VolumeId = u32;
@@ -63,14 +63,46 @@ pub struct LastSeen {
     pub collection: String,
     /// `host:port` of the servers that had it last.
     pub holders: BTreeSet<String>,
+    /// Earlier holders, for as long as the volume lacks copies.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub absent: BTreeSet<String>,
     /// Another one had deleted it, as when its bucket is deleted.
     pub is_dwindling: bool,
     /// All of these went away, and none has brought it back.
     pub is_lost: bool,
 }
 
+/// The fullest disk of a volume server, in bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Disk {
+    /// Free space.
+    pub free: u64,
+    /// Capacity.
+    pub total: u64,
+    /// With less free space the server makes all its volumes read-only.
+    pub reserve: u64,
+}
+
+impl Disk {
+    /// A disk of a server with this `-minFreeSpacePercent`.
+    #[must_use]
+    pub const fn new(free: u64, total: u64, min_free_percent: u8) -> Self {
+        Self {
+            free,
+            total,
+            reserve: (total / 100).saturating_mul(min_free_percent as u64),
+        }
+    }
+
+    /// The space for copies. A further 1 % is left for what clients write meanwhile.
+    #[must_use]
+    pub const fn usable(&self) -> u64 {
+        self.free.saturating_sub(self.reserve).saturating_sub(self.total / 100)
+    }
+}
+
 /// A volume server.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct VolumeServer {
     /// Where it stands.
     pub place: Place,
@@ -79,7 +111,7 @@ pub struct VolumeServer {
     /// Further volumes that it could take.
     pub free: u64,
     /// Its copies.
-    pub volumes: BTreeMap<VolumeId, Volume>,
+    pub volumes: VolumeMap<Volume>,
     /// Its shards of erasure-coded volumes, one bit for each.
     pub shards: BTreeMap<VolumeId, u32>,
 }
@@ -103,6 +135,16 @@ impl Topology {
             .values()
             .flat_map(|server| server.volumes.keys().copied())
             .collect()
+    }
+
+    /// All collections that have a volume.
+    #[must_use]
+    pub fn collections(&self) -> BTreeSet<&str> {
+        let mut collections = BTreeSet::new();
+        for server in self.servers.values() {
+            collections.extend(server.volumes.values().map(|copy| copy.collection.as_str()));
+        }
+        collections
     }
 
     /// The copies of a volume, with their servers' addresses.
