@@ -7,18 +7,24 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use quorate_model::Severity;
 use quorate_model::seaweedfs::{Examination, Policies, Step, Topology, Trouble, Volume, VolumeId, VolumeServer};
+use quorate_model::{Finding, Severity};
 
+mod audit;
 mod compared;
 mod coverage;
 mod damage;
+mod deltas;
+mod drain;
 mod failover;
+mod filer_rules;
 mod grace;
 mod incidents;
 mod irregular;
 mod locations;
 mod lost;
+mod operations;
+mod plan;
 mod policy;
 mod schedule;
 mod scrub;
@@ -27,15 +33,21 @@ mod shards;
 mod silence;
 mod withheld;
 
+pub use audit::{Violation, audit, audit_rules};
 pub use compared::{Compared, differ};
 pub use coverage::growth;
+pub use deltas::{DELTA_BYTES_MAX, VolumeFacts, deltas};
+pub use drain::{Restrictions, drain_steps};
 pub use failover::{FailureDetector, abandoned};
+pub use filer_rules::{Follow, describe_rules, in_force, policy_gaps, rule_changes};
 pub use grace::{Grace, Limits};
 pub use incidents::{Change, Ongoing};
 use irregular::Irregular;
 pub use lost::{Memory, safe_id, spare_id};
-pub use policy::{rules, writable};
-pub use schedule::duration;
+pub use operations::{Compliance, Forecast, Rejection, compliance, forecast, policy_edit};
+pub use plan::{History, Plan, RETRY_AFTER, Situation, SpaceBudget, Wait, plan};
+pub use policy::{default_rule, rules};
+pub use schedule::{Estimate, duration, estimate};
 pub use scrub::{Check, Depth, Scrub};
 pub use servers::{
     Front, Unread, disks, exhausted, filers, gateways, gone_servers, hangs, last_one, masters, new_leader, scripts,
@@ -58,15 +70,20 @@ fn reserve<'a>(free: &mut Slots<'a>, fit: impl Iterator<Item = &'a String>) -> O
 /// Examines all volumes, and whether the buckets with a policy get what it says. `compared` has taken in the same topology.
 #[must_use]
 pub fn examine(topology: &Topology, policies: &Policies, compared: &Compared) -> Examination {
+    examine_with(topology, policies, compared, &Restrictions::default())
+}
+
+/// As [`examine`], with servers in maintenance or draining.
+#[must_use]
+pub fn examine_with(
+    topology: &Topology,
+    policies: &Policies,
+    compared: &Compared,
+    restrictions: &Restrictions,
+) -> Examination {
     if topology.servers.is_empty() {
         return Examination {
-            troubles: vec![Trouble {
-                code: "servers.unheard",
-                severity: Severity::Critical,
-                problem: "the masters' leader knows no volume server".to_owned(),
-                remedy: "after an election it hears of them within seconds; if not, start them".to_owned(),
-                steps: Vec::new(),
-            }],
+            troubles: vec![servers::none_registered()],
             ..Examination::default()
         };
     }
@@ -75,7 +92,7 @@ pub fn examine(topology: &Topology, policies: &Policies, compared: &Compared) ->
         volumes: volumes.len(),
         ..Examination::default()
     };
-    let (mut lacking, mut surplus, mut torn) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut lacking, mut surplus, mut torn, mut leaving) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     let mut irregular: BTreeMap<Irregular, Vec<VolumeId>> = BTreeMap::new();
     for id in volumes {
         if let Some(kind) = Irregular::of(topology, id) {
@@ -89,7 +106,10 @@ pub fn examine(topology: &Topology, policies: &Policies, compared: &Compared) ->
             // Without a sound copy a torn one is copied as it is.
             order if is_torn && (order.is_ge() || damage::has_sound_copy(topology, id)) => torn.push(id),
             std::cmp::Ordering::Less => lacking.push((copies.len(), id)),
-            std::cmp::Ordering::Equal => found.complete += 1,
+            std::cmp::Ordering::Equal => {
+                found.complete += 1;
+                leaving.extend(restrictions.leaving(topology, id).map(|server| (id, server)));
+            }
             std::cmp::Ordering::Greater => surplus.push(id),
         }
     }
@@ -99,23 +119,22 @@ pub fn examine(topology: &Topology, policies: &Policies, compared: &Compared) ->
         let size = topology.copies(*id).map(|(_, _, copy)| copy.size).max();
         (size <= Some(coverage::EMPTY), *copies, size)
     });
-    let mut free: Slots<'_> = topology
-        .servers
-        .iter()
-        .map(|(address, server)| (address, server.free))
-        .collect();
+    let mut free = restrictions.slots(topology);
     found.troubles.extend(damage::corrupt(topology));
     found.troubles.extend(missing(topology, &lacking, &mut free));
     found
         .troubles
         .extend(damage::torn(topology, &torn, compared, &mut free));
-    found.troubles.extend(too_many(topology, &surplus, compared));
+    found
+        .troubles
+        .extend(too_many(topology, &surplus, compared, restrictions));
     found.troubles.extend(
         irregular
             .iter()
             .map(|(kind, volumes)| kind.trouble(topology, volumes, &mut free)),
     );
     found.troubles.extend(policy::examine(topology, policies, &mut free));
+    found.troubles.extend(drain::examine(topology, &leaving, &mut free));
     found.troubles.extend(coverage::examine(topology, policies));
     found.troubles.extend(shards::examine(topology));
     found.troubles.sort_by_key(|trouble| Reverse(trouble.severity));
@@ -143,14 +162,16 @@ fn missing<'a>(topology: &'a Topology, lacking: &[(usize, VolumeId)], free: &mut
         )
     });
     Some(Trouble {
-        code: "volumes.copies",
-        severity: if *fewest == 1 {
-            Severity::Critical
-        } else {
-            Severity::Warning
-        },
-        problem,
-        remedy,
+        finding: Finding::new(
+            "volumes.copies",
+            if *fewest == 1 {
+                Severity::Critical
+            } else {
+                Severity::Warning
+            },
+            problem,
+            remedy,
+        ),
         steps,
     })
 }
@@ -195,23 +216,32 @@ fn copy<'a>(topology: &'a Topology, id: VolumeId, free: &mut Slots<'a>) -> Optio
     })
 }
 
-fn too_many(topology: &Topology, surplus: &[VolumeId], compared: &Compared) -> Option<Trouble> {
-    let steps = surplus.iter().filter_map(|id| put_aside(topology, *id, compared));
+fn too_many(
+    topology: &Topology,
+    surplus: &[VolumeId],
+    compared: &Compared,
+    restrictions: &Restrictions,
+) -> Option<Trouble> {
+    let steps = surplus
+        .iter()
+        .filter_map(|id| put_aside(topology, *id, compared, restrictions));
     let steps: Vec<Step> = steps.collect();
     (!surplus.is_empty()).then(|| Trouble {
-        code: "volumes.surplus",
-        severity: Severity::Warning,
-        problem: format!(
-            "{} too many copies, which stops writes there",
-            volumes_have(surplus.len())
+        finding: Finding::new(
+            "volumes.surplus",
+            Severity::Warning,
+            format!(
+                "{} too many copies, which stops writes there",
+                volumes_have(surplus.len())
+            ),
+            String::new(),
         ),
-        remedy: String::new(),
         steps,
     })
 }
 
 /// One copy too many, where the others still stand as they should: preferably on the server with the least room.
-fn put_aside(topology: &Topology, id: VolumeId, compared: &Compared) -> Option<Step> {
+fn put_aside(topology: &Topology, id: VolumeId, compared: &Compared, restrictions: &Restrictions) -> Option<Step> {
     let copies: Vec<_> = topology.copies(id).collect();
     // Their indexes would say that the others have everything. Corrupt objects are restored first.
     if copies.iter().any(|(_, _, copy)| copy.damage.is_some()) {
@@ -230,6 +260,12 @@ fn put_aside(topology: &Topology, id: VolumeId, compared: &Compared) -> Option<S
         .filter(|(address, _, volume)| several || stands(address, volume));
     let mut candidates: Vec<_> = candidates.map(|(address, server, _)| (server.free, *address)).collect();
     candidates.sort_unstable();
+    if candidates
+        .iter()
+        .any(|(_, server)| restrictions.draining.contains(*server))
+    {
+        candidates.retain(|(_, server)| restrictions.draining.contains(*server));
+    }
     (!candidates.is_empty()).then(|| Step::PutAside {
         volume: id,
         holders: topology.holders(id),
@@ -243,5 +279,14 @@ fn volumes_have(count: usize) -> String {
     match count {
         1 => "1 volume has".to_owned(),
         _ => format!("{count} volumes have"),
+    }
+}
+
+/// The first names, and how many follow.
+fn listed(names: &[String]) -> String {
+    const NAMED_MAX: usize = 8;
+    match names.split_at_checked(NAMED_MAX) {
+        Some((first, rest)) if !rest.is_empty() => format!("{} and {} more", first.join(", "), rest.len()),
+        _ => names.join(", "),
     }
 }

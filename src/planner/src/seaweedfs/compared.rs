@@ -7,11 +7,11 @@
 //! And a volume server remembers for ten minutes where the other copies of a volume were. It goes on writing there, and **a server that no longer
 //! has the volume says that it has written**. So after each change copies are compared whenever their servers tell different numbers.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_model::seaweedfs::{Step, Topology, Trouble, Volume, VolumeId, VolumeServer, Written};
-use quorate_model::{Moment, Severity};
+use quorate_model::seaweedfs::{Step, Topology, Trouble, Volume, VolumeId, VolumeMap, VolumeServer, Written};
+use quorate_model::{Finding, Moment, Severity};
 
 use super::irregular::Irregular;
 use super::volumes_have;
@@ -26,7 +26,7 @@ const RARELY: Duration = Duration::from_hours(1);
 /// Which servers' copies are known to have the same objects.
 #[derive(Debug, Clone, Default)]
 pub struct Compared {
-    groups: BTreeMap<VolumeId, Vec<Group>>,
+    groups: VolumeMap<Vec<Group>>,
 }
 
 /// Servers that were written to together: whatever was confirmed then is in the copy of each. A volume has more than one such group after all
@@ -55,8 +55,9 @@ impl Compared {
         let volumes = topology.volumes();
         let away = |server: &String| !topology.servers.contains_key(server);
         // One that its servers no longer have was deleted.
-        self.groups
-            .retain(|id, groups| volumes.contains(id) || groups.iter().flat_map(|group| &group.servers).all(away));
+        self.groups.retain(|id, groups| {
+            topology.volume(*id).is_some() || groups.iter().flat_map(|group| &group.servers).all(away)
+        });
         volumes
             .into_iter()
             .filter_map(|id| self.compare(topology, id, now))
@@ -97,7 +98,7 @@ impl Compared {
         let servers: BTreeSet<String> = copies.iter().map(|(address, _, _)| (*address).clone()).collect();
         let holders = servers.iter().cloned().collect();
         let is_new = !self.groups.contains_key(&volume);
-        let groups = self.groups.entry(volume).or_default();
+        let groups = self.groups.get_or_insert_with(volume, Vec::new);
         let alike = looks_alike(&copies);
         let whole = match groups.iter_mut().find(|group| servers.is_subset(&group.servers)) {
             Some(group) => {
@@ -123,6 +124,13 @@ impl Compared {
         (!whole).then_some(Step::Reconcile { volume, holders })
     }
 
+    /// Makes the comparison of all copies due whose servers report different numbers.
+    pub(super) fn expedite(&mut self) {
+        for group in self.groups.values_mut().flatten() {
+            group.whole &= group.unlike.is_none();
+        }
+    }
+
     /// Servers whose copies have objects that may be nowhere else now.
     pub(super) fn valued(&self, volume: VolumeId) -> BTreeSet<&String> {
         let groups = self.groups.get(&volume).into_iter().flatten();
@@ -132,7 +140,7 @@ impl Compared {
     /// Notes what a step has done; `topology` is what was known when it began.
     pub fn note(&mut self, step: &Step, topology: &Topology, now: Moment) {
         let volume = step.volume();
-        let groups = self.groups.entry(volume).or_default();
+        let groups = self.groups.get_or_insert_with(volume, Vec::new);
         let has_it = |server: &String| {
             let server = topology.servers.get(server);
             server.is_some_and(|server| server.volumes.contains_key(&volume))
@@ -198,19 +206,21 @@ fn looks_alike(copies: &[(&String, &VolumeServer, &Volume)]) -> bool {
 pub fn differ(unlike: Vec<(Step, usize)>) -> Option<Trouble> {
     let objects: usize = unlike.iter().map(|(_, objects)| objects).sum();
     (objects > 0).then(|| Trouble {
-        code: "volumes.differ",
-        severity: Severity::Critical,
-        problem: format!(
+finding: Finding::new(
+"volumes.differ",
+Severity::Critical,
+format!(
             "{} copies that lack objects, {objects} altogether: a server came back with an old copy, or some were written while copies moved",
             volumes_have(unlike.len())
         ),
-        remedy: String::new(),
-        steps: unlike.into_iter().map(|(step, _)| step).collect(),
-    })
+String::new(),
+),
+steps: unlike.into_iter().map(|(step, _)| step).collect(),
+})
 }
 
 /// To give each what it lacks would put one bucket's objects into the other's volume, or change one that is being encoded.
-fn is_left_alone(topology: &Topology, volume: VolumeId) -> bool {
+pub(super) fn is_left_alone(topology: &Topology, volume: VolumeId) -> bool {
     matches!(
         Irregular::of(topology, volume),
         Some(Irregular::Duplicate | Irregular::Encoded)

@@ -6,10 +6,10 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_model::Severity;
 use quorate_model::seaweedfs::{
     Allocation, Growth, Placement, Policies, Topology, Trouble, VolumeId, VolumeServer, label,
 };
+use quorate_model::{Finding, Severity};
 
 use super::Slots;
 use super::policy::{has_room, rules};
@@ -166,7 +166,7 @@ fn slots(topology: &Topology) -> Option<Trouble> {
             .volumes
             .iter()
             .filter(|(_, copy)| copy.size > EMPTY && copy.placement.copies() > 1);
-        let has_a_place = |id: &&VolumeId| others().any(|server| !server.volumes.contains_key(*id));
+        let has_a_place = |id: &&VolumeId| others().any(|server| !server.volumes.contains_key(id));
         let needy: Vec<&VolumeId> = with_data.map(|(id, _)| id).filter(has_a_place).collect();
         let mut left = needy.len();
         for server in others() {
@@ -184,12 +184,12 @@ fn slots(topology: &Topology) -> Option<Trouble> {
         .max()
         .filter(|(count, _)| *count > 0)?;
     Some(Trouble {
-        code: "servers.slots",
-        severity: Severity::Warning,
-        problem: format!(
-            "if {server} were lost, the other servers would lack the slots to repair {count} of its volumes"
+        finding: Finding::new(
+            "servers.slots",
+            Severity::Warning,
+            format!("if {server} were lost, the other servers would lack the slots to repair {count} of its volumes"),
+            MORE_ROOM.to_owned(),
         ),
-        remedy: MORE_ROOM.to_owned(),
         steps: Vec::new(),
     })
 }
@@ -200,23 +200,29 @@ fn full(topology: &Topology, policies: &Policies) -> Option<Trouble> {
     let mut counts: BTreeMap<(bool, usize), usize> = BTreeMap::new();
     for volume in topology.servers.values().flat_map(|server| server.volumes.values()) {
         *counts
-            .entry((!policies.contains_key(&volume.collection), volume.placement.copies()))
+            .entry((
+                !policies.own.contains_key(&volume.collection),
+                volume.placement.copies(),
+            ))
             .or_default() += 1;
     }
     let ((_, usual), _) = counts
         .into_iter()
         .max_by_key(|((is_default, _), volumes)| (*is_default, *volumes))?;
+    let usual = policies.default.map_or(usual, |policy| policy.minimum);
     let roomy = topology.servers.values().filter(|server| server.free > 0).count();
     (roomy < usual).then(|| Trouble {
-        code: "servers.full",
-        severity: Severity::Critical,
-        problem: format!(
+finding: Finding::new(
+"servers.full",
+Severity::Critical,
+format!(
             "{roomy} of {} volume servers have room for further volumes, and {usual} copies need {usual}: new buckets cannot be written to",
             topology.servers.len()
         ),
-        remedy: format!("{MORE_ROOM}, or delete buckets"),
-        steps: Vec::new(),
-    })
+format!("{MORE_ROOM}, or delete buckets"),
+),
+steps: Vec::new(),
+})
 }
 
 /// Whether every bucket could still be written to after the loss of any one server.
@@ -239,14 +245,16 @@ fn room(topology: &Topology, policies: &Policies) -> Option<Trouble> {
     };
     let at_risk: Vec<String> = buckets(topology, policies).into_iter().filter_map(fatal).collect();
     Some(Trouble {
-        code: "servers.room",
-        severity: Severity::Warning,
-        problem: format!(
-            "if one more server were lost, {} of the buckets could not be written to: {}",
-            at_risk.len(),
-            at_risk.first()?
+        finding: Finding::new(
+            "servers.room",
+            Severity::Warning,
+            format!(
+                "if one more server were lost, {} of the buckets could not be written to: {}",
+                at_risk.len(),
+                at_risk.first()?
+            ),
+            MORE_ROOM.to_owned(),
         ),
-        remedy: MORE_ROOM.to_owned(),
         steps: Vec::new(),
     })
 }

@@ -3,9 +3,10 @@
 //! A torn copy counts as a copy for SeaweedFS, and keeps its volume from taking writes for ever. A sound one takes its place. Corrupt objects
 //! are written again where they are.
 
-use quorate_model::Severity;
 use quorate_model::seaweedfs::{Damage, Step, Topology, Trouble, VolumeId};
+use quorate_model::{Finding, Severity};
 
+use super::compared::is_left_alone;
 use super::volumes_have;
 use super::{Compared, Slots, copy, source};
 
@@ -32,21 +33,23 @@ pub(super) fn torn<'a>(
         String::new()
     } else {
         format!(
-            "{} of them have no sound copy, so nothing is changed; they can be read. Start servers that are down, or drop \
+            "{} of them have no intact copy, so nothing is changed; they can be read. Start servers that are down, or drop \
              the unfinished writes in `weed shell`: `volume.mark -writable -volumeId {example} -node ADDRESS` for each copy, then \
              `volume.vacuum -garbageThreshold 0 -volumeId {example}`",
             stuck.len()
         )
     };
     Some(Trouble {
-        code: "volumes.torn",
-        severity: Severity::Warning,
-        problem: format!(
-            "{} a copy whose files are broken or gone, after a crash or on a bad disk, for example {example} at {}",
-            volumes_have(volumes.len()),
-            torn_copies(topology, example).join(", ")
+        finding: Finding::new(
+            "volumes.torn",
+            Severity::Warning,
+            format!(
+                "{} a copy whose files are broken or gone, after a crash or on a bad disk, for example {example} at {}",
+                volumes_have(volumes.len()),
+                torn_copies(topology, example).join(", ")
+            ),
+            remedy,
         ),
-        remedy,
         steps: mendable
             .into_iter()
             .filter_map(|id| replace(topology, id, compared, free))
@@ -91,7 +94,7 @@ pub(super) fn corrupt(topology: &Topology) -> Option<Trouble> {
     let (example, at, _) = found.first()?;
     let steps = found.iter().filter_map(|(volume, at, objects)| {
         let holders = topology.holders(*volume);
-        (holders.len() > 1).then(|| Step::Restore {
+        (holders.len() > 1 && !is_left_alone(topology, *volume)).then(|| Step::Restore {
             volume: *volume,
             at: (*at).clone(),
             objects: (*objects).clone(),
@@ -99,13 +102,15 @@ pub(super) fn corrupt(topology: &Topology) -> Option<Trouble> {
         })
     });
     Some(Trouble {
-        code: "volumes.corrupt",
-        severity: Severity::Critical,
-        problem: format!(
+finding: Finding::new(
+"volumes.corrupt",
+Severity::Critical,
+format!(
             "{} objects do not match their checksums, for example in volume {example} at {at}",
             found.iter().map(|(_, _, objects)| objects.len()).sum::<usize>()
         ),
-        remedy: "check that disk. What no other copy has must be uploaded again; `fs.verify` in `weed shell` names the files".to_owned(),
-        steps: steps.collect(),
-    })
+"check that disk. What no other copy has must be uploaded again; `fs.verify` in `weed shell` names the files".to_owned(),
+),
+steps: steps.collect(),
+})
 }

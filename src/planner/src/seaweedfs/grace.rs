@@ -1,10 +1,9 @@
 //! How long each volume has waited for a copy: a server that only restarts is back before anything is copied.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_model::Moment;
-use quorate_model::seaweedfs::{Examination, Policies, Step, Topology, VolumeId};
+use quorate_model::seaweedfs::{Examination, Policies, Step, Topology, VolumeId, VolumeMap};
 
 use super::coverage::EMPTY;
 
@@ -49,11 +48,11 @@ impl Limits {
 /// Since when volumes have been in need. Each has its own time, or a restart during a long repair would get none.
 #[derive(Debug, Clone, Default)]
 pub struct Grace {
-    since: BTreeMap<VolumeId, Moment>,
+    since: VolumeMap<Moment>,
     /// How many copies each volume had when it last had all, and when that was.
-    whole: BTreeMap<VolumeId, (usize, Moment)>,
+    whole: VolumeMap<(usize, Moment)>,
     /// Since when volumes have lacked only copies that never existed.
-    unfinished: BTreeMap<VolumeId, Moment>,
+    unfinished: VolumeMap<Moment>,
 }
 
 impl Grace {
@@ -107,11 +106,7 @@ fn lacks(living: &Topology, id: VolumeId) -> bool {
 }
 
 /// Each with the time that it had `before`, or `now`.
-fn timed(
-    volumes: impl Iterator<Item = VolumeId>,
-    before: &BTreeMap<VolumeId, Moment>,
-    now: Moment,
-) -> BTreeMap<VolumeId, Moment> {
+fn timed(volumes: impl Iterator<Item = VolumeId>, before: &VolumeMap<Moment>, now: Moment) -> VolumeMap<Moment> {
     volumes
         .map(|id| (id, before.get(&id).copied().unwrap_or(now)))
         .collect()

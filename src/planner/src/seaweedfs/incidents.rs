@@ -1,6 +1,6 @@
 //! When findings about servers begin and end. A server that was away at night leaves no other trace if it cost no repair.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_model::Moment;
@@ -17,7 +17,14 @@ const NAMING: [&str; 8] = [
     "gateways.one",
 ];
 /// The words of these may change with every look.
-const OTHERS: [&str; 4] = ["servers.disk", "masters.unheard", "filers.names", "gateways.none"];
+const OTHERS: [&str; 6] = [
+    "volumes.lost",
+    "bucket.unwritable",
+    "servers.disk",
+    "masters.unheard",
+    "filers.names",
+    "gateways.none",
+];
 
 /// What a look has changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,6 +50,17 @@ pub enum Change {
 pub struct Ongoing(BTreeMap<&'static str, (Moment, String)>);
 
 impl Ongoing {
+    /// Their codes.
+    #[must_use]
+    pub fn codes(&self) -> BTreeSet<String> {
+        self.0.keys().map(|code| (*code).to_owned()).collect()
+    }
+
+    /// Lets the findings begin again that no earlier leader has `reported`.
+    pub fn resume(&mut self, reported: &BTreeSet<String>) {
+        self.0.retain(|code, _| reported.contains(*code));
+    }
+
     /// Takes in the problems of one look, by their codes. Only one that `is_whole` ends anything: the others leave findings out.
     pub fn note(&mut self, found: &BTreeMap<&str, &str>, is_whole: bool, now: Moment) -> Vec<Change> {
         let over = self.0.extract_if(.., |code, _| is_whole && !found.contains_key(code));

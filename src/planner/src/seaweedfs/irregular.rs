@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use quorate_model::Severity;
 use quorate_model::seaweedfs::{Place, Step, Topology, Trouble, VolumeId};
+use quorate_model::{Finding, Severity};
 
 use super::{Slots, reserve, volumes_have};
 
@@ -49,26 +49,26 @@ impl Irregular {
             Self::Duplicate => (
                 "volumes.duplicate",
                 Severity::Critical,
-                "the number of another bucket's volume",
-                "nothing is copied or put aside for them. Copy the objects of one of the buckets elsewhere, then `volume.unmount` its copies in `weed shell`",
+                "the id of another bucket's volume",
+                "they are not repaired. Copy the objects of one of the buckets elsewhere, then `volume.unmount` its copies in `weed shell`",
             ),
             Self::Encoded => (
                 "volumes.encoded",
                 Severity::Warning,
                 "both copies and erasure-coded shards",
-                "nothing is copied or put aside for them. If that lasts, repeat `ec.encode` or `ec.decode` in `weed shell`",
+                "they are not repaired. If that lasts, repeat `ec.encode` or `ec.decode` in `weed shell`",
             ),
             Self::Unsettled => (
                 "volumes.unsettled",
                 Severity::Warning,
                 "copies that disagree on their replication",
-                "the higher one has no place: start servers that are down, or set the right one with `volume.configure.replication` in `weed shell`",
+                "there are too few servers for the higher one: start servers that are down, or set the right one with `volume.configure.replication` in `weed shell`",
             ),
             Self::Misplaced => (
                 "volumes.misplaced",
                 Severity::Warning,
-                "copies in one rack or data centre that shall be apart",
-                "see to room in another one, and to the servers' `-rack`; `volume.move` in `weed shell` moves a copy",
+                "copies that must not share a rack or data center, but do",
+                "add capacity in another one, and check each server's `-rack`; `volume.move` in `weed shell` moves a copy",
             ),
         };
         let step = |id: &VolumeId| match self {
@@ -79,14 +79,16 @@ impl Irregular {
         let steps: Vec<Step> = volumes.iter().filter_map(step).collect();
         let example = volumes.first().copied().unwrap_or_default();
         Trouble {
-            code,
-            severity,
-            problem: format!(
-                "{} {what}, for example {example} at {}",
-                volumes_have(volumes.len()),
-                topology.holders(example).join(", ")
+            finding: Finding::new(
+                code,
+                severity,
+                format!(
+                    "{} {what}, for example {example} at {}",
+                    volumes_have(volumes.len()),
+                    topology.holders(example).join(", ")
+                ),
+                if steps.len() < volumes.len() { remedy } else { "" }.to_owned(),
             ),
-            remedy: if steps.len() < volumes.len() { remedy } else { "" }.to_owned(),
             steps,
         }
     }

@@ -3,11 +3,11 @@
 //! A volume server looks that list up at a write, and caches it for ten minutes, also if it is too short. It gets wrong when a copy moves. It
 //! is wrong from the start when a write comes while a copy is away: a server that hangs holds writes up until just then.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_model::Moment;
-use quorate_model::seaweedfs::{Topology, VolumeId};
+use quorate_model::seaweedfs::{Topology, VolumeId, VolumeMap};
 
 /// For how long a volume server caches a list, and a little more.
 const CACHED: Duration = Duration::from_secs(610);
@@ -16,12 +16,12 @@ const CACHED: Duration = Duration::from_secs(610);
 #[derive(Debug, Clone, Default)]
 pub(super) struct StaleLocations {
     /// When the masters last knew each volume.
-    listed: BTreeMap<VolumeId, Moment>,
+    listed: VolumeMap<Moment>,
     /// Who had each volume when it last took writes.
-    holders: BTreeMap<VolumeId, Vec<String>>,
+    holders: VolumeMap<Vec<String>>,
     /// Volumes that lacked a copy while a server hung, and have taken no writes since.
     exposed: BTreeSet<VolumeId>,
-    until: BTreeMap<VolumeId, Moment>,
+    until: VolumeMap<Moment>,
 }
 
 impl StaleLocations {
@@ -50,6 +50,19 @@ impl StaleLocations {
 
     pub(super) fn add(&mut self, volume: VolumeId, now: Moment) {
         self.until.insert(volume, now.after(CACHED));
+    }
+
+    /// Takes over a fence. The cap bounds the effect of another supervisor's clock.
+    pub(super) fn restore(&mut self, volume: VolumeId, left: Duration, now: Moment) {
+        let until = self.until.get_or_insert_with(volume, || now);
+        *until = now.after(left.min(CACHED)).max(*until);
+    }
+
+    pub(super) fn remaining(&self, now: Moment) -> impl Iterator<Item = (VolumeId, Duration)> {
+        self.until
+            .iter()
+            .map(move |(id, until)| (*id, now.until(*until)))
+            .filter(|(_, left)| !left.is_zero())
     }
 
     pub(super) fn volumes(&self, now: Moment) -> BTreeSet<VolumeId> {

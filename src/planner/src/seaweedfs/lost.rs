@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_model::seaweedfs::{LastSeen, Topology, Trouble, VolumeId, label};
-use quorate_model::{Moment, Severity};
+use quorate_model::seaweedfs::{LastSeen, Topology, Trouble, VolumeId, VolumeMap, label};
+use quorate_model::{Finding, Moment, Severity};
 
 use super::volumes_have;
 
@@ -32,44 +32,42 @@ pub const fn spare_id(highest: VolumeId, chance: u32) -> Option<VolumeId> {
 /// Who had which volume.
 #[derive(Debug, Clone, Default)]
 pub struct Memory {
-    last: BTreeMap<VolumeId, Last>,
-}
-
-#[derive(Debug, Clone)]
-struct Last {
-    collection: String,
-    holders: BTreeSet<String>,
-    /// The last change of these was that one of them deleted it.
-    is_dwindling: bool,
-    /// Since when all of these have been away, or were back without it.
-    lost: Option<Moment>,
+    last: VolumeMap<LastSeen>,
+    /// Since when each lost volume has been reported.
+    lost: BTreeMap<VolumeId, Moment>,
 }
 
 impl Memory {
-    /// From a [snapshot](Self::snapshot). What was lost then is told of anew.
-    #[must_use]
-    pub fn restore(snapshot: &BTreeMap<VolumeId, LastSeen>, now: Moment) -> Self {
-        let last = |seen: &LastSeen| Last {
-            collection: seen.collection.clone(),
-            holders: seen.holders.clone(),
-            is_dwindling: seen.is_dwindling,
-            lost: seen.is_lost.then_some(now),
-        };
-        Self {
-            last: snapshot.iter().map(|(id, seen)| (*id, last(seen))).collect(),
+    /// Takes in a stored inventory. A volume that is lost by either account stays lost until a copy is seen.
+    pub fn merge(&mut self, stored: &VolumeMap<LastSeen>) {
+        for (id, seen) in stored.iter() {
+            if self.last.get(id).is_none_or(|own| !own.is_lost && own != seen) {
+                self.last.insert(*id, seen.clone());
+            }
         }
     }
 
     /// What must outlast a restart.
     #[must_use]
-    pub fn snapshot(&self) -> BTreeMap<VolumeId, LastSeen> {
-        let seen = |last: &Last| LastSeen {
-            collection: last.collection.clone(),
-            holders: last.holders.clone(),
-            is_dwindling: last.is_dwindling,
-            is_lost: last.lost.is_some(),
-        };
-        self.last.iter().map(|(id, last)| (*id, seen(last))).collect()
+    pub const fn volumes(&self) -> &VolumeMap<LastSeen> {
+        &self.last
+    }
+
+    /// Whether a server has a copy, or had one that has not been replaced.
+    pub(super) fn had(&self, id: VolumeId, server: &str) -> bool {
+        self.last
+            .get(&id)
+            .is_some_and(|last| last.holders.contains(server) || last.absent.contains(server))
+    }
+
+    /// The servers whose copies are missing.
+    #[must_use]
+    pub fn missed_servers(&self) -> BTreeSet<&String> {
+        let mut servers = BTreeSet::new();
+        for last in self.last.values() {
+            servers.extend(last.absent.iter().chain(last.holders.iter().filter(|_| last.is_lost)));
+        }
+        servers
     }
 
     /// Notes what is there, and says what is not. Whatever vanishes from a server that lives was deleted.
@@ -78,44 +76,69 @@ impl Memory {
         if topology.servers.is_empty() {
             return None;
         }
-        let there = topology.volumes();
-        for id in &there {
-            let copies: Vec<_> = topology.copies(*id).collect();
-            let holders: BTreeSet<String> = copies.iter().map(|(address, _, _)| (*address).clone()).collect();
-            let is_dwindling = self.last.get(id).is_some_and(|last| {
-                let mut former = last.holders.difference(&holders);
-                (last.is_dwindling && last.holders == holders) || former.any(|it| topology.servers.contains_key(it))
-            });
-            let last = Last {
-                collection: copies
-                    .first()
-                    .map(|(_, _, volume)| volume.collection.clone())
-                    .unwrap_or_default(),
-                holders,
-                is_dwindling,
-                lost: None,
-            };
-            self.last.insert(*id, last);
+        for id in topology.volumes() {
+            self.locate(topology, id);
         }
+        let before = std::mem::take(&mut self.lost);
         self.last.retain(|id, last| {
-            let away = last.holders.iter().all(|holder| !topology.servers.contains_key(holder));
-            if !there.contains(id) && last.lost.is_none() && away {
-                last.lost = Some(now);
+            if topology.volume(*id).is_some() {
+                return true;
             }
-            there.contains(id) || last.lost.is_some_and(|since| now.since(since) < TOLD)
+            let away = last.holders.iter().all(|holder| !topology.servers.contains_key(holder));
+            let since = before.get(id).copied().unwrap_or(now);
+            let is_lost = (last.is_lost || away) && now.since(since) < TOLD;
+            self.lost.extend(is_lost.then_some((*id, since)));
+            is_lost
         });
+        for id in self.lost.keys() {
+            if let Some(last) = self.last.get_mut(id) {
+                last.is_lost = true;
+            }
+        }
         self.trouble(topology)
+    }
+
+    fn locate(&mut self, topology: &Topology, id: VolumeId) {
+        let Some(volume) = topology.volume(id) else { return };
+        let (last, holders) = (self.last.get(&id), || {
+            topology.copies(id).map(|(address, _, _)| address)
+        });
+        if last.is_some_and(|last| !last.is_lost && last.collection == volume.collection && holders().eq(&last.holders))
+        {
+            return;
+        }
+        let holders: BTreeSet<String> = holders().cloned().collect();
+        let is_dwindling = last.is_some_and(|last| {
+            let mut former = last.holders.difference(&holders);
+            (last.is_dwindling && last.holders == holders) || former.any(|it| topology.servers.contains_key(it))
+        });
+        let lacking = last.filter(|_| holders.len() < volume.placement.copies());
+        let seen = LastSeen {
+            collection: volume.collection.clone(),
+            absent: lacking
+                .map(|last| &(&last.holders | &last.absent) - &holders)
+                .unwrap_or_default(),
+            holders,
+            is_dwindling,
+            is_lost: false,
+        };
+        self.last.insert(id, seen);
     }
 
     /// Collections that may have been deleted, and not lost: a server can die before it has told the masters of its part in that.
     #[must_use]
     pub fn maybe_deleted(&self) -> BTreeSet<String> {
-        let (gone, others): (Vec<_>, Vec<_>) = self.last.values().partition(|it| it.lost.is_some() && it.is_dwindling);
-        let others: BTreeSet<&str> = others.iter().map(|last| last.collection.as_str()).collect();
-        gone.into_iter()
+        let is_gone = |last: &&LastSeen| last.is_lost && last.is_dwindling && !last.collection.is_empty();
+        let mut gone: BTreeSet<String> = self
+            .last
+            .values()
+            .filter(is_gone)
             .map(|last| last.collection.clone())
-            .filter(|it| !it.is_empty() && !others.contains(it.as_str()))
-            .collect()
+            .collect();
+        for last in self.last.values().filter(|last| !is_gone(last)) {
+            gone.remove(&last.collection);
+        }
+        gone
     }
 
     /// A collection was deleted.
@@ -126,7 +149,7 @@ impl Memory {
     /// What is lost, as of the last [`Memory::note`].
     #[must_use]
     pub fn trouble(&self, topology: &Topology) -> Option<Trouble> {
-        let lost: Vec<_> = self.last.iter().filter(|(_, last)| last.lost.is_some()).collect();
+        let lost: Vec<_> = self.last.iter().filter(|(_, last)| last.is_lost).collect();
         let holders: BTreeSet<&str> = lost
             .iter()
             .flat_map(|(_, last)| last.holders.iter().map(String::as_str))
@@ -136,24 +159,26 @@ impl Memory {
         let named = |names: BTreeSet<&str>| names.into_iter().take(NAMED_MAX).collect::<Vec<_>>().join(", ");
         let ids: Vec<String> = lost.iter().take(NAMED_MAX).map(|(id, _)| id.to_string()).collect();
         (!lost.is_empty()).then(|| Trouble {
-            code: "volumes.lost",
-            severity: Severity::Critical,
-            problem: format!(
+finding: Finding::new(
+"volumes.lost",
+Severity::Critical,
+format!(
                 "{} no copy left, for example {}: objects in {} cannot be read",
                 volumes_have(lost.len()),
                 ids.join(", "),
                 named(buckets.iter().map(String::as_str).collect())
             ),
-            remedy: if back {
+if back {
                 format!(
                     "{} came back without them: bring back the old disk, or restore these buckets from elsewhere. Other servers may have \
-                     older copies that were put aside: look for BUCKET_ID.dat in their folders, which a restart loads",
+                     older, unmounted copies: look for BUCKET_ID.dat in their directories, which a restart loads",
                     named(holders)
                 )
             } else {
                 format!("start {} again with its data", named(holders))
             },
-            steps: Vec::new(),
-        })
+),
+steps: Vec::new(),
+})
     }
 }

@@ -3,27 +3,105 @@
 //! SeaweedFS refuses writes that cannot have all copies that the rule of their bucket asks for. So the rule follows the servers: down to the
 //! minimum while some are away, and up again after them. Existing volumes are never lowered.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_model::Severity;
 use quorate_model::seaweedfs::{
-    Place, Placement, Policies, Policy, Step, Topology, Trouble, Volume, VolumeId, VolumeServer, label,
+    Place, Placement, Policies, Policy, Step, Topology, Trouble, VolumeId, VolumeServer, label,
 };
+use quorate_model::{Finding, Severity};
 
 use super::irregular::Irregular;
-use super::{Slots, reserve, volumes_have};
+use super::{Slots, listed, reserve, volumes_have};
 
-/// What new data of each bucket with a policy shall get now.
-#[must_use]
-pub fn rules(topology: &Topology, policies: &Policies) -> BTreeMap<String, Placement> {
-    let rule = |(bucket, policy): (&String, &Policy)| (bucket.clone(), rule(topology, bucket, policy));
-    policies.iter().map(rule).collect()
+/// The placements in which each collection has a writable volume.
+pub(super) struct WritableLayouts<'a> {
+    topology: &'a Topology,
+    collections: BTreeMap<&'a str, BTreeSet<Placement>>,
 }
 
-fn rule(topology: &Topology, bucket: &str, policy: &Policy) -> Placement {
+impl<'a> WritableLayouts<'a> {
+    pub(super) fn of(topology: &'a Topology) -> Self {
+        let mut collections: BTreeMap<&str, BTreeSet<Placement>> = BTreeMap::new();
+        for id in topology.volumes() {
+            let Some(volume) = topology.volume(id) else { continue };
+            collections
+                .entry(&volume.collection)
+                .or_default()
+                .extend(topology.takes_writes(id).then_some(volume.placement));
+        }
+        Self { topology, collections }
+    }
+
+    /// Whether a collection can be written with this placement, to an existing volume or a new one.
+    pub(super) fn accepts(&self, collection: &str, placement: Placement) -> bool {
+        self.collections
+            .get(collection)
+            .is_some_and(|it| it.contains(&placement))
+            || has_room(self.topology, placement, |_| true)
+    }
+
+    fn rules(&self, policies: &Policies) -> BTreeMap<String, Placement> {
+        let own = policies
+            .own
+            .iter()
+            .map(|(bucket, policy)| (bucket.clone(), rule(self, bucket, policy)));
+        let default = self.default_rule(policies);
+        let inheriting = self.collections.keys().filter(|it| policies.inherits(it));
+        own.chain(inheriting.filter_map(|it| Some(((*it).to_owned(), default?))))
+            .collect()
+    }
+
+    /// One rule serves many buckets: the best placement in which all can be written, or else the one that suits most of them.
+    fn default_rule(&self, policies: &Policies) -> Option<Placement> {
+        let policy = policies.default?;
+        let mut candidates: Vec<Placement> = (policy.minimum..=policy.copies)
+            .flat_map(|copies| policy.placements(copies))
+            .collect();
+        candidates.sort_by_key(|it| (Reverse(it.copies()), *it != policies.configured));
+        let inheriting: Vec<_> = self
+            .collections
+            .iter()
+            .filter(|(name, _)| policies.inherits(name))
+            .collect();
+        let unserved = |placement: &Placement| {
+            if has_room(self.topology, *placement, |_| true) {
+                return 0;
+            }
+            inheriting
+                .iter()
+                .filter(|(_, writable)| !writable.contains(placement))
+                .count()
+                + usize::from(inheriting.is_empty())
+        };
+        let best = candidates.iter().copied().min_by_key(unserved)?;
+        if unserved(&best) < inheriting.len().max(1) {
+            return Some(best);
+        }
+        // Nothing can be written. With the minimum, writes resume as soon as enough servers are back.
+        let (centers, racks, _) = policies.configured.digits();
+        candidates
+            .into_iter()
+            .min_by_key(|it| (it.copies(), it.digits().0 > centers || it.digits().1 > racks))
+    }
+}
+
+/// The replication for new data in each collection that has a policy, its own or the default.
+#[must_use]
+pub fn rules(topology: &Topology, policies: &Policies) -> BTreeMap<String, Placement> {
+    WritableLayouts::of(topology).rules(policies)
+}
+
+/// The replication for new data under the default policy, if that is enabled.
+#[must_use]
+pub fn default_rule(topology: &Topology, policies: &Policies) -> Option<Placement> {
+    WritableLayouts::of(topology).default_rule(policies)
+}
+
+fn rule(layouts: &WritableLayouts<'_>, bucket: &str, policy: &Policy) -> Placement {
     let copies = (policy.minimum..=policy.copies).rev();
     let mut placements = copies.flat_map(|copies| policy.placements(copies));
-    let possible = placements.find(|placement| writable(topology, bucket, *placement));
+    let possible = placements.find(|placement| layouts.accepts(bucket, *placement));
     // Nothing will do: writes wait for the servers that are missing, and not for one more.
     possible.unwrap_or_else(|| {
         policy
@@ -31,16 +109,6 @@ fn rule(topology: &Topology, bucket: &str, policy: &Policy) -> Placement {
             .next()
             .unwrap_or(Placement::from_number(0))
     })
-}
-
-/// Whether data of a bucket can be written with these copies: to a volume that is whole, or to a new one.
-#[must_use]
-pub fn writable(topology: &Topology, bucket: &str, placement: Placement) -> bool {
-    let mut own = topology.servers.values().flat_map(|server| &server.volumes);
-    let takes_writes = |(id, volume): (&VolumeId, &Volume)| {
-        volume.collection == bucket && volume.placement == placement && topology.takes_writes(*id)
-    };
-    own.any(takes_writes) || has_room(topology, placement, |_| true)
 }
 
 /// Whether a new volume has a place on the servers that are `there`.
@@ -61,39 +129,58 @@ pub(super) fn has_room(topology: &Topology, placement: Placement, there: impl Fn
 
 /// Buckets that get fewer copies than wanted, and volumes that have fewer although there are servers for them.
 pub(super) fn examine<'a>(topology: &'a Topology, policies: &Policies, free: &mut Slots<'a>) -> Vec<Trouble> {
-    let rules = rules(topology, policies);
-    let fewer = |(bucket, policy): (&String, &Policy)| {
-        let copies = rules.get(bucket)?.copies();
-        (copies < policy.copies).then(|| format!("{} {copies} instead of {}", label(bucket), policy.copies))
+    let layouts = WritableLayouts::of(topology);
+    let rules = layouts.rules(policies);
+    let mut troubles = degraded(&layouts, &rules, policies);
+    troubles.extend(below_policy(topology, &rules, policies, free));
+    troubles
+}
+
+fn degraded(layouts: &WritableLayouts<'_>, rules: &BTreeMap<String, Placement>, policies: &Policies) -> Vec<Trouble> {
+    let fewer = |(bucket, rule): (&String, &Placement)| {
+        let (copies, target) = (rule.copies(), policies.get(bucket)?.copies);
+        (copies < target).then(|| format!("{} {copies} instead of {target}", label(bucket)))
     };
-    let lowered: Vec<String> = policies.iter().filter_map(fewer).collect();
+    let lowered: Vec<String> = rules.iter().filter_map(fewer).collect();
     let mut troubles = Vec::new();
-    let shut = rules
-        .iter()
-        .filter(|(bucket, rule)| !writable(topology, bucket, **rule));
+    let shut = rules.iter().filter(|(bucket, rule)| !layouts.accepts(bucket, **rule));
     let shut: Vec<String> = shut.map(|(bucket, _)| label(bucket)).collect();
     if !shut.is_empty() {
         troubles.push(Trouble {
-            code: "bucket.unwritable",
-            severity: Severity::Critical,
-            problem: format!(
-                "nothing can be written to {}: not even the fewest copies have a place",
-                shut.join(", ")
+finding: Finding::new(
+"bucket.unwritable",
+Severity::Critical,
+format!(
+                "nothing can be written to {}: too few volume servers have free slots for the minimum number of copies",
+                listed(&shut)
             ),
-            remedy: "start the volume servers that are missing, raise `-max` of those without free slots, or lower `--minimum` or `--apart` of its policy"
+"start the missing volume servers or raise their `-max`. To accept single copies, run \
+ `quorate storage policy --default --minimum 1`, or relax the bucket's own policy"
                 .to_owned(),
-            steps: Vec::new(),
-        });
+),
+steps: Vec::new(),
+});
     }
     if !lowered.is_empty() {
         troubles.push(Trouble {
-            code: "bucket.fewer_copies",
-            severity: Severity::Warning,
-            problem: format!("new data gets fewer copies than wanted: {}", lowered.join(", ")),
-            remedy: "start the volume servers that are missing, or give them room; what is written meanwhile is completed then".to_owned(),
+            finding: Finding::new(
+                "bucket.fewer_copies",
+                Severity::Warning,
+                format!("new data gets fewer copies than wanted: {}", listed(&lowered)),
+                "start the missing volume servers or add capacity; the data is then topped up".to_owned(),
+            ),
             steps: Vec::new(),
         });
     }
+    troubles
+}
+
+fn below_policy<'a>(
+    topology: &'a Topology,
+    rules: &BTreeMap<String, Placement>,
+    policies: &Policies,
+    free: &mut Slots<'a>,
+) -> Option<Trouble> {
     let mut lacking: Vec<(usize, VolumeId, Placement)> = Vec::new();
     for id in topology.volumes() {
         let copies: Vec<_> = topology.copies(id).collect();
@@ -104,7 +191,11 @@ pub(super) fn examine<'a>(topology: &'a Topology, policies: &Policies, free: &mu
         // One that lacks copies by its own measure gets those first.
         let is_sound = copies.iter().all(|(_, _, copy)| copy.damage.is_none()) || copies.len() == 1;
         let whole = copies.len() == volume.placement.copies() && is_sound && Irregular::of(topology, id).is_none();
-        if whole && rule.copies() == policy.copies && volume.placement.copies() < rule.copies() {
+        // Data with a single copy does not wait until the whole target can be met.
+        if whole
+            && (rule.copies() == policy.copies || copies.len() == 1 && policies.inherits(&volume.collection))
+            && volume.placement.copies() < rule.copies()
+        {
             lacking.push((copies.len(), id, *rule));
         }
     }
@@ -113,23 +204,22 @@ pub(super) fn examine<'a>(topology: &'a Topology, policies: &Policies, free: &mu
         .iter()
         .filter_map(|(_, id, rule)| raise(topology, *id, *rule, free))
         .collect();
-    if !lacking.is_empty() {
-        troubles.push(Trouble {
-            code: "volumes.below_policy",
-            severity: Severity::Warning,
-            problem: format!(
-                "{} fewer copies than the policy wants",
+    (!lacking.is_empty()).then(|| Trouble {
+finding: Finding::new(
+"volumes.below_policy",
+Severity::Warning,
+format!(
+                "{} fewer copies than the policy's target",
                 volumes_have(lacking.len())
             ),
-            remedy: if steps.len() < lacking.len() {
+if steps.len() < lacking.len() {
                 "for some there is no server with room in the right place: add one, free space where a disk is nearly full, or raise `-max`".to_owned()
             } else {
                 String::new()
             },
-            steps,
-        });
-    }
-    troubles
+),
+steps,
+})
 }
 
 /// All missing copies at once: from the first moment on until they are there the volume takes no writes.

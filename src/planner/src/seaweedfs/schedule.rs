@@ -1,8 +1,53 @@
 //! How long steps take.
 
+use std::fmt;
 use std::time::Duration;
 
+use quorate_model::Bytes;
 use quorate_model::seaweedfs::{Busy, Step};
+
+/// Steps that an estimate schedules, at a quadratic cost.
+const SAMPLE_MAX: usize = 512;
+/// The assumed rate of a copy without a limit, in MiB/s: a network of 1 Gbit/s.
+const ASSUMED_MIB: u64 = 100;
+
+/// The cost of some steps.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Estimate {
+    /// Bytes to copy.
+    pub bytes: u64,
+    /// The expected duration.
+    pub seconds: u64,
+    is_rate_assumed: bool,
+}
+
+/// Estimates steps with these limits in bytes a second; 0: no limit. A long list is extrapolated from an even sample.
+#[must_use]
+pub fn estimate(steps: &[&Step], limit: impl Fn(&Step) -> u64) -> Estimate {
+    let stride = steps.len().div_ceil(SAMPLE_MAX).max(1);
+    let sample: Vec<&Step> = steps.iter().copied().step_by(stride).collect();
+    let rate = |step: &Step| Some(limit(step)).filter(|rate| *rate > 0).unwrap_or(ASSUMED_MIB << 20);
+    Estimate {
+        bytes: steps.iter().map(|step| step.bytes()).sum(),
+        seconds: duration(&sample, rate).mul_f64(stride as f64).as_secs(),
+        is_rate_assumed: sample.iter().any(|step| limit(step) == 0),
+    }
+}
+
+impl fmt::Display for Estimate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (amount, unit) = match self.seconds {
+            seconds @ ..120 => (seconds, "s"),
+            seconds @ 120..7200 => (seconds / 60, "min"),
+            seconds => (seconds / 3600, "h"),
+        };
+        write!(f, "{} to copy, for about {amount} {unit}", Bytes(self.bytes))?;
+        if self.is_rate_assumed {
+            write!(f, " at {ASSUMED_MIB} MiB/s per server")?;
+        }
+        Ok(())
+    }
+}
 
 /// How long these steps take if each copies so many bytes a second, and begins as soon as its servers are free.
 ///

@@ -59,15 +59,21 @@ impl Scrub {
     /// Writes what was found into a new topology, and forgets what no longer holds.
     pub fn mark(&mut self, topology: &mut Topology) {
         self.checked.retain(|(volume, at, depth), checked| {
-            let copy = topology
-                .servers
-                .get_mut(at)
-                .and_then(|server| server.volumes.get_mut(volume));
-            let Some(copy) = copy.filter(|copy| copy.read_only == checked.read_only || *depth == Depth::Objects) else {
+            let Some(volumes) = topology.servers.get_mut(at).map(|server| &mut server.volumes) else {
                 return false;
             };
+            if volumes
+                .get(volume)
+                .is_none_or(|copy| copy.read_only != checked.read_only && *depth == Depth::Tail)
+            {
+                return false;
+            }
             // `Tail` comes first: a torn copy goes, whatever else is wrong with it.
-            copy.damage = copy.damage.take().or_else(|| checked.damage.clone());
+            if let Some(damage) = &checked.damage
+                && let Some(copy) = volumes.get_mut(volume)
+            {
+                copy.damage.get_or_insert_with(|| damage.clone());
+            }
             true
         });
         let is_there = |(volume, at): &(VolumeId, String)| {
@@ -84,14 +90,7 @@ impl Scrub {
             let last = self.checked.get(&(volume, at.clone(), depth));
             let is_due = last.is_none_or(|last| now >= last.again || copy.size > last.size.saturating_mul(2));
             // Also one that seems empty: the masters hear the numbers of a new copy five seconds late.
-            is_due.then(|| Check {
-                volume,
-                at: at.clone(),
-                depth,
-                is_urgent: depth == Depth::Objects && self.urgent.contains(&(volume, at.clone())),
-                size: copy.size,
-                read_only: copy.read_only,
-            })
+            is_due.then(|| self.check(volume, at, copy, depth))
         };
         let copies = topology
             .servers
@@ -102,12 +101,56 @@ impl Scrub {
             .collect()
     }
 
+    /// The checks that verify every copy of a volume, due or not.
+    #[must_use]
+    pub fn verification(&self, topology: &Topology, volume: VolumeId) -> Vec<Check> {
+        topology
+            .copies(volume)
+            .map(|(at, _, copy)| self.check(volume, at, copy, Depth::Objects))
+            .collect()
+    }
+
+    fn check(&self, volume: VolumeId, at: &str, copy: &Volume, depth: Depth) -> Check {
+        Check {
+            volume,
+            at: at.to_owned(),
+            depth,
+            is_urgent: depth == Depth::Objects && self.urgent.contains(&(volume, at.to_owned())),
+            size: copy.size,
+            read_only: copy.read_only,
+        }
+    }
+
+    /// Makes every tail check due.
+    pub fn expedite(&mut self) {
+        for (_, checked) in self
+            .checked
+            .iter_mut()
+            .filter(|((_, _, depth), _)| *depth == Depth::Tail)
+        {
+            checked.again = Moment::ZERO;
+        }
+    }
+
+    /// The volumes that have a corrupt copy.
+    #[must_use]
+    pub fn corrupt(&self) -> BTreeSet<VolumeId> {
+        let corrupt = self
+            .checked
+            .iter()
+            .filter(|(_, checked)| matches!(checked.damage, Some(Damage::Corrupt(_))));
+        corrupt.map(|((volume, _, _), _)| *volume).collect()
+    }
+
     /// Notes what a check has found. New damage may have been copied from another server, so the other copies are due at once.
     pub fn note(&mut self, check: Check, damage: Option<Damage>, now: Moment) {
         let before = self.checked.get(&(check.volume, check.at.clone(), check.depth));
         if damage.is_some() && check.depth == Depth::Objects && before.is_none_or(|it| it.damage.is_none()) {
+            let first = |volume| (volume, String::new(), Depth::Tail);
+            let copies = first(check.volume)..first(check.volume.saturating_add(1));
             self.checked
-                .retain(|(id, _, _), other| *id != check.volume || other.damage.is_some());
+                .extract_if(copies, |_, other| other.damage.is_none())
+                .for_each(drop);
         }
         if check.is_urgent {
             self.urgent.remove(&(check.volume, check.at.clone()));
@@ -126,7 +169,9 @@ impl Scrub {
     /// their objects. To read them beforehand would keep the volume from taking writes for as long.
     pub fn mended(&mut self, step: &Step) {
         if let Step::Restore { volume, at, .. } | Step::Replace { volume, at, .. } = step {
-            self.checked.retain(|(id, server, _), _| (id, server) != (volume, at));
+            for depth in [Depth::Tail, Depth::Objects] {
+                self.checked.remove(&(*volume, at.clone(), depth));
+            }
         }
         if let Step::PutAside {
             volume,

@@ -2,18 +2,32 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_model::seaweedfs::{Topology, Trouble};
-use quorate_model::{Bytes, Severity};
+use quorate_model::seaweedfs::{Disk, Topology, Trouble};
+use quorate_model::{Bytes, Finding, Severity};
+
+pub(super) fn none_registered() -> Trouble {
+    Trouble {
+        finding: Finding::new(
+            "servers.unheard",
+            Severity::Critical,
+            "no volume server is registered with the leading master".to_owned(),
+            "they register within a minute of an election; otherwise start them".to_owned(),
+        ),
+        steps: Vec::new(),
+    }
+}
 
 /// What to say of volume servers that hang; they count as lost.
 #[must_use]
 pub fn hangs(silent: &BTreeSet<String>) -> Option<Trouble> {
     let names: Vec<&str> = silent.iter().map(String::as_str).collect();
     (!silent.is_empty()).then(|| Trouble {
-        code: "servers.hang",
-        severity: Severity::Warning,
-        problem: format!("volume servers that do not answer: {}", names.join(", ")),
-        remedy: "see their machines and disks; `quorate storage serve` would replace one that is frozen".to_owned(),
+        finding: Finding::new(
+            "servers.hang",
+            Severity::Warning,
+            format!("volume servers that do not answer: {}", names.join(", ")),
+            "check their hosts and disks; `quorate storage serve` restarts a frozen server".to_owned(),
+        ),
         steps: Vec::new(),
     })
 }
@@ -22,14 +36,18 @@ pub fn hangs(silent: &BTreeSet<String>) -> Option<Trouble> {
 #[must_use]
 pub fn masters(silent: &BTreeSet<String>, all: usize) -> Option<Trouble> {
     let names: Vec<&str> = silent.iter().map(String::as_str).collect();
-    (!silent.is_empty()).then(|| Trouble {
-        code: "masters.hang",
-        severity: Severity::Warning,
-        problem: format!("{} of {all} masters do not answer: {}", names.len(), names.join(", ")),
-        remedy: "see their machines and start them again. Servers that do not run under `quorate storage serve` stay with one that hangs for \
+    (!silent.is_empty()).then(|| {
+        Trouble {
+finding: Finding::new(
+"masters.hang",
+Severity::Warning,
+format!("{} of {all} masters do not answer: {}", names.len(), names.join(", ")),
+"check their hosts and restart them. Servers that do not run under `quorate storage serve` stay with a hung master for \
                  over a minute, and their uploads wait"
             .to_owned(),
-        steps: Vec::new(),
+),
+steps: Vec::new(),
+}
     })
 }
 
@@ -50,17 +68,20 @@ pub fn scripts(text: &str, servers: usize) -> Option<Trouble> {
     // On three servers one has five of the 14 shards, and four may be lost.
     let harms = |command: &&str| COMPETING.contains(command) || *command == "ec.encode" && servers < 4;
     let found: Vec<&str> = commands.filter(harms).collect();
-    (!found.is_empty()).then(|| Trouble {
-        code: "masters.scripts",
-        severity: Severity::Warning,
-        problem: format!(
+    (!found.is_empty()).then(|| {
+        Trouble {
+finding: Finding::new(
+"masters.scripts",
+Severity::Warning,
+format!(
             "the masters' maintenance scripts move or delete copies without a grace period or quarantine: {}",
             found.join(", ")
         ),
-        remedy:
-            "take these lines out of `[master.maintenance]` in master.toml, and restart the masters one after the other"
+"take these lines out of `[master.maintenance]` in master.toml, and restart the masters one after the other"
                 .to_owned(),
-        steps: Vec::new(),
+),
+steps: Vec::new(),
+}
     })
 }
 
@@ -69,15 +90,17 @@ pub fn scripts(text: &str, servers: usize) -> Option<Trouble> {
 pub fn gone_servers(gone: &BTreeSet<String>, grace_s: u32) -> Option<Trouble> {
     let names: Vec<&str> = gone.iter().map(String::as_str).collect();
     (!gone.is_empty()).then(|| Trouble {
-        code: "servers.gone",
-        severity: Severity::Warning,
-        problem: format!("volume servers that are gone: {}", names.join(", ")),
-        remedy: format!(
-            "start them again with their data. What lacks copies gets them elsewhere after {grace_s} s or its bucket's grace; one that is gone \
+finding: Finding::new(
+"servers.gone",
+Severity::Warning,
+format!("volume servers that are gone: {}", names.join(", ")),
+format!(
+            "restart them with their data. Missing copies are replaced after {grace_s} s or their bucket's grace; a server that is gone \
              for good is forgotten after an hour"
         ),
-        steps: Vec::new(),
-    })
+),
+steps: Vec::new(),
+})
 }
 
 /// What to say while the masters' leader does not hear of volume servers that run: after an election they come one after the other.
@@ -85,14 +108,15 @@ pub fn gone_servers(gone: &BTreeSet<String>, grace_s: u32) -> Option<Trouble> {
 pub fn unheard(running: &BTreeSet<String>) -> Trouble {
     let names: Vec<&str> = running.iter().map(String::as_str).collect();
     Trouble {
-        code: "servers.unheard",
-        severity: Severity::Warning,
-        problem: format!(
-            "the masters' leader has not heard yet of volume servers that run: {}",
-            names.join(", ")
+        finding: Finding::new(
+            "servers.unheard",
+            Severity::Warning,
+            format!(
+                "running volume servers have not registered with the leading master: {}",
+                names.join(", ")
+            ),
+            "wait: they register within a minute of an election, and repairs are suspended until then".to_owned(),
         ),
-        remedy: "wait: they come within a minute after a change of leader. Until then nothing is said of copies, and nothing is changed"
-            .to_owned(),
         steps: Vec::new(),
     }
 }
@@ -101,33 +125,39 @@ pub fn unheard(running: &BTreeSet<String>) -> Trouble {
 #[must_use]
 pub fn new_leader() -> Trouble {
     Trouble {
-        code: "masters.new",
-        severity: Severity::Notice,
-        problem: "the masters' leader was elected a moment ago, and may not have heard of all volume servers"
-            .to_owned(),
-        remedy: "if copies seem to be missing, look again in 15 seconds".to_owned(),
+        finding: Finding::new(
+            "masters.new",
+            Severity::Notice,
+            "the leading master was just elected, and may not list all volume servers".to_owned(),
+            "if copies seem to be missing, check again in 15 seconds".to_owned(),
+        ),
         steps: Vec::new(),
     }
 }
 
-/// Volume servers with less than a hundredth of their disk free. SeaweedFS stops writing there too, but looks only once a minute.
+/// Volume servers with less than their minimum free space. SeaweedFS stops writing there too, but looks only once a minute.
 #[must_use]
-pub fn exhausted(room: &BTreeMap<String, (u64, u64)>) -> BTreeSet<String> {
-    let full = room.iter().filter(|(_, (free, all))| *free < all / 100);
+pub fn exhausted(room: &BTreeMap<String, Disk>) -> BTreeSet<String> {
+    let full = room.iter().filter(|(_, disk)| disk.free < disk.reserve);
     full.map(|(server, _)| server.clone()).collect()
 }
 
-/// Volume servers whose disk has no room for another copy get none, and the copies of [`exhausted`] ones count as read-only; says which. `room`: free bytes of each, and all.
+/// Volume servers whose disk has no room for another copy get none, and the copies of [`exhausted`] ones count as read-only; says which.
 #[must_use]
-pub fn disks(topology: &mut Topology, room: &BTreeMap<String, (u64, u64)>) -> Option<Trouble> {
+pub fn disks(topology: &mut Topology, room: &BTreeMap<String, Disk>) -> Option<Trouble> {
     let volumes = topology.servers.values().flat_map(|server| server.volumes.values());
     let largest = volumes.map(|volume| volume.size).max().unwrap_or_default();
-    // What is written meanwhile needs room as well.
-    let is_full = |(free, all): (u64, u64)| all > 0 && free < largest.saturating_add(all / 50);
-    let full = room.iter().filter(|(_, room)| is_full(**room));
+    let full = room.iter().filter(|(_, disk)| disk.usable() < largest.max(1));
     let named: Vec<String> = full
         .clone()
-        .map(|(server, (free, all))| format!("{server} ({} of {} free)", Bytes(*free), Bytes(*all)))
+        .map(|(server, disk)| {
+            format!(
+                "{server} ({} of {} free, minimum {})",
+                Bytes(disk.free),
+                Bytes(disk.total),
+                Bytes(disk.reserve)
+            )
+        })
         .collect();
     let exhausted = exhausted(room);
     for (server, _) in full {
@@ -141,10 +171,12 @@ pub fn disks(topology: &mut Topology, room: &BTreeMap<String, (u64, u64)>) -> Op
         }
     }
     (!named.is_empty()).then(|| Trouble {
-        code: "servers.disk",
-        severity: Severity::Warning,
-        problem: format!("volume servers without room for another volume: {}", named.join(", ")),
-        remedy: "free space there or enlarge the file system; no copies are made there until then".to_owned(),
+        finding: Finding::new(
+            "servers.disk",
+            Severity::Warning,
+            format!("volume servers without room for another volume: {}", named.join(", ")),
+            "free space there or enlarge the file system; no copies are made there until then".to_owned(),
+        ),
         steps: Vec::new(),
     })
 }
@@ -164,24 +196,24 @@ pub enum Unread {
 pub fn filers(answer: &BTreeMap<String, bool>, unread: Option<&Unread>) -> Option<Trouble> {
     let silent = answer.iter().filter(|(_, answers)| !**answers);
     let silent: Vec<&str> = silent.map(|(address, _)| address.as_str()).collect();
-    let machines = "see their machines and logs, and start them again";
+    let machines = "check their hosts and logs, and restart them";
     let (code, severity, problem, remedy) = if answer.is_empty() {
-        let problem = "no filer is there: objects cannot be reached by their names, through S3 neither";
+        let problem = "no filer is running: all S3 requests fail";
         ("filers.none", Severity::Critical, problem.to_owned(), machines)
     } else if silent.len() == answer.len() {
         let problem = format!("no filer answers, and so no S3 gateway: {} hang", silent.join(", "));
         ("filers.hang", Severity::Critical, problem, machines)
     } else if let Some(Unread::Names(why)) = unread {
-        let problem = format!("the filers cannot look up names: {why}");
-        let remedy = "see the database in which they keep them, and their logs";
+        let problem = format!("the filers cannot query their metadata store: {why}");
+        let remedy = "check that database and the filers' logs";
         ("filers.names", Severity::Critical, problem, remedy)
     } else if let Some(Unread::Rules(why)) = unread {
-        let problem = format!("the numbers of copies that buckets shall have cannot be read: {why}");
+        let problem = format!("the replication settings in the filers are unreadable: {why}");
         (
             "filers.rules",
             Severity::Warning,
             problem,
-            "until then new data gets as many as before",
+            "correct or delete that file; policies cannot be edited until then",
         )
     } else if silent.is_empty() {
         return None;
@@ -190,10 +222,7 @@ pub fn filers(answer: &BTreeMap<String, bool>, unread: Option<&Unread>) -> Optio
         ("filers.hang", Severity::Warning, problem, machines)
     };
     Some(Trouble {
-        code,
-        severity,
-        problem,
-        remedy: remedy.to_owned(),
+        finding: Finding::new(code, severity, problem, remedy.to_owned()),
         steps: Vec::new(),
     })
 }
@@ -205,7 +234,7 @@ pub fn gateways(answer: &BTreeMap<String, bool>, were_there: bool) -> Option<Tro
     let silent: Vec<&str> = silent.map(|(address, _)| address.as_str()).collect();
     let (code, severity, problem) = match (answer.len(), silent.len()) {
         (0, _) if were_there => {
-            let problem = "no S3 gateway is there any more".to_owned();
+            let problem = "no S3 gateway is running".to_owned();
             ("gateways.none", Severity::Critical, problem)
         }
         (_, 0) => return None,
@@ -219,10 +248,12 @@ pub fn gateways(answer: &BTreeMap<String, bool>, were_there: bool) -> Option<Tro
         }
     };
     Some(Trouble {
-        code,
-        severity,
-        problem,
-        remedy: "see their machines and logs, and start them again".to_owned(),
+        finding: Finding::new(
+            code,
+            severity,
+            problem,
+            "check their hosts and logs, and restart them".to_owned(),
+        ),
         steps: Vec::new(),
     })
 }
@@ -248,13 +279,15 @@ pub fn last_one(front: Front, answer: &BTreeMap<String, bool>, most: &BTreeSet<S
         Front::Gateways => ("gateways.one", "S3 gateways"),
     };
     Some(Trouble {
-        code,
-        severity: Severity::Warning,
-        problem: format!(
-            "{what} that are gone: {}. Only {left} is left: S3 ends with it",
-            lost.join(", ")
+        finding: Finding::new(
+            code,
+            Severity::Warning,
+            format!(
+                "{what} that are gone: {}. Only {left} is left, and its failure would stop S3",
+                lost.join(", ")
+            ),
+            "restart them; a server that was removed on purpose is forgotten after a day".to_owned(),
         ),
-        remedy: "start them again; if one is all that you want, restart the supervisors one after the other".to_owned(),
         steps: Vec::new(),
     })
 }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::Severity;
 use quorate_model::seaweedfs::{Topology, Trouble, VolumeId};
+use quorate_model::{Finding, Severity};
 
 /// Of its 14 shards a volume needs any 10.
 const NEEDED: u32 = 10;
@@ -27,14 +27,16 @@ pub(super) fn examine(topology: &Topology) -> Option<Trouble> {
         .collect();
     if let Some((example, holders)) = unreadable.first() {
         return Some(Trouble {
-            code: "shards.lost",
-            severity: Severity::Critical,
-            problem: format!(
-                "{} erasure-coded volumes lack shards and cannot be read: {example}, for example, has {} and needs {NEEDED}",
-                unreadable.len(),
-                left(holders, None)
+            finding: Finding::new(
+                "shards.lost",
+                Severity::Critical,
+                format!(
+                    "{} erasure-coded volumes lack shards and cannot be read: {example}, for example, has {} and needs {NEEDED}",
+                    unreadable.len(),
+                    left(holders, None)
+                ),
+                "start the volume servers that are down, with their data".to_owned(),
             ),
-            remedy: "start the volume servers that are down, with their data".to_owned(),
             steps: Vec::new(),
         });
     }
@@ -45,15 +47,16 @@ pub(super) fn examine(topology: &Topology) -> Option<Trouble> {
     let at_risk: Vec<_> = at_risk.collect();
     let (example, lost) = at_risk.first()?;
     Some(Trouble {
-        code: "shards.risk",
-        severity: Severity::Warning,
-        problem: format!(
-            "{} erasure-coded volumes would be lost with one server: {example}, for example, with {lost}",
-            at_risk.len()
-        ),
-        remedy:
+        finding: Finding::new(
+            "shards.risk",
+            Severity::Warning,
+            format!(
+                "{} erasure-coded volumes would be lost with one server: {example}, for example, with {lost}",
+                at_risk.len()
+            ),
             "in `weed shell`: `ec.rebuild` and `ec.balance` with four volume servers or more, `ec.decode` with fewer"
                 .to_owned(),
+        ),
         steps: Vec::new(),
     })
 }

@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_model::seaweedfs::{Allocation, Fence, Placement, Policies, Step, Topology, VolumeId};
-use quorate_model::{Moment, Opinion};
+use quorate_model::seaweedfs::{
+    Allocation, Fence, LastSeen, Placement, Policies, State, Step, Topology, VolumeId, VolumeMap,
+};
+use quorate_model::{Moment, Opinion, UnixMillis};
 
 use super::coverage::allocations;
 use super::locations::StaleLocations;
@@ -66,6 +68,56 @@ impl Silence {
     pub fn observe(&mut self, topology: &Topology, now: Moment) {
         let hangs = self.hung.is_some_and(|then| now.since(then) < HELD_UP);
         self.stale.observe(topology, hangs, now);
+    }
+
+    /// Takes over the committed fences, and fences the volumes that gained a copy after the last commit.
+    pub fn restore(&mut self, state: &State, topology: &Topology, now: Moment, unix: UnixMillis) {
+        for (id, until) in state.fences.iter() {
+            self.stale
+                .restore(*id, Duration::from_millis(until.0.saturating_sub(unix.0)), now);
+        }
+        self.fence_moved(state, topology, now, |_, _| true);
+    }
+
+    /// Fences the volumes in which a new server replaces a recorded one. A former leader's copy can appear at any time.
+    pub fn fence_replaced(&mut self, state: &State, topology: &Topology, now: Moment) {
+        let has_lost = |id: VolumeId, server: &String| topology.copies(id).all(|(at, _, _)| at != server);
+        self.fence_moved(state, topology, now, |id, seen| {
+            seen.holders.iter().chain(&seen.absent).any(|it| has_lost(id, it))
+        });
+    }
+
+    fn fence_moved(
+        &mut self,
+        state: &State,
+        topology: &Topology,
+        now: Moment,
+        counts: impl Fn(VolumeId, &LastSeen) -> bool,
+    ) {
+        for (id, seen) in state.volumes.iter() {
+            if topology
+                .copies(*id)
+                .any(|(at, _, _)| !seen.holders.contains(at) && !seen.absent.contains(at))
+                && counts(*id, seen)
+            {
+                self.stale.add(*id, now);
+            }
+        }
+    }
+
+    /// The fences to commit.
+    #[must_use]
+    pub fn fences(&self, now: Moment, unix: UnixMillis) -> VolumeMap<UnixMillis> {
+        self.stale
+            .remaining(now)
+            .map(|(id, left)| (id, UnixMillis(unix.0 + left.as_secs() * 1000)))
+            .collect()
+    }
+
+    /// Whether a server has missed the last ping, and is not fenced yet.
+    #[must_use]
+    pub fn is_undecided(&self, server: &str) -> bool {
+        self.missed.contains(server) && !self.fenced.contains(server)
     }
 
     /// What the other supervisors are told.

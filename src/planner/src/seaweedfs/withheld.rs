@@ -34,34 +34,32 @@ fn as_far_as_possible(
     silent: &BTreeSet<String>,
     repaired: &BTreeSet<VolumeId>,
 ) -> BTreeMap<VolumeId, String> {
+    if silent.is_empty() && repaired.is_empty() {
+        return BTreeMap::new();
+    }
     let few = are_few(topology, silent);
     let is_silent = |server: &String| few && silent.contains(server);
     let held = |id: VolumeId| {
         let mut copies = topology.copies(id);
         copies.find(|(server, _, _)| is_silent(server) || repaired.contains(&id))
     };
-    let goes_on = |collection: &str| {
-        let all = topology
-            .volumes()
-            .into_iter()
-            .filter_map(|id| Some((id, topology.volume(id)?)));
-        let mut own = all.filter(|(_, volume)| volume.collection == collection);
-        own.any(|(id, volume)| {
-            held(id).is_none() && topology.takes_writes(id) || has_room(topology, volume.placement, |it| !is_silent(it))
-        })
-    };
-    let mut able: BTreeMap<&str, bool> = BTreeMap::new();
-    let mut withheld = BTreeMap::new();
+    let (mut able, mut room, mut candidates) = (BTreeSet::new(), BTreeMap::new(), Vec::new());
     for id in topology.volumes() {
-        let Some((server, _, volume)) = held(id) else { continue };
-        let able = able
-            .entry(&volume.collection)
-            .or_insert_with(|| goes_on(&volume.collection));
-        if *able {
-            withheld.insert(id, server.clone());
+        let Some(volume) = topology.volume(id) else { continue };
+        let can_grow = *room
+            .entry(volume.placement)
+            .or_insert_with(|| has_room(topology, volume.placement, |it| !is_silent(it)));
+        let held = held(id);
+        if can_grow || held.is_none() && topology.takes_writes(id) {
+            able.insert(&volume.collection);
         }
+        candidates.extend(held.map(|(server, _, copy)| (id, server, &copy.collection)));
     }
-    withheld
+    candidates.retain(|(_, _, collection)| able.contains(collection));
+    candidates
+        .into_iter()
+        .map(|(id, server, _)| (id, server.clone()))
+        .collect()
 }
 
 /// The volumes whose mark is to be lifted. `marked`: those that may have one. The masters would give out places in a volume with a read-only

@@ -1,12 +1,11 @@
-//! SeaweedFS's volumes in words, and object by object in [`schedules`].
+//! SeaweedFS's volumes in words.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on stops")]
 
-#[path = "../shared/cases.rs"]
-mod cases;
+mod control;
+mod default_policy;
 mod irregular;
 mod lost;
-mod schedules;
 mod scrub;
 mod silence;
 
@@ -15,7 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::{Strategy, any, proptest};
 use proptest::{prop_assert, prop_assert_eq};
 use quorate_model::seaweedfs::{
-    Apart, Busy, Examination, Place, Placement, Policies, Policy, Step, Topology, Volume, VolumeId, VolumeServer,
+    Apart, Busy, Examination, Place, Placement, Policies, Policy, Step, Topology, Volume, VolumeId, VolumeMap,
+    VolumeServer,
 };
 use quorate_model::{Moment, Severity};
 use quorate_planner::seaweedfs::{Compared, Unread, examine, filers, gateways, rules, withheld};
@@ -30,7 +30,7 @@ fn servers(racks: &[u8], free: u64) -> Topology {
             },
             grpc: 1,
             free,
-            volumes: BTreeMap::new(),
+            volumes: VolumeMap::new(),
             shards: BTreeMap::new(),
         };
         ((nth + 1).to_string(), server)
@@ -147,22 +147,22 @@ fn a_loss_that_would_stop_writes_is_told_before() {
 fn filers_that_hang_are_told_and_without_any_there_is_no_s3() {
     let found = |answer: &[(&str, bool)], unread: Option<Unread>| {
         let answer = answer.iter().map(|(name, answers)| ((*name).to_owned(), *answers));
-        filers(&answer.collect(), unread.as_ref()).map(|trouble| (trouble.code, trouble.severity))
+        filers(&answer.collect(), unread.as_ref()).map(|trouble| (trouble.code.clone(), trouble.severity))
     };
     assert_eq!(found(&[("f1", true), ("f2", true)], None), None);
-    assert_eq!(found(&[], None), Some(("filers.none", Severity::Critical)));
+    assert_eq!(found(&[], None), Some(("filers.none".to_owned(), Severity::Critical)));
     assert_eq!(
         found(&[("f1", true), ("f2", false)], None),
-        Some(("filers.hang", Severity::Warning))
+        Some(("filers.hang".to_owned(), Severity::Warning))
     );
     let names = || Some(Unread::Names("no database".to_owned()));
     assert_eq!(
         found(&[("f1", false)], names()),
-        Some(("filers.hang", Severity::Critical))
+        Some(("filers.hang".to_owned(), Severity::Critical))
     );
     assert_eq!(
         found(&[("f1", true)], names()),
-        Some(("filers.names", Severity::Critical))
+        Some(("filers.names".to_owned(), Severity::Critical))
     );
 }
 
@@ -170,17 +170,17 @@ fn filers_that_hang_are_told_and_without_any_there_is_no_s3() {
 fn gateways_that_hang_or_are_gone_are_told() {
     let found = |answer: &[(&str, bool)], were| {
         let answer = answer.iter().map(|(name, answers)| ((*name).to_owned(), *answers));
-        gateways(&answer.collect(), were).map(|trouble| (trouble.code, trouble.severity))
+        gateways(&answer.collect(), were).map(|trouble| (trouble.code.clone(), trouble.severity))
     };
     assert_eq!(found(&[], false), None, "there are clusters without S3");
-    assert_eq!(found(&[], true), Some(("gateways.none", Severity::Critical)));
+    assert_eq!(found(&[], true), Some(("gateways.none".to_owned(), Severity::Critical)));
     assert_eq!(
         found(&[("g1", true), ("g2", false)], true),
-        Some(("gateways.hang", Severity::Warning))
+        Some(("gateways.hang".to_owned(), Severity::Warning))
     );
     assert_eq!(
         found(&[("g1", false), ("g2", false)], true),
-        Some(("gateways.hang", Severity::Critical))
+        Some(("gateways.hang".to_owned(), Severity::Critical))
     );
 }
 
@@ -275,7 +275,7 @@ fn a_silent_server_gets_no_new_data_as_long_as_others_can_take_it() {
     assert_eq!(held(&topology, &["1"], &[]), [1, 3]);
     assert_eq!(
         held(&topology, &["1", "2", "3"], &[]),
-        [],
+        [0_u32; 0],
         "all at once: rather our own network"
     );
     assert_eq!(held(&topology, &[], &[2]), [2]);
@@ -290,7 +290,7 @@ fn a_silent_server_gets_no_new_data_as_long_as_others_can_take_it() {
     assert_eq!(held(&topology, &["1"], &[2]), [1, 2, 3]);
     let mut pair = servers(&[1, 2], 5);
     put(&mut pair, 1, 10, &["1", "2"]);
-    assert_eq!(held(&pair, &["1"], &[]), [], "nothing would take writes");
+    assert_eq!(held(&pair, &["1"], &[]), [0_u32; 0], "nothing would take writes");
 }
 
 #[test]
@@ -374,7 +374,7 @@ fn too_few_slots_for_a_repair_are_told_before_the_loss() {
     let mut topology = servers(&[1, 2, 3, 4], 2);
     let said = |topology: &Topology| -> Vec<String> {
         let found = look(topology, &Policies::new()).troubles;
-        found.into_iter().map(|trouble| trouble.problem).collect()
+        found.into_iter().map(|trouble| trouble.finding.problem).collect()
     };
     (1..=9).for_each(|id| put(&mut topology, id, 30, &["1", "2", "3", "4"]));
     (10..=11).for_each(|id| put(&mut topology, id, 20, &["1", "2", "3"]));
@@ -391,9 +391,9 @@ fn too_few_slots_for_a_repair_are_told_before_the_loss() {
 fn a_full_cluster_is_told_before_somebody_makes_a_bucket() {
     let mut topology = servers(&[1, 2, 3], 0);
     put(&mut topology, 1, 10, &["1", "2"]);
-    let codes = |topology: &Topology| -> Vec<&str> {
+    let codes = |topology: &Topology| -> Vec<String> {
         let found = look(topology, &Policies::new());
-        found.troubles.iter().map(|trouble| trouble.code).collect()
+        found.troubles.iter().map(|trouble| trouble.code.clone()).collect()
     };
     assert_eq!(codes(&topology), ["servers.full"]);
     topology.servers.get_mut("1").unwrap().free = 1;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_model::Opinion;
-use quorate_model::seaweedfs::Fence;
+use quorate_model::seaweedfs::{Disk, Fence};
 use quorate_planner::seaweedfs::{Silence, disks, exhausted, released};
 
 use super::*;
@@ -68,7 +68,10 @@ fn a_repaired_volume_is_released_after_ten_minutes() {
 /// Uploads failed there for up to a minute, until SeaweedFS noticed it by itself.
 #[test]
 fn a_server_with_a_full_disk_is_fenced_and_rules_do_without_it() {
-    let room = BTreeMap::from([("1".to_owned(), (0, 1 << 30)), ("2".to_owned(), (15 << 20, 1 << 30))]);
+    let room = BTreeMap::from([
+        ("1".to_owned(), Disk::new(0, 1 << 30, 1)),
+        ("2".to_owned(), Disk::new(15 << 20, 1 << 30, 1)),
+    ]);
     let (mut silence, mut topology) = (Silence::default(), cluster());
     silence.measured(exhausted(&room));
     assert_eq!(silence.withheld(&topology, at(0)).into_keys().collect::<Vec<_>>(), [1]);

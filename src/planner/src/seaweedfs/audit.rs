@@ -1,0 +1,161 @@
+//! An independent check of plans against the safety rules. It shares no logic with the planner.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use quorate_model::seaweedfs::{Damage, Policies, PolicyEdit, RuleChanges, Step, Topology, Volume, VolumeId};
+
+use super::Situation;
+
+/// A safety rule that a plan would break.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Violation {
+    /// A step names a server or copy that is not there, or overlooks a copy.
+    StaleTopology,
+    /// The id belongs to two collections, or the volume is being erasure-coded.
+    ForeignData,
+    /// A copy would replace a mounted one.
+    Overwrite,
+    /// The target is in maintenance, is draining, or has no free slot.
+    ClosedTarget,
+    /// The target would fall below its minimum free space.
+    DiskSpace,
+    /// A torn copy would be copied although an intact one exists.
+    TornSource,
+    /// A volume would be left with fewer copies than it needs.
+    TooFewCopies,
+    /// The copy that is removed may be the only intact one.
+    LastIntactCopy,
+    /// New data would get fewer copies than its policy's minimum.
+    BelowMinimum,
+}
+
+impl fmt::Display for Violation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::StaleTopology => "the step does not match the volume's copies",
+            Self::ForeignData => "the volume id is shared or being erasure-coded",
+            Self::Overwrite => "the target already has an intact copy",
+            Self::ClosedTarget => "the target takes no new copies",
+            Self::DiskSpace => "the target would fall below its minimum free space",
+            Self::TornSource => "the source is torn",
+            Self::TooFewCopies => "too few copies would remain",
+            Self::LastIntactCopy => "the only intact copy could be removed",
+            Self::BelowMinimum => "new data would get fewer copies than the policy's minimum",
+        })
+    }
+}
+
+fn require(condition: bool, otherwise: Violation) -> Result<(), Violation> {
+    if condition { Ok(()) } else { Err(otherwise) }
+}
+
+/// The volumes for which one of `steps` is unsafe.
+#[must_use]
+pub fn audit(situation: &Situation<'_>, steps: &[(Step, u64)]) -> BTreeMap<VolumeId, Violation> {
+    let mut incoming: BTreeMap<&String, u64> = BTreeMap::new();
+    let mut violations = BTreeMap::new();
+    let running = situation.running.values().map(|step| (step, false));
+    for (step, is_planned) in running.chain(steps.iter().map(|(step, _)| (step, true))) {
+        let (targets, size) = step.new_copies();
+        let mut verdict = check_copies(situation, step);
+        for target in targets {
+            let bytes = incoming.entry(target).or_default();
+            *bytes = bytes.saturating_add(size);
+            verdict = verdict.and_then(|()| check_target(situation, step.volume(), target, *bytes));
+        }
+        if is_planned && let Err(violation) = verdict {
+            violations.insert(step.volume(), violation);
+        }
+    }
+    violations
+}
+
+fn check_target(situation: &Situation<'_>, id: VolumeId, target: &str, bytes: u64) -> Result<(), Violation> {
+    let server = situation.topology.servers.get(target).ok_or(Violation::StaleTopology)?;
+    require(!server.volumes.contains_key(&id), Violation::Overwrite)?;
+    let restrictions = situation.restrictions;
+    let is_closed = restrictions.maintenance.contains(target) || restrictions.draining.contains(target);
+    require(server.free > 0 && !is_closed, Violation::ClosedTarget)?;
+    let disk = situation.disks.get(target);
+    require(
+        disk.is_none_or(|disk| disk.free.checked_sub(bytes) >= Some(disk.reserve)),
+        Violation::DiskSpace,
+    )
+}
+
+fn copy_at<'a>(topology: &'a Topology, id: VolumeId, server: &str) -> Result<&'a Volume, Violation> {
+    topology
+        .servers
+        .get(server)
+        .and_then(|it| it.volumes.get(&id))
+        .ok_or(Violation::StaleTopology)
+}
+
+fn check_copies(situation: &Situation<'_>, step: &Step) -> Result<(), Violation> {
+    let (topology, id) = (situation.topology, step.volume());
+    let copies: Vec<&Volume> = topology.copies(id).map(|(_, _, copy)| copy).collect();
+    let wanted = copies
+        .iter()
+        .map(|copy| copy.placement.copies())
+        .max()
+        .ok_or(Violation::StaleTopology)?;
+    let is_shared = copies.windows(2).any(|pair| pair[0].collection != pair[1].collection);
+    let is_encoded = topology.servers.values().any(|server| server.shards.contains_key(&id));
+    require(!is_shared && !is_encoded, Violation::ForeignData)?;
+    let all_torn = copies.iter().all(|copy| copy.is_torn());
+    let is_verified = !situation.unverified.contains(&id);
+    let holders = match step {
+        Step::Copy { from, .. } => {
+            return require(
+                !copy_at(topology, id, from)?.is_torn() || all_torn,
+                Violation::TornSource,
+            );
+        }
+        Step::Raise { placement, holders, .. } => {
+            require(placement.copies() >= wanted, Violation::TooFewCopies)?;
+            holders
+        }
+        Step::PutAside { holders, any_of, .. } => {
+            require(copies.len() > wanted, Violation::TooFewCopies)?;
+            let all_intact = copies.iter().all(|copy| copy.damage.is_none());
+            for server in any_of {
+                let is_expendable = copy_at(topology, id, server)?.damage == Some(Damage::Torn) && !all_torn;
+                require(is_verified && (all_intact || is_expendable), Violation::LastIntactCopy)?;
+            }
+            holders
+        }
+        Step::Replace { at, from, holders, .. } => {
+            require(copy_at(topology, id, at)?.is_torn(), Violation::Overwrite)?;
+            require(!copy_at(topology, id, from)?.is_torn(), Violation::TornSource)?;
+            require(is_verified, Violation::LastIntactCopy)?;
+            holders
+        }
+        Step::Reconcile { holders, .. } | Step::Restore { holders, .. } => holders,
+    };
+    require(
+        topology.copies(id).map(|(at, _, _)| at).eq(holders),
+        Violation::StaleTopology,
+    )
+}
+
+/// Checks changes of `filer.conf`.
+///
+/// # Errors
+/// A rule has fewer copies than its policy's minimum, or has no policy.
+pub fn audit_rules(policies: &Policies, changes: &RuleChanges) -> Result<(), Violation> {
+    changes.set.iter().try_for_each(|(key, rule)| {
+        let is_default = key == PolicyEdit::DEFAULT_KEY;
+        let policy = if is_default {
+            policies.default.as_ref()
+        } else {
+            policies.own.get(key)
+        };
+        let is_safe = match (policy, rule) {
+            (Some(policy), Some(rule)) => rule.copies() >= policy.minimum,
+            (Some(policy), None) => is_default && policies.configured.copies() >= policy.minimum,
+            (None, rule) => rule.is_none(),
+        };
+        require(is_safe, Violation::BelowMinimum)
+    })
+}

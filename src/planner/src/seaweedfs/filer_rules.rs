@@ -1,0 +1,215 @@
+//! How policies map to the rules in `filer.conf`, and where they cannot.
+//!
+//! The longest prefix with a replication wins. The default policy is a rule for `/`, so it also covers buckets that are created later and
+//! the filers' metadata log. A gateway copies a bucket's current replication into each lifecycle rule, which must inherit it instead.
+
+use std::collections::BTreeSet;
+
+use quorate_model::seaweedfs::{
+    DefaultPolicy, FilerConfig, PLACEHOLDER, PathRule, Placement, Policies, PolicyEdit, PolicyFile, RuleChanges,
+    Topology, collection_of, label,
+};
+use quorate_model::{Finding, Severity};
+
+use super::listed;
+use super::policy::{default_rule, rules};
+
+/// A rule with a replication that no policy has written.
+struct Override<'a> {
+    prefix: &'a str,
+    /// Where its data goes; none if that can be any bucket.
+    collection: Option<String>,
+    is_lifecycle: bool,
+}
+
+fn overrides<'a>(config: &'a FilerConfig, policies: &Policies) -> Vec<Override<'a>> {
+    let classify = |(prefix, rule): (&'a String, &PathRule)| {
+        let copies = rule.replication?.copies();
+        let Some(inside) = prefix.strip_prefix(&config.buckets_dir) else {
+            let is_own = collection_of(prefix).is_some_and(|it| policies.own.contains_key(&it));
+            let collection =
+                (!config.buckets_dir.starts_with(prefix)).then(|| rule.collection.clone().unwrap_or_default());
+            return (!is_own).then_some(Override {
+                prefix,
+                collection,
+                is_lifecycle: false,
+            });
+        };
+        let (bucket, key) = inside.split_once('/').unwrap_or((inside, ""));
+        if key.is_empty() && policies.own.contains_key(bucket) {
+            return None;
+        }
+        // A lifecycle rule for a whole bucket is merged into an operator's rule, whose extra copies must stay.
+        let is_stricter = key.is_empty() && policies.default.is_none_or(|policy| copies > policy.copies);
+        Some(Override {
+            prefix,
+            collection: (!bucket.is_empty()).then(|| bucket.to_owned()),
+            is_lifecycle: rule.collection.as_deref() == Some(bucket) && !is_stricter,
+        })
+    };
+    config.rules.iter().filter_map(classify).collect()
+}
+
+/// The policies in force. `by_default` is the supervisors' `default_policy` setting. The default policy needs the filers' `config`.
+#[must_use]
+pub fn in_force(file: &PolicyFile, by_default: bool, config: Option<&FilerConfig>, topology: &Topology) -> Policies {
+    let mut policies = Policies {
+        own: file.buckets.clone(),
+        ..Policies::default()
+    };
+    let Some(config) = config else { return policies };
+    let implicit = DefaultPolicy {
+        enabled: by_default,
+        ..DefaultPolicy::default()
+    };
+    policies.default = file.default.unwrap_or(implicit).resolve(config.configured);
+    policies.configured = config.configured;
+    policies.exempt.insert(PLACEHOLDER.to_owned());
+    for rule in overrides(config, &policies)
+        .into_iter()
+        .filter(|rule| !rule.is_lifecycle)
+    {
+        match rule.collection {
+            Some(collection) => policies.exempt.extend([collection]),
+            None => policies
+                .exempt
+                .extend(topology.collections().into_iter().map(str::to_owned)),
+        }
+    }
+    policies
+}
+
+/// How far rules may follow the servers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Follow {
+    /// Only the rules of edited policies change.
+    Edits,
+    /// Rules may also lose copies, so that writes continue.
+    Down,
+    /// The servers are stable, so rules may also gain copies.
+    Fully,
+}
+
+/// The changes of `filer.conf` that are due. `edited` has the keys of the policies that were just set or removed.
+#[must_use]
+pub fn rule_changes(
+    topology: &Topology,
+    policies: &Policies,
+    config: &FilerConfig,
+    edited: &BTreeSet<String>,
+    follow: Follow,
+) -> RuleChanges {
+    let is_due = |key: &str, present: Option<Placement>, wanted: Placement| {
+        let lowers = present.is_none_or(|present| wanted.copies() < present.copies());
+        edited.contains(key) || follow == Follow::Fully || follow == Follow::Down && lowers
+    };
+    let mut changes = RuleChanges::default();
+    for (collection, wanted) in rules(topology, policies) {
+        let present = config.rule(&collection);
+        if policies.own.contains_key(&collection) && present != Some(wanted) && is_due(&collection, present, wanted) {
+            changes.set.insert(collection, Some(wanted));
+        }
+    }
+    let removed = edited
+        .iter()
+        .filter(|key| !policies.own.contains_key(*key) && config.rule(key).is_some());
+    changes.set.extend(removed.map(|key| (key.clone(), None)));
+
+    // A healthy cluster has no rule for `/`, so it follows a change of the masters' setting.
+    let (key, wanted) = (
+        PolicyEdit::DEFAULT_KEY,
+        default_rule(topology, policies).unwrap_or(config.configured),
+    );
+    let root = (wanted != config.configured).then_some(wanted);
+    if root != config.default_rule && is_due(key, config.default_rule.or(Some(config.configured)), wanted) {
+        changes.set.insert(key.to_owned(), root);
+    }
+
+    let is_managed = |bucket: &str| {
+        let may_change = follow != Follow::Edits || edited.contains(key);
+        edited.contains(bucket) || may_change && policies.get(bucket).is_some()
+    };
+    let pinned = overrides(config, policies).into_iter();
+    let pinned = pinned.filter(|rule| rule.is_lifecycle && rule.collection.as_deref().is_some_and(is_managed));
+    changes.inherit = pinned.map(|rule| rule.prefix.to_owned()).collect();
+    changes
+}
+
+/// The changes in words.
+#[must_use]
+pub fn describe_rules(changes: &RuleChanges) -> Vec<String> {
+    let set = changes.set.iter().map(|(key, rule)| {
+        let name = if key == PolicyEdit::DEFAULT_KEY {
+            "buckets without their own policy".to_owned()
+        } else {
+            label(key)
+        };
+        match rule {
+            Some(rule) => format!("new data of {name} gets {} copies ({rule})", rule.copies()),
+            None => format!("new data of {name} gets the default replication"),
+        }
+    });
+    let inherit = changes.inherit.iter().map(|prefix| {
+        format!(
+            "the lifecycle rule for {} follows its bucket's replication",
+            prefix.escape_debug()
+        )
+    });
+    set.chain(inherit).collect()
+}
+
+/// The ways to store data that no policy covers.
+#[must_use]
+pub fn policy_gaps(policies: &Policies, config: &FilerConfig) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let is_covered = |rule: &Override<'_>| {
+        let has_own = rule.collection.as_ref().is_some_and(|it| policies.own.contains_key(it));
+        let is_in_buckets = rule.collection.is_none() || rule.prefix.starts_with(&config.buckets_dir);
+        !rule.is_lifecycle && (has_own || policies.default.is_some() && is_in_buckets)
+    };
+    let overriding = overrides(config, policies).into_iter().filter(is_covered);
+    let prefixes: Vec<String> = overriding.map(|rule| rule.prefix.escape_debug().to_string()).collect();
+    if !prefixes.is_empty() {
+        let problem = format!(
+            "filer.conf overrides the policy under {}: uploads there can fail while a volume server is down",
+            listed(&prefixes)
+        );
+        let remedy = "run `fs.configure -locationPrefix PREFIX -delete -apply` in `weed shell`, and set the copies with `quorate storage policy`";
+        findings.push(Finding::new(
+            "policy.overridden",
+            Severity::Warning,
+            problem,
+            remedy.to_owned(),
+        ));
+    }
+    if policies.default.is_none() {
+        let problem = format!(
+            "the default policy is off: uploads to buckets without their own policy fail while replication {} cannot be met",
+            config.configured
+        );
+        let remedy = "run `quorate storage policy --default`".to_owned();
+        findings.push(Finding::new("policy.no_default", Severity::Notice, problem, remedy));
+    }
+    // Gateways assign these writes by the request's URL, which matches only the rule for `/`.
+    let fixed = config.configured.copies();
+    let (copies, minimum) = policies.default.map_or((fixed, fixed), |it| (it.copies, it.minimum));
+    let differing = policies
+        .own
+        .iter()
+        .filter(|(name, it)| label(name) == **name && (it.copies > copies || it.minimum != minimum));
+    let buckets: Vec<String> = differing.map(|(name, _)| name.clone()).collect();
+    if !buckets.is_empty() {
+        let problem = format!(
+            "UploadPartCopy and SSE-C CopyObject bypass the policy of {}: their data gets {copies} copies, minimum {minimum}",
+            listed(&buckets)
+        );
+        let remedy = "upload such objects instead of copying them, or match the policy with `quorate storage policy --default --copies N --minimum N`";
+        findings.push(Finding::new(
+            "policy.bypassed",
+            Severity::Notice,
+            problem,
+            remedy.to_owned(),
+        ));
+    }
+    findings
+}

@@ -1,0 +1,255 @@
+//! One planning round: which repairs are due, and why the others wait.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use quorate_model::Moment;
+use quorate_model::seaweedfs::{Disk, Examination, Policies, Removal, Step, Topology, VolumeId};
+
+use super::{Compared, Grace, Limits, Memory, Restrictions, examine_with};
+
+/// The delay after a failed repair.
+pub const RETRY_AFTER: Duration = Duration::from_secs(10);
+/// The delay doubles up to this, because each attempt reads the indexes of all copies.
+const RETRY_MAX: Duration = Duration::from_mins(10);
+
+/// The inputs of a round.
+#[derive(Debug, Clone, Copy)]
+pub struct Situation<'a> {
+    /// The responsive servers, with known damage and full disks marked.
+    pub topology: &'a Topology,
+    /// Their disks.
+    pub disks: &'a BTreeMap<String, Disk>,
+    /// The policies in force.
+    pub policies: &'a Policies,
+    /// The cluster's grace period and rate.
+    pub limits: Limits,
+    /// Servers that get no copies.
+    pub restrictions: &'a Restrictions,
+    /// Steps whose result the topology may not show yet.
+    pub running: &'a BTreeMap<VolumeId, Step>,
+    /// Volumes with a corrupt copy whose location is unknown.
+    pub unverified: &'a BTreeSet<VolumeId>,
+    /// No server has come or gone recently.
+    pub is_stable: bool,
+    /// An operator has asked for the repairs, so they do not wait for servers to return.
+    pub is_forced: bool,
+    /// The time.
+    pub now: Moment,
+}
+
+/// What earlier rounds have learned.
+#[derive(Debug, Clone, Default)]
+pub struct History {
+    /// Which copies are known to be equal.
+    pub compared: Compared,
+    /// Where volumes were.
+    pub inventory: Memory,
+    grace: Grace,
+    retries: BTreeMap<RetryKey, Retry>,
+}
+
+/// A volume whose copies cannot be compared or restored may still get further ones, and is then worth another attempt.
+type RetryKey = (VolumeId, bool, usize);
+
+fn retry_key(step: &Step) -> RetryKey {
+    (
+        step.volume(),
+        matches!(step, Step::Reconcile { .. } | Step::Restore { .. }),
+        step.servers().len(),
+    )
+}
+
+#[derive(Debug, Clone)]
+struct Retry {
+    at: Moment,
+    delay: Duration,
+    why: String,
+}
+
+/// Why a step is not due.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Wait {
+    /// Its server may only be restarting.
+    Grace,
+    /// Servers have just come or gone.
+    Stability,
+    /// The missing copy is on a server in maintenance.
+    Maintenance,
+    /// Earlier steps take the target's usable disk space.
+    Space,
+    /// The volume must be scrubbed first.
+    Verification,
+    /// Its last attempt failed.
+    Failed {
+        /// The error.
+        why: String,
+        /// Whether the attempt before failed too.
+        is_repeated: bool,
+    },
+}
+
+/// The result of a round.
+#[derive(Debug, Clone, Default)]
+pub struct Plan {
+    /// The findings.
+    pub found: Examination,
+    /// The steps that may start, most urgent first, each with its limit in bytes a second.
+    pub due: Vec<(Step, u64)>,
+    /// Volumes whose only step is a routine comparison. These never end while clients write.
+    pub routine: BTreeSet<VolumeId>,
+    /// The other steps, with the remaining delay if it is known.
+    pub waiting: Vec<(Step, Wait, Option<Duration>)>,
+}
+
+/// Plans the repairs. The cost is linear in the number of volumes.
+pub fn plan(history: &mut History, situation: &Situation<'_>) -> Plan {
+    let Situation {
+        topology,
+        policies,
+        now,
+        ..
+    } = *situation;
+    // Copies that may differ go first, because objects can be unreadable until they are compared.
+    let mut steps = history.compared.due(topology, now);
+    let found = examine_with(topology, policies, &history.compared, situation.restrictions);
+    steps.extend(found.troubles.iter().flat_map(|trouble| &trouble.steps).cloned());
+    let doubtful = history.compared.doubtful(topology, now);
+    let mut routine: BTreeSet<VolumeId> = doubtful.iter().map(Step::volume).collect();
+    for step in &steps {
+        routine.remove(&step.volume());
+    }
+    history.grace.note(&found, topology, now);
+    history.retries.retain(|_, retry| now < retry.at.after(RETRY_MAX));
+
+    let mut space = SpaceBudget::of(situation.disks);
+    situation.running.values().for_each(|step| space.take(step));
+    let mut plan = Plan {
+        found,
+        routine,
+        ..Plan::default()
+    };
+    for step in steps
+        .into_iter()
+        .chain(doubtful)
+        .filter(|step| !situation.running.contains_key(&step.volume()))
+    {
+        let limits = situation.limits.of(&step, topology, policies);
+        match history.obstacle(&step, limits.grace, situation) {
+            Some((wait, left)) => plan.waiting.push((step, wait, left)),
+            None if space.admit(&step) => plan.due.push((step, limits.bytes_per_second)),
+            None => plan.waiting.push((step, Wait::Space, None)),
+        }
+    }
+    plan
+}
+
+impl History {
+    /// Records a completed step, with the topology on which it was planned.
+    pub fn succeeded(&mut self, step: &Step, topology: &Topology, now: Moment) {
+        self.retries.remove(&retry_key(step));
+        self.compared.note(step, topology, now);
+    }
+
+    /// Delays the next attempt of a step.
+    pub fn failed(&mut self, step: &Step, why: String, now: Moment) {
+        let delay = self
+            .retries
+            .get(&retry_key(step))
+            .map_or(RETRY_AFTER, |last| (last.delay * 2).min(RETRY_MAX));
+        self.retries.insert(
+            retry_key(step),
+            Retry {
+                at: now.after(delay),
+                delay,
+                why,
+            },
+        );
+    }
+
+    /// Makes failed steps and postponed comparisons due.
+    pub fn expedite(&mut self) {
+        self.retries.clear();
+        self.compared.expedite();
+    }
+
+    fn obstacle(&self, step: &Step, grace: Duration, situation: &Situation<'_>) -> Option<(Wait, Option<Duration>)> {
+        let (
+            id,
+            Situation {
+                topology,
+                restrictions,
+                now,
+                ..
+            },
+        ) = (step.volume(), *situation);
+        if let Some(retry) = self.retries.get(&retry_key(step)).filter(|retry| now < retry.at) {
+            let wait = Wait::Failed {
+                why: retry.why.clone(),
+                is_repeated: retry.delay > RETRY_AFTER,
+            };
+            return Some((wait, Some(now.until(retry.at))));
+        }
+        if situation.unverified.contains(&id) && Removal::of(step).is_some() {
+            return Some((Wait::Verification, None));
+        }
+        let lacking = topology
+            .volume(id)?
+            .placement
+            .copies()
+            .saturating_sub(topology.copies(id).count());
+        let is_expected =
+            |server: &&String| self.inventory.had(id, server) && topology.copies(id).all(|(at, _, _)| at != *server);
+        if matches!(step, Step::Copy { .. })
+            && (1..=restrictions.maintenance.iter().filter(is_expected).count()).contains(&lacking)
+        {
+            return Some((Wait::Maintenance, None));
+        }
+        if situation.is_forced || restrictions.leaving(topology, id).is_some() {
+            return None;
+        }
+        let left = self.grace.left(step, grace, now);
+        if !left.is_zero() {
+            return Some((Wait::Grace, Some(left)));
+        }
+        (matches!(step, Step::Raise { .. }) && !situation.is_stable).then_some((Wait::Stability, None))
+    }
+}
+
+/// The bytes that each server can still receive without falling below its minimum free space.
+#[derive(Debug)]
+pub struct SpaceBudget<'a>(BTreeMap<&'a str, u64>);
+
+impl<'a> SpaceBudget<'a> {
+    /// The budget of these disks. Other servers have no limit.
+    #[must_use]
+    pub fn of(disks: &'a BTreeMap<String, Disk>) -> Self {
+        Self(
+            disks
+                .iter()
+                .map(|(server, disk)| (server.as_str(), disk.usable()))
+                .collect(),
+        )
+    }
+
+    /// Deducts a step if it fits, and returns whether it does.
+    pub fn admit(&mut self, step: &Step) -> bool {
+        let (targets, size) = step.new_copies();
+        let fits = targets
+            .iter()
+            .all(|to| self.0.get(to.as_str()).is_none_or(|left| size <= *left));
+        if fits {
+            self.take(step);
+        }
+        fits
+    }
+
+    fn take(&mut self, step: &Step) {
+        let (targets, size) = step.new_copies();
+        for to in targets {
+            if let Some(left) = self.0.get_mut(to.as_str()) {
+                *left = left.saturating_sub(size);
+            }
+        }
+    }
+}
