@@ -12,8 +12,11 @@ pub(crate) const LIMIT: Duration = Duration::from_secs(10);
 /// gRPC is ten thousand above, unless an address says otherwise.
 const GRPC_ABOVE: u16 = 10_000;
 
-/// From `host:port` or `host:port.grpcport`.
-pub(crate) fn grpc_address(address: &str) -> Result<String, Error> {
+/// The gRPC `host:port` of `host:port` or `host:port.grpcport`.
+///
+/// # Errors
+/// The address has neither form.
+pub fn grpc_address(address: &str) -> Result<String, Error> {
     let wrong = || Error::Address(address.to_owned());
     let (host, ports) = address.rsplit_once(':').ok_or_else(wrong)?;
     let port = match ports.split_once('.') {
@@ -35,7 +38,8 @@ pub(crate) fn with_grpc(seen: &Topology, address: &str) -> String {
 }
 
 /// `host:port` for HTTP, from the same.
-pub(crate) fn http_address(address: &str) -> &str {
+#[must_use]
+pub fn http_address(address: &str) -> &str {
     let ports = address.rfind(':').unwrap_or_default();
     let grpc = address.rfind('.').filter(|dot| *dot > ports);
     grpc.and_then(|dot| address.get(..dot)).unwrap_or(address)

@@ -45,6 +45,12 @@ impl Client {
         self.masters.len()
     }
 
+    /// Whether it connects with TLS.
+    #[must_use]
+    pub fn has_tls(&self) -> bool {
+        self.pool.tls.is_some()
+    }
+
     /// What the masters' leader knows of all volumes.
     ///
     /// # Errors
@@ -77,7 +83,7 @@ impl Client {
     /// # Errors
     /// Somebody holds the lock.
     pub async fn lock(&self, client: &str) -> Result<Lock, Error> {
-        Lock::take(self.leader().await?, client).await
+        Lock::take(self.leader().await?, "shell", client).await
     }
 
     /// Which of these steps would find something to do, and how many objects copies lack. Servers that do not tell are passed over.

@@ -7,7 +7,7 @@ use std::time::Duration;
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// Not `host:port`.
-    #[error("`{0}` is no address")]
+    #[error("`{0}` is not a host:port address")]
     Address(String),
     /// Nobody is there.
     #[error("{address} cannot be reached")]
@@ -53,6 +53,12 @@ pub enum Error {
         /// In its own words.
         reason: String,
     },
+    /// Another client holds a lock. The master's message names it.
+    #[error("{}", .0.trim_end_matches([':', ' ']))]
+    Locked(String),
+    /// A policy in the file has impossible numbers.
+    #[error("the policy of `{0}` in storage-policy.json has an invalid number of copies")]
+    InvalidPolicy(String),
     /// No answer.
     #[error("{address} has not answered {call} within {after:?}")]
     Silent {
@@ -158,6 +164,9 @@ impl Error {
     /// Whether a file with settings is to blame, and no server.
     #[must_use]
     pub const fn is_about_a_file(&self) -> bool {
-        matches!(self, Self::Uploaded { .. } | Self::Unreadable { .. })
+        matches!(
+            self,
+            Self::Uploaded { .. } | Self::Unreadable { .. } | Self::InvalidPolicy(_)
+        )
     }
 }

@@ -1,4 +1,4 @@
-//! What the filers keep beside names: rules for paths, and Quorate's own wishes.
+//! What the filers keep beside names: rules for paths, and the policy file.
 //!
 //! `filer.conf` says what new data under a path gets. It is changed by an entry that carries its text in itself: a file that is uploaded would
 //! need a volume that takes writes, and could be carried out late. A filer reads it anew by itself; what counts is what it then assigns.
@@ -7,8 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use quorate_model::seaweedfs::{Placement, Policies, VolumeId, path_of};
-use serde::{Deserialize, Serialize};
+use quorate_model::seaweedfs::{FilerConfig, Placement, PolicyEdit, PolicyFile, RuleChanges, VolumeId, path_of};
 use tokio::time::sleep;
 
 use crate::address::http_address;
@@ -16,7 +15,7 @@ use crate::call::Server;
 use crate::messages::filer::{Assign, Assigned, Attributes, CreateEntry, Entry, FilerConfiguration, LookedUp, Lookup};
 use crate::messages::master::{ClusterNodes, ListNodes};
 use crate::messages::{Created, Nothing};
-use crate::rules::Rules;
+use crate::rules::{Rules, placement};
 use crate::{Client, Error, watch};
 
 /// A server that does not know this call lives, too.
@@ -34,53 +33,38 @@ const WRITES_MAX: u32 = 2;
 const READ_ONLY: &str = "read only";
 /// Where the filers read their rules.
 const RULES: (&str, &str) = ("/etc/seaweedfs", "filer.conf");
-/// Where the wishes are.
+/// The policy file.
 const POLICIES: (&str, &str) = ("/etc/quorate", "storage-policy.json");
 /// Holds one repair marker per bucket, which S3 routers poll.
 const REPAIRS: &str = "/etc/quorate/repairs";
 /// Of a file that everybody who may enter can read.
 const MODE: u32 = 0o644;
 
-/// The wishes, as they are kept.
-#[derive(Debug, Default, Serialize, Deserialize)]
-struct Kept {
-    #[serde(default)]
-    buckets: Policies,
-}
-
-/// What the filers keep about copies.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Wishes {
-    /// What owners want.
-    pub policies: Policies,
-    /// The `replication` that new data of each of these buckets gets by rule; none by the masters' default.
-    pub rules: BTreeMap<String, Option<String>>,
-}
-
 impl Client {
-    /// The wishes, and the rules that are in force for them.
+    /// Reads the policy file and the replication rules.
     ///
     /// # Errors
-    /// No filer answers, or somebody else wrote what cannot be read.
-    pub async fn wishes(&self) -> Result<Wishes, Error> {
+    /// No filer answers, or `filer.conf` is unreadable.
+    pub async fn filer_config(&self) -> Result<FilerConfig, Error> {
         let filer = self.filer().await?;
-        let policies = policies(&filer).await?;
-        let (buckets, rules) = (buckets_folder(&filer).await?, rules(&filer).await?);
-        let rule = |bucket: &String| (bucket.clone(), rules.replication(&prefix(&buckets, bucket)));
-        Ok(Wishes {
-            rules: policies.keys().map(rule).collect(),
-            policies,
+        let (file, file_error) = match policies(&filer).await {
+            Err(error) if error.is_about_a_file() => (None, Some(error.with_cause())),
+            file => (file?, None),
+        };
+        let (settings, rules) = (configuration(&filer).await?, rules(&filer).await?);
+        let fallback = match placement(&settings.replication) {
+            Some(own) => own,
+            None => placement(&self.leading().await?.1.replication).unwrap_or_default(),
+        };
+        let (configured, default_rule) = rules.root(fallback);
+        Ok(FilerConfig {
+            file,
+            file_error,
+            buckets_dir: format!("{}/", settings.buckets.trim_end_matches('/')),
+            configured,
+            default_rule,
+            rules: rules.paths(),
         })
-    }
-
-    /// The `replication` that new data of a bucket gets by rule, with or without a policy; none by the masters' default.
-    ///
-    /// # Errors
-    /// No filer answers, or its rules cannot be read.
-    pub async fn rule(&self, bucket: &str) -> Result<Option<String>, Error> {
-        let filer = self.filer().await?;
-        let buckets = buckets_folder(&filer).await?;
-        Ok(rules(&filer).await?.replication(&prefix(&buckets, bucket)))
     }
 
     /// Whether the bucket or path of a collection exists.
@@ -92,15 +76,8 @@ impl Client {
         exists(&filer, &prefix(&buckets_folder(&filer).await?, collection)).await
     }
 
-    /// Replaces the wishes. The rules are another matter: [`Client::set_rules`].
-    ///
-    /// # Errors
-    /// No filer answers, or it refuses.
-    pub async fn set_policies(&self, policies: &Policies, now_unix_s: i64) -> Result<(), Error> {
-        let kept = Kept {
-            buckets: policies.clone(),
-        };
-        let text = serde_json::to_vec_pretty(&kept).unwrap_or_default();
+    pub(crate) async fn set_policies(&self, file: &PolicyFile, now_unix_s: i64) -> Result<(), Error> {
+        let text = serde_json::to_vec_pretty(file).unwrap_or_default();
         write(&self.filer().await?, POLICIES, text, now_unix_s).await
     }
 
@@ -109,28 +86,33 @@ impl Client {
     ///
     /// # Errors
     /// No filer answers, or one refuses, or does not do as the rule says.
-    pub async fn set_rules(&self, wanted: &BTreeMap<String, Option<Placement>>, now_unix_s: i64) -> Result<(), Error> {
+    pub(crate) async fn set_rules(&self, changes: &RuleChanges, now_unix_s: i64) -> Result<(), Error> {
         let filers = self.filers().await?;
         let Some(filer) = filers.first() else { return Ok(()) };
         let buckets = buckets_folder(filer).await?;
-        let mut all = rules(filer).await?;
-        for (bucket, placement) in wanted {
-            let replication = placement.map(|placement| placement.to_string());
-            match path_of(bucket) {
-                Some(path) => all.set_with_collection(&path, bucket, replication),
-                None => all.set(&prefix(&buckets, bucket), replication),
-            }
-        }
         // To ask for the effect on a bucket that does not exist would make volumes for it.
         let mut there = BTreeMap::new();
-        for (bucket, placement) in wanted {
+        for (bucket, placement) in changes.set.iter().filter(|(key, _)| *key != PolicyEdit::DEFAULT_KEY) {
             if let Some(placement) = placement
                 && exists(filer, &prefix(&buckets, bucket)).await?
             {
                 there.insert(bucket.clone(), *placement);
             }
         }
-        let some_are_absent = there.len() < wanted.values().flatten().count();
+        // Read last, because gateways write lifecycle rules without a lock.
+        let mut all = rules(filer).await?;
+        for prefix in &changes.inherit {
+            all.set(prefix, None);
+        }
+        for (bucket, placement) in &changes.set {
+            let replication = placement.map(|placement| placement.to_string());
+            match path_of(bucket) {
+                Some(path) => all.set_with_collection(&path, bucket, replication),
+                None if bucket == PolicyEdit::DEFAULT_KEY => all.set_root(replication),
+                None => all.set(&prefix(&buckets, bucket), replication),
+            }
+        }
+        let some_are_absent = there.len() < changes.set.values().flatten().count();
         let probe = some_are_absent.then(|| all.add_probe());
         for _ in 0..WRITES_MAX {
             // Each of them: one that was just started hears late of what others write.
@@ -148,17 +130,6 @@ impl Client {
             "CreateEntry",
             "a filer goes by other rules than those in filer.conf".to_owned(),
         )
-    }
-
-    /// The folder of the buckets with a `/` at its end, and the collection that a rule for this `path` names now.
-    ///
-    /// # Errors
-    /// No filer answers, or its rules cannot be read.
-    pub async fn about_path(&self, path: &str) -> Result<(String, Option<String>), Error> {
-        let filer = self.filer().await?;
-        let buckets = buckets_folder(&filer).await?;
-        let collection = rules(&filer).await?.collection(path);
-        Ok((format!("{}/", buckets.trim_end_matches('/')), collection))
     }
 
     /// Changes a bucket's repair marker, so that routers evict what they may have cached from a damaged copy.
@@ -316,19 +287,31 @@ fn prefix(buckets: &str, collection: &str) -> String {
     path_of(collection).unwrap_or_else(|| format!("{}/{collection}/", buckets.trim_end_matches('/')))
 }
 
-async fn buckets_folder(filer: &Server) -> Result<String, Error> {
-    let call = "/filer_pb.SeaweedFiler/GetFilerConfiguration";
-    let configuration: FilerConfiguration = filer.ask(call, Nothing {}, LIMIT).await?;
-    Ok(configuration.buckets)
+async fn configuration(filer: &Server) -> Result<FilerConfiguration, Error> {
+    filer
+        .ask("/filer_pb.SeaweedFiler/GetFilerConfiguration", Nothing {}, LIMIT)
+        .await
 }
 
-async fn policies(filer: &Server) -> Result<Policies, Error> {
-    let Some(text) = read(filer, POLICIES).await? else {
-        return Ok(Policies::new());
-    };
-    let kept: Result<Kept, _> = serde_json::from_slice(&text);
-    kept.map(|kept| kept.buckets)
-        .map_err(|source| unreadable(POLICIES, source))
+async fn buckets_folder(filer: &Server) -> Result<String, Error> {
+    Ok(configuration(filer).await?.buckets)
+}
+
+async fn policies(filer: &Server) -> Result<Option<PolicyFile>, Error> {
+    read(filer, POLICIES).await?.as_deref().map(parse_policies).transpose()
+}
+
+fn parse_policies(text: &[u8]) -> Result<PolicyFile, Error> {
+    let file: PolicyFile = serde_json::from_slice(text).map_err(|source| unreadable(POLICIES, source))?;
+    let default = file.default.and_then(|it| it.resolve(Placement::default()));
+    let own = file.buckets.iter().map(|(name, policy)| (name.as_str(), *policy));
+    let invalid = own
+        .chain(default.map(|policy| ("default", policy)))
+        .find(|(_, policy)| !policy.is_valid());
+    match invalid {
+        Some((name, _)) => Err(Error::InvalidPolicy(name.escape_debug().to_string())),
+        None => Ok(file),
+    }
 }
 
 async fn rules(filer: &Server) -> Result<Rules, Error> {
@@ -410,14 +393,14 @@ mod tests {
             grace_s,
             rate_mib,
         };
-        let expected = Policies::from([
+        let expected = BTreeMap::from([
             ("photos".to_owned(), policy(3, 2, Apart::Racks, Some(120), Some(16))),
             ("_data_logs".to_owned(), policy(2, 1, Apart::Servers, None, None)),
         ]);
-        let kept: Kept = serde_json::from_slice(&stored(POLICIES)).unwrap();
+        let kept = parse_policies(&stored(POLICIES)).unwrap();
         assert_eq!(kept.buckets, expected);
         let rules = Rules::parse(&stored(RULES)).unwrap();
         assert_eq!(rules.replication("/buckets/photos/").as_deref(), Some("020"));
-        assert_eq!(rules.collection("/data/logs/").as_deref(), Some("_data_logs"));
+        assert_eq!(rules.paths()["/data/logs/"].collection.as_deref(), Some("_data_logs"));
     }
 }

@@ -7,21 +7,25 @@ use crate::call::Server;
 use crate::messages::Nothing;
 use crate::messages::master::{LeaseToken, Leased};
 
-const NAME: &str = "shell";
 const LIMIT: Duration = Duration::from_secs(5);
 
 /// Held until it is released, or ten seconds after the last renewal.
 #[derive(Debug)]
 pub struct Lock {
     master: Server,
+    name: &'static str,
     client: String,
     lease: Leased,
 }
 
 impl Lock {
-    pub(crate) async fn take(master: Server, client: &str) -> Result<Self, Error> {
+    /// The interval at which a holder renews it.
+    pub const RENEW_EVERY: Duration = Duration::from_secs(3);
+
+    pub(crate) async fn take(master: Server, name: &'static str, client: &str) -> Result<Self, Error> {
         let mut lock = Self {
             master,
+            name,
             client: client.to_owned(),
             lease: Leased::default(),
         };
@@ -33,7 +37,7 @@ impl Lock {
         LeaseToken {
             previous_token: self.lease.token,
             previous_time: self.lease.time,
-            lock: NAME.to_owned(),
+            lock: self.name.to_owned(),
             client: self.client.clone(),
         }
     }
@@ -43,10 +47,13 @@ impl Lock {
     /// # Errors
     /// Somebody else has it.
     pub async fn renew(&mut self) -> Result<(), Error> {
-        self.lease = self
-            .master
-            .ask("/master_pb.Seaweed/LeaseAdminToken", self.token(), LIMIT)
-            .await?;
+        let call = "/master_pb.Seaweed/LeaseAdminToken";
+        self.lease = match self.master.ask(call, self.token(), LIMIT).await {
+            Err(Error::Refused { reason, .. }) if reason.contains("already locked") => {
+                return Err(Error::Locked(reason));
+            }
+            leased => leased?,
+        };
         Ok(())
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::future::try_join_all;
 use futures_util::stream::FuturesUnordered;
-use quorate_model::seaweedfs::{Allocation, Growth, Topology, VolumeId};
+use quorate_model::seaweedfs::{Allocation, Growth, PLACEHOLDER, Topology, VolumeId};
 
 use crate::address::{LIMIT, grpc_address};
 use crate::call::Server;
@@ -19,8 +19,6 @@ use crate::{Client, Error};
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 /// For a server to tell the masters of a new volume.
 const HEARD_WITHIN: Duration = Duration::from_millis(200);
-/// Of the empty volume whose id the masters learn. No bucket can have this name.
-const PLACEHOLDER: &str = "quorate_placeholder";
 /// The format of volumes since 2018.
 const VERSION: u32 = 3;
 const ALLOCATE: &str = "/volume_server_pb.VolumeServer/AllocateVolume";
@@ -31,7 +29,7 @@ impl Client {
     }
 
     /// All masters are asked at once, since any may hang. The first that names itself counts; else the one that another has named.
-    async fn leading(&self) -> Result<(Server, MasterConfiguration), Error> {
+    pub(crate) async fn leading(&self) -> Result<(Server, MasterConfiguration), Error> {
         let mut asking: FuturesUnordered<_> = self.masters.iter().map(|master| self.configuration(master)).collect();
         let (mut named, mut why) = (None, Vec::new());
         while let Some(answer) = asking.next().await {

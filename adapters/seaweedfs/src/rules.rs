@@ -1,7 +1,9 @@
 //! `filer.conf`: what data under a path gets. Whatever is not understood here stays as it is.
 
+use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
+use quorate_model::seaweedfs::{PathRule, Placement};
 use serde_json::{Map, Value, json};
 
 const PREFIX: &str = "locationPrefix";
@@ -15,6 +17,15 @@ const GROWN: u32 = 1;
 
 /// Nothing is ever stored here.
 const PROBES: &str = "/etc/quorate/probe/";
+
+const ROOT: &str = "/";
+/// Exists while the default policy controls the rule for `/`, and keeps the replication that an operator had set there.
+const SAVED_ROOT: &str = "/etc/quorate/default-policy/";
+
+/// Parses a replication such as `010`.
+pub(crate) fn placement(text: &str) -> Option<Placement> {
+    text.parse().ok().map(Placement::from_number)
+}
 
 /// The rules of all paths.
 #[derive(Debug, Clone, PartialEq)]
@@ -38,8 +49,56 @@ impl Rules {
         self.value(prefix, REPLICATION)
     }
 
-    pub(crate) fn collection(&self, prefix: &str) -> Option<String> {
-        self.value(prefix, COLLECTION)
+    /// The rules below `/`.
+    pub(crate) fn paths(&self) -> BTreeMap<String, PathRule> {
+        let parse = |rule: &Map<String, Value>| {
+            let text = |name: &str| rule.get(name).and_then(Value::as_str).filter(|it| !it.is_empty());
+            let prefix = text(PREFIX).filter(|it| ![ROOT, SAVED_ROOT].contains(it))?;
+            let rule = PathRule {
+                replication: text(REPLICATION).and_then(placement),
+                collection: text(COLLECTION).map(str::to_owned),
+            };
+            Some((prefix.to_owned(), rule))
+        };
+        self.locations().filter_map(parse).collect()
+    }
+
+    fn is_root_managed(&self) -> bool {
+        self.locations()
+            .any(|rule| rule.get(PREFIX).is_some_and(|it| it == SAVED_ROOT))
+    }
+
+    /// The replication of `/` without the default policy, and the one that the policy has set. `fallback` applies without a rule.
+    pub(crate) fn root(&self, fallback: Placement) -> (Placement, Option<Placement>) {
+        let of = |prefix| {
+            self.replication(prefix)
+                .as_deref()
+                .and_then(placement)
+                .unwrap_or(fallback)
+        };
+        if self.is_root_managed() {
+            (of(SAVED_ROOT), Some(of(ROOT)))
+        } else {
+            (of(ROOT), None)
+        }
+    }
+
+    /// Sets the replication of `/`; none restores the operator's.
+    pub(crate) fn set_root(&mut self, replication: Option<String>) {
+        match (replication, self.is_root_managed()) {
+            (None, false) => {}
+            (None, true) => {
+                let saved = self.replication(SAVED_ROOT);
+                self.set(ROOT, saved);
+                self.set(SAVED_ROOT, None);
+            }
+            (replication, true) => self.set(ROOT, replication),
+            (replication, false) => {
+                let saved = self.replication(ROOT).unwrap_or_default();
+                self.set(SAVED_ROOT, Some(saved));
+                self.set(ROOT, replication);
+            }
+        }
     }
 
     fn value(&self, prefix: &str, name: &str) -> Option<String> {
@@ -158,6 +217,22 @@ mod tests {
         assert_eq!(rules.locations().count(), 2);
         assert!(rules.remove_probes() && !rules.remove_probes());
         assert_eq!(rules.replication("/buckets/b/").as_deref(), Some("020"));
+    }
+
+    #[test]
+    fn the_default_policy_restores_an_operators_root_rule() {
+        let [fallback, own, lowered] = [2, 20, 10].map(Placement::from_number);
+        for original in [None, Some(own)] {
+            let (mut rules, configured) = (Rules::parse(b"").unwrap(), original.unwrap_or(fallback));
+            rules.set(ROOT, original.map(|it| it.to_string()));
+            let before = rules.clone();
+            rules.set_root(Some("000".to_owned()));
+            rules.set_root(Some(lowered.to_string()));
+            assert_eq!(rules.root(fallback), (configured, Some(lowered)));
+            assert!(rules.paths().is_empty());
+            rules.set_root(None);
+            assert_eq!((rules.root(fallback), rules), ((configured, None), before));
+        }
     }
 
     #[test]

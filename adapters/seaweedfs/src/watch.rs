@@ -46,7 +46,12 @@ impl Client {
             let status: VolumeServerStatus = server.ask(call, Nothing {}, LIMIT).await.ok()?;
             Some((
                 address.clone(),
-                status.disks.iter().map(|disk| (disk.free, disk.all)).min()?,
+                status
+                    .disks
+                    .iter()
+                    .filter(|disk| disk.all > 0)
+                    .map(|disk| (disk.free, disk.all))
+                    .min()?,
             ))
         };
         join_all(seen.servers.keys().map(ask))

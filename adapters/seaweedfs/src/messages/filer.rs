@@ -4,6 +4,8 @@ use prost::Message;
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct FilerConfiguration {
+    #[prost(string, tag = "2")]
+    pub(crate) replication: String,
     /// The folder with all buckets.
     #[prost(string, tag = "5")]
     pub(crate) buckets: String,

@@ -6,6 +6,8 @@ use prost::Message;
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct MasterConfiguration {
+    #[prost(string, tag = "4")]
+    pub(crate) replication: String,
     #[prost(string, tag = "5")]
     pub(crate) leader: String,
     /// Empty before 4.x.
