@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use quorate_model::seaweedfs::Spec;
 use quorate_seaweedfs::Tls;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -14,18 +15,26 @@ use super::RepairConfig;
 pub struct SeaweedfsConfig {
     /// `host:port` of its masters; `host:port.grpcport` where the port for gRPC is not ten thousand above.
     pub masters: Vec<String>,
-    /// Whether copies are made and put aside without being asked.
+    /// Whether repairs run automatically, or only on `quorate storage repair`.
     #[serde(default)]
     pub repair: RepairConfig,
-    /// How long a volume server may be away before its volumes are copied, in seconds. A restart should cost no copies.
+    /// How long a volume server may be down before its volumes are copied, in seconds.
     #[serde(default = "usual_grace_s")]
     pub grace_s: u32,
-    /// Most that one copy takes, in MiB a second; 0: as fast as the disks are.
+    /// MiB/s per copy; 0: no limit.
     #[serde(default)]
     pub rate_mib: u32,
-    /// How fast all objects are read once a week to find corrupt ones, in MiB a second; 0: they are not.
+    /// MiB/s of the weekly scrub; 0: off.
     #[serde(default = "usual_scrub_mib", skip_serializing_if = "is_usual_scrub")]
     pub scrub_mib: u32,
+    /// Keeps buckets without their own policy writable with two copies while a volume server is down.
+    /// `quorate storage policy --default` overrides this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub default_policy: bool,
+    /// The `-minFreeSpacePercent` of volume servers that have no linked agent. Default: 1.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "percent")]
+    #[schemars(range(max = 100))]
+    pub min_free_percent: Option<u8>,
     /// Mutual TLS for gRPC, where the servers have a `security.toml`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<SeaweedfsTls>,
@@ -62,8 +71,32 @@ impl SeaweedfsConfig {
             grace_s: usual_grace_s(),
             rate_mib: 0,
             scrub_mib: usual_scrub_mib(),
+            default_policy: false,
+            min_free_percent: None,
             tls: None,
         }
+    }
+
+    /// The settings on which the supervisors must agree.
+    #[must_use]
+    pub fn spec(&self) -> Spec {
+        Spec {
+            manual: self.repair == RepairConfig::Manual,
+            grace_s: self.grace_s,
+            rate_mib: self.rate_mib,
+            scrub_mib: self.scrub_mib,
+            default_policy: self.default_policy,
+            min_free_percent: self.min_free_percent.unwrap_or(1),
+        }
+    }
+}
+
+fn percent<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<u8>, D::Error> {
+    match Option::<u8>::deserialize(from)? {
+        Some(percent @ 101..) => Err(serde::de::Error::custom(format!(
+            "{percent} is not a percentage from 0 to 100"
+        ))),
+        percent => Ok(percent),
     }
 }
 

@@ -1,171 +1,251 @@
-//! Repairs: those that wait, the round that is under way, and those that are done.
+//! Starts the planned steps as their servers become free. A step that takes a copy out of use is committed first.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::future::Future;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_api::clock::Clock;
-use quorate_api::rest::{RepairView, RunningView};
+use quorate_api::rest::RunningView;
 use quorate_model::Moment;
-use quorate_model::seaweedfs::{Step, VolumeId};
-use quorate_planner::seaweedfs::{Grace, Limits};
-use quorate_seaweedfs::Client;
-use tokio::time::sleep;
+use quorate_model::cluster::Note;
+use quorate_model::seaweedfs::{Busy, Change, Removal, Step, Topology, VolumeId};
+use quorate_planner::seaweedfs::{History, RETRY_AFTER};
 
-use super::Due;
-use super::round::{Done, Key, Round, key};
-use super::survey::Seen;
-use super::wishes::Keeping;
+use super::effects::{Effects, Purpose, is_pending};
+use super::journal::{STEPS_MAX, first};
+use super::status::millis;
+use super::survey::ClusterView;
+use super::{Action, Context, Outcome, RepairError, Report, jobs};
 
-/// After a repair that failed.
-const RETRY_AFTER: Duration = Duration::from_secs(10);
-/// Longest rest of a volume whose repair fails again and again: each try reads the indexes of all copies.
-const RETRY_MAX: Duration = Duration::from_mins(10);
-/// Repairs that are remembered.
-pub(super) const REPAIRS_MAX: usize = 50;
+/// The time that the masters need to hear of a repair.
+pub(super) const SETTLING: Duration = Duration::from_millis(300);
+/// Results are collected into one event for this long.
+const REPORT_EVERY: Duration = Duration::from_secs(5);
+/// After a minute of repairs none is started for five seconds, so that another client can get the lock.
+const BUSY_S: u64 = 60;
+const YIELDING_S: u64 = 5;
+/// A former leader releases the lock within moments, so the first retry comes early.
+const FIRST_LOCK_RETRY: Duration = Duration::from_secs(1);
+/// Removals per commit.
+const APPROVALS_MAX: usize = 64;
 
-/// Why a step is not begun.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Wait {
-    /// Its server may only be restarting.
-    Grace,
-    /// Servers have come or gone a moment ago.
-    Calm,
-    /// Its last try failed.
-    Failed { why: String, is_repeated: bool },
-}
-
-/// A step that waits, and for how long at most.
-pub(super) type Waiting = (Step, Wait, Option<Duration>);
-
-/// Of a volume whose last repair failed.
-#[derive(Debug, Clone)]
-struct Rest {
-    until: Moment,
-    length: Duration,
-    why: String,
-}
-
-/// One round at a time.
-#[derive(Default)]
-pub(super) struct Repairs<'a> {
-    under_way: Option<Round<'a>>,
-    /// Newest last.
-    pub(super) done: VecDeque<RepairView>,
-    /// Why the last round had no lock.
-    pub(super) unlocked: Option<String>,
+#[derive(Debug, Default)]
+pub(super) struct Repairs {
+    /// Steps stay here until a survey shows their result.
+    started: BTreeMap<VolumeId, Started>,
+    busy: Busy,
+    busy_since: Moment,
+    is_due: bool,
     not_before: Moment,
-    /// The same for single volumes: the others need not wait for them.
-    resting: BTreeMap<Key, Rest>,
-    grace: Grace,
+    pub(super) lock_error: Option<RepairError>,
+    /// When a repair last changed something.
+    pub(super) last_success: Moment,
+    /// Results that have no event yet: the problems by code, the steps, and the first failure.
+    problems: BTreeMap<String, String>,
+    changed: Vec<Step>,
+    failure: Option<Report>,
+    reported: Moment,
 }
 
-impl<'a> Repairs<'a> {
-    /// Whether no round is under way, and one could begin.
-    pub(super) fn are_idle(&self, now: Moment) -> bool {
-        self.under_way.is_none() && now >= self.not_before
+#[derive(Debug)]
+struct Started {
+    step: Step,
+    rate: u64,
+    topology: Arc<Topology>,
+    /// The code and text of its finding.
+    problem: (String, String),
+    at: Moment,
+    ended: Option<Moment>,
+}
+
+impl Repairs {
+    pub(super) fn is_idle(&self) -> bool {
+        self.started.is_empty()
     }
 
-    pub(super) const fn are_under_way(&self) -> bool {
-        self.under_way.is_some()
+    pub(super) fn is_running(&self) -> bool {
+        self.active().next().is_some()
     }
 
-    /// The steps that have begun and not ended, by their volumes.
-    pub(super) fn running(&self) -> BTreeMap<VolumeId, RunningView> {
-        self.under_way.as_ref().map(Round::running).unwrap_or_default()
+    /// The running steps, and when they began.
+    pub(super) fn active(&self) -> impl Iterator<Item = (&Step, Moment)> {
+        self.started
+            .values()
+            .filter(|it| it.ended.is_none())
+            .map(|it| (&it.step, it.at))
     }
 
-    /// The steps that can be begun now, and the others.
-    pub(super) fn sort(
-        &mut self,
-        usual: Limits,
-        seen: &Seen,
-        keeping: &Keeping,
-        now: Moment,
-    ) -> (Vec<Due>, Vec<Waiting>) {
-        self.grace.note(&seen.found, &seen.living, now);
-        self.resting.retain(|_, rest| now < rest.until.after(RETRY_MAX));
-        let (mut due, mut waiting) = (Vec::new(), Vec::new());
-        for step in seen.steps().cloned() {
-            let limits = usual.of(&step, &seen.living, keeping.policies());
-            let grace = self.grace.left(&step, limits.grace, now);
-            if let Some(rest) = self.resting.get(&key(&step)).filter(|rest| now < rest.until) {
-                let (why, is_repeated) = (rest.why.clone(), rest.length > RETRY_AFTER);
-                waiting.push((step, Wait::Failed { why, is_repeated }, Some(now.until(rest.until))));
-            } else if !grace.is_zero() {
-                waiting.push((step, Wait::Grace, Some(grace)));
-            } else if matches!(step, Step::Raise { .. }) && !keeping.settled(now) {
-                waiting.push((step, Wait::Calm, None));
-            } else {
-                due.push((step, limits.bytes_per_second));
-            }
-        }
-        if due.is_empty() {
-            self.unlocked = None;
-        }
-        (due, waiting)
+    /// The steps whose result no survey has shown yet.
+    pub(super) fn unconfirmed(&self) -> impl Iterator<Item = &Step> {
+        self.started.values().map(|it| &it.step)
     }
 
-    /// Gives these steps to the round that is under way, or to a new one.
-    pub(super) fn plan(&mut self, (cluster, client): (&'a str, &'a Client), due: Vec<Due>, seen: Seen) {
-        let round = self.under_way.get_or_insert_with(|| Round::new(cluster, client));
-        round.plan(due, seen);
-    }
-
-    /// Goes on until `other` is done. A round that stood still meanwhile would run into its time-outs, and lose its lock.
-    pub(super) async fn beside<T>(&mut self, other: impl Future<Output = T>) -> T {
-        let Some(round) = &mut self.under_way else {
-            return other.await;
+    pub(super) fn views(&self, now: Moment) -> Vec<RunningView> {
+        let view = |it: &Started| RunningView {
+            what: it.step.to_string(),
+            running_ms: millis(now.since(it.at)),
+            expected_ms: it
+                .step
+                .bytes()
+                .saturating_mul(1000)
+                .checked_div(it.rate)
+                .filter(|ms| *ms > 0),
         };
-        tokio::select! {
-            output = other => output,
-            never = round.run() => match never {},
-        }
+        self.started
+            .values()
+            .filter(|it| it.ended.is_none())
+            .map(view)
+            .collect()
     }
 
-    /// Goes on for so long at most. What became of the steps that have ended.
-    pub(super) async fn go_on(&mut self, limit: Duration) -> Option<Done> {
-        let Some(round) = &mut self.under_way else {
-            sleep(limit).await;
-            return None;
-        };
-        let mut done = round.go_on(limit).await?;
-        self.under_way.take_if(|_| done.is_last);
-        let now = Clock.now();
-        for (step, _) in &done.steps {
-            self.resting.remove(&key(step));
+    /// The steps whose result a survey of this time may not show.
+    pub(super) fn unobserved(&mut self, surveyed: Moment) -> BTreeMap<VolumeId, Step> {
+        for (volume, _) in self
+            .started
+            .extract_if(.., |_, it| it.ended.is_some_and(|at| surveyed.since(at) >= SETTLING))
+        {
+            self.busy.release(volume);
         }
-        for (step, why) in &done.failed {
-            let last = self.resting.get(&key(step));
-            let length = last.map_or(RETRY_AFTER, |last| (last.length * 2).min(RETRY_MAX));
-            self.resting.insert(
-                key(step),
-                Rest {
-                    until: now.after(length),
-                    length,
-                    why: why.clone(),
+        self.started
+            .iter()
+            .map(|(volume, it)| (*volume, it.step.clone()))
+            .collect()
+    }
+
+    pub(super) fn planned(&mut self, view: &ClusterView) {
+        let has_the_lock = self.active().any(|(_, at)| view.started.since(at) > FIRST_LOCK_RETRY);
+        if has_the_lock || view.plan.due.is_empty() && self.is_idle() {
+            self.lock_error = None;
+        }
+        self.wake();
+    }
+
+    pub(super) const fn wake(&mut self) {
+        self.is_due = true;
+    }
+
+    pub(super) fn act(&mut self, cx: &Context<'_>, view: &ClusterView, effects: &mut Effects) {
+        if !std::mem::take(&mut self.is_due) || cx.now < self.not_before {
+            return;
+        }
+        if self.is_idle() {
+            self.busy_since = cx.now;
+        }
+        if cx.now.since(self.busy_since).as_secs() % (BUSY_S + YIELDING_S) >= BUSY_S {
+            return;
+        }
+        let is_permitted = jobs::permission(cx, view);
+        let due = view
+            .plan
+            .due
+            .iter()
+            .filter(|(step, _)| !self.started.contains_key(&step.volume()) && is_permitted(step));
+        let mut due: Vec<(Step, u64)> = due.cloned().collect();
+        self.approve(cx, &due, effects);
+        due.retain(|(step, _)| Removal::of(step).is_none_or(|removal| cx.record.state.approved.contains(&removal)));
+        for (step, rate) in self.busy.begin_all(&mut due) {
+            let finding = view
+                .plan
+                .found
+                .troubles
+                .iter()
+                .find(|trouble| trouble.steps.contains(&step));
+            let unequal = || (String::new(), "copies differed after an outage or a move".to_owned());
+            let problem = finding.map_or_else(unequal, |it| (it.code.clone(), it.problem.clone()));
+            let topology = view.living.clone();
+            effects.execute(
+                Purpose::Repair(step.volume()),
+                Action::Repair(step.clone(), rate, topology.clone()),
+            );
+            self.started.insert(
+                step.volume(),
+                Started {
+                    step,
+                    rate,
+                    topology,
+                    problem,
+                    at: cx.now,
+                    ended: None,
                 },
             );
         }
-        self.unlocked = done.unlocked.take();
-        if self.unlocked.is_some() {
-            self.not_before = now.after(RETRY_AFTER);
-        }
-        for view in &mut done.views {
-            self.note(view.take());
-        }
-        Some(done)
     }
 
-    /// The same failure again takes the place of the one before, so that it pushes nothing else out.
-    pub(super) fn note(&mut self, repair: Option<RepairView>) {
-        let Some(repair) = repair else { return };
-        self.done.pop_back_if(|last| {
-            last.failed.is_some() && (&last.failed, &last.steps) == (&repair.failed, &repair.steps)
-        });
-        self.done.push_back(repair);
-        if self.done.len() > REPAIRS_MAX {
-            self.done.pop_front();
+    /// Commits the next removals once the previous ones have started, and withdraws approvals that are used up.
+    fn approve(&self, cx: &Context<'_>, due: &[(Step, u64)], effects: &mut Effects) {
+        let approved = &cx.record.state.approved;
+        let removals = due.iter().filter_map(|(step, _)| Some((step, Removal::of(step)?)));
+        let (steps, mut next): (Vec<&Step>, BTreeSet<Removal>) = removals.take(APPROVALS_MAX).unzip();
+        let has_new = !next.is_subset(approved) && (next.len() < APPROVALS_MAX || next.is_disjoint(approved));
+        next.extend(self.active().filter_map(|(step, _)| Removal::of(step)));
+        if (has_new || next.is_empty() && !approved.is_empty())
+            && !is_pending(cx, |it| matches!(it, Change::Approved(_)))
+        {
+            let event = has_new.then(|| Note::new("repair_approved", first(&steps, STEPS_MAX).join("; ")));
+            effects.propose(Change::Approved(next), event);
         }
+    }
+
+    pub(super) fn finish(&mut self, volume: VolumeId, outcome: Outcome, history: &mut History, now: Moment) {
+        let Some(started) = self.started.get_mut(&volume) else {
+            return;
+        };
+        started.ended = Some(now);
+        self.busy.end(&started.step);
+        let Outcome::Repaired(step, result) = outcome else {
+            return;
+        };
+        self.is_due = true;
+        let (code, problem) = started.problem.clone();
+        let (problem, why) = match &result {
+            Ok(has_changed) => {
+                history.succeeded(&step, &started.topology, now);
+                self.lock_error = None;
+                if *has_changed {
+                    self.problems.entry(code).or_insert(problem);
+                    self.changed.push(step);
+                    self.last_success = now;
+                }
+                return;
+            }
+            Err(RepairError::Failed(why)) => {
+                history.failed(&step, why.clone(), now);
+                self.lock_error = None;
+                (problem, why)
+            }
+            Err(error @ (RepairError::LockHeld(why) | RepairError::LockUnavailable(why))) => {
+                if now >= self.not_before {
+                    self.not_before = now.after(if self.lock_error.is_some() {
+                        RETRY_AFTER
+                    } else {
+                        FIRST_LOCK_RETRY
+                    });
+                }
+                self.lock_error = Some(error.clone());
+                ("repairs need SeaweedFS's lock".to_owned(), why)
+            }
+        };
+        self.failure.get_or_insert_with(|| Report {
+            problem,
+            steps: Vec::new(),
+            failed: Some(why.clone()),
+        });
+    }
+
+    /// The events that are due.
+    pub(super) fn reports(&mut self, now: Moment) -> Vec<Report> {
+        if self.changed.is_empty() && self.failure.is_none()
+            || !self.is_idle() && now.since(self.reported) < REPORT_EVERY
+        {
+            return Vec::new();
+        }
+        self.reported = now;
+        let problem = Vec::from_iter(std::mem::take(&mut self.problems).into_values()).join("; ");
+        let steps = first(&std::mem::take(&mut self.changed), STEPS_MAX);
+        let repaired = (!steps.is_empty()).then_some(Report {
+            problem,
+            steps,
+            failed: None,
+        });
+        repaired.into_iter().chain(self.failure.take()).collect()
     }
 }

@@ -1,96 +1,126 @@
-//! Finds torn and corrupt copies, beside everything else. Only the supervisor that leads does: it costs the servers' disks.
+//! Schedules the checks for torn and corrupt copies. Only the leader runs them, because they load the servers' disks.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::collections::BTreeSet;
 
-use quorate_api::chain;
-use quorate_api::clock::Clock;
-use quorate_model::seaweedfs::{Step, Topology};
-use quorate_planner::seaweedfs::{Check, Depth, Scrub};
-use quorate_seaweedfs::Client;
-use tokio::time::sleep;
-use tracing::{debug, warn};
+use quorate_model::Moment;
+use quorate_model::seaweedfs::{Damage, VolumeId};
+use quorate_planner::seaweedfs::{Check, Depth, Memory, Scrub};
 
-use super::{Keeper, LOOK_EVERY, Latest};
+use super::effects::{Effects, Purpose};
+use super::survey::ClusterView;
+use super::{Action, Context};
 
-/// Most take a millisecond, which is less than it takes to find those that are due among thousands.
-const TAILS_IN_A_ROW: usize = 64;
+/// Tail checks per action. Most take a millisecond.
+const TAILS_PER_ACTION: usize = 64;
+/// Checks of each depth between two surveys.
+const QUEUE_MAX: usize = 1024;
 
-/// What was found.
 #[derive(Debug, Default)]
-pub(super) struct Scrubber(Mutex<Scrub>);
+pub(super) struct Scrubber {
+    pub(super) scrub: Scrub,
+    /// Volumes in which an earlier leader found a corrupt copy.
+    pub(super) unverified: BTreeSet<VolumeId>,
+    tails: Vec<Check>,
+    objects: Vec<Check>,
+}
+
+fn rate(cx: &Context<'_>) -> u64 {
+    u64::from(cx.record.spec.scrub_mib) << 20
+}
 
 impl Scrubber {
-    pub(super) fn mark(&self, topology: &mut Topology) {
-        self.scrub().mark(topology);
+    pub(super) fn corrupt(&self) -> BTreeSet<VolumeId> {
+        &self.scrub.corrupt() | &self.unverified
     }
 
-    pub(super) fn mended(&self, step: &Step) {
-        self.scrub().mended(step);
+    /// Whether a check that may lead to a repair is outstanding, as of the last [plan](Self::plan).
+    pub(super) fn has_backlog(&self) -> bool {
+        !self.tails.is_empty() || self.objects.iter().any(|check| check.is_urgent)
     }
 
-    /// Never returns. Reading all objects of a copy takes an hour, and a torn one shall not wait for that.
-    pub(super) async fn run(&self, keeper: &Keeper, client: &Client, latest: &Latest) {
-        let objects = async {
-            if keeper.config.scrub_mib > 0 {
-                self.check(Depth::Objects, keeper, client, latest).await;
-            }
-        };
-        tokio::join!(self.check(Depth::Tail, keeper, client, latest), objects);
+    /// Whether a long check runs that repairs wait for.
+    pub(super) fn is_verifying(&self, effects: &Effects) -> bool {
+        let is_urgent = self.has_backlog() && effects.is_running(Purpose::CheckObjects);
+        is_urgent
+            || self.tails.len() == QUEUE_MAX
+            || self
+                .unverified
+                .iter()
+                .any(|id| effects.is_running(Purpose::Verify(*id)))
     }
 
-    async fn check(&self, depth: Depth, keeper: &Keeper, client: &Client, latest: &Latest) {
-        loop {
-            let topology = latest.borrow().clone();
-            let mut due = if keeper.leads() {
-                self.scrub().due(&topology, depth, Clock.now())
-            } else {
-                Vec::new()
-            };
-            if due.is_empty() {
-                sleep(LOOK_EVERY).await;
-                continue;
-            }
+    pub(super) fn plan(&mut self, cx: &Context<'_>, view: &ClusterView, memory: &Memory, effects: &mut Effects) {
+        let due = |depth| {
+            let mut due = self.scrub.due(&view.all, depth, cx.now);
+            due.retain(|check| {
+                view.living.servers.contains_key(&check.at) && !view.restrictions.maintenance.contains(&check.at)
+            });
             if due.iter().any(|check| check.is_urgent) {
                 due.retain(|check| check.is_urgent);
             }
-            // What was read is forgotten with each change of leader. If all began with the same copy, the last ones would never have their turn.
-            let first = usize::try_from(Clock.unix().0).unwrap_or_default() % due.len();
-            due.rotate_left(first);
-            due.truncate(if depth == Depth::Tail { TAILS_IN_A_ROW } else { 1 });
-            for check in due {
-                if !self.carry_out(check, keeper, client, &topology).await {
-                    sleep(LOOK_EVERY).await;
-                    break;
-                }
-            }
-        }
-    }
-
-    /// Says whether the server has answered.
-    async fn carry_out(&self, check: Check, keeper: &Keeper, client: &Client, topology: &Topology) -> bool {
-        let (cluster, volume, at, depth) = (&keeper.name, check.volume, check.at.clone(), check.depth);
-        let rate = u64::from(keeper.config.scrub_mib) << 20;
-        let found = match depth {
-            Depth::Tail => client.check_tail(topology, volume, &at).await,
-            Depth::Objects => client.check_objects(topology, volume, &at, rate).await,
+            // Progress is lost at a change of leader. If each began with the same copy, the last ones would never be read.
+            let start = usize::try_from(cx.unix.0).unwrap_or_default() % due.len().max(1);
+            due.rotate_left(start);
+            due.truncate(QUEUE_MAX);
+            due
         };
-        match found {
-            Ok(damage) => {
-                if damage.is_some() {
-                    warn!(cluster, volume, at, ?depth, "a copy of a volume is damaged");
-                }
-                self.scrub().note(check, damage, Clock.now());
-                true
-            }
-            Err(error) => {
-                debug!(cluster, volume, at, error = %chain(&error), "a copy was not checked");
-                self.scrub().postpone(check, Clock.now());
-                false
+        let is_paused = cx.record.paused.is_some();
+        self.tails = due(Depth::Tail);
+        self.objects = if rate(cx) == 0 || is_paused {
+            Vec::new()
+        } else {
+            due(Depth::Objects)
+        };
+        self.unverified.retain(|id| memory.volumes().contains_key(id));
+        if is_paused {
+            effects.cancel(Purpose::CheckObjects);
+        } else if let Some(id) = self
+            .unverified
+            .iter()
+            .find(|id| !view.is_partial && view.living.volume(**id).is_some())
+        {
+            effects.execute(
+                Purpose::Verify(*id),
+                Action::Check(self.scrub.verification(&view.living, *id), rate(cx), view.all.clone()),
+            );
+        }
+    }
+
+    /// Reading all objects of a copy can take an hour, so tail checks run beside that.
+    pub(super) fn act(&mut self, cx: &Context<'_>, view: &ClusterView, effects: &mut Effects) {
+        for (purpose, queue, count) in [
+            (Purpose::CheckTails, &mut self.tails, TAILS_PER_ACTION),
+            (Purpose::CheckObjects, &mut self.objects, 1),
+        ] {
+            if !queue.is_empty() && !effects.is_running(purpose) {
+                let checks = queue.split_off(queue.len().saturating_sub(count));
+                effects.execute(purpose, Action::Check(checks, rate(cx), view.all.clone()));
             }
         }
     }
 
-    fn scrub(&self) -> MutexGuard<'_, Scrub> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn finish(
+        &mut self,
+        purpose: Purpose,
+        results: Vec<(Check, Result<Option<Damage>, String>)>,
+        now: Moment,
+    ) {
+        if let Purpose::Verify(id) = purpose
+            && results.iter().all(|(_, result)| result.is_ok())
+        {
+            self.unverified.remove(&id);
+        }
+        for (check, result) in results {
+            let queue = if check.depth == Depth::Tail {
+                &mut self.tails
+            } else {
+                &mut self.objects
+            };
+            queue.retain(|queued| queued.at != check.at || result.is_ok() && queued.volume != check.volume);
+            match result {
+                Ok(damage) => self.scrub.note(check, damage, now),
+                Err(_) => self.scrub.postpone(check, now),
+            }
+        }
     }
 }

@@ -1,154 +1,96 @@
-//! One look at a cluster, and what is remembered from one to the next.
+//! The cluster as one survey shows it, with the audited plan.
 
-use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
-use quorate_api::clock::Clock;
-use quorate_model::seaweedfs::{Examination, Step, Topology, Trouble};
-use quorate_model::{Moment, Severity};
-use quorate_planner::seaweedfs::{Compared, disks, examine, exhausted, gone_servers, hangs, masters, scripts, unheard};
-use quorate_seaweedfs::{Client, Error};
+use quorate_model::seaweedfs::{Disk, Policies, Topology, Trouble};
+use quorate_model::{Finding, Moment, Severity};
+use quorate_planner::seaweedfs::{History, Plan, Restrictions, Scrub, Situation, audit, disks, hangs, plan, unheard};
 
-use super::Latest;
-use super::doors::Doors;
-use super::heard::Heard;
-use super::lost::Lost;
-use super::scrubber::Scrubber;
-use super::wishes::Keeping;
+use super::{Context, Survey, jobs};
 
-/// What was seen.
-#[derive(Debug)]
-pub(super) struct Seen {
+/// Nothing is started on an older survey.
+const VALID_FOR: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Default)]
+pub(super) struct ClusterView {
+    /// When the topology was requested.
+    pub(super) started: Moment,
     pub(super) all: Arc<Topology>,
-    /// Without servers that hang, and with what is known of disks and damage.
-    pub(super) living: Topology,
-    pub(super) found: Examination,
-    /// Servers whose disk takes nothing more.
-    pub(super) exhausted: BTreeSet<String>,
-    /// The masters' leader has yet to hear of servers that run.
+    /// Without hung servers, and with damage and full disks marked.
+    pub(super) living: Arc<Topology>,
+    pub(super) policies: Policies,
+    pub(super) restrictions: Restrictions,
+    pub(super) plan: Plan,
+    /// The findings that are not part of the plan.
+    pub(super) findings: Vec<Trouble>,
+    /// Running servers have not registered with the leading master yet.
     pub(super) is_partial: bool,
-    /// What compares copies that may differ.
-    unsure: Vec<Step>,
-    /// The same where nothing but numbers speak for it.
-    doubtful: Vec<Step>,
+    /// The plan is that of a repair job.
+    pub(super) is_forced: bool,
+    /// An input of the plan has changed.
+    pub(super) is_expired: bool,
 }
 
-impl Seen {
-    /// All that should be done. Copies that may differ go first, since objects may be unreadable until then.
-    pub(super) fn steps(&self) -> impl Iterator<Item = &Step> {
-        let mending = self.found.troubles.iter().flat_map(|trouble| &trouble.steps);
-        self.unsure.iter().chain(mending).chain(&self.doubtful)
-    }
-
-    /// Whether the same servers have been there for a while, all of them heard.
-    pub(super) fn is_calm(&self, keeping: &Keeping) -> bool {
-        !self.is_partial && keeping.settled(Clock.now())
-    }
-}
-
-/// What is remembered.
-#[derive(Debug)]
-pub(super) struct Survey {
-    pub(super) keeping: Keeping,
-    pub(super) compared: Compared,
-    /// Before this no further volume is made.
-    pub(super) grown: Moment,
-    grace_s: u32,
-    doors: Doors,
-    heard: Heard,
-    lost: Lost,
-    /// Of the last look that had all servers.
-    last: Examination,
-}
-
-impl Survey {
-    pub(super) fn new(now: Moment, grace_s: u32, heard: Heard, lost: Lost) -> Self {
+impl ClusterView {
+    pub(super) fn new(
+        cx: &Context<'_>,
+        survey: &Survey,
+        hung: &BTreeSet<String>,
+        room: &BTreeMap<String, Disk>,
+        scrub: &mut Scrub,
+    ) -> Self {
+        let mut living = Topology::clone(&survey.topology);
+        scrub.mark(&mut living);
+        living.servers.retain(|server, _| !hung.contains(server));
+        let full = disks(&mut living, room);
         Self {
-            keeping: Keeping::new(now),
-            compared: Compared::default(),
-            grown: now,
-            grace_s,
-            doors: Doors::default(),
-            heard,
-            lost,
-            last: Examination::default(),
+            started: survey.started,
+            all: survey.topology.clone(),
+            living: Arc::new(living),
+            restrictions: jobs::restrictions(cx),
+            findings: hangs(hung).into_iter().chain(full).collect(),
+            ..Self::default()
         }
     }
 
-    pub(super) async fn look(
-        &mut self,
-        client: &Client,
-        latest: &Latest,
-        hanging: &BTreeSet<String>,
-        scrubber: &Scrubber,
-    ) -> Result<Seen, Error> {
-        let all = Arc::new(client.look().await?);
-        latest.send_replace(all.clone());
-        let mut living = Topology::clone(&all);
-        scrubber.mark(&mut living);
-        living.servers.retain(|server, _| !hanging.contains(server));
-        let room = client.disks(&living).await;
-        let no_room = disks(&mut living, &room);
-        self.keeping.refresh(client, &living, Clock.now()).await;
-        let now = Clock.now();
-        let mut seen = Seen {
-            unsure: self.compared.due(&living, now),
-            doubtful: self.compared.doubtful(&living, now),
-            found: examine(&living, self.keeping.policies(), &self.compared),
-            exhausted: exhausted(&room),
-            is_partial: false,
-            all,
-            living,
+    /// Whether actions may be started on it.
+    pub(super) fn is_current(&self, now: Moment) -> bool {
+        !self.is_partial && !self.is_expired && now.since(self.started) < VALID_FOR
+    }
+
+    /// Nothing is concluded from a partial list. The last critical findings stay, so that an election does not end their alerts.
+    pub(super) fn carry_over(&mut self, previous: Option<&Self>, unregistered: &BTreeSet<String>) {
+        self.is_partial = true;
+        self.findings = vec![unheard(unregistered)];
+        let Some(before) = previous.map(|it| &it.plan.found) else {
+            return;
         };
-        seen.found.troubles.extend(hangs(hanging).into_iter().chain(no_room));
-        let [running, gone] = self.heard.missing(client, &seen.all, now).await;
-        if running.is_empty() {
-            seen.found.troubles.extend(self.lost.find(client, &seen.all, now).await);
-            self.last.clone_from(&seen.found);
-        } else {
-            // Nothing is concluded from a list in which servers are missing that run: what was found before holds.
-            seen.found = Examination {
-                troubles: self.still_critical().chain([unheard(&running)]).collect(),
-                ..self.last.clone()
-            };
-            (seen.is_partial, seen.unsure, seen.doubtful) = (true, Vec::new(), Vec::new());
-        }
-        let others = self.others(client, &seen).await;
-        seen.found
+        let remedy = "wait: this is checked again once all volume servers have registered";
+        let critical = before.troubles.iter().filter(|it| it.severity == Severity::Critical);
+        let found = &mut self.plan.found;
+        (found.volumes, found.complete) = (before.volumes, before.complete);
+        found.troubles = critical
+            .map(|it| Finding::new(&it.code, it.severity, it.problem.clone(), remedy.to_owned()).into())
+            .collect();
+    }
+}
+
+/// Plans, and drops the steps of every volume that fails the audit.
+pub(super) fn audited_plan(history: &mut History, situation: &Situation<'_>) -> Plan {
+    let mut plan = plan(history, situation);
+    let violations = audit(situation, &plan.due);
+    if let Some((volume, violation)) = violations.first_key_value() {
+        plan.due.retain(|(step, _)| !violations.contains_key(&step.volume()));
+        let problem = format!(
+            "the audit refused repairs of {} volumes, for example of {volume}: {violation}",
+            violations.len()
+        );
+        let remedy = "this is a defect in Quorate; report it with the output of `quorate explain`".to_owned();
+        plan.found
             .troubles
-            .extend(others.into_iter().chain(gone_servers(&gone, self.grace_s)));
-        seen.found.troubles.sort_by_key(|trouble| Reverse(trouble.severity));
-        Ok(seen)
+            .push(Finding::new("repairs.refused", Severity::Warning, problem, remedy).into());
     }
-
-    /// The critical findings of the last whole look, without their steps: an election must not end their alerts.
-    fn still_critical(&self) -> impl Iterator<Item = Trouble> {
-        let critical = self.last.troubles.iter().filter(|it| it.severity == Severity::Critical);
-        critical.map(|trouble| Trouble {
-            code: trouble.code,
-            severity: trouble.severity,
-            problem: trouble.problem.clone(),
-            remedy: "wait: this was found before, and is looked at again once all servers are heard".to_owned(),
-            steps: Vec::new(),
-        })
-    }
-
-    /// What is wrong with masters, filers and gateways.
-    async fn others(&mut self, client: &Client, seen: &Seen) -> Vec<Trouble> {
-        let (silent, mut found, text) = tokio::join!(
-            self.heard.silent_masters(client),
-            self.doors.look(client, self.keeping.unread()),
-            client.scripts(),
-        );
-        // A new leader has not heard of them yet either.
-        found.retain(|trouble| !seen.is_partial || ![".none", ".one"].iter().any(|end| trouble.code.ends_with(end)));
-        found.extend(masters(&silent, client.masters()));
-        found.extend(
-            text.ok()
-                .filter(|_| !seen.is_partial)
-                .and_then(|text| scripts(&text, seen.all.servers.len())),
-        );
-        found
-    }
+    plan
 }

@@ -1,14 +1,7 @@
 //! Known data-loss bugs of the SeaweedFS release that the gateways run, for `doctor`.
 
-use std::time::Duration;
-
 use quorate_api::rest::{SeverityView, TroubleView};
-use quorate_seaweedfs::Client;
-use tokio::time::sleep;
 
-use super::Keeper;
-
-const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The release that fixes each bug, in ascending order. The router's `s3::hazard` refuses the same requests.
 const BUGS: [((u32, u32), &str); 2] = [
     (
@@ -21,17 +14,7 @@ const BUGS: [((u32, u32), &str); 2] = [
     ),
 ];
 
-/// Keeps the cluster's advisory current. The last one stays while the masters list no gateway.
-pub(super) async fn watch(keeper: &Keeper, client: &Client) {
-    loop {
-        if let Ok(Some(version)) = client.oldest_gateway_version().await {
-            keeper.board.advise(&keeper.name, advisory(version));
-        }
-        sleep(POLL_INTERVAL).await;
-    }
-}
-
-fn advisory(version: (u32, u32)) -> Option<TroubleView> {
+pub(super) fn advisory(version: (u32, u32)) -> Option<TroubleView> {
     let name = |(major, minor): (u32, u32)| format!("{major}.{minor:02}");
     let open = BUGS.iter().filter(|(fixed, _)| version < *fixed);
     let (target, _) = open.clone().next_back()?;

@@ -1,0 +1,40 @@
+//! Runs checks of copies: all servers in parallel, and one copy at a time on each.
+
+use futures_util::future::join_all;
+use quorate_api::chain;
+use quorate_model::seaweedfs::{Damage, Topology};
+use quorate_planner::seaweedfs::{Check, Depth};
+use quorate_seaweedfs::{Client, Error};
+
+pub(super) async fn run_checks(
+    client: &Client,
+    checks: &[Check],
+    rate: u64,
+    topology: &Topology,
+    starting: impl Fn(&Check),
+) -> Vec<(Check, Result<Option<Damage>, String>)> {
+    let of_server = async |server: &String| {
+        let (mut results, mut silent) = (Vec::new(), None::<String>);
+        for check in checks.iter().filter(|check| check.at == *server) {
+            if let Some(why) = &silent {
+                results.push((check.clone(), Err(why.clone())));
+                continue;
+            }
+            starting(check);
+            let result = match check.depth {
+                Depth::Tail => client.check_tail(topology, check.volume, server).await,
+                Depth::Objects => client.check_objects(topology, check.volume, server, rate).await,
+            };
+            if let Err(error @ (Error::Silent { .. } | Error::Unreachable { .. })) = &result {
+                silent = Some(chain(error));
+            }
+            results.push((check.clone(), result.map_err(|error| chain(&error))));
+        }
+        results
+    };
+    join_all(topology.servers.keys().map(of_server))
+        .await
+        .into_iter()
+        .flatten()
+        .collect()
+}

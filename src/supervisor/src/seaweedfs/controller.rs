@@ -1,0 +1,390 @@
+//! The sans-IO controller: routes each input to the part that it concerns.
+
+use quorate_api::rest::SeaweedfsStatus;
+use quorate_model::seaweedfs::{AgentOrder, AgentReport, Change, Fence, Seaweedfs};
+use quorate_planner::seaweedfs::{History, Limits, Situation, gone_servers, in_force};
+
+use super::effects::{Effects, Purpose, is_pending};
+use super::fencing::Fencing;
+use super::frontends::FrontendHealth;
+use super::inventory::Inventory;
+use super::jobs::{self, Jobs};
+use super::journal::Journal;
+use super::members::Members;
+use super::policies::PolicySync;
+use super::repairs::Repairs;
+use super::scrubber::Scrubber;
+use super::status::StatusCache;
+use super::survey::{ClusterView, audited_plan};
+use super::{Action, Context, LocalState, Observation, Outcome, Poll, Request, Survey, requests, server_list};
+use crate::runner::{ActionId, Controller, Denied, Effect, Input, Prepared};
+
+/// The decisions about one SeaweedFS cluster.
+#[derive(Debug, Default)]
+pub struct SeaweedfsController {
+    effects: Effects,
+    poll: Poll,
+    wants_survey: bool,
+    /// Whether the record has been merged into this supervisor's knowledge since the leadership last changed.
+    has_merged: bool,
+    /// What the agents are told.
+    order: Option<AgentOrder>,
+    view: Option<ClusterView>,
+    history: History,
+    members: Members,
+    frontends: FrontendHealth,
+    inventory: Inventory,
+    fencing: Fencing,
+    policies: PolicySync,
+    repairs: Repairs,
+    scrubber: Scrubber,
+    jobs: Jobs,
+    journal: Journal,
+    status: StatusCache,
+}
+
+impl SeaweedfsController {
+    /// A controller that knows what this supervisor has last [saved](Action::Save).
+    #[must_use]
+    pub fn new(local: LocalState) -> Self {
+        let mut controller = Self::default();
+        controller.history.inventory.merge(&local.volumes);
+        controller.members.roster.volume_servers.clone_from(&local.servers);
+        controller.inventory = Inventory::new(local);
+        controller
+    }
+
+    /// A leader merges the record before it plans, so what it commits includes what its predecessors knew.
+    fn merge_record(&mut self, cx: &Context<'_>) {
+        let state = &cx.record.state;
+        if self.has_merged || cx.term.is_none() && state.volumes.is_empty() {
+            return;
+        }
+        self.has_merged = true;
+        self.history.inventory.merge(&state.volumes);
+        self.members.merge(&state.roster);
+        if cx.term.is_some() {
+            self.scrubber.unverified.extend(&state.corrupt);
+            self.journal.resume(cx);
+        }
+    }
+
+    fn change_leadership(&mut self, cx: &Context<'_>) {
+        (self.has_merged, self.wants_survey, self.order) = (false, true, None);
+        if cx.is_replicated {
+            self.scrubber = Scrubber::default();
+        }
+        self.jobs = Jobs::default();
+        self.fencing.reset();
+        self.inventory.discard_deltas();
+        self.expire_view();
+    }
+
+    fn expire_view(&mut self) {
+        if let Some(view) = &mut self.view {
+            view.is_expired = true;
+        }
+    }
+
+    fn observe(&mut self, cx: &Context<'_>, observation: Observation) {
+        match observation {
+            Observation::Pinged { missed, by_masters } => {
+                self.fencing.pinged(cx, missed, &by_masters, &mut self.effects);
+            }
+            Observation::Topology(started, topology) => self.fencing.observe(cx, started, &topology),
+            Observation::Frontends(seen) => self.frontends.observe(seen, &mut self.members.roster, cx.unix),
+            Observation::Filer(started, config) => self.policies.observe(started, config),
+            Observation::Survey(Ok(survey)) => self.survey(cx, &survey),
+            Observation::Survey(Err(why)) => {
+                self.expire_view();
+                let servers = server_list::list(None, &self.members.roster, &self.frontends, &self.history.inventory);
+                self.status.without_masters(cx, why, servers);
+                self.journal.track(cx, self.status.troubles(), false, &mut self.effects);
+                self.jobs
+                    .advance(cx, None, &self.repairs, &self.scrubber, &mut self.effects);
+            }
+        }
+    }
+
+    fn survey(&mut self, cx: &Context<'_>, survey: &Survey) {
+        self.fencing.observe(cx, survey.started, &survey.topology);
+        let Some(missing) = self.members.observe(cx, survey) else {
+            return;
+        };
+        let disks = self.members.disks(cx);
+        let mut view = ClusterView::new(
+            cx,
+            survey,
+            &self.fencing.silence.lost(cx.now),
+            &disks,
+            &mut self.scrubber.scrub,
+        );
+        self.fencing.measured(&disks);
+        self.policies.track_servers(&view.living, cx.now);
+        view.policies = in_force(
+            self.policies.file(cx),
+            cx.record.spec.default_policy,
+            self.policies.config(),
+            &view.living,
+        );
+        let running = self.repairs.unobserved(survey.started);
+        self.fencing.copying(&running, &view.all, cx.now);
+        if missing.running.is_empty() {
+            if self.jobs.adopt(cx, &view) {
+                self.history.expedite();
+                self.scrubber.scrub.expedite();
+            }
+            self.history.inventory.note(&view.all, cx.now);
+            view.is_forced = self.jobs.forces_repair(cx);
+            let situation = Situation {
+                topology: &view.living,
+                disks: &disks,
+                policies: &view.policies,
+                limits: Limits::new(cx.record.spec.grace_s, jobs::rate_mib(cx)),
+                restrictions: &view.restrictions,
+                running: &running,
+                unverified: &self.scrubber.unverified,
+                is_stable: self.policies.is_stable(&view.policies, cx.now),
+                is_forced: view.is_forced,
+                now: cx.now,
+            };
+            view.plan = audited_plan(&mut self.history, &situation);
+        } else {
+            view.carry_over(self.view.as_ref(), &missing.running);
+        }
+        view.findings
+            .extend(gone_servers(&missing.gone, cx.record.spec.grace_s));
+        self.adopt_view(cx, view);
+    }
+
+    /// Publishes a planned view, and queues the work that follows from it.
+    fn adopt_view(&mut self, cx: &Context<'_>, mut view: ClusterView) {
+        let frontends = self
+            .frontends
+            .findings(&self.members.roster, self.policies.unread().as_ref(), &view);
+        view.findings.extend(frontends);
+        view.findings.extend(self.history.inventory.trouble(&view.all));
+        self.repairs.planned(&view);
+        let servers = server_list::list(
+            Some(&view),
+            &self.members.roster,
+            &self.frontends,
+            &self.history.inventory,
+        );
+        self.status
+            .surveyed(cx, &view, &self.repairs, &self.policies, &self.frontends, servers);
+        self.journal
+            .track(cx, self.status.troubles(), !view.is_partial, &mut self.effects);
+        self.remember(cx, &view);
+        if cx.leads {
+            let is_calm = self.repairs.is_idle() && self.policies.is_stable(&view.policies, cx.now);
+            self.inventory.provision(cx, &view, is_calm, &mut self.effects);
+            self.scrubber
+                .plan(cx, &view, &self.history.inventory, &mut self.effects);
+            self.jobs.advance(
+                cx,
+                Some(&view).filter(|it| !it.is_partial),
+                &self.repairs,
+                &self.scrubber,
+                &mut self.effects,
+            );
+        }
+        self.view = Some(view);
+    }
+
+    /// Stores what the masters may forget.
+    fn remember(&mut self, cx: &Context<'_>, view: &ClusterView) {
+        let (memory, roster) = (&self.history.inventory, &self.members.roster);
+        self.inventory.observe(cx, view, memory, roster, &mut self.effects);
+        if !cx.leads || !cx.is_replicated {
+            return;
+        }
+        let fences = self.fencing.silence.fences(cx.now, cx.unix);
+        self.inventory
+            .plan_deltas(cx, memory, &fences, &self.scrubber.corrupt());
+        if *roster != *cx.record.state.roster && !is_pending(cx, |it| matches!(it, Change::Roster(_))) {
+            self.effects.propose(Change::Roster(roster.clone()), None);
+        }
+        // A new server may get the address of one that was drained and forgotten.
+        for server in cx
+            .record
+            .state
+            .drained
+            .iter()
+            .filter(|it| !roster.volume_servers.contains_key(*it))
+        {
+            self.effects.propose(
+                Change::Drained {
+                    server: server.clone(),
+                    on: false,
+                },
+                None,
+            );
+        }
+    }
+
+    fn finish(&mut self, cx: &Context<'_>, id: ActionId, outcome: Outcome) {
+        let Some(purpose) = self.effects.finished(id) else {
+            return;
+        };
+        match (purpose, outcome) {
+            (Purpose::Repair(volume), outcome) => {
+                if let Outcome::Repaired(step, result) = &outcome {
+                    self.fencing.repaired(step, result, cx.now);
+                    if result.is_ok() {
+                        self.scrubber.scrub.mended(step);
+                    }
+                }
+                self.repairs.finish(volume, outcome, &mut self.history, cx.now);
+                self.wants_survey |= !self.repairs.is_running();
+            }
+            (Purpose::Configure, outcome) => {
+                self.wants_survey |= matches!(outcome, Outcome::Configured(Ok(_), _));
+                let report = self.policies.finish(cx, outcome, &mut self.effects);
+                self.journal.record(cx, report, &mut self.effects);
+            }
+            (Purpose::Fence, Outcome::Done(_)) => self.fencing.confirm(),
+            (_, Outcome::Checked(results)) => {
+                if let Purpose::Scrub(job) = purpose {
+                    self.jobs
+                        .scrubbed(job, results.iter().find_map(|(_, result)| result.clone().err()), cx.now);
+                }
+                self.scrubber.finish(purpose, results, cx.now);
+            }
+            (_, Outcome::Deleted(collections)) => collections.iter().for_each(|it| self.history.inventory.forget(it)),
+            (_, Outcome::Done(reports)) => {
+                if purpose == Purpose::Grow {
+                    self.inventory
+                        .grown(reports.iter().all(|it| it.failed.is_none()), cx.now);
+                }
+                self.journal.record(cx, reports, &mut self.effects);
+            }
+            (_, Outcome::Incomplete | Outcome::Repaired(..) | Outcome::Configured(..)) => {}
+        }
+    }
+
+    /// Starts whatever has become possible.
+    fn act(&mut self, cx: &Context<'_>) {
+        for server in self.fencing.silence.agree(cx.votes, cx.others_needed) {
+            self.fencing.expedite();
+            self.journal.fenced(cx, &server, &mut self.effects);
+        }
+        let reports = self.repairs.reports(cx.now);
+        self.journal.record(cx, reports, &mut self.effects);
+        if !cx.leads {
+            return;
+        }
+        self.fencing.act(
+            cx,
+            self.view.as_ref().map(|it| &it.policies),
+            self.inventory.highest_id(),
+            &mut self.effects,
+        );
+        self.inventory.commit_delta(cx, &mut self.effects);
+        if let Some(view) = self.view.as_ref().filter(|view| view.is_current(cx.now)) {
+            self.policies.act(cx, view, &mut self.effects);
+            self.repairs.act(cx, view, &mut self.effects);
+            self.scrubber.act(cx, view, &mut self.effects);
+            self.jobs.act(cx, view, &self.scrubber, &mut self.effects);
+        }
+    }
+
+    fn direct_observer(&mut self, cx: &Context<'_>) {
+        let roster = &self.members.roster;
+        let poll = Poll {
+            servers: roster
+                .volume_servers
+                .iter()
+                .map(|(address, known)| (address.clone(), known.grpc))
+                .collect(),
+            gateways: self.frontends.known_gateways(roster),
+            abandoned: self.fencing.silence.hopeless(cx.now),
+            refresh: self.poll.refresh + u64::from(std::mem::take(&mut self.wants_survey)),
+        };
+        if poll != self.poll {
+            self.poll = poll.clone();
+            self.effects.push(Effect::Poll(poll));
+        }
+    }
+
+    fn order(&mut self, cx: &Context<'_>, node: String) {
+        let order = AgentOrder {
+            index: if cx.is_replicated { cx.order_index } else { 0 },
+            manual: cx.record.spec.manual,
+            paused: cx.record.paused.clone(),
+            maintenance: cx.record.maintenance.clone(),
+        };
+        // Agents sync each new order to disk, so the index moves only with the content.
+        self.order.take_if(|last| {
+            *last
+                != AgentOrder {
+                    index: last.index,
+                    ..order.clone()
+                }
+        });
+        let order = self.order.get_or_insert(order).clone();
+        self.effects.push(Effect::Order { node, order });
+    }
+}
+
+impl Controller for SeaweedfsController {
+    type Engine = Seaweedfs;
+    type Observation = Observation;
+    type Poll = Poll;
+    type Action = Action;
+    type Outcome = Outcome;
+    type Vote = Fence;
+    type Request = Request;
+    type Report = AgentReport;
+    type Order = AgentOrder;
+    type Status = SeaweedfsStatus;
+
+    fn handle(&mut self, cx: &Context<'_>, input: Input<Self>) -> Vec<Effect<Self>> {
+        match input {
+            Input::Tick | Input::Voted => {}
+            Input::Observed(observation) => self.observe(cx, observation),
+            Input::Finished { id, outcome } => self.finish(cx, id, outcome),
+            Input::Aborted { id } => self.finish(cx, id, Outcome::Incomplete),
+            Input::Reported { node } => self.order(cx, node),
+            // The facts of the local record are in this controller's memory, from where they are committed.
+            Input::Replicated { .. } => (self.has_merged, self.order) = (false, None),
+            Input::LeadershipChanged => self.change_leadership(cx),
+            Input::RecordChanged => {
+                self.policies.record_changed(cx);
+                self.repairs.wake();
+                if self
+                    .view
+                    .as_ref()
+                    .is_some_and(|view| view.restrictions != jobs::restrictions(cx))
+                {
+                    self.wants_survey = true;
+                    self.expire_view();
+                }
+                cx.agents.keys().for_each(|node| self.order(cx, node.clone()));
+            }
+        }
+        self.merge_record(cx);
+        self.act(cx);
+        self.direct_observer(cx);
+        self.effects.take()
+    }
+
+    fn request(&self, cx: &Context<'_>, request: &Request) -> Result<Prepared<Seaweedfs>, Denied> {
+        requests::prepare(cx, request, self.view.as_ref(), &self.policies, &self.members.roster)
+    }
+
+    fn maintenance_node(&self, cx: &Context<'_>, node: &str, _entering: bool) -> Result<String, Denied> {
+        let agent = self.members.roster.agents.get(node).map(|agent| agent.address.as_str());
+        let known = cx.record.maintenance.contains_key(node).then_some(node).or(agent);
+        let key = known.or_else(|| self.status.maintenance_key(node, &self.members.roster));
+        key.map(str::to_owned).ok_or_else(|| Denied::Unknown {
+            what: "node",
+            name: node.to_owned(),
+        })
+    }
+
+    fn status(&self, cx: &Context<'_>) -> Option<SeaweedfsStatus> {
+        self.status
+            .current(cx, &self.repairs, &self.journal, &self.members.roster)
+    }
+}

@@ -1,0 +1,396 @@
+//! The same operations without a quorum, for the command line. They use the controller's planner, audit and locks, and keep no record.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::mem::{Discriminant, discriminant};
+use std::time::Duration;
+
+use quorate_api::chain;
+use quorate_api::clock::Clock;
+use quorate_model::seaweedfs::{Disk, Examination, FilerUpdate, Policies, PolicyEdit, Step, Topology, VolumeId};
+use quorate_model::{Finding, Severity};
+use quorate_planner::seaweedfs::{
+    Check, Compared, Depth, Estimate, Follow, Forecast, Limits, Rejection, Restrictions, Scrub, Situation, SpaceBudget,
+    audit, differ, disks, estimate, examine_with, forecast, hangs, in_force, masters, new_leader, rule_changes,
+    scripts,
+};
+use quorate_seaweedfs::{Client, Error, Lock};
+use tokio::time::{sleep, timeout};
+
+use super::checks::run_checks;
+
+/// Pings that a server must miss to count as hung: two seconds.
+const PINGS: u32 = 8;
+/// Bounds a repair against something that undoes it.
+const ROUNDS_MAX: usize = 100_000;
+const RETRY_EVERY: Duration = Duration::from_millis(100);
+/// Attempts to take a lock: half a minute.
+const LOCK_ATTEMPTS: u32 = 300;
+/// Attempts at a policy edit while other clients change the file.
+const EDIT_ATTEMPTS: u32 = 4;
+/// For the masters to list a result. Servers report all their volumes every five seconds.
+const LISTED_WITHIN: Duration = Duration::from_secs(8);
+
+/// Why an operation failed.
+#[derive(Debug, thiserror::Error)]
+pub enum DirectError {
+    /// No topology.
+    #[error("cannot get the list of volumes from the SeaweedFS masters")]
+    Masters(#[source] Error),
+    /// No filer settings.
+    #[error("cannot read or write the policies in the SeaweedFS filers")]
+    Filers(#[source] Error),
+    /// A lock was refused or lost.
+    #[error("cannot hold SeaweedFS's lock")]
+    Lock(#[source] Error),
+    /// The policy file is unreadable, or keeps changing.
+    #[error("{0}")]
+    PolicyFile(String),
+    /// The request is invalid.
+    #[error("{}", .0.why)]
+    Rejected(Rejection),
+}
+
+/// What to examine, and how.
+#[derive(Debug, Clone, Default)]
+pub struct DirectOptions {
+    /// Verify the checksums of all objects.
+    pub scrub: bool,
+    /// MiB/s per server; 0: no limit.
+    pub rate_mib: u32,
+    /// The volume servers' `-minFreeSpacePercent`.
+    pub min_free_percent: u8,
+    /// Move the volumes off this server, and repair no others.
+    pub drain: Option<String>,
+}
+
+/// The result of a check.
+#[derive(Debug)]
+pub struct Inspection {
+    /// The responsive servers.
+    pub topology: Topology,
+    /// The findings.
+    pub found: Examination,
+    /// The cost of all repairs.
+    pub estimate: Estimate,
+    /// The audited steps that can start, with their rates.
+    pub due: Vec<(Step, u64)>,
+}
+
+/// A connection to a cluster. `F` receives progress messages.
+#[derive(Debug)]
+pub struct Direct<F> {
+    client: Client,
+    options: DirectOptions,
+    scrub: Scrub,
+    progress: F,
+}
+
+impl<F: Fn(String)> Direct<F> {
+    /// Sends nothing yet.
+    pub fn new(client: Client, options: DirectOptions, progress: F) -> Self {
+        Self {
+            client,
+            options,
+            scrub: Scrub::default(),
+            progress,
+        }
+    }
+
+    /// Examines the cluster and changes nothing.
+    ///
+    /// # Errors
+    /// No master answers.
+    pub async fn check(&mut self) -> Result<Inspection, DirectError> {
+        let mut topology = self.client.look().await.map_err(DirectError::Masters)?;
+        let (servers, hung) = (topology.servers.len(), self.hung(&topology).await);
+        topology.servers.retain(|server, _| !hung.contains(server));
+        let unchecked = self.check_copies(&topology).await;
+        self.scrub.mark(&mut topology);
+        let (client, mut compared) = (&self.client, Compared::default());
+        let (config, room, text) = tokio::join!(
+            Box::pin(client.filer_config()),
+            client.disks(&topology),
+            client.scripts()
+        );
+        let room = room
+            .into_iter()
+            .map(|(server, (free, total))| (server, Disk::new(free, total, self.options.min_free_percent)))
+            .collect();
+        let full = disks(&mut topology, &room);
+        let unlike = client.unlike(&topology, compared.due(&topology, Clock.now())).await;
+        let (policies, unread) = match config {
+            Ok(config) => (
+                in_force(
+                    &config.file.clone().unwrap_or_default(),
+                    false,
+                    Some(&config),
+                    &topology,
+                ),
+                config.file_error,
+            ),
+            Err(error) => (Policies::new(), Some(error.to_string())),
+        };
+        let restrictions = Restrictions {
+            draining: self.options.drain.iter().cloned().collect(),
+            ..Restrictions::default()
+        };
+        let mut found = examine_with(&topology, &policies, &compared, &restrictions);
+        let others = [
+            differ(unlike),
+            hangs(&hung),
+            client.is_warming_up().await.then(new_leader),
+            full,
+            masters(&client.masters_silent().await, client.masters()),
+            text.ok().and_then(|text| scripts(&text, servers)),
+            unchecked.map(Into::into),
+            unread.map(|why| policies_unread(&why).into()),
+        ];
+        found.troubles.extend(others.into_iter().flatten());
+        found.troubles.sort_by_key(|trouble| Reverse(trouble.severity));
+        let situation = Situation {
+            topology: &topology,
+            disks: &room,
+            policies: &policies,
+            limits: Limits::new(0, self.options.rate_mib),
+            restrictions: &restrictions,
+            running: &BTreeMap::new(),
+            unverified: &BTreeSet::new(),
+            is_stable: true,
+            is_forced: true,
+            now: Clock.now(),
+        };
+        let (due, estimate) = self.admit(&found, &situation);
+        Ok(Inspection {
+            topology,
+            found,
+            estimate,
+            due,
+        })
+    }
+
+    fn admit(&self, found: &Examination, situation: &Situation<'_>) -> (Vec<(Step, u64)>, Estimate) {
+        let rate = |step: &Step| {
+            situation
+                .limits
+                .of(step, situation.topology, situation.policies)
+                .bytes_per_second
+        };
+        let is_wanted = |step: &&Step| {
+            self.options.drain.is_none()
+                || situation
+                    .restrictions
+                    .leaving(situation.topology, step.volume())
+                    .is_some()
+        };
+        let steps: Vec<&Step> = found
+            .troubles
+            .iter()
+            .flat_map(|trouble| &trouble.steps)
+            .filter(is_wanted)
+            .collect();
+        let mut space = SpaceBudget::of(situation.disks);
+        let mut due: Vec<_> = steps
+            .iter()
+            .filter(|step| space.admit(step))
+            .map(|step| (Step::clone(step), rate(step)))
+            .collect();
+        let violations = audit(situation, &due);
+        for (volume, violation) in &violations {
+            (self.progress)(format!("the audit refused the repair of volume {volume}: {violation}"));
+        }
+        due.retain(|(step, _)| !violations.contains_key(&step.volume()));
+        (due, estimate(&steps, rate))
+    }
+
+    /// The masters list a hung server for more than a minute.
+    async fn hung(&self, topology: &Topology) -> BTreeSet<String> {
+        let mut silent = self.client.silent(topology).await;
+        for _ in 1..PINGS {
+            if !silent.is_empty() {
+                silent = &silent & &self.client.silent(topology).await;
+            }
+        }
+        silent
+    }
+
+    async fn check_copies(&mut self, topology: &Topology) -> Option<Finding> {
+        let mut due = self.scrub.due(topology, Depth::Tail, Clock.now());
+        due.extend(
+            self.scrub
+                .due(topology, Depth::Objects, Clock.now())
+                .into_iter()
+                .filter(|check| self.options.scrub || check.is_urgent),
+        );
+        let starting = |check: &Check| {
+            if check.depth == Depth::Objects {
+                (self.progress)(format!("reading volume {} at {}", check.volume, check.at));
+            }
+        };
+        let mut errors = Vec::new();
+        for (check, result) in run_checks(
+            &self.client,
+            &due,
+            u64::from(self.options.rate_mib) << 20,
+            topology,
+            starting,
+        )
+        .await
+        {
+            match result {
+                Ok(damage) => self.scrub.note(check, damage, Clock.now()),
+                Err(why) => errors.push(why),
+            }
+        }
+        let problem = format!("{} copies could not be checked: {}", errors.len(), errors.first()?);
+        Some(Finding::new(
+            "volumes.unchecked",
+            Severity::Warning,
+            problem,
+            "repeat the command".to_owned(),
+        ))
+    }
+
+    /// Runs every possible repair. Returns the final state, and the number of steps that failed.
+    ///
+    /// # Errors
+    /// No master answers, or the lock is refused or lost.
+    pub async fn repair(&mut self) -> Result<(Inspection, usize), DirectError> {
+        // No step runs twice, because the masters may list its result late.
+        let (mut tried, mut failed) = (HashSet::new(), 0);
+        let mut seen = Box::pin(self.check()).await?;
+        for _ in 0..ROUNDS_MAX {
+            let due: Vec<_> = seen
+                .due
+                .iter()
+                .filter(|(step, _)| !tried.contains(&identity(step)))
+                .cloned()
+                .collect();
+            if due.is_empty() {
+                break;
+            }
+            let mut lock = self
+                .wait_for(async || self.client.lock("quorate storage repair").await)
+                .await?;
+            let round = self.client.carry_out_all(due, &seen.topology, &mut lock).await;
+            lock.release().await;
+            let mut done = Vec::new();
+            for (step, result) in round.ended {
+                tried.insert(identity(&step));
+                match result {
+                    Ok(has_changed) => {
+                        (self.progress)(format!(
+                            "{step}: {}",
+                            if has_changed { "done" } else { "nothing was missing" }
+                        ));
+                        self.scrub.mended(&step);
+                        done.push(step);
+                    }
+                    Err(error) => {
+                        (self.progress)(format!("{step}: failed: {}", chain(&error)));
+                        failed += 1;
+                    }
+                }
+            }
+            round.broken.map_or(Ok(()), |error| Err(DirectError::Lock(error)))?;
+            let listed = async {
+                while !self.client.are_heard(&done).await {
+                    sleep(RETRY_EVERY).await;
+                }
+            };
+            let _ = timeout(LISTED_WITHIN, listed).await;
+            seen = Box::pin(self.check()).await?;
+        }
+        Ok((seen, failed))
+    }
+
+    /// Edits a policy and applies it, unless this is a dry run.
+    ///
+    /// # Errors
+    /// The edit is invalid, or a master or filer fails. Repeating the edit completes it.
+    pub async fn edit_policy(&self, edit: &PolicyEdit, dry_run: bool) -> Result<Forecast, DirectError> {
+        let (effect, _) = Box::pin(self.plan_edit(edit)).await?;
+        if dry_run {
+            return Ok(effect);
+        }
+        for _ in 0..EDIT_ATTEMPTS {
+            let mut lock = self
+                .wait_for(async || self.client.policy_lock("quorate storage policy").await)
+                .await?;
+            let applied = Box::pin(async {
+                let (_, update) = self.plan_edit(edit).await?;
+                self.client
+                    .update_filers(&update, &mut lock, Clock.unix())
+                    .await
+                    .map_err(DirectError::Filers)
+            })
+            .await;
+            lock.release().await;
+            if !matches!(applied, Ok(false) | Err(DirectError::Filers(Error::Locked(_)))) {
+                return applied.map(|_| effect);
+            }
+        }
+        Err(DirectError::PolicyFile(
+            "another client keeps changing the policy file".to_owned(),
+        ))
+    }
+
+    async fn plan_edit(&self, edit: &PolicyEdit) -> Result<(Forecast, FilerUpdate), DirectError> {
+        let topology = self.client.look().await.map_err(DirectError::Masters)?;
+        let config = self.client.filer_config().await.map_err(DirectError::Filers)?;
+        if let Some(why) = config.file_error {
+            return Err(DirectError::PolicyFile(why));
+        }
+        let mut file = config.file.clone().unwrap_or_default();
+        let before = in_force(&file, false, Some(&config), &topology);
+        file.apply(edit);
+        let after = in_force(&file, false, Some(&config), &topology);
+        let effect = forecast(edit, &before, &after, &config, &topology).map_err(DirectError::Rejected)?;
+        let rules = rule_changes(
+            &topology,
+            &after,
+            &config,
+            &[edit.key().to_owned()].into(),
+            Follow::Edits,
+        );
+        Ok((
+            effect,
+            FilerUpdate {
+                expected: config.file,
+                file: Some(file),
+                rules,
+            },
+        ))
+    }
+
+    async fn wait_for(&self, take: impl AsyncFn() -> Result<Lock, Error>) -> Result<Lock, DirectError> {
+        let mut attempts = 0;
+        loop {
+            match take().await {
+                Err(error) if attempts == 0 => (self.progress)(format!("waiting for SeaweedFS's lock: {error}")),
+                Err(_) if attempts < LOCK_ATTEMPTS => {}
+                taken => return taken.map_err(DirectError::Lock),
+            }
+            attempts += 1;
+            sleep(RETRY_EVERY).await;
+        }
+    }
+}
+
+fn policies_unread(why: &str) -> Finding {
+    Finding::new(
+        "filers.unheard",
+        Severity::Warning,
+        format!("the policies were not checked: {why}"),
+        "start a filer".to_owned(),
+    )
+}
+
+/// A step without the parts that change between checks.
+fn identity(step: &Step) -> (VolumeId, Vec<String>, Discriminant<Step>) {
+    let mut servers: Vec<String> = step.servers().into_iter().map(str::to_owned).collect();
+    if let Step::Restore { at, .. } = step {
+        servers.push(at.clone());
+    }
+    (step.volume(), servers, discriminant(step))
+}

@@ -1,0 +1,91 @@
+//! Collects the controller's effects, and tracks its running actions.
+
+use std::collections::BTreeMap;
+
+use quorate_model::cluster::{JobId, Note, RecordChange};
+use quorate_model::seaweedfs::{Change, VolumeId};
+
+use super::{Action, Context, SeaweedfsController};
+use crate::runner::{ActionId, Effect};
+
+/// Why an action runs. There is at most one action for each purpose.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Purpose {
+    Repair(VolumeId),
+    Configure,
+    Fence,
+    Allocate,
+    Grow,
+    SkipIds,
+    CheckTails,
+    CheckObjects,
+    Verify(VolumeId),
+    Scrub(JobId),
+    FindDeleted,
+    Save,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Effects {
+    queued: Vec<Effect<SeaweedfsController>>,
+    running: BTreeMap<Purpose, ActionId>,
+    last_id: ActionId,
+}
+
+impl Effects {
+    pub(super) fn push(&mut self, effect: Effect<SeaweedfsController>) {
+        self.queued.push(effect);
+    }
+
+    pub(super) fn propose(&mut self, change: Change, event: Option<Note>) {
+        self.push(Effect::Propose(RecordChange::Engine { change, event }));
+    }
+
+    pub(super) fn is_running(&self, purpose: Purpose) -> bool {
+        self.running.contains_key(&purpose)
+    }
+
+    /// Starts an action, unless one with this purpose runs.
+    pub(super) fn execute(&mut self, purpose: Purpose, action: Action) {
+        if self.is_running(purpose) {
+            return;
+        }
+        self.last_id += 1;
+        let id = self.last_id;
+        self.running.insert(purpose, id);
+        let is_local = matches!(purpose, Purpose::Save | Purpose::FindDeleted);
+        self.push(if is_local {
+            Effect::ExecuteLocal { id, action }
+        } else {
+            Effect::Execute { id, action }
+        });
+    }
+
+    pub(super) fn cancel(&mut self, purpose: Purpose) {
+        self.queued
+            .extend(self.running.get(&purpose).copied().map(Effect::Cancel));
+    }
+
+    pub(super) fn finished(&mut self, id: ActionId) -> Option<Purpose> {
+        self.running
+            .extract_if(.., |_, running| *running == id)
+            .next()
+            .map(|(purpose, _)| purpose)
+    }
+
+    pub(super) fn take(&mut self) -> Vec<Effect<SeaweedfsController>> {
+        std::mem::take(&mut self.queued)
+    }
+}
+
+/// Whether such a change has been proposed and is not committed yet.
+pub(super) fn is_pending(cx: &Context<'_>, is_it: impl Fn(&Change) -> bool) -> bool {
+    cx.pending
+        .iter()
+        .any(|pending| matches!(pending, RecordChange::Engine { change, .. } if is_it(change)))
+}
+
+/// Whether the cluster is changed without an operator's request.
+pub(super) const fn is_automatic(cx: &Context<'_>) -> bool {
+    !cx.record.spec.manual && cx.record.paused.is_none()
+}

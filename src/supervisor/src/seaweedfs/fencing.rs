@@ -1,0 +1,162 @@
+//! Keeps writes away from hung or full volume servers, and from volumes whose copies have moved (docs/decisions/seaweedfs-hangs.md).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_model::Moment;
+use quorate_model::seaweedfs::{Disk, Policies, Step, Topology, VolumeId};
+use quorate_planner::seaweedfs::{Silence, exhausted, released};
+
+use super::effects::{Effects, Purpose, is_automatic};
+use super::{Action, Context, RepairError};
+use crate::runner::Effect;
+
+/// Marks are repeated: a new leading master has none, and newer versions clear them.
+const REPEAT_EVERY: Duration = Duration::from_secs(1);
+/// Volumes are allocated only on a topology this recent.
+const FRESH_FOR: Duration = Duration::from_secs(1);
+/// Rounds of pings before a mark is cleared. The first may have begun before any server was known.
+const PINGS_MIN: u8 = 2;
+
+#[derive(Debug, Default)]
+pub(super) struct Fencing {
+    pub(super) silence: Silence,
+    topology: Arc<Topology>,
+    observed: Moment,
+    pings: u8,
+    due: Moment,
+    /// Whether the committed fences were taken over in this term.
+    is_restored: bool,
+    /// The volumes that may have a mark at the master.
+    marked: Option<BTreeSet<VolumeId>>,
+    releasing: BTreeSet<VolumeId>,
+}
+
+impl Fencing {
+    pub(super) fn reset(&mut self) {
+        (self.is_restored, self.marked) = (false, None);
+        self.releasing.clear();
+    }
+
+    pub(super) const fn expedite(&mut self) {
+        self.due = Moment::ZERO;
+    }
+
+    pub(super) fn pinged(
+        &mut self,
+        cx: &Context<'_>,
+        missed: BTreeSet<String>,
+        by_masters: &BTreeSet<String>,
+        effects: &mut Effects,
+    ) {
+        self.pings = self.pings.saturating_add(u8::from(!self.topology.servers.is_empty()));
+        self.silence.pinged(missed, by_masters, cx.now);
+        effects.push(Effect::Vote(self.silence.opinion()));
+    }
+
+    pub(super) fn observe(&mut self, cx: &Context<'_>, started: Moment, topology: &Arc<Topology>) {
+        if started >= self.observed {
+            (self.observed, self.topology) = (started, topology.clone());
+            self.silence.observe(topology, cx.now);
+            if self.silence.misleads(topology) {
+                self.expedite();
+            }
+        }
+        if cx.term.is_some() && !self.is_restored {
+            self.silence.restore(&cx.record.state, &self.topology, cx.now, cx.unix);
+            self.is_restored = !self.topology.servers.is_empty();
+        } else if cx.term.is_some() {
+            self.silence.fence_replaced(&cx.record.state, topology, cx.now);
+        }
+    }
+
+    pub(super) fn measured(&mut self, disks: &BTreeMap<String, Disk>) {
+        self.silence.measured(exhausted(disks));
+    }
+
+    /// Fences a volume as soon as its new copy is listed, so that the fence is committed no later than the location.
+    pub(super) fn copying(&mut self, steps: &BTreeMap<VolumeId, Step>, topology: &Topology, now: Moment) {
+        for step in steps.values().filter(|step| {
+            topology
+                .copies(step.volume())
+                .any(|(at, _, _)| step.new_copies().0.contains(at))
+        }) {
+            self.silence.tried(step, now);
+        }
+    }
+
+    pub(super) fn repaired(&mut self, step: &Step, result: &Result<bool, RepairError>, now: Moment) {
+        if matches!(result, Ok(_) | Err(RepairError::Failed(_))) {
+            self.silence.tried(step, now);
+        }
+    }
+
+    pub(super) fn act(
+        &mut self,
+        cx: &Context<'_>,
+        policies: Option<&Policies>,
+        highest_id: VolumeId,
+        effects: &mut Effects,
+    ) {
+        if self.topology.servers.is_empty() {
+            self.marked = None;
+            return;
+        }
+        if !self.is_restored || cx.now < self.due || effects.is_running(Purpose::Fence) {
+            return;
+        }
+        self.due = cx.now.after(REPEAT_EVERY);
+        self.mark(cx, effects);
+        let may_allocate =
+            is_automatic(cx) && cx.now.since(self.observed) < FRESH_FOR && !effects.is_running(Purpose::Allocate);
+        if let Some(policies) = policies.filter(|_| may_allocate) {
+            let allocations = self.silence.allocate(&self.topology, policies, cx.now);
+            if !allocations.is_empty() {
+                effects.execute(
+                    Purpose::Allocate,
+                    Action::Allocate(allocations, highest_id, self.topology.clone()),
+                );
+            }
+        }
+    }
+
+    fn mark(&mut self, cx: &Context<'_>, effects: &mut Effects) {
+        let topology = &self.topology;
+        // The previous leader may have marked any volume. Full ones take no writes either way.
+        let may_be_marked = |id: &VolumeId| {
+            let has_room = topology.copies(*id).all(|(_, _, copy)| copy.size < topology.size_limit);
+            has_room && (!cx.record.spec.manual || cx.record.state.fences.contains_key(id))
+        };
+        let marked = self
+            .marked
+            .get_or_insert_with(|| topology.volumes().into_iter().filter(may_be_marked).collect());
+        let mut withheld = self.silence.withheld(topology, cx.now);
+        // Without automation no server is fenced. Volumes that a repair has moved still are, and marks are still cleared.
+        if !is_automatic(cx) {
+            withheld.retain(|id, _| marked.contains(id) || cx.record.state.fences.contains_key(id));
+        }
+        self.releasing = released(topology, marked, &withheld);
+        // A new leader has not yet collected the votes against a hung server.
+        self.releasing.retain(|id| {
+            self.pings >= PINGS_MIN && !topology.copies(*id).any(|(at, _, _)| self.silence.is_undecided(at))
+        });
+        if !withheld.is_empty() || !self.releasing.is_empty() {
+            marked.extend(withheld.keys());
+            effects.execute(
+                Purpose::Fence,
+                Action::Fence {
+                    withheld,
+                    released: self.releasing.clone(),
+                },
+            );
+        }
+    }
+
+    /// The master has accepted the last marks.
+    pub(super) fn confirm(&mut self) {
+        if let Some(marked) = &mut self.marked {
+            marked.retain(|id| !self.releasing.contains(id));
+        }
+    }
+}

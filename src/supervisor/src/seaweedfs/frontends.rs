@@ -1,0 +1,124 @@
+//! The health of masters, filers and S3 gateways. One answer may be late, so only two failed polls in a row count.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use quorate_model::UnixMillis;
+use quorate_model::seaweedfs::{Roster, Trouble};
+use quorate_planner::seaweedfs::{Front, Unread, filers, gateways, last_one, masters, scripts};
+
+use super::Frontends;
+use super::members::{KNOWN_FOR, age, rounded};
+use super::survey::ClusterView;
+
+/// For how long dead servers are missed while only one is left.
+const LAST_ONE_FOR: Duration = Duration::from_hours(24);
+/// The same while none is left.
+const NONE_LEFT_FOR: Duration = Duration::from_hours(7 * 24);
+
+type Answers = BTreeMap<String, bool>;
+
+/// The servers of one role.
+#[derive(Debug, Default)]
+pub(super) struct Group {
+    last: Option<Answers>,
+    /// The last two polls together; none if they are not available.
+    pub(super) answers: Option<Answers>,
+}
+
+impl Group {
+    fn observe(&mut self, now: Option<Answers>) {
+        let before = now.clone().and_then(|now| self.last.replace(now));
+        self.answers = now.zip(before).map(|(now, mut both)| {
+            for (server, answers) in now {
+                *both.entry(server).or_insert(true) |= answers;
+            }
+            both
+        });
+    }
+
+    fn answering(&self) -> impl Iterator<Item = &String> {
+        self.last
+            .iter()
+            .flatten()
+            .filter(|(_, answers)| **answers)
+            .map(|(server, _)| server)
+    }
+
+    /// Keeps the largest set that answered together, and of those the latest, because addresses change.
+    fn update(&self, known: &mut BTreeMap<String, UnixMillis>, now: UnixMillis) {
+        let answering: BTreeMap<String, UnixMillis> =
+            self.answering().map(|server| (server.clone(), rounded(now))).collect();
+        let missed_for = match answering.len() {
+            0 => NONE_LEFT_FOR,
+            1 => LAST_ONE_FOR,
+            _ => KNOWN_FOR,
+        };
+        let room = known.len().saturating_sub(answering.len());
+        let dead = std::mem::take(known)
+            .into_iter()
+            .filter(|(server, heard)| !answering.contains_key(server) && age(*heard, now) < missed_for);
+        *known = dead.take(room).collect();
+        known.extend(answering);
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct FrontendHealth {
+    pub(super) masters: Group,
+    pub(super) filers: Group,
+    pub(super) gateways: Group,
+    /// Gateways that have answered here. Others may have registered an address that only they can reach.
+    reached: BTreeSet<String>,
+    scripts: Option<String>,
+    pub(super) gateway_version: Option<(u32, u32)>,
+}
+
+impl FrontendHealth {
+    pub(super) fn observe(&mut self, seen: Frontends, roster: &mut Roster, now: UnixMillis) {
+        self.masters.last.get_or_insert_default();
+        self.masters.observe(Some(seen.masters));
+        self.filers.observe(seen.filers);
+        self.gateways.observe(seen.gateways);
+        self.filers.update(&mut roster.filers, now);
+        self.gateways.update(&mut roster.gateways, now);
+        if let Some(listed) = &self.gateways.answers {
+            self.reached.retain(|gateway| listed.contains_key(gateway));
+        }
+        self.reached.extend(self.gateways.answering().cloned());
+        self.scripts = seen.scripts;
+        self.gateway_version = seen.gateway_version.or(self.gateway_version);
+    }
+
+    pub(super) fn known_gateways(&self, roster: &Roster) -> BTreeSet<String> {
+        self.reached.iter().chain(roster.gateways.keys()).cloned().collect()
+    }
+
+    pub(super) fn findings(&self, roster: &Roster, unread: Option<&Unread>, view: &ClusterView) -> Vec<Trouble> {
+        let last = |front, answers: &Answers, known: &BTreeMap<String, UnixMillis>| {
+            last_one(front, answers, &known.keys().cloned().collect()).filter(|_| !view.is_partial)
+        };
+        // Filers and gateways have not registered with a new master yet either.
+        let is_telling = |answers: &&Answers| !view.is_partial || !answers.is_empty();
+        let mut found = Vec::new();
+        if let Some(answers) = self.filers.answers.as_ref().filter(is_telling) {
+            found.extend(filers(answers, unread).or_else(|| last(Front::Filers, answers, &roster.filers)));
+        }
+        if let Some(answers) = self.gateways.answers.as_ref().filter(is_telling) {
+            let (known, mut reachable) = (self.known_gateways(roster), answers.clone());
+            reachable.retain(|gateway, _| known.contains(gateway));
+            let all_gone = answers.is_empty() && !known.is_empty();
+            found.extend(gateways(&reachable, all_gone).or_else(|| last(Front::Gateways, answers, &roster.gateways)));
+        }
+        if let Some(answers) = &self.masters.answers {
+            let silent = answers
+                .iter()
+                .filter(|(_, answers)| !**answers)
+                .map(|(master, _)| master.clone());
+            found.extend(masters(&silent.collect(), answers.len()));
+        }
+        let text = self.scripts.as_ref().filter(|_| !view.is_partial);
+        found.extend(text.and_then(|text| scripts(text, view.all.servers.len())));
+        found
+    }
+}

@@ -1,0 +1,144 @@
+//! Stores which volumes exist, and keeps the masters supplied with unused ids and spare volumes.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
+
+use quorate_model::seaweedfs::{Change, InventoryDelta, Roster, Topology, VolumeId, VolumeMap};
+use quorate_model::{Moment, UnixMillis};
+use quorate_planner::seaweedfs::{Memory, VolumeFacts, deltas, growth};
+
+use super::effects::{Effects, Purpose, is_automatic, is_pending};
+use super::survey::ClusterView;
+use super::{Action, Context, LocalState};
+
+/// Between deltas. Only one is in flight, so another cluster's failover waits for one small entry at most.
+const DELTA_EVERY: Duration = Duration::from_millis(50);
+const GROW_EVERY: Duration = Duration::from_secs(2);
+/// After the masters have refused a volume.
+const GROW_RETRY_AFTER: Duration = Duration::from_mins(10);
+
+#[derive(Debug, Default)]
+pub(super) struct Inventory {
+    highest_id: VolumeId,
+    saved: LocalState,
+    deltas: VecDeque<InventoryDelta>,
+    next_delta: Moment,
+    next_growth: Moment,
+}
+
+fn highest_listed(topology: &Topology) -> VolumeId {
+    let highest = topology
+        .servers
+        .values()
+        .filter_map(|it| it.volumes.keys().next_back().max(it.shards.keys().next_back()));
+    highest.max().copied().unwrap_or_default()
+}
+
+impl Inventory {
+    pub(super) fn new(saved: LocalState) -> Self {
+        Self {
+            highest_id: saved.highest_id,
+            saved,
+            ..Self::default()
+        }
+    }
+
+    pub(super) const fn highest_id(&self) -> VolumeId {
+        self.highest_id
+    }
+
+    pub(super) fn observe(
+        &mut self,
+        cx: &Context<'_>,
+        view: &ClusterView,
+        memory: &Memory,
+        roster: &Roster,
+        effects: &mut Effects,
+    ) {
+        self.highest_id = self
+            .highest_id
+            .max(cx.record.state.highest_id)
+            .max(highest_listed(&view.all));
+        let local = LocalState {
+            highest_id: self.highest_id,
+            servers: roster.volume_servers.clone(),
+            volumes: memory.volumes().clone(),
+        };
+        if !effects.is_running(Purpose::Save) && local != self.saved {
+            self.saved = local.clone();
+            effects.execute(Purpose::Save, Action::Save(local));
+        }
+        let collections = memory.maybe_deleted();
+        if !collections.is_empty() {
+            effects.execute(Purpose::FindDeleted, Action::FindDeleted(collections));
+        }
+    }
+
+    pub(super) fn plan_deltas(
+        &mut self,
+        cx: &Context<'_>,
+        memory: &Memory,
+        fences: &VolumeMap<UnixMillis>,
+        corrupt: &BTreeSet<VolumeId>,
+    ) {
+        let known = VolumeFacts {
+            highest_id: self.highest_id,
+            fences,
+            corrupt,
+            volumes: memory.volumes(),
+        };
+        self.deltas = deltas(&cx.record.state, &known).into();
+    }
+
+    pub(super) fn discard_deltas(&mut self) {
+        self.deltas.clear();
+    }
+
+    pub(super) fn commit_delta(&mut self, cx: &Context<'_>, effects: &mut Effects) {
+        if cx.now >= self.next_delta
+            && !is_pending(cx, |it| matches!(it, Change::Inventory(_)))
+            && let Some(delta) = self.deltas.pop_front()
+        {
+            self.next_delta = cx.now.after(DELTA_EVERY);
+            effects.propose(Change::Inventory(delta), None);
+        }
+    }
+
+    /// `is_calm`: no repair runs, and the servers are stable.
+    pub(super) fn provision(&self, cx: &Context<'_>, view: &ClusterView, is_calm: bool, effects: &mut Effects) {
+        if !is_automatic(cx) {
+            return;
+        }
+        let (living, plan) = (&view.living, &view.plan);
+        let roomiest = living
+            .servers
+            .iter()
+            .filter(|(_, it)| it.free > 0)
+            .max_by_key(|(_, it)| it.free);
+        if let Some((server, _)) = roomiest.filter(|_| highest_listed(living) < self.highest_id) {
+            effects.execute(
+                Purpose::SkipIds,
+                Action::SkipIds(self.highest_id, server.clone(), living.clone()),
+            );
+        }
+        let is_whole = !view.is_partial
+            && living.servers.len() == view.all.servers.len()
+            && plan.due.is_empty()
+            && plan.waiting.is_empty();
+        // The masters would also choose servers that are out of service.
+        let mut closed = view.restrictions.draining.iter().chain(&view.restrictions.maintenance);
+        let is_open = !closed.any(|server| living.servers.contains_key(server));
+        if is_calm
+            && is_whole
+            && is_open
+            && view.started >= self.next_growth
+            && let Some(growth) = growth(living, &view.policies)
+        {
+            effects.execute(Purpose::Grow, Action::Grow(growth, living.clone()));
+        }
+    }
+
+    pub(super) fn grown(&mut self, succeeded: bool, now: Moment) {
+        self.next_growth = now.after(if succeeded { GROW_EVERY } else { GROW_RETRY_AFTER });
+    }
+}

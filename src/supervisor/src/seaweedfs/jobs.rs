@@ -1,0 +1,352 @@
+//! Repair, scrub and drain jobs. A job changes what is planned and permitted, so any leader can continue it from the record.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use quorate_model::Moment;
+use quorate_model::cluster::{Job, JobId, JobState, RecordChange};
+use quorate_model::seaweedfs::{Change, Goal, Step, Task, VolumeId};
+use quorate_planner::seaweedfs::{Restrictions, Wait};
+
+use super::effects::{Effects, Purpose, is_automatic};
+use super::repairs::Repairs;
+use super::scrubber::Scrubber;
+use super::status::{describe_lock_error, describe_wait};
+use super::survey::ClusterView;
+use super::{Action, Context};
+use crate::runner::Effect;
+
+/// A job fails after this long without progress.
+const STALL_MAX: Duration = Duration::from_mins(2);
+/// Volumes between two checkpoints of a scrub.
+const SCRUB_BATCH: usize = 8;
+const SCRUB_ATTEMPTS_MAX: u32 = 5;
+const SCRUB_RETRY_AFTER: Duration = Duration::from_secs(3);
+/// A step that has run for this long has obtained the lock.
+const UNDER_WAY: Duration = Duration::from_secs(1);
+
+/// The jobs that may start steps.
+fn running<'a>(cx: &Context<'a>) -> impl Iterator<Item = &'a Job<Task>> + use<'a> {
+    let record = cx.record;
+    record
+        .active_jobs()
+        .filter(move |job| job.state == JobState::Running && record.paused.is_none())
+}
+
+fn drained_by(job: &Job<Task>) -> Option<String> {
+    match &job.task.goal {
+        Goal::Drain(server) => Some(server.clone()),
+        Goal::Repair | Goal::Scrub => None,
+    }
+}
+
+pub(super) fn restrictions(cx: &Context<'_>) -> Restrictions {
+    let draining = cx
+        .record
+        .active_jobs()
+        .filter(|job| job.state == JobState::Running)
+        .filter_map(drained_by);
+    Restrictions {
+        maintenance: cx.record.maintenance.keys().cloned().collect(),
+        draining: draining.chain(cx.record.state.drained.iter().cloned()).collect(),
+    }
+}
+
+/// The rate of copies: that of the newest job that has one, or else the cluster's.
+pub(super) fn rate_mib(cx: &Context<'_>) -> u32 {
+    let copying = running(cx).filter(|job| job.task.goal != Goal::Scrub);
+    copying
+        .filter_map(|job| job.task.rate_mib)
+        .last()
+        .unwrap_or(cx.record.spec.rate_mib)
+}
+
+/// Tells whether a step of the view's plan may start.
+pub(super) fn permission(cx: &Context<'_>, view: &ClusterView) -> impl Fn(&Step) -> bool + use<> {
+    let all = if view.is_forced {
+        running(cx).any(|job| job.task.goal == Goal::Repair)
+    } else {
+        is_automatic(cx)
+    };
+    let (draining, topology) = (
+        running(cx).filter_map(drained_by).collect::<BTreeSet<_>>(),
+        view.living.clone(),
+    );
+    move |step| all || topology.copies(step.volume()).any(|(at, _, _)| draining.contains(at))
+}
+
+/// This leader's progress with the active jobs.
+#[derive(Debug, Default)]
+pub(super) struct Jobs(BTreeMap<JobId, Run>);
+
+#[derive(Debug, Default)]
+struct Run {
+    /// When a complete survey first found the job.
+    adopted: Option<Moment>,
+    last_progress: Moment,
+    unscrubbed: VecDeque<VolumeId>,
+    scrub_failures: u32,
+    scrub_error: Option<String>,
+    not_before: Moment,
+}
+
+enum Progress {
+    /// The remaining units of work, and what they wait for.
+    Left(usize, String),
+    Ended(JobState, String),
+}
+
+impl Jobs {
+    fn run(&mut self, id: JobId, now: Moment) -> &mut Run {
+        self.0.entry(id).or_insert_with(|| Run {
+            last_progress: now,
+            ..Run::default()
+        })
+    }
+
+    /// Takes on new jobs. Returns whether there were any.
+    pub(super) fn adopt(&mut self, cx: &Context<'_>, view: &ClusterView) -> bool {
+        let mut any = false;
+        for job in running(cx).filter(|_| cx.leads && !view.all.servers.is_empty()) {
+            let run = self.run(job.id, cx.now);
+            if run.adopted.is_none() {
+                (run.adopted, any) = (Some(cx.now), true);
+                run.unscrubbed.extend(
+                    job.task
+                        .scrub_from
+                        .into_iter()
+                        .flat_map(|from| view.all.volumes().split_off(&from)),
+                );
+            }
+        }
+        any
+    }
+
+    /// A job's repairs follow its scrub, so that they copy no corrupt objects.
+    pub(super) fn forces_repair(&self, cx: &Context<'_>) -> bool {
+        running(cx).any(|job| {
+            job.task.goal == Goal::Repair && self.0.get(&job.id).is_some_and(|run| run.unscrubbed.is_empty())
+        })
+    }
+
+    pub(super) fn act(&self, cx: &Context<'_>, view: &ClusterView, scrubber: &Scrubber, effects: &mut Effects) {
+        for job in running(cx) {
+            let is_due = |run: &&Run| {
+                !run.unscrubbed.is_empty() && cx.now >= run.not_before && !effects.is_running(Purpose::Scrub(job.id))
+            };
+            let Some(run) = self.0.get(&job.id).filter(is_due) else {
+                continue;
+            };
+            let checks = run
+                .unscrubbed
+                .iter()
+                .take(SCRUB_BATCH)
+                .flat_map(|id| scrubber.scrub.verification(&view.living, *id));
+            let rate = u64::from(job.task.rate_mib.unwrap_or(cx.record.spec.rate_mib)) << 20;
+            effects.execute(
+                Purpose::Scrub(job.id),
+                Action::Check(checks.collect(), rate, view.all.clone()),
+            );
+        }
+    }
+
+    pub(super) fn scrubbed(&mut self, id: JobId, error: Option<String>, now: Moment) {
+        let Some(run) = self.0.get_mut(&id) else { return };
+        if error.is_some() {
+            (run.scrub_failures, run.not_before) = (run.scrub_failures + 1, now.after(SCRUB_RETRY_AFTER));
+        } else {
+            run.unscrubbed.drain(..run.unscrubbed.len().min(SCRUB_BATCH));
+            (run.scrub_failures, run.last_progress) = (0, now);
+        }
+        run.scrub_error = error;
+    }
+
+    /// Commits the progress or the end of each job. `view` is none without a complete survey.
+    pub(super) fn advance(
+        &mut self,
+        cx: &Context<'_>,
+        view: Option<&ClusterView>,
+        repairs: &Repairs,
+        scrubber: &Scrubber,
+        effects: &mut Effects,
+    ) {
+        self.0.retain(|id, _| cx.record.active_jobs().any(|job| job.id == *id));
+        for job in cx.record.active_jobs().filter(|_| cx.leads) {
+            let (id, run) = (job.id, self.run(job.id, cx.now));
+            let is_suspended = job.state == JobState::Cancelling || cx.record.paused.is_some();
+            if is_suspended {
+                effects.cancel(Purpose::Scrub(id));
+            }
+            let is_copying = repairs.active().any(|(_, at)| cx.now.since(at) >= UNDER_WAY);
+            let is_busy =
+                is_suspended || is_copying || effects.is_running(Purpose::Scrub(id)) || scrubber.is_verifying(effects);
+            run.last_progress = if is_busy {
+                cx.now
+            } else {
+                run.last_progress.max(repairs.last_success)
+            };
+            let change = match run.progress(cx, job, view, repairs, scrubber, effects) {
+                Progress::Ended(state, detail) => RecordChange::JobEnded { id, state, detail },
+                Progress::Left(_, detail) if cx.now.since(run.last_progress) >= STALL_MAX => {
+                    let detail = format!("no progress for {} s: {detail}", STALL_MAX.as_secs());
+                    RecordChange::JobEnded {
+                        id,
+                        state: JobState::Failed,
+                        detail,
+                    }
+                }
+                Progress::Left(left, detail) => {
+                    let total = job.total.max(job.done + left as u64);
+                    let done = total - left as u64;
+                    // The checkpoint must not pass corruption that the next leader would not hear of.
+                    let may_advance = run.adopted.is_some() && scrubber.corrupt().is_subset(&cx.record.state.corrupt);
+                    let task = Task {
+                        scrub_from: run.unscrubbed.front().copied(),
+                        ..job.task.clone()
+                    };
+                    let task = (may_advance && task != job.task).then_some(task);
+                    if task.is_none() && (done, total, &detail) == (job.done, job.total, &job.detail) {
+                        continue;
+                    }
+                    RecordChange::JobProgressed {
+                        id,
+                        done,
+                        total,
+                        detail,
+                        task,
+                    }
+                }
+            };
+            effects.push(Effect::Propose(change));
+        }
+    }
+}
+
+impl Run {
+    fn progress(
+        &self,
+        cx: &Context<'_>,
+        job: &Job<Task>,
+        view: Option<&ClusterView>,
+        repairs: &Repairs,
+        scrubber: &Scrubber,
+        effects: &mut Effects,
+    ) -> Progress {
+        let unchanged = |detail: &str| {
+            Progress::Left(
+                usize::try_from(job.total.saturating_sub(job.done)).unwrap_or_default(),
+                detail.to_owned(),
+            )
+        };
+        if job.state == JobState::Cancelling {
+            // An interrupted copy would leave a torn volume, so running steps finish.
+            let detail = if repairs.is_running() {
+                "running copies will finish"
+            } else {
+                ""
+            };
+            return Progress::Ended(JobState::Cancelled, detail.to_owned());
+        }
+        if cx.record.paused.is_some() {
+            return unchanged("the cluster is paused");
+        }
+        let Some(view) =
+            view.filter(|view| self.adopted.is_some_and(|at| view.started > at) && !view.living.servers.is_empty())
+        else {
+            return unchanged("waiting for the masters' list of volumes");
+        };
+        if let Some(why) = self
+            .scrub_error
+            .as_ref()
+            .filter(|_| self.scrub_failures >= SCRUB_ATTEMPTS_MAX)
+        {
+            return Progress::Ended(JobState::Failed, format!("a copy could not be read: {why}"));
+        }
+        if let Some(next) = self.unscrubbed.front() {
+            return Progress::Left(self.unscrubbed.len(), format!("reading volume {next}"));
+        }
+        match &job.task.goal {
+            Goal::Scrub => Progress::Ended(
+                JobState::Succeeded,
+                format!("{} volumes have an unrepaired corrupt copy", scrubber.corrupt().len()),
+            ),
+            Goal::Repair => repair_progress(view, repairs, scrubber),
+            Goal::Drain(server) => match view.living.servers.get(server).map(|it| it.volumes.len()) {
+                None => unchanged(&format!("{server} does not answer")),
+                Some(0) if cx.record.state.drained.contains(server) => {
+                    Progress::Ended(JobState::Succeeded, format!("{server} is empty and can be stopped"))
+                }
+                Some(0) => {
+                    effects.propose(
+                        Change::Drained {
+                            server: server.clone(),
+                            on: true,
+                        },
+                        None,
+                    );
+                    Progress::Left(0, String::new())
+                }
+                Some(left) => Progress::Left(left, activity(view, repairs)),
+            },
+        }
+    }
+}
+
+fn repair_progress(view: &ClusterView, repairs: &Repairs, scrubber: &Scrubber) -> Progress {
+    let plan = &view.plan;
+    // Comparisons that have ended need no confirmation, and routine ones never stop while clients write.
+    let ended = repairs
+        .unconfirmed()
+        .filter(|step| !matches!(step, Step::Reconcile { .. }));
+    let steps = plan
+        .due
+        .iter()
+        .map(|(step, _)| step)
+        .chain(repairs.active().map(|(step, _)| step));
+    let volumes: BTreeSet<VolumeId> = steps
+        .filter(|step| !plan.routine.contains(&step.volume()))
+        .chain(ended)
+        .map(Step::volume)
+        .collect();
+    let unverified = scrubber
+        .unverified
+        .iter()
+        .filter(|id| view.living.volume(**id).is_some());
+    let left = volumes.len() + unverified.count();
+    if left > 0 {
+        return Progress::Left(left, activity(view, repairs));
+    }
+    if scrubber.has_backlog() {
+        return Progress::Left(0, "checking copies".to_owned());
+    }
+    let mut failed = plan.waiting.iter().filter_map(|(step, wait, _)| match wait {
+        Wait::Failed { why, .. } => Some(format!("{step}: {why}")),
+        _ => None,
+    });
+    match failed.next() {
+        Some(example) => Progress::Ended(
+            JobState::Failed,
+            format!("{} steps failed, for example {example}", 1 + failed.count()),
+        ),
+        None => Progress::Ended(
+            JobState::Succeeded,
+            format!(
+                "{} of {} volumes have all their copies",
+                plan.found.complete, plan.found.volumes
+            ),
+        ),
+    }
+}
+
+fn activity(view: &ClusterView, repairs: &Repairs) -> String {
+    let next = repairs
+        .unconfirmed()
+        .chain(view.plan.due.iter().map(|(step, _)| step))
+        .next();
+    match (&repairs.lock_error, next, view.plan.waiting.first()) {
+        (Some(error), ..) => format!("waiting for {}", describe_lock_error(error)),
+        (None, Some(step), _) => step.to_string(),
+        (None, None, Some((step, wait, _))) => format!("{step} waits for {}", describe_wait(wait)),
+        (None, None, None) => "no step is possible now; see `quorate doctor`".to_owned(),
+    }
+}

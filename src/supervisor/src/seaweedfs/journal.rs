@@ -1,0 +1,147 @@
+//! Events: automatic changes, and the beginning and end of incidents. The latest also appear in the status, for older clients.
+
+use std::collections::VecDeque;
+
+use quorate_api::rest::{RepairView, TroubleView};
+use quorate_model::cluster::{Note, RecordChange};
+use quorate_model::seaweedfs::Change;
+use quorate_planner::seaweedfs::{Change as Incident, Ongoing};
+
+use super::effects::{Effects, is_automatic, is_pending};
+use super::{Context, Report};
+use crate::runner::Effect;
+
+/// Steps that one event names.
+pub(super) const STEPS_MAX: usize = 20;
+/// Entries of each list in the status.
+const RECENT_MAX: usize = 50;
+/// A failure that equals one of this many latest entries gets no new event.
+const REPEATS_WITHIN: usize = 4;
+
+#[derive(Debug, Default)]
+pub(super) struct Journal {
+    pub(super) repairs: VecDeque<RepairView>,
+    pub(super) incidents: VecDeque<RepairView>,
+    ongoing: Ongoing,
+}
+
+impl Journal {
+    pub(super) fn resume(&mut self, cx: &Context<'_>) {
+        if cx.is_replicated {
+            self.ongoing.resume(&cx.record.state.incidents);
+        }
+    }
+
+    pub(super) fn record(
+        &mut self,
+        cx: &Context<'_>,
+        reports: impl IntoIterator<Item = Report>,
+        effects: &mut Effects,
+    ) {
+        for report in reports {
+            let mut latest = self
+                .repairs
+                .iter_mut()
+                .rev()
+                .take(REPEATS_WITHIN)
+                .take_while(|it| it.failed.is_some());
+            if let Some(same) = latest.find(|it| (&it.failed, &it.steps) == (&report.failed, &report.steps)) {
+                same.at_unix_ms = cx.unix.0;
+                continue;
+            }
+            let kind = if report.failed.is_some() {
+                "repair_failed"
+            } else {
+                "repair"
+            };
+            append(cx, &mut self.repairs, kind, report, effects);
+        }
+    }
+
+    /// Only a complete survey ends incidents.
+    pub(super) fn track(
+        &mut self,
+        cx: &Context<'_>,
+        troubles: &[TroubleView],
+        is_complete: bool,
+        effects: &mut Effects,
+    ) {
+        let found = troubles.iter().map(|it| (it.code.as_str(), it.problem.as_str()));
+        let changes = self.ongoing.note(&found.collect(), is_complete, cx.now);
+        if cx.term.is_none() {
+            return;
+        }
+        for change in changes {
+            let (kind, problem, step) = match change {
+                Incident::Began { code, problem } => ("incident", problem, format!("reported as {code}")),
+                Incident::Ended { code, lasted } => (
+                    "incident_ended",
+                    format!("{code} is over"),
+                    format!("it lasted {} s", lasted.as_secs()),
+                ),
+            };
+            append(
+                cx,
+                &mut self.incidents,
+                kind,
+                Report {
+                    problem,
+                    steps: vec![step],
+                    failed: None,
+                },
+                effects,
+            );
+        }
+        let codes = self.ongoing.codes();
+        if codes != cx.record.state.incidents && !is_pending(cx, |it| matches!(it, Change::Incidents(_))) {
+            effects.propose(Change::Incidents(codes), None);
+        }
+    }
+
+    pub(super) fn fenced(&mut self, cx: &Context<'_>, server: &str, effects: &mut Effects) {
+        if cx.term.is_some() && is_automatic(cx) {
+            let problem = format!("supervisors and masters get no answer from volume server {server}");
+            let steps = vec!["fence it, as far as other volumes can take the writes".to_owned()];
+            append(
+                cx,
+                &mut self.incidents,
+                "incident",
+                Report {
+                    problem,
+                    steps,
+                    failed: None,
+                },
+                effects,
+            );
+        }
+    }
+}
+
+fn append(cx: &Context<'_>, list: &mut VecDeque<RepairView>, kind: &str, report: Report, effects: &mut Effects) {
+    let Report { problem, steps, failed } = report;
+    let outcome = failed
+        .as_ref()
+        .map_or_else(|| steps.join("; "), |why| format!("failed: {why}"));
+    effects.push(Effect::Propose(RecordChange::Noted(Note::new(
+        kind,
+        format!("{problem}: {outcome}"),
+    ))));
+    if list.len() == RECENT_MAX {
+        list.pop_front();
+    }
+    list.push_back(RepairView {
+        at_unix_ms: cx.unix.0,
+        problem,
+        steps,
+        failed,
+    });
+}
+
+/// The first steps in words, and how many follow.
+pub(super) fn first(steps: &[impl ToString], most: usize) -> Vec<String> {
+    let mut lines: Vec<String> = steps.iter().take(most).map(ToString::to_string).collect();
+    if let Some(more @ 1..) = steps.len().checked_sub(most) {
+        lines.push(format!("and {more} more such steps"));
+    }
+    lines
+}

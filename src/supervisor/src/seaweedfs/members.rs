@@ -1,0 +1,164 @@
+//! The known volume servers, and those that the leading master does not list.
+//!
+//! After an election, servers can take a minute to register. Trusting the master's list meanwhile would lower replication needlessly.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use quorate_model::seaweedfs::{Disk, KnownAgent, KnownServer, Roster, ServerRole};
+use quorate_model::{Moment, UnixMillis};
+
+use super::{Context, Survey};
+
+/// A missing server is forgotten after this.
+pub(super) const KNOWN_FOR: Duration = Duration::from_hours(1);
+/// An agent's name and settings are kept for longer, because its server may still be missed.
+const AGENT_KNOWN_FOR: Duration = Duration::from_hours(7 * 24);
+const AGENTS_MAX: usize = 1024;
+/// A running server that stays unlisted for this long, while the list does not change, has left.
+const REGISTERS_WITHIN: Duration = Duration::from_secs(60);
+/// Times in the roster are rounded to this, so that they change together and rarely.
+const TIME_STEP_MS: u64 = 300_000;
+
+pub(super) const fn rounded(time: UnixMillis) -> UnixMillis {
+    UnixMillis(time.0.next_multiple_of(TIME_STEP_MS))
+}
+
+pub(super) const fn age(heard: UnixMillis, now: UnixMillis) -> Duration {
+    Duration::from_millis(now.0.abs_diff(heard.0))
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Members {
+    pub(super) roster: Roster,
+    /// The last measurement of each listed server: free and total bytes.
+    disks: BTreeMap<String, (u64, u64)>,
+    listed: BTreeSet<String>,
+    list_changed: Moment,
+    master: String,
+    /// The last server that left on its own. One that is told to stop unregisters at once, and runs for up to 40 s more.
+    stopping: Option<String>,
+}
+
+/// Known servers that the master does not list.
+#[derive(Debug, Default)]
+pub(super) struct Missing {
+    pub(super) running: BTreeSet<String>,
+    /// Without those that operators have taken out of service.
+    pub(super) gone: BTreeSet<String>,
+}
+
+impl Members {
+    pub(super) fn merge(&mut self, committed: &Roster) {
+        let roster = &mut self.roster;
+        for (address, server) in &committed.volume_servers {
+            let own = roster.volume_servers.entry(address.clone()).or_insert(*server);
+            own.heard = own.heard.max(server.heard);
+        }
+        roster.agents.extend(committed.agents.clone());
+        for (own, theirs) in [
+            (&mut roster.filers, &committed.filers),
+            (&mut roster.gateways, &committed.gateways),
+        ] {
+            if theirs.len() > own.len() {
+                own.clone_from(theirs);
+            }
+        }
+    }
+
+    /// None if the survey is older than the roster, and has not probed every known server.
+    pub(super) fn observe(&mut self, cx: &Context<'_>, survey: &Survey) -> Option<Missing> {
+        let (listed, heard) = (&survey.topology.servers, rounded(cx.unix));
+        self.observe_agents(cx);
+        self.observe_departure(survey);
+        if !listed.keys().eq(&self.listed) {
+            (self.listed, self.list_changed) = (listed.keys().cloned().collect(), cx.now);
+        }
+        self.disks.extend(survey.disks.clone());
+        self.disks.retain(|server, _| listed.contains_key(server));
+        let known = &mut self.roster.volume_servers;
+        known.extend(listed.iter().map(|(address, server)| {
+            (
+                address.clone(),
+                KnownServer {
+                    grpc: server.grpc,
+                    heard,
+                },
+            )
+        }));
+        known.retain(|address, it| age(it.heard, cx.unix) < KNOWN_FOR || cx.record.maintenance.contains_key(address));
+
+        let is_awaited = listed.is_empty() || cx.now.since(self.list_changed) < REGISTERS_WITHIN;
+        let mut missing = Missing::default();
+        for address in known.keys().filter(|address| !listed.contains_key(*address)) {
+            if *survey.unlisted.get(address)? && self.stopping.as_ref() != Some(address) {
+                missing.running.extend(is_awaited.then(|| address.clone()));
+            } else if !cx.record.maintenance.contains_key(address) && !cx.record.state.drained.contains(address) {
+                missing.gone.insert(address.clone());
+            }
+        }
+        Some(missing)
+    }
+
+    /// If several servers leave at once, the master is the likelier cause.
+    fn observe_departure(&mut self, survey: &Survey) {
+        let topology = &survey.topology;
+        let is_new_master = std::mem::replace(&mut self.master, topology.leader.clone()) != topology.leader;
+        self.stopping
+            .take_if(|server| is_new_master || topology.servers.contains_key(server));
+        let mut left = self
+            .listed
+            .iter()
+            .filter(|server| !topology.servers.contains_key(*server));
+        if let (Some(server), None) = (left.next(), left.next())
+            && !is_new_master
+            && !topology.servers.is_empty()
+            && !survey.is_warming_up
+        {
+            self.stopping = Some(server.clone());
+        }
+    }
+
+    fn observe_agents(&mut self, cx: &Context<'_>) {
+        let agents = &mut self.roster.agents;
+        let linked = || {
+            cx.agents
+                .iter()
+                .filter(|(_, agent)| agent.connected && !agent.report.address.is_empty())
+        };
+        let owners: BTreeMap<&String, &String> = linked().map(|(name, agent)| (&agent.report.address, name)).collect();
+        agents.retain(|name, it| {
+            age(it.heard, cx.unix) < AGENT_KNOWN_FOR && owners.get(&it.address).is_none_or(|owner| *owner == name)
+        });
+        for (name, report) in linked().map(|(name, agent)| (name, &agent.report)) {
+            let before = agents.remove(name).and_then(|it| it.min_free_bytes);
+            let known = KnownAgent {
+                address: report.address.clone(),
+                host: report.host.clone(),
+                is_gateway: report.roles.contains(&ServerRole::Gateway),
+                min_free_bytes: report.disks.iter().map(|disk| disk.min_free_bytes).max().or(before),
+                heard: rounded(cx.unix),
+            };
+            if agents.len() < AGENTS_MAX {
+                agents.insert(name.clone(), known);
+            }
+        }
+    }
+
+    /// SeaweedFS does not report `-minFreeSpace`, so it comes from the server's agent, or else from the spec.
+    pub(super) fn disks(&self, cx: &Context<'_>) -> BTreeMap<String, Disk> {
+        let assumed = |(address, (free, total)): (&String, &(u64, u64))| {
+            (
+                address.clone(),
+                Disk::new(*free, *total, cx.record.spec.min_free_percent),
+            )
+        };
+        let mut disks: BTreeMap<String, Disk> = self.disks.iter().map(assumed).collect();
+        for agent in self.roster.agents.values() {
+            if let Some((disk, reserve)) = disks.get_mut(&agent.address).zip(agent.min_free_bytes) {
+                disk.reserve = reserve.max(disk.total / 100);
+            }
+        }
+        disks
+    }
+}

@@ -1,0 +1,163 @@
+//! What the controller exchanges with its driver and the API.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use quorate_model::Moment;
+use quorate_model::seaweedfs::{
+    Allocation, Damage, FilerConfig, FilerUpdate, Growth, KnownServer, LastSeen, PolicyEdit, Step, Task, Topology,
+    VolumeId, VolumeMap,
+};
+use quorate_planner::seaweedfs::{Check, Unread};
+
+/// What the driver has seen.
+#[derive(Debug, Clone)]
+pub enum Observation {
+    /// A round of pings, about every 150 ms.
+    Pinged {
+        /// The listed volume servers that did not answer.
+        missed: BTreeSet<String>,
+        /// Those that most masters cannot reach either.
+        by_masters: BTreeSet<String>,
+    },
+    /// The topology and when it was requested. Sent while a server misses pings, because a survey can wait for that server.
+    Topology(Moment, Arc<Topology>),
+    /// The input of a planning round, about every second; or why no master answered.
+    Survey(Result<Survey, String>),
+    /// Masters, filers and gateways, about every second.
+    Frontends(Frontends),
+    /// The filers' settings, and when they were requested.
+    Filer(Moment, Result<FilerConfig, Unread>),
+}
+
+/// The volume servers.
+#[derive(Debug, Clone, Default)]
+pub struct Survey {
+    /// When the topology was requested.
+    pub started: Moment,
+    /// What the leading master lists.
+    pub topology: Arc<Topology>,
+    /// Free and total bytes of each server's fullest disk.
+    pub disks: BTreeMap<String, (u64, u64)>,
+    /// Whether each of [`Poll::servers`] that the master does not list answers.
+    pub unlisted: BTreeMap<String, bool>,
+    /// Whether that master was elected in the last 15 s.
+    pub is_warming_up: bool,
+}
+
+/// Whether servers answer, by address. A list is none while no master leads.
+#[derive(Debug, Clone, Default)]
+pub struct Frontends {
+    /// The configured masters.
+    pub masters: BTreeMap<String, bool>,
+    /// The listed filers.
+    pub filers: Option<BTreeMap<String, bool>>,
+    /// The listed gateways, and those of [`Poll::gateways`] that answer.
+    pub gateways: Option<BTreeMap<String, bool>>,
+    /// The masters' maintenance scripts.
+    pub scripts: Option<String>,
+    /// The oldest gateway's major and minor version.
+    pub gateway_version: Option<(u32, u32)>,
+}
+
+/// Directions for the observer.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Poll {
+    /// The known volume servers, with their gRPC ports.
+    pub servers: BTreeMap<String, u32>,
+    /// The known gateways.
+    pub gateways: BTreeSet<String>,
+    /// Servers whose calls fail at once, including those in progress.
+    pub abandoned: BTreeSet<String>,
+    /// Changes when the next survey should come early.
+    pub refresh: u64,
+}
+
+/// Work for the driver. Each topology is the one on which the action was planned.
+#[derive(Debug, Clone)]
+pub enum Action {
+    /// Runs a step under the admin lock, at up to so many bytes a second. Returns [`Outcome::Repaired`].
+    Repair(Step, u64, Arc<Topology>),
+    /// Checks copies, at up to so many bytes a second per server. Returns [`Outcome::Checked`].
+    Check(Vec<Check>, u64, Arc<Topology>),
+    /// Updates the filers under the policy lock. Returns [`Outcome::Configured`].
+    Configure(Box<FilerUpdate>),
+    /// Sets and clears read-only marks at the leading master.
+    Fence {
+        /// Volumes that take no writes, each with one of its servers.
+        withheld: BTreeMap<VolumeId, String>,
+        /// Volumes that take writes again.
+        released: BTreeSet<VolumeId>,
+    },
+    /// Creates volumes without the masters, with ids well above this one and the masters' highest.
+    Allocate(Vec<Allocation>, VolumeId, Arc<Topology>),
+    /// Has the masters create a volume.
+    Grow(Growth, Arc<Topology>),
+    /// If the masters' highest id is below this one, makes them skip past it by way of this server.
+    SkipIds(VolumeId, String, Arc<Topology>),
+    /// Looks up the buckets or directories of collections. Returns [`Outcome::Deleted`].
+    FindDeleted(BTreeSet<String>),
+    /// Writes this supervisor's files.
+    Save(LocalState),
+}
+
+/// The result of an [`Action`].
+#[derive(Debug, Clone)]
+pub enum Outcome {
+    /// The action has ended, with these events.
+    Done(Vec<Report>),
+    /// It was cancelled, or failed without an event.
+    Incomplete,
+    /// The step as it was run, and whether it changed anything.
+    Repaired(Step, Result<bool, RepairError>),
+    /// The result of every check.
+    Checked(Vec<(Check, Result<Option<Damage>, String>)>),
+    /// Whether the update was applied, and the settings afterwards.
+    Configured(Result<bool, String>, Option<Box<FilerConfig>>),
+    /// The collections whose bucket or directory does not exist.
+    Deleted(BTreeSet<String>),
+}
+
+/// Why a step did not complete.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum RepairError {
+    /// Another client holds the admin lock.
+    LockHeld(String),
+    /// The master did not grant or renew the lock.
+    LockUnavailable(String),
+    /// A volume server failed.
+    Failed(String),
+}
+
+/// An automatic change, for the event log.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Report {
+    /// Its reason.
+    pub problem: String,
+    /// What was done or attempted.
+    pub steps: Vec<String>,
+    /// The error, if it failed.
+    pub failed: Option<String>,
+}
+
+/// What a supervisor also keeps on its own disk, for the time before the record is replicated and for a rollback.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct LocalState {
+    /// The highest volume id.
+    pub highest_id: VolumeId,
+    /// The known volume servers.
+    pub servers: BTreeMap<String, KnownServer>,
+    /// The volume inventory.
+    pub volumes: VolumeMap<LastSeen>,
+}
+
+/// An operator's request. Servers are named by address or by their agent's name.
+#[derive(Debug, Clone)]
+pub enum Request {
+    /// Edits a policy.
+    Policy(PolicyEdit),
+    /// Starts a job.
+    Start(Task),
+    /// Lets a drained server hold volumes again.
+    Undrain(String),
+}

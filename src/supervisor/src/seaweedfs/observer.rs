@@ -1,0 +1,233 @@
+//! Polls the cluster. Each kind of poll has its own loop, so a call that hangs delays no other.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use quorate_api::chain;
+use quorate_api::clock::Clock;
+use quorate_model::seaweedfs::{Topology, VolumeServer};
+use quorate_planner::seaweedfs::Unread;
+use quorate_seaweedfs::{Client, Error};
+use tokio::sync::{mpsc, watch};
+use tokio::time::{sleep, timeout};
+
+use super::repairs::SETTLING;
+use super::{Frontends, Observation, Poll, Survey};
+
+const PING_EVERY: Duration = Duration::from_millis(150);
+const POLL_EVERY: Duration = Duration::from_secs(1);
+/// While a server misses pings.
+const TOPOLOGY_EVERY: Duration = Duration::from_millis(500);
+const FILER_EVERY: Duration = Duration::from_secs(2);
+const FILER_TIMEOUT: Duration = Duration::from_secs(2);
+
+pub(super) struct Observer<'a> {
+    client: &'a Client,
+    masters: &'a [String],
+    poll: watch::Receiver<Poll>,
+    observations: mpsc::Sender<Observation>,
+    topology: RefCell<Arc<Topology>>,
+    missed: watch::Sender<BTreeSet<String>>,
+}
+
+impl<'a> Observer<'a> {
+    pub(super) fn new(
+        client: &'a Client,
+        masters: &'a [String],
+        poll: watch::Receiver<Poll>,
+        observations: mpsc::Sender<Observation>,
+    ) -> Self {
+        Self {
+            client,
+            masters,
+            poll,
+            observations,
+            topology: RefCell::default(),
+            missed: watch::Sender::default(),
+        }
+    }
+
+    pub(super) async fn run(&self) -> Infallible {
+        tokio::select! {
+            never = Box::pin(self.ping()) => never,
+            never = Box::pin(self.refresh_topology()) => never,
+            never = Box::pin(self.poll_volumes()) => never,
+            never = Box::pin(self.poll_frontends()) => never,
+            never = Box::pin(self.poll_filer()) => never,
+        }
+    }
+
+    async fn send(&self, observation: Observation) {
+        if self.observations.send(observation).await.is_err() {
+            pending::<()>().await;
+        }
+    }
+
+    async fn topology(&self) -> Result<Arc<Topology>, Error> {
+        let topology = Arc::new(self.client.look().await?);
+        self.topology.replace(topology.clone());
+        Ok(topology)
+    }
+
+    async fn ping(&self) -> Infallible {
+        let (mut by_masters, mut abandoned) = (BTreeSet::new(), BTreeSet::new());
+        loop {
+            let (interval, topology) = (sleep(PING_EVERY), self.topology.borrow().clone());
+            let suspects = &*self.missed.borrow() - &by_masters;
+            let ask = async |server: String| self.client.masters_miss(&server, &topology).await.then_some(server);
+            let (missed, confirmed) =
+                tokio::join!(self.client.silent(&topology), join_all(suspects.into_iter().map(ask)));
+            by_masters.extend(confirmed.into_iter().flatten());
+            by_masters.retain(|server| missed.contains(server));
+            self.missed.send_replace(missed.clone());
+            self.send(Observation::Pinged {
+                missed,
+                by_masters: by_masters.clone(),
+            })
+            .await;
+            if self.poll.borrow().abandoned != abandoned {
+                abandoned.clone_from(&self.poll.borrow().abandoned);
+                self.client.give_up_on(abandoned.clone());
+            }
+            interval.await;
+        }
+    }
+
+    async fn refresh_topology(&self) -> Infallible {
+        let mut missed = self.missed.subscribe();
+        loop {
+            drop(missed.wait_for(|servers| !servers.is_empty()).await);
+            let started = Clock.now();
+            if let Ok(topology) = self.topology().await {
+                self.send(Observation::Topology(started, topology)).await;
+            }
+            sleep(TOPOLOGY_EVERY).await;
+        }
+    }
+
+    async fn poll_volumes(&self) -> Infallible {
+        let mut poll = self.poll.clone();
+        loop {
+            let refresh = poll.borrow().refresh;
+            let survey = self.survey().await.map_err(|error| chain(&error));
+            self.send(Observation::Survey(survey)).await;
+            drop(
+                timeout(
+                    POLL_EVERY.saturating_sub(SETTLING),
+                    poll.wait_for(|it| it.refresh != refresh),
+                )
+                .await,
+            );
+            sleep(SETTLING).await;
+        }
+    }
+
+    async fn survey(&self) -> Result<Survey, Error> {
+        let started = Clock.now();
+        let topology = self.topology().await?;
+        let mut responsive = Topology::clone(&topology);
+        responsive
+            .servers
+            .retain(|server, _| !self.missed.borrow().contains(server));
+        let disks = self.client.disks(&responsive).await;
+        let known = self.poll.borrow().servers.clone();
+        let unlisted = known
+            .into_iter()
+            .filter(|(address, _)| !topology.servers.contains_key(address));
+        let servers = unlisted
+            .map(|(address, grpc)| {
+                (
+                    address,
+                    VolumeServer {
+                        grpc,
+                        ..VolumeServer::default()
+                    },
+                )
+            })
+            .collect();
+        let unlisted = Topology {
+            servers,
+            ..Topology::default()
+        };
+        let silent = self.client.silent(&unlisted).await;
+        Ok(Survey {
+            started,
+            topology,
+            disks,
+            is_warming_up: !unlisted.servers.is_empty() && self.client.is_warming_up().await,
+            unlisted: unlisted
+                .servers
+                .keys()
+                .map(|server| (server.clone(), !silent.contains(server)))
+                .collect(),
+        })
+    }
+
+    async fn poll_frontends(&self) -> Infallible {
+        let client = self.client;
+        loop {
+            let (silent, filers, gateways, scripts, version) = tokio::join!(
+                client.masters_silent(),
+                client.filers_answer(),
+                self.gateways(),
+                client.scripts(),
+                client.oldest_gateway_version()
+            );
+            let frontends = Frontends {
+                masters: self
+                    .masters
+                    .iter()
+                    .map(|master| (master.clone(), !silent.contains(master)))
+                    .collect(),
+                filers: filers.ok(),
+                gateways: gateways.ok(),
+                scripts: scripts.ok(),
+                gateway_version: version.ok().flatten(),
+            };
+            self.send(Observation::Frontends(frontends)).await;
+            sleep(POLL_EVERY).await;
+        }
+    }
+
+    /// A gateway stays connected to a hung master and keeps serving, unknown to the next one.
+    async fn gateways(&self) -> Result<BTreeMap<String, bool>, Error> {
+        let mut answers = self.client.gateways_answer().await?;
+        let known = self.poll.borrow().gateways.clone();
+        let unlisted = known.into_iter().filter(|gateway| !answers.contains_key(gateway));
+        let ask = async |gateway: String| self.client.gateway_answers(&gateway).await.then_some((gateway, true));
+        let running = join_all(unlisted.map(ask)).await;
+        answers.extend(running.into_iter().flatten());
+        Ok(answers)
+    }
+
+    async fn poll_filer(&self) -> Infallible {
+        loop {
+            let started = Clock.now();
+            let config = match timeout(FILER_TIMEOUT, self.client.filer_config()).await {
+                Ok(Ok(config)) => Some(Ok(config)),
+                // The survey reports this.
+                Ok(Err(Error::NoLeader(_))) => None,
+                Ok(Err(error)) if error.is_about_a_file() => Some(Err(Unread::Rules(chain(&error)))),
+                Ok(Err(error)) => Some(Err(Unread::Names(chain(&error)))),
+                Err(_) => Some(Err(Unread::Names(format!(
+                    "no answer within {} s",
+                    FILER_TIMEOUT.as_secs()
+                )))),
+            };
+            let interval = if matches!(config, Some(Ok(_))) {
+                FILER_EVERY
+            } else {
+                POLL_EVERY
+            };
+            if let Some(config) = config {
+                self.send(Observation::Filer(started, config)).await;
+            }
+            sleep(interval).await;
+        }
+    }
+}

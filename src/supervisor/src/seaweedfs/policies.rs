@@ -1,0 +1,203 @@
+//! Projects the committed policies into the filers, imports edits made there, and lets the rules follow the servers.
+//!
+//! A committed edit wins until it has reached the file. Any other difference between file and record is someone else's edit.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use quorate_model::Moment;
+use quorate_model::cluster::Note;
+use quorate_model::seaweedfs::{Change, FilerConfig, FilerUpdate, Policies, PolicyFile, Topology};
+use quorate_planner::seaweedfs::{Follow, Unread, audit_rules, describe_rules, in_force, rule_changes};
+
+use super::effects::{Effects, Purpose, is_automatic, is_pending};
+use super::journal::{STEPS_MAX, first};
+use super::survey::ClusterView;
+use super::{Action, Context, Outcome, Report};
+
+/// Reads that must fail in a row before it is a finding.
+const FAILURES_MIN: usize = 3;
+/// Replication is raised once the same servers have been listed for this long.
+const STABLE_AFTER: Duration = Duration::from_secs(10);
+/// All volume servers have registered with a new master by then. It assigns no writes before.
+const WARM_UP: Duration = Duration::from_secs(15);
+/// Imported edits per commit.
+const IMPORTS_MAX: usize = 128;
+
+#[derive(Debug, Default)]
+pub(super) struct PolicySync {
+    config: Option<FilerConfig>,
+    read_at: Moment,
+    /// The last readable policy file. It applies until it is imported.
+    file: PolicyFile,
+    failures: usize,
+    failure: Option<Unread>,
+    servers: BTreeSet<String>,
+    servers_changed: Moment,
+    master: (String, Moment),
+    is_due: bool,
+    in_flight: Option<InFlight>,
+}
+
+/// What follows if the running update is applied.
+#[derive(Debug)]
+struct InFlight {
+    commit: Option<(Change, Option<Note>)>,
+    report: Report,
+}
+
+impl PolicySync {
+    pub(super) const fn config(&self) -> Option<&FilerConfig> {
+        self.config.as_ref()
+    }
+
+    pub(super) fn file<'a>(&'a self, cx: &Context<'a>) -> &'a PolicyFile {
+        if cx.record.state.is_imported {
+            &cx.record.state.policies
+        } else {
+            &self.file
+        }
+    }
+
+    pub(super) fn observe(&mut self, started: Moment, config: Result<FilerConfig, Unread>) {
+        if started < self.read_at {
+            return;
+        }
+        self.read_at = started;
+        match config {
+            Ok(config) => {
+                if config.file_error.is_none() {
+                    self.file = config.file.clone().unwrap_or_default();
+                }
+                (self.config, self.failures) = (Some(config), 0);
+            }
+            Err(failure) => (self.failure, self.failures) = (Some(failure), self.failures + 1),
+        }
+    }
+
+    /// Why the settings cannot be read.
+    pub(super) fn unread(&self) -> Option<Unread> {
+        let lasting = self.failure.clone().filter(|_| self.failures >= FAILURES_MIN);
+        lasting.or_else(|| self.config()?.file_error.clone().map(Unread::Rules))
+    }
+
+    pub(super) fn track_servers(&mut self, living: &Topology, now: Moment) {
+        if !living.servers.keys().eq(&self.servers) {
+            (self.servers, self.servers_changed) = (living.servers.keys().cloned().collect(), now);
+        }
+        if self.master.0 != living.leader {
+            self.master = (living.leader.clone(), now);
+        }
+        self.is_due = true;
+    }
+
+    pub(super) fn record_changed(&mut self, cx: &Context<'_>) {
+        self.is_due |= self.failures == 0 && !cx.record.state.pending.is_empty();
+    }
+
+    /// Whether copies may be added. A policy that cannot be read may have been removed.
+    pub(super) fn is_stable(&self, policies: &Policies, now: Moment) -> bool {
+        now.since(self.servers_changed) >= STABLE_AFTER && (self.failures == 0 || policies.own.is_empty())
+    }
+
+    pub(super) fn act(&mut self, cx: &Context<'_>, view: &ClusterView, effects: &mut Effects) {
+        if !self.is_due
+            || effects.is_running(Purpose::Configure)
+            || is_pending(cx, |it| matches!(it, Change::Projected { .. }))
+        {
+            return;
+        }
+        self.is_due = false;
+        if !view.living.servers.is_empty()
+            && let Some((update, in_flight)) = self.plan(cx, view)
+        {
+            self.in_flight = Some(in_flight);
+            effects.execute(Purpose::Configure, Action::Configure(Box::new(update)));
+        }
+    }
+
+    fn plan(&self, cx: &Context<'_>, view: &ClusterView) -> Option<(FilerUpdate, InFlight)> {
+        let (config, state, known) = (self.config()?, &cx.record.state, self.file(cx));
+        let mut merged = config.file.as_ref().unwrap_or(known).clone();
+        merged.default = merged.default.or(known.default);
+        state.pending.values().for_each(|(_, edit)| merged.apply(edit));
+        let mut edited: BTreeSet<String> = state.pending.keys().cloned().collect();
+        let (mut commit, mut file) = (None, None);
+        if cx.is_replicated && config.file_error.is_none() {
+            let mut imported = state.policies.edits_to(&merged);
+            imported.truncate(IMPORTS_MAX);
+            edited.extend(
+                imported
+                    .iter()
+                    .filter(|_| state.is_imported)
+                    .map(|edit| edit.key().to_owned()),
+            );
+            let what = format!(
+                "imported from storage-policy.json: {}",
+                first(&imported, STEPS_MAX).join("; ")
+            );
+            let event = (!imported.is_empty()).then(|| Note::new("policy_imported", what));
+            let index = state
+                .pending
+                .values()
+                .map(|(index, _)| *index)
+                .max()
+                .unwrap_or_default();
+            commit =
+                (!edited.is_empty() || !state.is_imported).then_some((Change::Projected { index, imported }, event));
+            file = (merged != self.file).then(|| merged.clone());
+        }
+        let policies = in_force(&merged, cx.record.spec.default_policy, Some(config), &view.living);
+        let follow = if !is_automatic(cx) || cx.now.since(self.master.1) < WARM_UP {
+            Follow::Edits
+        } else if self.is_stable(&policies, cx.now) {
+            Follow::Fully
+        } else {
+            Follow::Down
+        };
+        let rules = rule_changes(&view.living, &policies, config, &edited, follow);
+        audit_rules(&policies, &rules).ok()?;
+        let mut steps = first(&describe_rules(&rules), STEPS_MAX);
+        if config.file.is_none() && file.is_some() && state.pending.is_empty() {
+            steps.push("restore the missing storage-policy.json".to_owned());
+        }
+        let problem = "the filers' settings did not match the policies and the available servers".to_owned();
+        let is_needed = commit.is_some() || file.is_some() || !rules.is_empty();
+        let update = FilerUpdate {
+            expected: config.file.clone(),
+            file,
+            rules,
+        };
+        is_needed.then_some((
+            update,
+            InFlight {
+                commit,
+                report: Report {
+                    problem,
+                    steps,
+                    failed: None,
+                },
+            },
+        ))
+    }
+
+    pub(super) fn finish(&mut self, cx: &Context<'_>, outcome: Outcome, effects: &mut Effects) -> Option<Report> {
+        let InFlight { commit, mut report } = self.in_flight.take()?;
+        // The next attempt waits for the commit or for a survey.
+        self.is_due = false;
+        let Outcome::Configured(result, config) = outcome else {
+            return None;
+        };
+        if let Some(config) = config {
+            self.observe(cx.now, Ok(*config));
+        }
+        match result {
+            Ok(true) => commit
+                .into_iter()
+                .for_each(|(change, event)| effects.propose(change, event)),
+            Ok(false) => return None,
+            Err(why) => report.failed = Some(why),
+        }
+        (!report.steps.is_empty()).then_some(report)
+    }
+}

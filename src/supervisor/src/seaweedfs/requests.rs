@@ -1,0 +1,258 @@
+//! Plans operators' requests. A dry run returns the same plan without the commit.
+
+use std::time::Duration;
+
+use quorate_api::rest::{PolicyView, StoragePolicyRequest};
+use quorate_model::Bytes;
+use quorate_model::cluster::{Note, RecordChange};
+use quorate_model::seaweedfs::{Apart, Change, DefaultPolicy, Goal, PolicyEdit, Roster, Seaweedfs, Step, Task};
+use quorate_planner::seaweedfs::{
+    Compliance, Limits, Rejection, Wait, drain_steps, estimate, forecast, in_force, policy_edit,
+};
+use serde_json::json;
+
+use super::journal::{STEPS_MAX, first};
+use super::policies::PolicySync;
+use super::survey::ClusterView;
+use super::{Context, Request, jobs};
+use crate::runner::{Denied, Prepared};
+
+/// Requests are not planned on an older survey.
+const SURVEY_AGE_MAX: Duration = Duration::from_secs(30);
+/// Bounds the record and the policy file.
+const POLICIES_MAX: usize = 10_000;
+
+fn unfit(why: impl Into<String>, hint: impl Into<String>) -> Denied {
+    Denied::Unfit {
+        why: why.into(),
+        hint: hint.into(),
+    }
+}
+
+fn invalid(Rejection { why, hint }: Rejection) -> Denied {
+    Denied::Invalid { why, hint }
+}
+
+pub(super) fn prepare(
+    cx: &Context<'_>,
+    request: &Request,
+    view: Option<&ClusterView>,
+    sync: &PolicySync,
+    roster: &Roster,
+) -> Result<Prepared<Seaweedfs>, Denied> {
+    let address = |name: &String| roster.agents.get(name).map_or(name, |agent| &agent.address).clone();
+    let view = view.filter(|view| cx.now.since(view.started) < SURVEY_AGE_MAX);
+    let view = view.ok_or_else(|| {
+        unfit(
+            "the SeaweedFS masters have not answered",
+            "see `quorate doctor`, and repeat the request",
+        )
+    });
+    match request {
+        Request::Policy(edit) => policy(cx, edit, view?, sync),
+        Request::Start(task) => {
+            let mut task = task.clone();
+            if let Goal::Drain(server) = &mut task.goal {
+                *server = address(server);
+            }
+            job(cx, task, view?)
+        }
+        Request::Undrain(name) => {
+            let server = address(name);
+            if !cx.record.state.drained.contains(&server) {
+                return Err(unfit(
+                    format!("`{}` is not drained", name.escape_debug()),
+                    "`quorate job cancel` stops a running drain",
+                ));
+            }
+            let what = format!("{server} may hold volumes again");
+            let event = Some(Note::new("undrained", what.clone()));
+            let change = Some(RecordChange::Engine {
+                change: Change::Drained { server, on: false },
+                event,
+            });
+            Ok(Prepared {
+                plan: vec![what],
+                details: serde_json::Value::Null,
+                change,
+            })
+        }
+    }
+}
+
+fn policy(
+    cx: &Context<'_>,
+    edit: &PolicyEdit,
+    view: &ClusterView,
+    sync: &PolicySync,
+) -> Result<Prepared<Seaweedfs>, Denied> {
+    let config = sync.config().ok_or_else(|| {
+        unfit(
+            "no SeaweedFS filer has answered",
+            "start a filer, and repeat the request",
+        )
+    })?;
+    if let Some(why) = &config.file_error {
+        return Err(unfit(
+            why,
+            "delete that file in the filers; the supervisors restore the policies that they have",
+        ));
+    }
+    let (mut file, by_default) = (sync.file(cx).clone(), cx.record.spec.default_policy);
+    let before = in_force(&file, by_default, Some(config), &view.living);
+    file.apply(edit);
+    if file.buckets.len() > POLICIES_MAX.max(before.own.len()) {
+        return Err(unfit(
+            format!("the limit of {POLICIES_MAX} policies is reached"),
+            "use the default policy for most buckets",
+        ));
+    }
+    let after = in_force(&file, by_default, Some(config), &view.living);
+    let effect = forecast(edit, &before, &after, config, &view.living).map_err(invalid)?;
+    let event = Some(Note::new("policy_changed", edit.to_string()));
+    Ok(Prepared {
+        plan: effect.lines(),
+        details: json!({
+            "bucket": effect.name, "replication": effect.rule.map(|rule| rule.to_string()), "volumes": effect.volumes,
+            "bytes": effect.estimate.bytes, "repair_s": effect.estimate.seconds, "volumes_waiting": effect.waiting,
+            "warnings": effect.warnings,
+        }),
+        change: Some(RecordChange::Engine {
+            change: Change::Policy(edit.clone()),
+            event,
+        }),
+    })
+}
+
+fn job(cx: &Context<'_>, task: Task, view: &ClusterView) -> Result<Prepared<Seaweedfs>, Denied> {
+    if let Some(pause) = &cx.record.paused {
+        return Err(Denied::Paused {
+            by: pause.by.clone(),
+            why: pause.why.clone(),
+        });
+    }
+    if let Some(other) = cx.record.active_jobs().find(|job| job.task.goal == task.goal) {
+        return Err(unfit(
+            format!("job {} is already running: {}", other.id, other.what),
+            format!("run `quorate job wait {}`, or cancel it", other.id),
+        ));
+    }
+    let (kind, steps) = match &task.goal {
+        Goal::Scrub => ("scrub", Vec::new()),
+        Goal::Drain(server) => (
+            "drain",
+            drain_steps(&view.living, server, &jobs::restrictions(cx)).map_err(invalid)?,
+        ),
+        Goal::Repair => {
+            let waiting = view
+                .plan
+                .waiting
+                .iter()
+                .filter(|(_, wait, _)| *wait != Wait::Maintenance);
+            (
+                "repair",
+                view.plan
+                    .due
+                    .iter()
+                    .map(|(step, _)| step)
+                    .chain(waiting.map(|(step, ..)| step))
+                    .cloned()
+                    .collect(),
+            )
+        }
+    };
+    let (mut plan, mut total) = (Vec::new(), steps.len());
+    if task.scrub_from.is_some() {
+        let bytes = view
+            .living
+            .servers
+            .values()
+            .flat_map(|it| it.volumes.values())
+            .map(|copy| copy.size)
+            .sum();
+        total = view.plan.found.volumes;
+        plan.push(format!("verify all copies of {total} volumes ({})", Bytes(bytes)));
+    }
+    let limits = Limits::new(0, task.rate_mib.unwrap_or(cx.record.spec.rate_mib));
+    let rate = |step: &Step| limits.of(step, &view.living, &view.policies).bytes_per_second;
+    let cost = estimate(&steps.iter().collect::<Vec<_>>(), rate);
+    plan.extend(first(&steps, STEPS_MAX));
+    plan.extend((cost.bytes > 0).then(|| cost.to_string()));
+    if let Goal::Drain(server) = &task.goal {
+        plan.push(format!("unmount the copies on {server}; their files stay"));
+    }
+    Ok(Prepared {
+        plan,
+        details: json!({"steps": steps.len(), "bytes": cost.bytes, "repair_s": cost.seconds}),
+        change: Some(RecordChange::JobStarted {
+            note: Note::new(kind, task.to_string()),
+            task,
+            total: total as u64,
+        }),
+    })
+}
+
+/// Validates a request's fields.
+///
+/// # Errors
+/// A field is invalid, or contradicts another.
+pub fn requested_edit(request: &StoragePolicyRequest) -> Result<PolicyEdit, Rejection> {
+    let reject = |why: &str, hint: &str| {
+        Err(Rejection {
+            why: why.to_owned(),
+            hint: hint.to_owned(),
+        })
+    };
+    let StoragePolicyRequest {
+        copies,
+        minimum,
+        grace_s,
+        rate_mib,
+        remove,
+        ..
+    } = *request;
+    let apart = match request.apart.as_deref() {
+        None | Some("servers") => Apart::Servers,
+        Some("racks") => Apart::Racks,
+        Some("centers") => Apart::Centers,
+        Some(_) => return reject("`apart` has an unknown value", "use servers, racks or centers"),
+    };
+    let settings = DefaultPolicy {
+        enabled: !remove,
+        copies,
+        minimum,
+        apart,
+        grace_s,
+        rate_mib,
+    };
+    if request.default == request.bucket.is_some() {
+        return reject(
+            "the request must name exactly one policy",
+            "give either `bucket` or `default`",
+        );
+    }
+    if remove && settings != DefaultPolicy::default() {
+        return reject("a removal takes no settings", "give either the settings or `remove`");
+    }
+    policy_edit(request.bucket.as_deref(), settings)
+}
+
+/// A policy as the API and the command line show it.
+#[must_use]
+pub fn policy_view(found: &Compliance) -> PolicyView {
+    let most = found.copies.iter().copied().max().unwrap_or_default();
+    PolicyView {
+        bucket: found.name.clone(),
+        is_default: found.is_default,
+        copies: found.policy.copies,
+        minimum: found.policy.minimum,
+        apart: found.policy.apart.to_string(),
+        grace_s: found.policy.grace_s,
+        rate_mib: found.policy.rate_mib,
+        replication: found.rule.map(|rule| rule.to_string()),
+        writable: found.is_writable,
+        volumes_by_copies: (0..=most)
+            .map(|copies| found.copies.iter().filter(|it| **it == copies).count())
+            .collect(),
+    }
+}

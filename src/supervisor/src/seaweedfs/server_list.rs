@@ -1,0 +1,143 @@
+//! The servers of all roles for the status, including dead ones.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_api::rest::{NodeStateView, ServerRole, ServerView};
+use quorate_model::seaweedfs::{KnownAgent, Roster};
+use quorate_planner::seaweedfs::Memory;
+use quorate_seaweedfs::{grpc_address, http_address};
+
+use super::frontends::{FrontendHealth, Group};
+use super::survey::ClusterView;
+
+/// `view` is none while no master answers.
+pub(super) fn list(
+    view: Option<&ClusterView>,
+    roster: &Roster,
+    health: &FrontendHealth,
+    memory: &Memory,
+) -> Vec<ServerView> {
+    let mut servers = Vec::new();
+    for (master, answers) in health.masters.answers.iter().flatten() {
+        let state = if *answers {
+            NodeStateView::Healthy
+        } else {
+            NodeStateView::Down
+        };
+        let leads = view.is_some_and(|view| grpc_address(master).is_ok_and(|it| it == view.all.leader));
+        let detail = if leads { "leader" } else { "" }.to_owned();
+        servers.push(ServerView {
+            detail,
+            ..server(roster, ServerRole::Master, http_address(master), state)
+        });
+    }
+    let unlisted = if view.is_some_and(|view| !view.is_partial) {
+        NodeStateView::Down
+    } else {
+        NodeStateView::Unknown
+    };
+    let mut volume_servers = memory.missed_servers();
+    volume_servers.extend(roster.volume_servers.keys());
+    for address in volume_servers {
+        let mut shown = server(roster, ServerRole::Volume, address, unlisted);
+        if let Some(view) = view
+            && let Some(listed) = view.all.servers.get(address)
+        {
+            let living = view.living.servers.get(address);
+            let draining = if view.restrictions.draining.contains(address) {
+                ", draining"
+            } else {
+                ""
+            };
+            shown.state = living.map_or(NodeStateView::Stuck, |_| NodeStateView::Healthy);
+            shown.detail = format!(
+                "{} volumes, {} free slots{draining}",
+                listed.volumes.len(),
+                living.map_or(0, |it| it.free)
+            );
+            shown.requests = Some(listed.volumes.values().map(|copy| copy.written.objects).sum());
+        }
+        servers.push(shown);
+    }
+    let groups = [
+        (
+            ServerRole::Filer,
+            &health.filers,
+            roster.filers.keys().cloned().collect(),
+        ),
+        (ServerRole::Gateway, &health.gateways, health.known_gateways(roster)),
+    ];
+    for (role, group, known) in &groups {
+        servers.extend(
+            states(group, known, unlisted)
+                .into_iter()
+                .map(|(address, state)| server(roster, *role, address, state)),
+        );
+    }
+    servers
+}
+
+fn states<'a>(
+    group: &'a Group,
+    known: &'a BTreeSet<String>,
+    unlisted: NodeStateView,
+) -> BTreeMap<&'a String, NodeStateView> {
+    let unlisted = group.answers.as_ref().map_or(NodeStateView::Unknown, |_| unlisted);
+    let mut states: BTreeMap<_, _> = known.iter().map(|address| (address, unlisted)).collect();
+    for (address, answers) in group.answers.iter().flatten() {
+        let silent = if known.contains(address) {
+            NodeStateView::Stuck
+        } else {
+            NodeStateView::Unknown
+        };
+        states.insert(address, if *answers { NodeStateView::Healthy } else { silent });
+    }
+    states
+}
+
+fn server(roster: &Roster, role: ServerRole, address: &str, state: NodeStateView) -> ServerView {
+    let agent = agent_of(roster, role, address);
+    let host = agent
+        .map(|(_, agent)| agent.host.as_str())
+        .filter(|host| !host.is_empty());
+    ServerView {
+        name: agent.map_or(address, |(name, _)| name).to_owned(),
+        address: address.to_owned(),
+        host: host.unwrap_or_else(|| host_and_port(address).0).to_owned(),
+        role,
+        state,
+        detail: String::new(),
+        maintenance: false,
+        id: None,
+        requests: None,
+    }
+}
+
+fn agent_of<'a>(roster: &'a Roster, role: ServerRole, address: &str) -> Option<(&'a String, &'a KnownAgent)> {
+    if role != ServerRole::Gateway {
+        return roster.agents.iter().find(|(_, agent)| agent.address == address);
+    }
+    // Gateways register their gRPC port, and agents report the HTTP port: by default 10000 less, or else usually the next below.
+    let (host, grpc) = host_and_port(address);
+    let gateways = || roster.agents.iter().filter(|(_, agent)| agent.is_gateway);
+    let distance = |(_, agent): &(&String, &KnownAgent)| grpc.wrapping_sub(host_and_port(&agent.address).1) % 10_000;
+    let local = gateways().filter(|(_, agent)| host_and_port(&agent.address).0 == host);
+    // A gateway may also register another address of its machine. Then only an unambiguous port identifies it.
+    let mut by_port = gateways().filter(|agent| distance(agent) <= 1);
+    local
+        .min_by_key(distance)
+        .or_else(|| by_port.next().filter(|_| by_port.next().is_none()))
+}
+
+fn host_and_port(address: &str) -> (&str, u16) {
+    let (host, port) = address.rsplit_once(':').unwrap_or((address, ""));
+    (host, port.parse().unwrap_or_default())
+}
+
+/// A server's key in the record's maintenance list: the address by which its agent knows it.
+pub(super) fn maintenance_key<'a>(roster: &'a Roster, server: &'a ServerView) -> &'a str {
+    roster
+        .agents
+        .get(&server.name)
+        .map_or(&server.address, |agent| &agent.address)
+}

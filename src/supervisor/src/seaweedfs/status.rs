@@ -1,0 +1,282 @@
+//! The status for the API. It is assembled once per survey.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quorate_api::rest::{HeldBackView, SeaweedfsStatus, ServerView, SeverityView, TroubleView, VolumeServerView};
+use quorate_model::seaweedfs::{Roster, Step, Trouble};
+use quorate_model::{Moment, Severity};
+use quorate_planner::seaweedfs::{Wait, compliance, policy_gaps};
+
+use super::frontends::FrontendHealth;
+use super::journal::{Journal, first};
+use super::policies::PolicySync;
+use super::repairs::Repairs;
+use super::server_list::maintenance_key;
+use super::survey::ClusterView;
+use super::{Context, RepairError, jobs, policy_view, versions};
+
+/// Steps shown per finding.
+const STEPS_SHOWN: usize = 8;
+/// Findings that mean failing uploads when they are critical.
+const BLOCKING: [&str; 8] = [
+    "masters.unheard",
+    "servers.unheard",
+    "filers.none",
+    "filers.hang",
+    "filers.names",
+    "gateways.none",
+    "gateways.hang",
+    "bucket.unwritable",
+];
+
+type Waiting = (Step, Wait, Option<Duration>);
+
+#[derive(Debug, Default)]
+pub(super) struct StatusCache {
+    status: Option<SeaweedfsStatus>,
+    at: Moment,
+}
+
+impl StatusCache {
+    pub(super) fn troubles(&self) -> &[TroubleView] {
+        self.status.as_ref().map_or(&[], |status| &status.troubles)
+    }
+
+    pub(super) fn maintenance_key<'a>(&'a self, address: &str, roster: &'a Roster) -> Option<&'a str> {
+        let server = self.status.as_ref()?.members.iter().find(|it| it.address == address)?;
+        Some(maintenance_key(roster, server))
+    }
+
+    pub(super) fn current(
+        &self,
+        cx: &Context<'_>,
+        repairs: &Repairs,
+        journal: &Journal,
+        roster: &Roster,
+    ) -> Option<SeaweedfsStatus> {
+        let mut status = self.status.clone()?;
+        status.automatic = !cx.record.spec.manual;
+        status.running = repairs.views(cx.now);
+        status.repairs = journal.repairs.iter().cloned().collect();
+        status.incidents = journal.incidents.iter().cloned().collect();
+        for server in &mut status.members {
+            server.maintenance = cx.record.maintenance.contains_key(maintenance_key(roster, server));
+        }
+        Some(status)
+    }
+
+    pub(super) fn without_masters(&mut self, cx: &Context<'_>, problem: String, members: Vec<ServerView>) {
+        let trouble = TroubleView {
+            code: "masters.unheard".to_owned(),
+            severity: SeverityView::Critical,
+            problem,
+            repair: "start the masters; two of three must reach each other. If they run, compare `tls` with their security.toml".to_owned(),
+        };
+        let (policies, advisories) = self
+            .status
+            .as_ref()
+            .map(|it| (it.policies.clone(), it.advisories.clone()))
+            .unwrap_or_default();
+        self.replace(
+            cx,
+            SeaweedfsStatus {
+                troubles: vec![trouble],
+                members,
+                policies,
+                advisories,
+                ..SeaweedfsStatus::default()
+            },
+        );
+    }
+
+    pub(super) fn surveyed(
+        &mut self,
+        cx: &Context<'_>,
+        view: &ClusterView,
+        repairs: &Repairs,
+        sync: &PolicySync,
+        frontends: &FrontendHealth,
+        members: Vec<ServerView>,
+    ) {
+        let plan = &view.plan;
+        let gaps = sync
+            .config()
+            .into_iter()
+            .flat_map(|config| policy_gaps(&view.policies, config));
+        let (notices, gaps): (Vec<Trouble>, Vec<Trouble>) =
+            gaps.map(Trouble::from).partition(|it| it.severity == Severity::Notice);
+        let mut troubles: Vec<&Trouble> = plan.found.troubles.iter().chain(&view.findings).chain(&gaps).collect();
+        troubles.sort_by_key(|trouble| Reverse(trouble.severity));
+        let policies = sync
+            .config()
+            .into_iter()
+            .flat_map(|config| compliance(&view.living, &view.policies, config));
+        let first_pending = cx.record.state.pending.values().map(|(index, _)| *index).min();
+        let applied = first_pending.map_or(cx.record.index, |index| index.saturating_sub(1));
+        let status = SeaweedfsStatus {
+            servers: small(view.living.servers.len()),
+            volumes: Some([small(plan.found.volumes), small(plan.found.complete)]),
+            volume_servers: servers(view),
+            troubles: troubles.into_iter().map(shown).chain(failing(&plan.waiting)).collect(),
+            advisories: frontends
+                .gateway_version
+                .and_then(versions::advisory)
+                .into_iter()
+                .chain(notices.iter().map(shown))
+                .collect(),
+            held_back: held_back(&plan.waiting)
+                .into_iter()
+                .chain(queued(cx, view, repairs))
+                .collect(),
+            policies: policies.map(|it| policy_view(&it)).collect(),
+            policy_index: if cx.record.state.is_imported { applied } else { 0 },
+            members,
+            ..SeaweedfsStatus::default()
+        };
+        self.replace(cx, status);
+    }
+
+    fn replace(&mut self, cx: &Context<'_>, mut status: SeaweedfsStatus) {
+        let before = self.status.as_ref().map(|it| it.vitals).unwrap_or_default();
+        let blocks = |it: &TroubleView| it.severity == SeverityView::Critical && BLOCKING.contains(&it.code.as_str());
+        status.vitals.writes_blocked = status.troubles.iter().any(blocks);
+        status.vitals.write_gap_ms = before.write_gap_ms
+            + if before.writes_blocked {
+                millis(cx.now.since(self.at))
+            } else {
+                0
+            };
+        status.vitals.lag = status
+            .volumes
+            .map(|[all, complete]| all.saturating_sub(complete).into());
+        (status.name, status.at_unix_ms) = (cx.name.to_owned(), cx.unix.0);
+        (self.status, self.at) = (Some(status), cx.now);
+    }
+}
+
+/// The steps that are due and do not run.
+fn queued(cx: &Context<'_>, view: &ClusterView, repairs: &Repairs) -> impl Iterator<Item = HeldBackView> {
+    let is_permitted = jobs::permission(cx, view);
+    let (permitted, forbidden): (Vec<&Step>, Vec<&Step>) = view
+        .plan
+        .due
+        .iter()
+        .map(|(step, _)| step)
+        .partition(|step| is_permitted(step));
+    let operator = if cx.record.paused.is_some() {
+        "`quorate resume`"
+    } else {
+        "an operator: `quorate storage repair` (repair: manual)"
+    };
+    let running = repairs.is_running().then(|| "the running repairs".to_owned());
+    let obstacle = repairs.lock_error.as_ref().map(describe_lock_error).or(running);
+    held(&forbidden, operator.to_owned(), None)
+        .into_iter()
+        .chain(obstacle.and_then(|it| held(&permitted, it, None)))
+}
+
+pub(super) fn describe_lock_error(error: &RepairError) -> String {
+    match error {
+        RepairError::LockHeld(why) => {
+            format!("SeaweedFS's lock ({why}); if a `weed shell` holds it, run `unlock` there")
+        }
+        RepairError::LockUnavailable(why) | RepairError::Failed(why) => {
+            format!("SeaweedFS's lock from the leading master ({why})")
+        }
+    }
+}
+
+pub(super) fn describe_wait(wait: &Wait) -> String {
+    match wait {
+        Wait::Grace => "the end of the grace period, in case the server is only restarting",
+        Wait::Stability => "ten seconds in which no volume server comes or goes, and readable policies",
+        Wait::Maintenance => "the end of a server's maintenance",
+        Wait::Space => "disk space above the target server's minimum",
+        Wait::Verification => "a scrub of the volume, which had a corrupt copy",
+        Wait::Failed { why, .. } => return format!("the next attempt; the last one failed ({why})"),
+    }
+    .to_owned()
+}
+
+pub(super) fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+fn servers(seen: &ClusterView) -> Vec<VolumeServerView> {
+    let views = seen.all.servers.iter().map(|(address, server)| {
+        let living = seen.living.servers.get(address);
+        let only = server
+            .volumes
+            .keys()
+            .filter(|id| seen.living.copies(**id).all(|(at, _, _)| at == address));
+        VolumeServerView {
+            address: address.clone(),
+            rack: format!("{}/{}", server.place.center, server.place.rack),
+            answers: living.is_some(),
+            volumes: small(server.volumes.len()),
+            only_copies: small(only.count()),
+            free: living.map_or(0, |server| server.free),
+        }
+    });
+    views.collect()
+}
+
+/// One line for each reason.
+fn held_back(waiting: &[Waiting]) -> Vec<HeldBackView> {
+    let mut reasons: BTreeMap<&Wait, (Vec<&Step>, Option<Duration>)> = BTreeMap::new();
+    for (step, wait, left) in waiting {
+        let (steps, longest) = reasons.entry(wait).or_default();
+        steps.push(step);
+        *longest = (*longest).max(*left);
+    }
+    let lines = reasons
+        .into_iter()
+        .take(STEPS_SHOWN)
+        .filter_map(|(wait, (steps, left))| held(&steps, describe_wait(wait), left));
+    lines.collect()
+}
+
+fn held(steps: &[&Step], waiting_for: String, left: Option<Duration>) -> Option<HeldBackView> {
+    (!steps.is_empty()).then(|| HeldBackView {
+        what: first(steps, 1).join(", "),
+        waiting_for,
+        until_ms: left.map(millis),
+    })
+}
+
+/// One failure is usual while servers come and go.
+fn failing(waiting: &[Waiting]) -> Option<TroubleView> {
+    let mut repeated = waiting.iter().filter_map(|(step, wait, _)| match wait {
+        Wait::Failed { why, is_repeated: true } => Some((step, why)),
+        _ => None,
+    });
+    let (step, why) = repeated.next()?;
+    Some(TroubleView {
+        code: "repairs.failing".to_owned(),
+        severity: SeverityView::Warning,
+        problem: format!(
+            "{} repairs fail repeatedly, for example `{step}`: {why}",
+            1 + repeated.count()
+        ),
+        repair:
+            "see the logs of these servers; each is tried again within ten minutes, or now by `quorate storage repair`"
+                .to_owned(),
+    })
+}
+
+fn shown(trouble: &Trouble) -> TroubleView {
+    let mut lines = first(&trouble.steps, STEPS_SHOWN);
+    lines.extend(Some(trouble.remedy.clone()).filter(|remedy| !remedy.is_empty()));
+    TroubleView {
+        code: trouble.code.clone(),
+        severity: trouble.severity.into(),
+        problem: trouble.problem.clone(),
+        repair: lines.join("; "),
+    }
+}
+
+fn small(count: usize) -> u32 {
+    u32::try_from(count).unwrap_or(u32::MAX)
+}
