@@ -1,17 +1,11 @@
 //! `storage`: SeaweedFS.
 
-mod filer_config;
-mod fsync;
-mod masters;
-mod members;
 mod migrate;
 mod policy;
 mod repair;
 mod security;
 mod serve;
-mod store_proxy;
 mod survey;
-mod table_drops;
 mod target;
 
 use clap::{Args, Subcommand};
@@ -28,11 +22,15 @@ pub(crate) struct StorageOptions {
 
 #[derive(Debug, Subcommand)]
 enum StorageVerb {
-    /// Look whether every volume has its copies, and whether a server could be lost; changes nothing
+    /// Check that every volume has its copies and that any one server can fail; changes nothing
     Check(survey::CheckOptions),
-    /// Make missing copies anew, rarest first, and take surplus ones out of use; nothing is deleted
+    /// Replace missing and damaged copies, rarest first, and unmount surplus ones
     Repair(repair::RepairOptions),
-    /// How many copies buckets shall have, and with how many they go on; shows them, and sets one
+    /// Verify the checksums of all objects
+    Scrub(repair::JobOptions),
+    /// Move all volumes off a volume server
+    Drain(repair::DrainOptions),
+    /// List or set the target and minimum number of copies of buckets
     Policy(policy::PolicyOptions),
     /// Convert the filers' MariaDB tables so that keys with trailing spaces are distinct; run it again to resume
     Migrate(migrate::MigrateOptions),
@@ -43,19 +41,15 @@ enum StorageVerb {
 }
 
 /// Runs the verb.
-pub(crate) async fn run(console: Console, global: &Global, mut options: StorageOptions) -> anyhow::Result<Exit> {
-    match &mut options.verb {
-        StorageVerb::Check(options) => options.target.complete(global)?,
-        StorageVerb::Repair(options) => options.check.target.complete(global)?,
-        StorageVerb::Policy(options) => options.target.complete(global)?,
-        StorageVerb::Migrate(_) | StorageVerb::Security(_) | StorageVerb::Serve(_) => {}
-    }
+pub(crate) async fn run(console: Console, global: &Global, options: StorageOptions) -> anyhow::Result<Exit> {
     match options.verb {
-        StorageVerb::Check(options) => survey::check(console, options).await,
+        StorageVerb::Check(options) => survey::check(console, global, options).await,
         StorageVerb::Security(options) => security::print(console, options),
-        StorageVerb::Repair(options) => repair::repair(console, options).await,
-        StorageVerb::Policy(options) => policy::policy(console, options).await,
+        StorageVerb::Repair(options) => Box::pin(repair::repair(console, global, options)).await,
+        StorageVerb::Scrub(options) => Box::pin(repair::scrub(console, global, options)).await,
+        StorageVerb::Drain(options) => Box::pin(repair::drain(console, global, options)).await,
+        StorageVerb::Policy(options) => Box::pin(policy::policy(console, global, options)).await,
         StorageVerb::Migrate(options) => migrate::migrate(console, global, options).await,
-        StorageVerb::Serve(options) => serve::serve(console, options).await,
+        StorageVerb::Serve(options) => serve::serve(options).await,
     }
 }

@@ -1,352 +1,250 @@
-//! `storage policy`: how many copies buckets shall have.
+//! `storage policy`: lists and edits replication policies.
 
-use clap::{Args, ValueEnum};
-use quorate_api::clock::Clock;
-use quorate_model::seaweedfs::{
-    Apart, COPIES_MAX, Placement, Policies, Policy, Step, Topology, collection_of, label, path_of,
-};
-use quorate_planner::seaweedfs::{Compared, Limits, examine, rules, writable};
-use quorate_seaweedfs::{Client, Wishes};
+use std::time::Duration;
+
+use clap::{ArgGroup, Args};
+use quorate_api::rest::{OperationReply, PolicyView, StoragePolicyRequest};
+use quorate_model::seaweedfs::Placement;
+use quorate_planner::seaweedfs::{Forecast, compliance, in_force};
+use quorate_supervisor::seaweedfs::{DirectError, DirectOptions, policy_view, requested_edit};
 use serde_json::json;
+use tokio::time::{sleep, timeout};
 
-use super::survey::estimate;
-use super::target::{Target, topology};
+use super::target::{Target, failure, status};
+use crate::cli::global::Global;
+use crate::cli::operation::{self, ApiOptions, Supervised};
 use crate::output::{Console, Exit, Problem, Tone, table};
 
-/// What a bucket shall have.
+/// For a committed policy to reach the filers.
+const APPLIED_WITHIN: Duration = Duration::from_secs(90);
+const POLL_EVERY: Duration = Duration::from_millis(200);
+
 #[derive(Debug, Args)]
+#[command(group(ArgGroup::new("setting").args(["copies", "default"]).multiple(true)))]
 pub(super) struct PolicyOptions {
     #[command(flatten)]
-    pub(super) target: Target,
-    /// The bucket to set, or a folder of the filers outside the buckets such as /data/logs; without it all are shown
-    #[arg(value_name = "BUCKET|PATH", requires = "change")]
+    target: Target,
+    #[command(flatten)]
+    api: ApiOptions,
+    /// The bucket, or a filer directory outside the buckets such as /data/logs; omit it to list all policies
+    #[arg(value_name = "BUCKET|PATH", requires = "change", group = "subject")]
     bucket: Option<String>,
-    /// Copies of everything, as long as there are servers for them
-    #[arg(long, value_name = "N", requires = "bucket", group = "change")]
+    /// Enable or change the default policy, which covers every bucket without its own
+    #[arg(long, group = "subject")]
+    default: bool,
+    /// The target number of copies [default with --default: SeaweedFS's configured replication]
+    #[arg(long, value_name = "N", requires = "subject", group = "change")]
     copies: Option<usize>,
-    /// With fewer nothing is written [default: 1 less than --copies, but 1 at least]
-    #[arg(long, value_name = "N", requires = "copies")]
+    /// Writes stop below this many copies [default: one less than --copies, but at least 1; with --default, 2]
+    #[arg(long, value_name = "N", requires = "setting")]
     minimum: Option<usize>,
-    /// What no two copies share
-    #[arg(long, value_enum, default_value_t, requires = "copies")]
-    apart: ApartOption,
-    /// How long a server may be away before the bucket's volumes are copied [default: the supervisors' `grace_s`]
-    #[arg(long, value_name = "SECONDS", requires = "copies")]
+    /// The failure domain that no two copies share [default: servers]
+    #[arg(long, value_parser = ["servers", "racks", "centers"], requires = "setting")]
+    apart: Option<String>,
+    /// How long a server may be down before its volumes are copied [default: the supervisors' `grace_s`]
+    #[arg(long, value_name = "SECONDS", requires = "setting")]
     grace: Option<u32>,
-    /// Most that one copy of its volumes takes, in MiB a second; 0: no limit [default: the supervisors' `rate_mib`]
-    #[arg(long, value_name = "MIB", requires = "copies")]
+    /// MiB/s per copy; 0: no limit [default: the supervisors' `rate_mib`]
+    #[arg(long, value_name = "MIB", requires = "setting")]
     rate: Option<u32>,
-    /// Let the masters' default hold again
-    #[arg(long, requires = "bucket", group = "change")]
+    /// Remove the policy
+    #[arg(long, requires = "subject", group = "change")]
     remove: bool,
-    /// Only show what would change
-    #[arg(long, requires = "bucket")]
+    /// Show the effect and change nothing
+    #[arg(long, requires = "subject")]
     dry_run: bool,
 }
 
-#[derive(Debug, Clone, Copy, Default, ValueEnum)]
-enum ApartOption {
-    /// A server; they stand in different racks where they can
-    #[default]
-    Servers,
-    /// A rack
-    Racks,
-    /// A data centre
-    Centers,
-}
-
-impl From<ApartOption> for Apart {
-    fn from(option: ApartOption) -> Self {
-        match option {
-            ApartOption::Servers => Self::Servers,
-            ApartOption::Racks => Self::Racks,
-            ApartOption::Centers => Self::Centers,
-        }
+pub(super) async fn policy(console: Console, global: &Global, mut options: PolicyOptions) -> anyhow::Result<Exit> {
+    if options.bucket.is_none() && !options.default {
+        return show(console, &list(console, global, options).await?, false);
     }
-}
-
-/// Shows the policies, or sets one.
-pub(super) async fn policy(console: Console, options: PolicyOptions) -> anyhow::Result<Exit> {
-    let collection = options.bucket.as_deref().map(collection).transpose()?;
-    let wanted = wanted(&options)?;
-    let client = options.target.client();
-    let topology = topology(&client).await?;
-    let wishes = client.wishes().await.map_err(no_filer)?;
-    let Some(bucket) = &collection else {
-        show(console, &topology, &wishes)?;
-        return Ok(Exit::Ok);
+    let body = StoragePolicyRequest {
+        cluster: None,
+        why: options.api.why(),
+        dry_run: options.dry_run,
+        bucket: options.bucket,
+        default: options.default,
+        copies: options.copies,
+        minimum: options.minimum,
+        apart: options.apart,
+        grace_s: options.grace,
+        rate_mib: options.rate,
+        remove: options.remove,
     };
-    if wanted.is_some() {
-        check_path(&client, bucket).await?;
-    }
-    let name = label(bucket);
-    let mut policies = wishes.policies;
-    match wanted {
-        Some(policy) => drop(policies.insert(bucket.clone(), policy)),
-        // A removal that was broken off has left the rule.
-        None if policies.remove(bucket).is_none() && client.rule(bucket).await.map_err(no_filer)?.is_none() => {
-            let what = format!("{name} has no policy");
-            return Err(Problem::usage(what, "`quorate storage policy` without a name shows all").into());
-        }
-        None => {}
-    }
-    let rule = rules(&topology, &policies).remove(bucket);
-    if let Some((rule, policy)) = rule.zip(wanted)
-        && !writable(&topology, bucket, rule)
+    let edit = requested_edit(&body).map_err(|it| failure(DirectError::Rejected(it)))?;
+    if let Some(supervised) = options.target.connect(console, global, &options.api).await?
+        && let Some(reply) = supervised.submit("/v1/storage/policy", &body).await?
     {
-        let (least, apart) = (policy.minimum, policy.apart);
-        let what = format!("nothing could be written to {name}: {least} copies on different {apart} have no place now");
-        return Err(Problem::usage(
-            what,
-            "start more volume servers, raise `-max` of those without free slots, or have a lower --minimum or another --apart",
-        )
-        .into());
+        return follow(console, &supervised, &reply, body.default).await;
     }
-    let mut volumes = topology.servers.values().flat_map(|server| server.volumes.values());
-    if wanted.is_some() && !volumes.any(|volume| volume.collection == *bucket) {
-        console.remark(format_args!(
-            "{name} has no volumes yet: check the name if it should have data"
-        ));
+    options.target.complete(global, options.api.cluster.as_deref())?;
+    let direct = options.target.direct(console, DirectOptions::default());
+    let effect = Box::pin(direct.edit_policy(&edit, body.dry_run))
+        .await
+        .map_err(failure)?;
+    effect.warnings.iter().for_each(|warning| console.remark(warning));
+    if body.dry_run {
+        return show_forecast(console, &effect).map(|()| Exit::Ok);
     }
-    if options.dry_run {
-        tell(console, bucket, rule, &topology, &policies)?;
-        return Ok(Exit::Ok);
+    show(console, &read(&options.target, false).await?, body.default)
+}
+
+/// Reads the filers if the masters are known, so that it works without a quorum.
+async fn list(console: Console, global: &Global, mut options: PolicyOptions) -> anyhow::Result<Vec<PolicyView>> {
+    let reported = match options.target.connect(console, global, &options.api).await {
+        Ok(Some(supervised)) => Some(status(&supervised).await.map(|it| it.policies)),
+        Ok(None) => None,
+        Err(error) => Some(Err(error)),
+    };
+    match options.target.complete(global, options.api.cluster.as_deref()) {
+        Ok(()) => {
+            read(
+                &options.target,
+                reported.iter().flatten().flatten().any(|it| it.is_default),
+            )
+            .await
+        }
+        Err(no_master) => reported.ok_or(no_master)?,
     }
-    let unix_s = i64::try_from(Clock.unix().0 / 1000).unwrap_or_default();
-    client.set_policies(&policies, unix_s).await.map_err(no_filer)?;
-    set(&client, bucket, rule, unix_s).await?;
-    let wishes = client.wishes().await.map_err(no_filer)?;
-    show(console, &topology, &wishes)?;
-    if let Some(few) = below_the_others(&topology, bucket, rule) {
-        console.remark(few);
+}
+
+async fn read(target: &Target, by_default: bool) -> anyhow::Result<Vec<PolicyView>> {
+    let client = target.client();
+    let topology = client.look().await.map_err(|it| failure(DirectError::Masters(it)))?;
+    let config = client
+        .filer_config()
+        .await
+        .map_err(|it| failure(DirectError::Filers(it)))?;
+    if let Some(why) = config.file_error {
+        return Err(failure(DirectError::PolicyFile(why)));
     }
-    if path_of(bucket).is_some() && rule.is_some() {
-        console.remark(format_args!(
-            "files that were in {name} before it had a policy keep their copies until they are written again"
-        ));
+    let policies = in_force(
+        &config.file.clone().unwrap_or_default(),
+        by_default,
+        Some(&config),
+        &topology,
+    );
+    Ok(compliance(&topology, &policies, &config)
+        .iter()
+        .map(policy_view)
+        .collect())
+}
+
+/// Waits until the filers apply a committed edit.
+async fn follow(
+    console: Console,
+    supervised: &Supervised,
+    reply: &OperationReply,
+    is_default: bool,
+) -> anyhow::Result<Exit> {
+    let warnings = reply.details["warnings"].as_array().into_iter().flatten();
+    warnings
+        .filter_map(|it| it.as_str())
+        .for_each(|warning| console.remark(warning));
+    let index = match reply.index {
+        Some(index) => index,
+        None if console.json => return console.document(&reply.details).map(|()| Exit::Ok),
+        None => return operation::print(console, reply),
+    };
+    let applied = async {
+        loop {
+            match status(supervised).await {
+                Ok(status) if status.policy_index >= index => return status.policies,
+                _ => sleep(POLL_EVERY).await,
+            }
+        }
+    };
+    let policies = timeout(APPLIED_WITHIN, applied).await.map_err(|_| {
+        let what = format!(
+            "the policy is committed, but has not reached the filers within {} s",
+            APPLIED_WITHIN.as_secs()
+        );
+        Problem::new(what, "the supervisors keep trying; see `quorate doctor`")
+    })?;
+    show(console, &policies, is_default)
+}
+
+fn show_forecast(console: Console, effect: &Forecast) -> anyhow::Result<()> {
+    if console.json {
+        return console.document(&json!({
+            "bucket": effect.name, "replication": effect.rule.map(|rule| rule.to_string()), "volumes": effect.volumes,
+            "bytes": effect.estimate.bytes, "repair_s": effect.estimate.seconds, "volumes_waiting": effect.waiting,
+            "warnings": effect.warnings,
+        }));
+    }
+    effect.lines().iter().for_each(|line| console.line(line));
+    Ok(())
+}
+
+/// Scripts take each JSON element for a bucket, so the default policy is included only `with_default`.
+fn show(console: Console, policies: &[PolicyView], with_default: bool) -> anyhow::Result<Exit> {
+    if console.json {
+        let element = |it: &PolicyView| {
+            let copies = it
+                .volumes_by_copies
+                .iter()
+                .enumerate()
+                .flat_map(|(copies, volumes)| std::iter::repeat_n(copies, *volumes));
+            json!({
+                "bucket": it.bucket, "copies": it.copies, "minimum": it.minimum, "apart": it.apart,
+                "grace_s": it.grace_s, "rate_mib": it.rate_mib,
+                "replication": it.replication, "copies_of_volumes": copies.collect::<Vec<_>>(),
+            })
+        };
+        console.document(
+            &policies
+                .iter()
+                .filter(|it| with_default || !it.is_default)
+                .map(element)
+                .collect::<Vec<_>>(),
+        )?;
+    } else if policies.is_empty() {
+        console.line("no bucket has a policy of its own");
+    } else {
+        let head = [
+            "bucket",
+            "copies",
+            "minimum",
+            "on different",
+            "grace",
+            "rate",
+            "new data gets",
+            "volumes with all copies",
+        ];
+        console.line(table(console, &head, policies.iter().map(row).collect()));
     }
     Ok(Exit::Ok)
 }
 
-/// A warning if data of a bucket has fewer copies than that of the others, now or from now on.
-fn below_the_others(topology: &Topology, bucket: &str, rule: Option<Placement>) -> Option<String> {
-    let volumes = || {
-        let servers = topology.servers.values();
-        servers.flat_map(|server| server.volumes.values())
+fn row(policy: &PolicyView) -> Vec<(String, Tone)> {
+    let with_at_least = |copies| policy.volumes_by_copies.iter().skip(copies).sum::<usize>();
+    let (complete, all) = (with_at_least(policy.copies), with_at_least(0));
+    let tone = |good: bool| if good { Tone::Good } else { Tone::Middling };
+    let or_default = |number: Option<u32>, unit: &str| {
+        number.map_or_else(|| "default".to_owned(), |number| format!("{number} {unit}"))
     };
-    let name = label(bucket);
-    let others = volumes().filter(|volume| volume.collection != bucket);
-    let usual = others.map(|volume| volume.placement.copies()).max()?;
-    if let Some(rule) = rule {
-        let copies = rule.copies();
-        let risk = if copies == 1 {
-            ": a lost server can take it along"
-        } else {
-            ""
-        };
-        return (copies < usual).then(|| {
-            format!("warning: new data of {name} gets {copies} copies, that of other buckets up to {usual}{risk}")
-        });
-    }
-    let all = topology.volumes().into_iter().filter_map(|id| topology.volume(id));
-    let few = all
-        .filter(|volume| volume.collection == bucket && volume.placement.copies() < usual)
-        .count();
-    (few > 0).then(|| {
-        format!(
-            "warning: {few} volumes of {name} keep fewer copies than those of other buckets. To complete them: \
-             `quorate storage policy {name} --copies {usual}`, and take the policy away once they are"
-        )
-    })
-}
-
-fn no_filer(error: quorate_seaweedfs::Error) -> anyhow::Error {
-    let remedy = "the filers keep the rules for buckets: start one; `quorate storage check` needs none";
-    Problem::new("no filer tells or takes the rules for buckets", remedy)
-        .because(error)
-        .into()
-}
-
-async fn set(client: &Client, bucket: &str, rule: Option<Placement>, unix_s: i64) -> anyhow::Result<()> {
-    let rules = [(bucket.to_owned(), rule)].into();
-    client.set_rules(&rules, unix_s).await.map_err(|error| {
-        let remedy = match rule {
-            Some(_) => "it is kept, and the supervisors try again; without them repeat the command",
-            None => "repeat the command",
-        };
-        Problem::new("the policy has no effect yet", remedy)
-            .because(error)
-            .into()
-    })
-}
-
-/// The collection of a folder, or of a bucket that is named as S3 has it.
-fn collection(name: &str) -> anyhow::Result<String> {
-    if name.starts_with('/') {
-        let remedy = "name a folder below the root, with up to 100 letters, digits and `/._-`";
-        return collection_of(name)
-            .ok_or_else(|| Problem::usage(format!("`{name}` cannot have a policy"), remedy).into());
-    }
-    let good = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.');
-    let whole = name.bytes().all(good) && !name.starts_with('.') && !name.contains("..");
-    if whole && (3..=63).contains(&name.len()) {
-        return Ok(name.to_owned());
-    }
-    let remedy = "buckets have 3 to 63 of a-z, 0-9, hyphens and dots; a folder of the filers begins with `/`";
-    Err(Problem::usage(format!("`{name}` is no name of a bucket"), remedy).into())
-}
-
-/// Refuses a folder whose data has a collection already.
-async fn check_path(client: &Client, collection: &str) -> anyhow::Result<()> {
-    let Some(path) = path_of(collection) else { return Ok(()) };
-    let (buckets, present) = client.about_path(&path).await.map_err(no_filer)?;
-    if path.starts_with(&buckets) || buckets.starts_with(&path) {
-        let what = format!(
-            "{path} cannot have a policy: buckets are in {buckets}, and uploads in parts follow only the rule of a whole bucket"
-        );
-        return Err(Problem::usage(what, "name the bucket, or give that data a bucket of its own").into());
-    }
-    if let Some(other) = present.filter(|present| present != collection) {
-        let what = format!(
-            "a rule in filer.conf puts {path} into the collection `{other}`, and a policy needs one of its own"
-        );
-        let remedy = format!("delete that rule in `weed shell`: `fs.configure -locationPrefix {path} -delete -apply`");
-        return Err(Problem::usage(what, remedy).into());
-    }
-    Ok(())
-}
-
-/// None takes the policy away.
-fn wanted(options: &PolicyOptions) -> anyhow::Result<Option<Policy>> {
-    let Some(copies) = options.copies else { return Ok(None) };
-    let minimum = options.minimum.unwrap_or_else(|| copies.saturating_sub(1).max(1));
-    let policy = Policy {
-        copies,
-        minimum,
-        apart: options.apart.into(),
-        grace_s: options.grace,
-        rate_mib: options.rate,
+    let gets = match policy
+        .replication
+        .as_ref()
+        .and_then(|rule| rule.parse().ok())
+        .map(Placement::from_number)
+    {
+        Some(rule) if !policy.writable => (format!("no room ({rule})"), Tone::Bad),
+        Some(rule) => (
+            format!("{} copies ({rule})", rule.copies()),
+            tone(rule.copies() >= policy.copies),
+        ),
+        None => ("default".to_owned(), tone(false)),
     };
-    let possible = |copies: usize| policy.placements(copies).next().is_some();
-    if (1..=COPIES_MAX).contains(&copies) && (1..=copies).contains(&minimum) && possible(copies) && possible(minimum) {
-        return Ok(Some(policy));
-    }
-    if copies > 0 && !(1..=copies).contains(&minimum) {
-        let what = format!("--minimum {minimum} does not fit --copies {copies}");
-        return Err(Problem::usage(what, "the minimum is 1 at least, and no higher than the copies").into());
-    }
-    let what = format!("SeaweedFS cannot have {copies} copies on different {}", policy.apart);
-    let remedy = format!("have 1 to {COPIES_MAX}; in different data centres 3 at most");
-    Err(Problem::usage(what, remedy).into())
-}
-
-/// What would change, and how much would be copied.
-fn tell(
-    console: Console,
-    bucket: &str,
-    rule: Option<Placement>,
-    topology: &Topology,
-    policies: &Policies,
-) -> anyhow::Result<()> {
-    let found = examine(topology, policies, &Compared::default());
-    let steps = found.troubles.iter().flat_map(|trouble| &trouble.steps);
-    let is_own = |step: &&Step| topology.volume(step.volume()).is_some_and(|it| it.collection == bucket);
-    let raises: Vec<&Step> = steps
-        .filter(|step| matches!(step, Step::Raise { .. }) && is_own(step))
-        .collect();
-    let bytes: u64 = raises.iter().map(|step| step.bytes()).sum();
-    let (seconds, in_words) = estimate(&raises, |step| {
-        Limits::new(0, 0).of(step, topology, policies).bytes_per_second
-    });
-    let wanted = policies.get(bucket).map_or(0, |policy| policy.copies);
-    let volumes = topology.volumes().into_iter().filter_map(|id| topology.volume(id));
-    let below = volumes.filter(|it| it.collection == bucket && it.placement.copies() < wanted);
-    let (name, waiting) = (label(bucket), below.count().saturating_sub(raises.len()));
-    if console.json {
-        return console.document(&json!({
-            "bucket": name, "replication": rule.map(|rule| rule.to_string()), "volumes": raises.len(), "bytes": bytes,
-            "repair_s": seconds, "volumes_waiting": waiting,
-        }));
-    }
-    match rule {
-        Some(rule) => console.line(format_args!(
-            "new data of {name} would get {} copies ({rule})",
-            rule.copies()
-        )),
-        None => console.line(format_args!(
-            "new data of {name} would get as many copies as the masters' default says"
-        )),
-    }
-    console.line(format_args!(
-        "{} volumes would get further copies: {in_words}",
-        raises.len()
-    ));
-    if waiting > 0 {
-        console.line(format_args!(
-            "{waiting} would wait for them: for a server with room, or for their own repair"
-        ));
-    }
-    Ok(())
-}
-
-fn show(console: Console, topology: &Topology, wishes: &Wishes) -> anyhow::Result<()> {
-    let volumes = |bucket: &str| {
-        let volumes = topology.volumes().into_iter();
-        let copies = volumes.filter(|id| topology.copies(*id).any(|(_, _, volume)| volume.collection == bucket));
-        copies.map(|id| topology.copies(id).count()).collect::<Vec<_>>()
-    };
-    let rule = |bucket: &String| wishes.rules.get(bucket).cloned().flatten();
-    if console.json {
-        let one = |(bucket, policy): (&String, &Policy)| {
-            json!({
-                "bucket": label(bucket), "copies": policy.copies, "minimum": policy.minimum, "apart": policy.apart,
-                "grace_s": policy.grace_s, "rate_mib": policy.rate_mib,
-                "replication": rule(bucket), "copies_of_volumes": volumes(bucket),
-            })
-        };
-        return console.document(&wishes.policies.iter().map(one).collect::<Vec<_>>());
-    }
-    if wishes.policies.is_empty() {
-        console.line("no bucket has a policy: all get as many copies as the masters' default says");
-        return Ok(());
-    }
-    let rows = wishes.policies.iter().map(|(bucket, policy)| {
-        let (volumes, rule) = (volumes(bucket), rule(bucket));
-        let enough = volumes.iter().filter(|copies| **copies >= policy.copies).count();
-        let tone = |good: bool| if good { Tone::Good } else { Tone::Middling };
-        let gets = match rule.and_then(|rule| rule.parse().ok()).map(Placement::from_number) {
-            Some(rule) if !writable(topology, bucket, rule) => (format!("no place ({rule})"), Tone::Bad),
-            Some(rule) => (
-                format!("{} copies ({rule})", rule.copies()),
-                tone(rule.copies() >= policy.copies),
-            ),
-            None => ("default".to_owned(), tone(false)),
-        };
-        vec![
-            (label(bucket), Tone::Strong),
-            (policy.copies.to_string(), Tone::Plain),
-            (policy.minimum.to_string(), Tone::Plain),
-            (policy.apart.to_string(), Tone::Plain),
-            (or_default(policy.grace_s, "s"), Tone::Plain),
-            (or_default(policy.rate_mib, "MiB/s"), Tone::Plain),
-            gets,
-            (format!("{enough} of {}", volumes.len()), tone(enough == volumes.len())),
-        ]
-    });
-    let head = [
-        "bucket",
-        "copies",
-        "minimum",
-        "on different",
-        "grace",
-        "rate",
-        "new data gets",
-        "volumes with all copies",
-    ];
-    console.line(table(console, &head, rows.collect()));
-    Ok(())
-}
-
-fn or_default(number: Option<u32>, unit: &str) -> String {
-    number.map_or_else(|| "default".to_owned(), |number| format!("{number} {unit}"))
+    vec![
+        (policy.bucket.clone(), Tone::Strong),
+        (policy.copies.to_string(), Tone::Plain),
+        (policy.minimum.to_string(), Tone::Plain),
+        (policy.apart.clone(), Tone::Plain),
+        (or_default(policy.grace_s, "s"), Tone::Plain),
+        (or_default(policy.rate_mib, "MiB/s"), Tone::Plain),
+        gets,
+        (format!("{complete} of {all}"), tone(complete == all)),
+    ]
 }

@@ -1,132 +1,186 @@
-//! `storage repair`: mends what `storage check` finds.
-
-use std::collections::HashSet;
-use std::mem::{Discriminant, discriminant};
-use std::time::Duration;
+//! `storage repair`, `scrub` and `drain`: jobs of the supervisors, or else direct operations.
 
 use clap::Args;
-use quorate_api::chain;
-use quorate_model::seaweedfs::{Step, VolumeId};
-use quorate_seaweedfs::{Client, Error, Lock};
-use tokio::time::{sleep, timeout};
+use quorate_api::rest::{OperationReply, SeverityView, StorageDrainRequest, StorageRepairRequest, StorageScrubRequest};
+use quorate_planner::seaweedfs::{Restrictions, drain_steps};
+use quorate_supervisor::seaweedfs::{DirectError, DirectOptions};
+use serde::Serialize;
 
-use super::survey::{CheckOptions, Seen, Survey};
+use super::survey::{LimitOptions, inspect, report};
+use super::target::{Target, failure, status};
+use crate::cli::global::Global;
+use crate::cli::operation::{self, ApiOptions, Supervised};
 use crate::output::{Console, Exit, Problem};
 
-/// Rounds after which something else undoes what is done.
-const ROUNDS_MAX: usize = 100_000;
-/// For the lock: half a minute.
-const LOCK_TRIES: u32 = 300;
-/// For the masters to hear of what was done.
-const SETTLING: Duration = Duration::from_millis(100);
-/// The same at most: a server lists all of its volumes every five seconds.
-const HEARD_MAX: Duration = Duration::from_secs(8);
-
-/// How to repair.
 #[derive(Debug, Args)]
-pub(super) struct RepairOptions {
+pub(super) struct JobOptions {
     #[command(flatten)]
-    pub(super) check: CheckOptions,
-    /// Only show what would be done, and for how long
+    target: Target,
+    #[command(flatten)]
+    api: ApiOptions,
+    #[command(flatten)]
+    limits: LimitOptions,
+    /// Show the plan and change nothing
     #[arg(long)]
     dry_run: bool,
 }
 
-/// Mends what can be mended. A step that fails keeps no other volume from being repaired.
-pub(super) async fn repair(console: Console, options: RepairOptions) -> anyhow::Result<Exit> {
-    let mut survey = Survey::new(console, options.check);
-    let mut seen = survey.look().await?;
-    if options.dry_run {
-        return seen.report(console);
+#[derive(Debug, Args)]
+pub(super) struct RepairOptions {
+    #[command(flatten)]
+    job: JobOptions,
+    /// First verify the checksums of all objects
+    #[arg(long)]
+    scrub: bool,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct DrainOptions {
+    /// The volume server: its `host:port`, or its agent's name
+    server: String,
+    /// Let a drained server hold volumes again
+    #[arg(long)]
+    undo: bool,
+    #[command(flatten)]
+    job: JobOptions,
+}
+
+impl JobOptions {
+    /// None means: act directly.
+    async fn submit(
+        &self,
+        console: Console,
+        global: &Global,
+        path: &str,
+        body: &impl Serialize,
+    ) -> anyhow::Result<Option<(Supervised, OperationReply)>> {
+        let Some(supervised) = self.target.connect(console, global, &self.api).await? else {
+            return Ok(None);
+        };
+        Ok(supervised.submit(path, body).await?.map(|reply| (supervised, reply)))
     }
-    // None is done twice: the masters may tell of its result late.
-    let (mut tried, mut failed) = (HashSet::new(), 0);
-    for _ in 0..ROUNDS_MAX {
-        let due = seen.steps().filter(|step| !tried.contains(&what(step)));
-        let due: Vec<(Step, u64)> = due.map(|step| (step.clone(), seen.rate(step))).collect();
-        if due.is_empty() {
-            break;
-        }
-        let mut done = Vec::new();
-        for (step, is_done) in round(console, &mut survey, due, &seen).await? {
-            failed += usize::from(!is_done);
-            tried.insert(what(&step));
-            done.extend(is_done.then_some(step));
-        }
-        let _ = timeout(HEARD_MAX, heard(&survey.client, &done)).await;
-        seen = survey.look().await?;
+
+    fn target(&self, global: &Global) -> anyhow::Result<Target> {
+        let mut target = self.target.clone();
+        target.complete(global, self.api.cluster.as_deref()).map(|()| target)
     }
-    let exit = seen.report(console)?;
-    if failed > 0 && seen.steps().next().is_some() {
+}
+
+fn has_ended(reply: &OperationReply) -> bool {
+    reply.job.as_ref().is_some_and(|job| job.state.has_ended())
+}
+
+/// Prints the reply and, after a completed job, the remaining findings.
+async fn conclude(console: Console, supervised: &Supervised, reply: &OperationReply) -> anyhow::Result<Exit> {
+    let mut exit = operation::print(console, reply)?;
+    if has_ended(reply) {
+        for trouble in status(supervised)
+            .await?
+            .troubles
+            .iter()
+            .filter(|it| it.severity != SeverityView::Notice)
+        {
+            console.remark(format_args!("{} ({})", trouble.problem, trouble.code));
+            exit = Exit::Degraded;
+        }
+    }
+    Ok(exit)
+}
+
+pub(super) async fn repair(console: Console, global: &Global, options: RepairOptions) -> anyhow::Result<Exit> {
+    let RepairOptions { job, scrub } = options;
+    // Wherever the masters are known, the output is the report of `storage check`.
+    let target = job.target(global);
+    if job.dry_run
+        && let Ok(target) = &target
+    {
+        return inspect(console, target, job.limits.direct(scrub)).await;
+    }
+    let body = StorageRepairRequest {
+        cluster: None,
+        why: job.api.why(),
+        dry_run: job.dry_run,
+        scrub,
+        rate_mib: job.limits.rate,
+    };
+    if let Some((supervised, reply)) = job.submit(console, global, "/v1/storage/repair", &body).await? {
+        let Some(target) = target.ok().filter(|_| has_ended(&reply)) else {
+            return conclude(console, &supervised, &reply).await;
+        };
+        let exit = inspect(console, &target, job.limits.direct(false)).await?;
+        return operation::succeeded(&reply).map(|()| exit);
+    }
+    let (seen, failed) = Box::pin(target?.direct(console, job.limits.direct(scrub)).repair())
+        .await
+        .map_err(failure)?;
+    let exit = report(console, &seen)?;
+    if failed > 0 && !seen.due.is_empty() {
         return Err(Problem::new(
             format!("{failed} steps failed"),
-            "see why above, and repeat the command",
+            "see the errors above, and repeat the command",
         )
         .into());
     }
     Ok(exit)
 }
 
-/// An earlier look would plan the same steps again, and not those that follow them.
-async fn heard(client: &Client, done: &[Step]) {
-    while !client.are_heard(done).await {
-        sleep(SETTLING).await;
-    }
-}
-
-/// Supervisors take it for seconds at a time.
-async fn lock(console: Console, client: &Client) -> Result<Lock, Error> {
-    let mut tries = 0;
-    loop {
-        match client.lock("quorate storage repair").await {
-            Err(error) if tries == 0 => console.remark(format_args!("waiting for SeaweedFS's lock: {error}")),
-            Err(_) if tries < LOCK_TRIES => {}
-            taken => return taken,
-        }
-        tries += 1;
-        sleep(SETTLING).await;
-    }
-}
-
-/// A step without what changes from look to look.
-fn what(step: &Step) -> (VolumeId, Vec<String>, Discriminant<Step>) {
-    let mut servers: Vec<String> = step.servers().into_iter().map(str::to_owned).collect();
-    if let Step::Restore { at, .. } = step {
-        servers.push(at.clone());
-    }
-    (step.volume(), servers, discriminant(step))
-}
-
-/// The steps that have ended, each with whether it succeeded.
-async fn round(
-    console: Console,
-    survey: &mut Survey,
-    due: Vec<(Step, u64)>,
-    seen: &Seen,
-) -> anyhow::Result<Vec<(Step, bool)>> {
-    let locked = |error| {
-        Problem::new(
-            "SeaweedFS's lock cannot be had",
-            "supervisors repair just now, a `weed shell` holds it (`unlock` there), or the masters elect: repeat this later",
-        )
-        .because(error)
+pub(super) async fn scrub(console: Console, global: &Global, job: JobOptions) -> anyhow::Result<Exit> {
+    let body = StorageScrubRequest {
+        cluster: None,
+        why: job.api.why(),
+        dry_run: job.dry_run,
+        rate_mib: job.limits.rate,
     };
-    let mut lock = lock(console, &survey.client).await.map_err(locked)?;
-    let round = survey.client.carry_out_all(due, &seen.topology, &mut lock).await;
-    lock.release().await;
-    let mut ended = Vec::new();
-    for (step, result) in round.ended {
-        match &result {
-            Ok(changed) => {
-                console.remark(format_args!(
-                    "{step}: {}",
-                    if *changed { "done" } else { "nothing lacks" }
-                ));
-                survey.scrub.mended(&step);
-            }
-            Err(error) => console.remark(format_args!("{step}: failed: {}", chain(error))),
-        }
-        ended.push((step, result.is_ok()));
+    match job.submit(console, global, "/v1/storage/scrub", &body).await? {
+        Some((supervised, reply)) => conclude(console, &supervised, &reply).await,
+        None => inspect(console, &job.target(global)?, job.limits.direct(!job.dry_run)).await,
     }
-    round.broken.map_or(Ok(ended), |error| Err(locked(error).into()))
+}
+
+pub(super) async fn drain(console: Console, global: &Global, options: DrainOptions) -> anyhow::Result<Exit> {
+    let DrainOptions { server, undo, job } = options;
+    let body = StorageDrainRequest {
+        cluster: None,
+        why: job.api.why(),
+        dry_run: job.dry_run,
+        server: server.clone(),
+        undo,
+        rate_mib: job.limits.rate,
+    };
+    if let Some((_, reply)) = job.submit(console, global, "/v1/storage/drain", &body).await? {
+        return operation::print(console, &reply);
+    }
+    if undo {
+        return Err(Problem::usage("--undo needs the supervisors", "a direct drain leaves nothing to undo").into());
+    }
+    let mut direct = job.target(global)?.direct(
+        console,
+        DirectOptions {
+            drain: Some(server.clone()),
+            ..job.limits.direct(false)
+        },
+    );
+    let seen = Box::pin(direct.check()).await.map_err(failure)?;
+    drain_steps(&seen.topology, &server, &Restrictions::default()).map_err(|it| failure(DirectError::Rejected(it)))?;
+    if job.dry_run {
+        return report(console, &seen).map(|_| Exit::Ok);
+    }
+    let (seen, _) = Box::pin(direct.repair()).await.map_err(failure)?;
+    report(console, &seen)?;
+    if seen
+        .topology
+        .servers
+        .get(&server)
+        .is_none_or(|it| !it.volumes.is_empty())
+    {
+        return Err(Problem::new(
+            format!("{server} was not emptied"),
+            "see the findings above, and repeat the command",
+        )
+        .into());
+    }
+    console.remark(format_args!(
+        "{server} is empty; stop it before the masters give it new volumes"
+    ));
+    Ok(Exit::Ok)
 }

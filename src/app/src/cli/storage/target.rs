@@ -3,15 +3,18 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use quorate_model::seaweedfs::Topology;
+use quorate_api::rest::{EngineView, SeaweedfsStatus};
 use quorate_seaweedfs::{Client, Tls};
+use quorate_supervisor::seaweedfs::{Direct, DirectError, DirectOptions};
 
+use crate::cli::connect::problem;
 use crate::cli::global::Global;
+use crate::cli::operation::{ApiOptions, Supervised};
 use crate::lab::seaweedfs_access;
-use crate::output::Problem;
+use crate::output::{Console, Problem};
 
 /// Which cluster.
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub(super) struct Target {
     /// `host:port` of a master; give several, any that answers will do (`host:port.grpcport` if that is not ten thousand above).
     /// With --lab the lab's own are the default
@@ -22,10 +25,10 @@ pub(super) struct Target {
         value_delimiter = ','
     )]
     masters: Vec<String>,
-    /// Mutual TLS: file with the certificate of who signs the servers'
+    /// Mutual TLS: the CA certificate of the servers
     #[arg(long, env = "QUORATE_SEAWEEDFS_CACERT", value_name = "FILE", requires_all = ["cert", "key"])]
     cacert: Option<PathBuf>,
-    /// File with the certificate to show them: a supervisor's will do
+    /// The client certificate, such as a supervisor's
     #[arg(long, env = "QUORATE_SEAWEEDFS_CERT", value_name = "FILE", requires = "cacert")]
     cert: Option<PathBuf>,
     /// File with its key
@@ -38,9 +41,9 @@ pub(super) struct Target {
 
 impl Target {
     /// Without a master it is the lab's.
-    pub(super) fn complete(&mut self, global: &Global) -> anyhow::Result<()> {
+    pub(super) fn complete(&mut self, global: &Global, cluster: Option<&str>) -> anyhow::Result<()> {
         if self.masters.is_empty()
-            && let Some(config) = seaweedfs_access(global.lab.as_deref())?
+            && let Some(config) = seaweedfs_access(global.lab.as_deref(), cluster)?
         {
             self.masters = config.masters;
             if let Some(tls) = config.tls {
@@ -61,6 +64,20 @@ impl Target {
         }
     }
 
+    /// The supervisors of this cluster; none to act directly.
+    pub(super) async fn connect(
+        &self,
+        console: Console,
+        global: &Global,
+        api: &ApiOptions,
+    ) -> anyhow::Result<Option<Supervised>> {
+        api.connect(console, global, EngineView::Seaweedfs, &self.masters).await
+    }
+
+    pub(super) fn direct(&self, console: Console, options: DirectOptions) -> Direct<impl Fn(String) + use<>> {
+        Direct::new(self.client(), options, move |message: String| console.remark(message))
+    }
+
     /// Speaks to it.
     pub(super) fn client(&self) -> Client {
         let files = self.cacert.clone().zip(self.cert.clone()).zip(self.key.clone());
@@ -74,14 +91,38 @@ impl Target {
     }
 }
 
-/// Which volume is where.
-pub(super) async fn topology(client: &Client) -> anyhow::Result<Topology> {
-    let topology = client.look().await.map_err(|error| {
+pub(super) async fn status(supervised: &Supervised) -> anyhow::Result<SeaweedfsStatus> {
+    let status = supervised.client.status().await.map_err(problem)?.seaweedfs.pop();
+    status.ok_or_else(|| {
         Problem::new(
-            "the masters do not tell which volumes there are",
-            "two of three masters must run, and an election takes some seconds; `--master host:port` names them if they are elsewhere, and servers with a security.toml want --cacert, --cert and --key, of a name in their `allowed_commonNames`",
+            "the supervisors have not observed the cluster yet",
+            "repeat the command",
         )
-        .because(error)
-    })?;
-    Ok(topology)
+        .into()
+    })
+}
+
+/// Adds the next step to an error.
+pub(super) fn failure(error: DirectError) -> anyhow::Error {
+    let what = error.to_string();
+    let (cause, remedy) = match error {
+        DirectError::Rejected(rejection) => return Problem::usage(what, rejection.hint).into(),
+        DirectError::PolicyFile(_) => {
+            return Problem::new(
+                what,
+                "check /etc/quorate/storage-policy.json in the filers, and repeat the command",
+            )
+            .into();
+        }
+        DirectError::Masters(cause) => (
+            cause,
+            "two of three masters must run. Check --master, and with a security.toml also --cacert, --cert and --key",
+        ),
+        DirectError::Filers(cause) => (cause, "start a filer, and repeat the command"),
+        DirectError::Lock(cause) => (
+            cause,
+            "wait for the holder or the masters' election, or run `unlock` in the `weed shell` that holds it",
+        ),
+    };
+    Problem::new(what, remedy).because(cause).into()
 }
