@@ -49,7 +49,7 @@ pub const RULES: &[Rule] = &[
         "read_only",
         "ON",
         Scope::UntilOpen,
-        "a node that is not the primary could accept writes nobody else has",
+        "a node that is not the primary could accept writes that no other node has",
     ),
     rule(
         "rpl_semi_sync_master_enabled",
@@ -73,7 +73,7 @@ pub const RULES: &[Rule] = &[
         "rpl_semi_sync_master_wait_point",
         "AFTER_SYNC",
         Scope::Always,
-        "readers can see rows that a failover takes back",
+        "readers can see rows that a failover rolls back",
     ),
     rule(
         "rpl_semi_sync_master_wait_no_slave",
@@ -103,13 +103,13 @@ pub const RULES: &[Rule] = &[
         "gtid_domain_id",
         LOCAL_DOMAIN_TEXT,
         Scope::UntilArmed,
-        "whatever this server logs by itself, for instance when it empties a MEMORY table after a restart, makes it diverge",
+        "transactions that the server logs itself, such as emptying a MEMORY table after a restart, make it diverge",
     ),
     rule(
         "gtid_domain_id",
         "0",
         Scope::OncePrimary,
-        "replicas acknowledge what is written here and do not keep it",
+        "replicas acknowledge this node's writes but discard them",
     ),
     rule(
         "log_bin",
@@ -140,7 +140,7 @@ pub const RULES: &[Rule] = &[
         // 1 leaves the last step of a commit unflushed when the binlog is on; see docs/decisions/mariadb-durability.md.
         "3",
         Scope::Always,
-        "a crash of this node can take back transactions that it acknowledged and applied, after their relay log is gone",
+        "a crash of this node can lose transactions that it acknowledged and applied, after their relay log is gone",
     ),
     rule(
         "relay_log_recovery",
@@ -153,7 +153,7 @@ pub const RULES: &[Rule] = &[
         "binlog_checksum",
         "CRC32",
         Scope::Always,
-        "after a crash, the torn end of a log cannot be told from a whole one",
+        "after a crash, a torn log tail cannot be detected",
     ),
     rule(
         "encrypt_binlog",
@@ -165,13 +165,13 @@ pub const RULES: &[Rule] = &[
         "slave_compressed_protocol",
         "OFF",
         Scope::Always,
-        "replication ends: the door reads acknowledgements, and lets no compressed stream through",
+        "replication stops: the agent's proxy inspects acknowledgements and refuses compressed streams",
     ),
     rule(
         "replicate_ignore_table",
         "mysql.gtid_slave_pos",
         Scope::Always,
-        "a dump of all databases that is loaded through the primary takes from this node the table in which it notes its position",
+        "loading a dump of all databases on the primary drops this node's replication position table",
     ),
     rule(
         "replicate_events_marked_for_skip",
@@ -183,13 +183,13 @@ pub const RULES: &[Rule] = &[
         "slave_skip_errors",
         "OFF",
         Scope::Always,
-        "this node passes over changes that fail, and differs from the others without a word",
+        "this node silently skips failing changes and diverges",
     ),
     rule(
         "slave_run_triggers_for_rbr",
         "NO",
         Scope::Always,
-        "this node carries out again what triggers did on the primary",
+        "this node repeats the effects of triggers that already ran on the primary",
     ),
     rule(
         "slave_net_timeout",
@@ -207,7 +207,7 @@ pub const RULES: &[Rule] = &[
         "skip_networking",
         "ON",
         Scope::Always,
-        "clients and replicas can reach the server without passing the door",
+        "clients and replicas can bypass the agent's proxy",
     ),
 ];
 

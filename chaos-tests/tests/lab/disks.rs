@@ -133,7 +133,7 @@ fn with_room_on_two_disks_writes_go_on_or_the_third_is_asked_for() {
     let takes_part = |status: &ClusterStatus| {
         status.phase == "open" && status.ack_set.iter().chain(&status.primary).any(|node| node == behind)
     };
-    let advice = format!("first make room on the disk of {other}");
+    let advice = format!("first free space on the disk of {other}");
     until("writes, or that advice", || {
         let is_advised = String::from_utf8(lab.run(&["status"])?.stdout)?.contains(&advice);
         if is_advised {

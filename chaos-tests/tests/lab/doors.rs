@@ -38,7 +38,7 @@ fn replicas_that_cannot_reach_each_other_are_no_successors() {
         .lab
         .must_say(
             &["doctor"],
-            "nobody could acknowledge the next primary's writes",
+            "no replica could acknowledge the next primary's writes",
             RECOVERY,
         )
         .unwrap();
@@ -95,7 +95,7 @@ async fn a_node_with_an_unreachable_door_is_reported_and_does_not_stay_elected()
     );
     let switchover = ["switchover", "--to", &hidden];
     let refused = lab.must(&switchover).unwrap_err().to_string();
-    assert!(refused.contains("cannot reach the door"), "{refused}");
+    assert!(refused.contains("cannot reach the agent"), "{refused}");
 
     // Without the router's word nothing speaks against it.
     let workload = alone.load().await;

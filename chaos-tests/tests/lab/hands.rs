@@ -79,7 +79,7 @@ async fn a_replica_with_a_filter_is_made_anew() {
 async fn a_replica_that_forgives_differences_is_made_anew() {
     left_out(
         "SET GLOBAL slave_exec_mode='IDEMPOTENT'",
-        "somebody set slave_exec_mode=IDEMPOTENT",
+        "slave_exec_mode=IDEMPOTENT was set",
     )
     .await;
 }
@@ -244,7 +244,7 @@ async fn what_somebody_changed_on_the_primary_is_given_back() {
         .lab
         .must_say(
             &["doctor"],
-            "XA transactions are prepared and not ended: left",
+            "XA transactions are prepared but not completed: left",
             RECOVERY,
         )
         .unwrap();

@@ -234,7 +234,7 @@ async fn a_primary_that_dies_in_a_pause_opens_again_and_the_pause_ends_by_itself
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     let events = alone.lab.must(&["events"]).unwrap();
-    assert!(events.contains("agreed to end"), "{events}");
+    assert!(events.contains("requested duration has passed"), "{events}");
 }
 
 /// Scenario: Two of three nodes are gone.

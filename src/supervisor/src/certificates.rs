@@ -130,7 +130,7 @@ fn revoked(certificate: &Certificate) -> FindingView {
             "{} dials with a revoked certificate, and is refused",
             certificate.holder
         ),
-        lost_guarantee: "availability: it takes no part".to_owned(),
+        lost_guarantee: "availability: it cannot connect".to_owned(),
         remedy:
             "if it is yours, stop it or give it a new key with `quorate pki issue`; otherwise a stolen key is in use"
                 .to_owned(),
@@ -152,19 +152,19 @@ fn findings(certificates: &[Certificate], authorities: &[Life], now: UnixMillis)
     let renew = "`quorate pki renew DIR`, and replace its files, or set `renewal` for the supervisors (docs/runbooks/certificate-expiry.md)";
     for certificate in of(Age::Ended) {
         let (holder, day) = (&certificate.holder, certificate.life.last_day());
-        let problem = format!("the certificate of {holder} ended on {day}");
+        let problem = format!("the certificate of {holder} expired on {day}");
         let lost = "none between the parts, which still accept it; browsers and other programs refuse it";
         find("ended", SeverityView::Critical, problem, lost, renew);
     }
     for certificate in of(Age::Due) {
         let (holder, day) = (&certificate.holder, certificate.life.last_day());
-        let problem = format!("the certificate of {holder} ends on {day}; two thirds of its life are over");
+        let problem = format!("the certificate of {holder} expires on {day}; two thirds of its lifetime have passed");
         find("due", SeverityView::Warning, problem, "none yet", renew);
     }
     let renew_all = "`quorate pki renew DIR --cluster ID`, and replace their files; nothing is restarted";
     if let Some(names) = names(&of(Age::Endless)) {
-        let problem = format!("these certificates never end: {names}");
-        let lost = "access: whoever copies one can use it for ever";
+        let problem = format!("these certificates never expire: {names}");
+        let lost = "access: a stolen certificate stays valid indefinitely";
         find("endless", SeverityView::Warning, problem, lost, renew_all);
     }
     if let Some(names) = names(
@@ -174,15 +174,16 @@ fn findings(certificates: &[Certificate], authorities: &[Life], now: UnixMillis)
             .collect::<Vec<_>>(),
     ) {
         let problem = format!("these certificates name no cluster: {names}");
-        let lost = "access: other clusters that have the same authority may take such a certificate for one of theirs";
+        let lost = "access: other clusters with the same CA accept these certificates";
         find("no_cluster", SeverityView::Warning, problem, lost, renew_all);
     }
     for life in authorities {
         let (age, day) = (life.age(now), life.last_day());
         if matches!(age, Age::Due | Age::Ended) {
-            let problem = format!("the authority's own certificate ends, or has ended, on {day}");
-            let lost = "none between the parts; browsers and other programs refuse what it has signed from then on";
-            let remedy = "make a new one beside it: docs/runbooks/certificate-expiry.md";
+            let problem = format!("the authority's own certificate expires, or has expired, on {day}");
+            let lost =
+                "none between Quorate's components; browsers and other clients refuse its certificates after that date";
+            let remedy = "rotate the CA: docs/runbooks/certificate-expiry.md";
             find("authority", SeverityView::Warning, problem, lost, remedy);
         }
     }

@@ -46,7 +46,7 @@ pub enum Error {
         source: io::Error,
     },
     /// The Kubernetes API cannot be used, though the configuration has a section for it.
-    #[error("cannot serve pods, as the section `kubernetes` asks for")]
+    #[error("cannot use the Kubernetes API, which the section `kubernetes` requires")]
     Kubernetes(#[from] KubernetesError),
     /// The authority that signs routers' certificates is unusable.
     #[error("cannot sign routers' certificates (`kubernetes.routers`)")]
@@ -62,11 +62,11 @@ pub enum Error {
     Thread(#[source] io::Error),
     /// Raft has stopped.
     #[error(
-        "Raft has stopped, mostly for a disk that is full or fails; the log says why. Mend that, then start it again"
+        "Raft has stopped, usually because of a full or failing disk; fix the cause shown in the log, then restart"
     )]
     RaftStopped,
     /// The data folder cannot be used.
-    #[error("cannot use the data folder `{}`; check its owner, mode and free space", data_dir.display())]
+    #[error("cannot use the data directory `{}`; check its owner, mode and free space", data_dir.display())]
     DataFolder {
         /// The folder.
         data_dir: PathBuf,
@@ -94,7 +94,7 @@ pub enum Error {
         data_dir: PathBuf,
     },
     /// The note whose folder it is cannot be read.
-    #[error("`{}` is damaged; if the folder is this supervisor's, remove that file and start again", path.display())]
+    #[error("`{}` is damaged; if the directory is this supervisor's, remove that file and start again", path.display())]
     Owner {
         /// The file.
         path: PathBuf,

@@ -222,7 +222,7 @@ impl Group {
         };
         Some(if let Some(witness) = &self.witness {
             format!(
-                "supervisor {} is not in touch with a leader, but {witness} is: the others go on without it. Ask them (`--api`), and {RAFT_PORT}",
+                "supervisor {} is not in touch with a leader, but {witness} is: the others continue without it. Query them (`--api`), and {RAFT_PORT}",
                 self.view.answered_by
             )
         } else if !self.bad_disks.is_empty() {
@@ -237,7 +237,7 @@ impl Group {
             )
         } else if self.view.members.iter().all(|it| it.role == MemberRole::Absent) {
             format!(
-                "supervisor {} is no member of a group yet: it waits for a leader to let it in, or for the others to found a new one",
+                "supervisor {} is not a member of a group yet: it waits for a leader to admit it, or for the others to form a new one",
                 self.view.answered_by
             )
         } else if self.hindrance == Some(Hindrance::Uncommitted) {
@@ -248,8 +248,8 @@ impl Group {
             // A follower does not know which links the leader lacks.
             let leads = self.view.leader.as_ref() == Some(&self.view.answered_by);
             format!(
-                "the leader has its majority, but no link from {}: nobody confirms the loss of a machine, and a server that crashes is \
-                 replaced only if the leader hears the agents; see that they run, and mend the network to the leader's link port",
+                "the leader has its majority, but no link from {}: the loss of a machine cannot be confirmed, and a server that crashes \
+                 is replaced only if the leader reaches the agents; check that they run, and repair the network to the leader's link port",
                 if leads {
                     missing.join(", ")
                 } else {
@@ -258,19 +258,19 @@ impl Group {
             )
         } else if !self.voteless.is_empty() {
             let away = if missing.is_empty() {
-                "; if most logs are lost for good, see docs/runbooks/two-of-three-supervisors-lost.md".to_owned()
+                "; if most logs are permanently lost, see docs/runbooks/two-of-three-supervisors-lost.md".to_owned()
             } else {
                 format!("; bring back {}{first}", missing.join(", "))
             };
             format!(
-                "no majority of the supervisors has a vote: {} started without a log, and only a majority can let it in{away}",
+                "no majority of the supervisors has a vote: {} started without a log, and only a majority can admit it{away}",
                 self.voteless.join(", ")
             )
         } else if missing.is_empty() {
             format!("the supervisors have no leader whom a majority acknowledges; {RAFT_PORT}")
         } else {
             format!(
-                "no majority of the supervisors is there, missing: {}{first}; see that they run and do not hang, or mend the network{}",
+                "no majority of the supervisors is reachable, missing: {}{first}; check that they run and do not hang, or repair the network{}",
                 missing.join(", "),
                 self.besides(missing.len())
             )
@@ -281,9 +281,12 @@ impl Group {
     fn besides(&self, missing: usize) -> String {
         if !self.stragglers.is_empty() {
             let stragglers = self.stragglers.join(", ");
-            format!(". The leader's log does not reach {stragglers}, though it is heard: {RAFT_PORT}")
+            format!(". The leader's log does not reach {stragglers}, though its link is up: {RAFT_PORT}")
         } else if missing * 2 > self.view.members.len() {
-            format!(" (if only {} is cut off, they go on without it)", self.view.answered_by)
+            format!(
+                " (if only {} is cut off, they continue without it)",
+                self.view.answered_by
+            )
         } else {
             format!(". The rest cannot keep a leader: {RAFT_PORT}")
         }

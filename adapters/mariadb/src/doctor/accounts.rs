@@ -97,10 +97,11 @@ fn judge_replication(found: Option<&Privileges>, known: &Account) -> Option<Find
         code: "account.replication".to_owned(),
         severity: Severity::Critical,
         problem: format!("{REPLICATION_USER}@localhost {what}"),
-        lost_guarantee: "availability: a replica whose connection breaks cannot come back, and the last one takes the writes with it".to_owned(),
+        lost_guarantee: "availability: a disconnected replica cannot reconnect, and writes stop with the last one"
+            .to_owned(),
         remedy: format!(
-            "on the primary, as `admin`: CREATE OR REPLACE USER {account} IDENTIFIED BY the password in the file `replication`; \
-             GRANT {name} ON *.* TO {account}. Restart nothing before that: a replica that is restarted could not come back"
+            "on the primary, as `admin`: CREATE OR REPLACE USER {account} IDENTIFIED BY the password in the file `replication`; GRANT \
+             {name} ON *.* TO {account}. Restart nothing before that: a restarted replica could not reconnect"
         ),
     })
 }
@@ -121,7 +122,7 @@ fn judge_login(found: &Privileges, known: &Account) -> Option<Finding> {
         code: "account.router_password".to_owned(),
         severity: Severity::Critical,
         problem: format!("{ROUTER_USER}@localhost {what}"),
-        lost_guarantee: "availability: a router that starts or connects anew refuses its clients".to_owned(),
+        lost_guarantee: "availability: a router that starts or reconnects refuses its clients".to_owned(),
         remedy: format!("on the primary, as `admin`: ALTER USER '{ROUTER_USER}'@'localhost' {change}"),
     })
 }
@@ -153,8 +154,8 @@ fn judge_router(found: Option<&Privileges>) -> Option<Finding> {
         severity: Severity::Warning,
         problem,
         lost_guarantee:
-            "routers cannot check their clients' passwords or find out what became of a lost statement, so \
-                         they serve connections through `tunnel` only"
+            "routers cannot check their clients' passwords or determine the outcome of an interrupted statement, so they serve \
+                         connections through `tunnel` only"
                 .to_owned(),
         remedy: format!("on the primary: {}", remedy.join("; ")),
     })
@@ -167,7 +168,7 @@ fn judge_excess(found: &Privileges) -> Option<Finding> {
         code: "account.router_binlog".to_owned(),
         severity: Severity::Warning,
         problem: format!("{ROUTER_USER}@localhost holds {name}"),
-        lost_guarantee: "whoever can read a router's files can read every change of every table".to_owned(),
+        lost_guarantee: "anyone who can read a router's files can read every change of every table".to_owned(),
         remedy: format!(
             "on the primary: {}; routers older than the agents need it, upgrade them first",
             router_revocation(&format!("'{ROUTER_USER}'@'localhost'"))
@@ -194,7 +195,7 @@ fn judge(user: &str, host: &str, privileges: &Privileges, agent: &str) -> Vec<Fi
             code: "account.unix_socket".to_owned(),
             severity: Severity::Critical,
             problem: format!("{user}@{host} may log in by its operating system user"),
-            lost_guarantee: "everybody who passes the door arrives as the agent's user and needs no password for it"
+            lost_guarantee: "every client of the agent's proxy connects as the agent's OS user and needs no password for this account"
                 .to_owned(),
             remedy: format!("ALTER USER '{user}'@'{host}' IDENTIFIED BY a password, or DROP USER"),
         });
@@ -215,8 +216,8 @@ fn judge_domain(user: &str, host: &str, privileges: &Privileges) -> Option<Findi
         severity: Severity::Warning,
         problem: format!("{user}@{host} holds {names} and may set gtid_domain_id"),
         lost_guarantee: format!(
-            "what it writes in domain {LOCAL_DOMAIN} is acknowledged by replicas that do not keep it; the primary's term is ended \
-             when that is seen"
+            "its writes in domain {LOCAL_DOMAIN} are acknowledged by replicas that discard them; the primary is deposed when that is \
+             detected"
         ),
         remedy: format!("REVOKE {names} ON *.* FROM '{user}'@'{host}'"),
     })
@@ -226,7 +227,7 @@ fn unreadable(user: &str, host: &str) -> Finding {
     Finding {
         code: "account.unreadable".to_owned(),
         severity: Severity::Warning,
-        problem: format!("the entry of {user}@{host} in mysql.global_priv is not what the server writes"),
+        problem: format!("the entry of {user}@{host} in mysql.global_priv has an unexpected format"),
         lost_guarantee: "whether it can write to a replica is unknown".to_owned(),
         remedy: format!("DROP USER '{user}'@'{host}' and create it anew with CREATE USER and GRANT"),
     }

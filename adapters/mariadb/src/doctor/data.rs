@@ -17,8 +17,11 @@ fn unappliable(facts: &Facts) -> Option<Finding> {
     Some(Finding {
         code: "replication.stuck".to_owned(),
         severity: Severity::Critical,
-        problem: format!("replication is stuck for good at error {}: {}", error.code, error.text),
-        lost_guarantee: "this node receives what the primary writes and cannot apply it: it serves old rows and cannot become primary"
+        problem: format!(
+            "replication is permanently stuck at error {}: {}",
+            error.code, error.text
+        ),
+        lost_guarantee: "this node cannot apply the primary's writes: it serves stale rows and cannot become primary"
             .to_owned(),
         remedy: "rebuild this node from another one; see the runbook node-diverged".to_owned(),
     })

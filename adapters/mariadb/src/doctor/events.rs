@@ -30,10 +30,10 @@ pub(super) async fn check(session: &mut Session, role: Role, deadline: Deadline)
         code: "event.runs_nowhere".to_owned(),
         severity: Severity::Warning,
         problem: format!("scheduled events run on no node: {}{more}", named.join(", ")),
-        lost_guarantee: "an invisible failover: what these events did is not done any more".to_owned(),
+        lost_guarantee: "a transparent failover: these scheduled events no longer run".to_owned(),
         remedy:
-            "on the primary: ALTER EVENT ... ENABLE for those that shall run, ALTER EVENT ... DISABLE for the others; \
-                 the agent's log says why each was left"
+            "on the primary: ALTER EVENT ... ENABLE for those that should run, ALTER EVENT ... DISABLE for the others; the agent's \
+                 log shows why each was skipped"
                 .to_owned(),
     }])
 }
@@ -42,13 +42,13 @@ pub(super) async fn check(session: &mut Session, role: Role, deadline: Deadline)
 async fn switched_off(session: &mut Session, deadline: Deadline) -> Result<Option<Finding>, SqlError> {
     let sql =
         "SELECT COUNT(*) FROM information_schema.EVENTS WHERE STATUS = 'ENABLED' AND @@GLOBAL.event_scheduler <> 'ON'";
-    let row = session.row("look whether events run", sql, deadline.left()).await?;
+    let row = session.row("check whether events run", sql, deadline.left()).await?;
     let idle = cell::<u64>(&row, 0).filter(|events| *events > 0);
     Ok(idle.map(|events| Finding {
         code: "event.runs_nowhere".to_owned(),
         severity: Severity::Warning,
         problem: format!("event_scheduler is off on the primary: {events} scheduled events run on no node"),
-        lost_guarantee: "what these events do is not done".to_owned(),
+        lost_guarantee: "these scheduled events do not run".to_owned(),
         remedy: "on the primary: SET GLOBAL event_scheduler=ON".to_owned(),
     }))
 }

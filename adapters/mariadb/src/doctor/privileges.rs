@@ -33,8 +33,9 @@ fn gone() -> Finding {
         code: GONE.to_owned(),
         severity: Severity::Critical,
         problem: "the agent's account was dropped".to_owned(),
-        lost_guarantee: "a quick failover: this node's agent cannot log in anew, so it could not lead".to_owned(),
-        remedy: "restart the agents, replicas first: each server makes its account anew when it starts".to_owned(),
+        lost_guarantee: "a quick failover: this node's agent cannot log in again, so the node cannot become primary"
+            .to_owned(),
+        remedy: "restart the agents, replicas first: each server recreates the account when it starts".to_owned(),
     }
 }
 

@@ -25,7 +25,7 @@ const DEFINITION: [u8; 2] = [0xfe, 0x01];
 /// How many tables a finding names.
 const NAMED_MAX: usize = 5;
 
-const OPERATION: &str = "look for tables that do harm";
+const OPERATION: &str = "check for unsafe tables";
 
 pub(super) async fn check(session: &mut Session, deadline: Deadline) -> Result<Vec<Finding>, SqlError> {
     let row = session.row(OPERATION, "SELECT @@datadir", deadline.left()).await?;
@@ -61,7 +61,7 @@ async fn keyless(session: &mut Session, deadline: Deadline) -> Result<Option<Fin
         code: "table.no_key".to_owned(),
         severity: Severity::Warning,
         problem: format!("no primary key, and no unique one without NULL: {}", named(&tables)),
-        lost_guarantee: "speed: after an UPDATE or DELETE of many rows replicas look for each row in the whole table. If the primary is lost \
+        lost_guarantee: "speed: after an UPDATE or DELETE of many rows replicas scan the whole table for each row. If the primary is lost \
                          meanwhile, writes wait until one of them is done"
             .to_owned(),
         remedy: "on the primary: ALTER TABLE ... ADD PRIMARY KEY".to_owned(),
@@ -134,8 +134,8 @@ impl Tables {
             severity: Severity::Warning,
             problem: format!("not InnoDB: {}", named(&self.non_transactional)),
             lost_guarantee:
-                "a crash after a write to such a table cannot take it back: rows can differ between nodes, and the old \
-                             primary can refuse to start and must be rebuilt"
+                "a write to such a table cannot be rolled back after a crash: rows can differ between nodes, and the old primary can \
+                             refuse to start and must be rebuilt"
                     .to_owned(),
             remedy: "on the primary: ALTER TABLE ... ENGINE=InnoDB".to_owned(),
         });

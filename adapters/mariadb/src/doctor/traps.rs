@@ -19,7 +19,7 @@ pub(super) async fn check(session: &mut Session, role: Role, deadline: Deadline)
         return Ok(Vec::new());
     }
     let sql = "SELECT @@GLOBAL.init_connect";
-    let row = session.row("read what logins carry out", sql, deadline.left()).await?;
+    let row = session.row("read the login statement", sql, deadline.left()).await?;
     let init_connect = cell::<String>(&row, 0).filter(|text| !text.trim().is_empty());
     let rows = session
         .rows("look for prepared transactions", "XA RECOVER", deadline.left())
@@ -40,9 +40,9 @@ fn carried_out(statement: &str) -> Finding {
         code: "variable.init_connect".to_owned(),
         severity: Severity::Notice,
         problem: format!("each login carries out init_connect: {statement}"),
-        lost_guarantee: "availability, where it fails: the server ends the connection of whoever may not do that, and logins wait for locks"
+        lost_guarantee: "availability, if it fails: the server disconnects accounts that may not run it, and logins wait for locks"
             .to_owned(),
-        remedy: "see that every account may carry it out, `quorate_router` included, or on the primary: SET GLOBAL init_connect=''".to_owned(),
+        remedy: "make sure that every account may run it, `quorate_router` included, or on the primary: SET GLOBAL init_connect=''".to_owned(),
     }
 }
 
@@ -55,7 +55,7 @@ fn unusable(altered: &[String]) -> Option<Finding> {
             "the next failover may not open: {tables} has lost a column, or has a trigger or a constraint"
         ),
         lost_guarantee: "failover: a new primary opens only after it has written to Quorate's own tables".to_owned(),
-        remedy: format!("on the primary, before anything is restarted: DROP TABLE {tables}; the agent makes it anew"),
+        remedy: format!("on the primary, before anything is restarted: DROP TABLE {tables}; the agent recreates it"),
     })
 }
 
@@ -63,10 +63,10 @@ fn held(prepared: &[String]) -> Option<Finding> {
     (!prepared.is_empty()).then(|| Finding {
         code: PREPARED.to_owned(),
         severity: Severity::Warning,
-        problem: format!("XA transactions are prepared and not ended: {}", named(prepared)),
-        lost_guarantee: "speed: whoever needs a row that they changed waits. They have no connection that could be killed, and outlive a failover"
+        problem: format!("XA transactions are prepared but not completed: {}", named(prepared)),
+        lost_guarantee: "speed: statements that need their rows wait. They have no connection that could be killed, and outlive a failover"
             .to_owned(),
-        remedy: "XA COMMIT or XA ROLLBACK for each on the primary, as whoever began it decides".to_owned(),
+        remedy: "XA COMMIT or XA ROLLBACK for each on the primary, as its transaction manager decides".to_owned(),
     })
 }
 
@@ -80,7 +80,7 @@ pub async fn give_back(
     server_id: u32,
     limit: Duration,
 ) -> Result<Vec<&'static str>, SqlError> {
-    const OPERATION: &str = "give back what is the server's own";
+    const OPERATION: &str = "restore system objects";
     let deadline = Deadline::after(limit);
     let sql = "SELECT @@GLOBAL.server_id, CAST(@@GLOBAL.tx_read_only AS UNSIGNED), @@datadir";
     let row = session.row(OPERATION, sql, deadline.left()).await?;

@@ -8,7 +8,7 @@ use crate::output::Exit;
 
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct CompletionsOptions {
-    /// Which shell
+    /// The shell
     #[arg(value_enum)]
     shell: Shell,
 }

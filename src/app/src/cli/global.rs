@@ -10,10 +10,10 @@ use crate::output::ColorChoice;
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Global options")]
 pub(crate) struct Global {
-    /// Point the operator's verbs at a lab: its folder
+    /// Run the command against the lab in this directory
     #[arg(long, global = true, env = "QUORATE_LAB", value_name = "DIR", hide_env_values = true)]
     pub(crate) lab: Option<PathBuf>,
-    /// REST API of a supervisor; give several, the leader is found
+    /// URL of a supervisor's REST API; with several, the leader is found automatically
     #[arg(
         long,
         global = true,
@@ -49,7 +49,7 @@ pub(crate) struct Global {
 /// The options of a verb that is about one cluster.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct Within<T: Args> {
-    /// The cluster that is meant; needed where the supervisors look after several
+    /// The cluster; required if the command applies to one and there are several
     #[arg(long, env = "QUORATE_CLUSTER", value_name = "NAME", hide_env_values = true)]
     pub(crate) cluster: Option<String>,
     #[command(flatten)]

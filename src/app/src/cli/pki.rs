@@ -17,23 +17,23 @@ pub(super) struct PkiOptions {
 
 #[derive(Debug, Clone, clap::Subcommand)]
 enum PkiVerb {
-    /// Make a root certificate, and one certificate per named process
+    /// Create a CA, and one certificate per named process
     Init(Certificates),
-    /// Make more certificates from an existing root; the same name again replaces its certificate
+    /// Issue certificates from an existing CA; an existing name gets a replacement
     Issue(Certificates),
-    /// Make new certificates, with the same names, for those of which two thirds of their life are over
+    /// Renew the certificates that are past two thirds of their lifetime
     Renew(RenewOptions),
-    /// Revoke certificates: writes ca.crl, to be copied to wherever ca.crt is; running processes take it up
+    /// Revoke certificates: writes ca.crl, which must be copied next to every ca.crt; running processes reload it
     Revoke(RevokeOptions),
 }
 
 #[derive(Debug, Clone, clap::Args)]
 struct Certificates {
-    /// The authority's folder; ca.key in it belongs on no server
+    /// The CA directory; do not copy its ca.key to servers
     #[arg(value_name = "DIR")]
     dir: PathBuf,
-    /// The cluster's id, as in the configuration; its parts refuse those of other clusters. Several for supervisors of several.
-    /// Omitting it is deprecated: every cluster that trusts this authority then accepts the certificates
+    /// The cluster's id, as in the configuration; components refuse certificates of other clusters. Repeat it for supervisors of several
+    /// clusters. Omitting it is deprecated: every cluster that trusts this authority then accepts the certificates
     #[arg(long, value_name = "ID")]
     cluster: Vec<String>,
     #[command(flatten)]
@@ -50,48 +50,48 @@ struct Certificates {
     /// A Redis server, for its `tls-cert-file`: c1
     #[arg(long, value_name = "ID[=HOST,..]")]
     redis: Vec<String>,
-    /// Servers of SeaweedFS, for their `security.toml` (`quorate storage security`): w1
+    /// SeaweedFS servers, for their `security.toml` (`quorate storage security`): w1
     #[arg(long, value_name = "ID[=HOST,..]")]
     seaweedfs: Vec<String>,
 }
 
 #[derive(Debug, Clone, Copy, clap::Args)]
 struct LifeOptions {
-    /// How many days the certificates last; `quorate doctor` warns when two thirds are over
+    /// Validity in days; `quorate doctor` warns after two thirds of it
     #[arg(long, value_name = "DAYS", default_value_t = quorate_api::pki::DAYS, value_parser = clap::value_parser!(u32).range(1..=i64::from(DAYS_MAX)))]
     days: u32,
 }
 
 #[derive(Debug, Clone, clap::Args)]
 struct RenewOptions {
-    /// The authority's folder
+    /// The CA directory
     #[arg(value_name = "DIR")]
     dir: PathBuf,
-    /// The cluster to name; unless given, the one that each certificate names
+    /// The cluster id for the new certificates [default: that of the old ones]
     #[arg(long, value_name = "ID")]
     cluster: Vec<String>,
     #[command(flatten)]
     life: LifeOptions,
-    /// Renew all of them, whatever their age
+    /// Renew all certificates regardless of age
     #[arg(long)]
     all: bool,
 }
 
 #[derive(Debug, Clone, clap::Args)]
 struct RevokeOptions {
-    /// The authority's folder
+    /// The CA directory
     #[arg(value_name = "DIR")]
     dir: PathBuf,
-    /// Every certificate of this supervisor so far
+    /// Revoke all existing certificates of this supervisor
     #[arg(long, value_name = "ID")]
     supervisor: Vec<String>,
-    /// Every certificate of this agent so far
+    /// Revoke all existing certificates of this agent
     #[arg(long, value_name = "ID")]
     agent: Vec<String>,
-    /// Every certificate of this router so far
+    /// Revoke all existing certificates of this router
     #[arg(long, value_name = "ID")]
     router: Vec<String>,
-    /// Every certificate of this Redis server so far
+    /// Revoke all existing certificates of this Redis server
     #[arg(long, value_name = "ID")]
     redis: Vec<String>,
     /// The certificate with this serial number, in hexadecimal
@@ -186,8 +186,8 @@ fn issue_all(
 fn usable<T>(found: Result<T, PkiError>, dir: &Path) -> anyhow::Result<T> {
     found.map_err(|error| {
         Problem::new(
-            format!("cannot use `{}` as an authority's folder", dir.display()),
-            "`quorate pki init DIR` makes a new one; `quorate pki issue DIR` adds certificates to an existing one",
+            format!("cannot use `{}` as a CA directory", dir.display()),
+            "`quorate pki init DIR` creates a new one; `quorate pki issue DIR` adds certificates to an existing one",
         )
         .because(error)
         .into()
@@ -234,8 +234,8 @@ fn issue(authority: &Authority, role: Role, name: &str, hosts: &str) -> anyhow::
         .collect();
     let files = authority.issue(role, name, &hosts).map_err(|error| {
         Problem::new(
-            format!("cannot make a certificate for `{name}`"),
-            "check the names, the hosts and the folder",
+            format!("cannot issue a certificate for `{name}`"),
+            "check the names, the hosts and the directory",
         )
         .because(error)
     })?;
@@ -253,7 +253,7 @@ fn renew(console: Console, options: &RenewOptions) -> anyhow::Result<Exit> {
     let renewals = authority.renew(options.all).map_err(|error| {
         Problem::new(
             "not every certificate is renewed",
-            "check the folder, and repeat: what is done is not done again",
+            "check the directory and repeat; completed steps are skipped",
         )
         .because(error)
     })?;
@@ -278,7 +278,7 @@ fn renew(console: Console, options: &RenewOptions) -> anyhow::Result<Exit> {
             old.old.holder
         ));
     }
-    console.remark("replace the pairs on their hosts, key and certificate; running processes take them up");
+    console.remark("replace the keys and certificates on their hosts; running processes reload them");
     Ok(Exit::Ok)
 }
 
@@ -299,7 +299,7 @@ fn revoke(console: Console, options: &RevokeOptions) -> anyhow::Result<Exit> {
     let wanted: Vec<Which> = named.chain(options.serial.iter().cloned().map(Which::Serial)).collect();
     if wanted.is_empty() {
         return Err(Problem::usage(
-            "nothing is named that shall be revoked",
+            "no certificate to revoke was specified",
             "name it: --router r1, --agent, --supervisor, or --serial with a certificate's number",
         )
         .into());
@@ -309,13 +309,13 @@ fn revoke(console: Console, options: &RevokeOptions) -> anyhow::Result<Exit> {
         let unknown = matches!(&which, Which::Serial(serial) if !usable(authority.knows(serial), &options.dir)?);
         if unknown {
             console.remark(format_args!(
-                "{which} is of no certificate that is kept in this folder: compare it with `openssl x509 -serial` of the one you mean"
+                "{which} matches no certificate in this directory: compare it with `openssl x509 -serial` of the one you mean"
             ));
         }
         let revoked = authority.revoke(&which).map_err(|error| {
             let what = format!("cannot revoke `{which}`");
             let remedy =
-                "see the names in the folder; a serial number is in hexadecimal, as `openssl x509 -serial` prints it";
+                "see the names in the directory; a serial number is in hexadecimal, as `openssl x509 -serial` prints it";
             match error {
                 PkiError::NotIssued(_) => Problem::usage(what, remedy).because(error),
                 _ => Problem::new(what, "check the folder").because(error),

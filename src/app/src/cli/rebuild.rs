@@ -33,25 +33,25 @@ pub(super) struct RebuildOptions {
     /// The node whose data directory is replaced; the old one is kept in quarantine
     #[arg(value_name = "NODE")]
     node: String,
-    /// The node to copy from [default: the replica that serves least]
+    /// The node to copy from [default: the least loaded replica]
     #[arg(long, value_name = "NODE", conflicts_with = "cancel")]
     from: Option<String>,
-    /// Let the primary go on without a replica that acknowledges until the node is back, if there is no other
+    /// If there is no other replica, let the primary commit without acknowledgements until this node is back
     #[arg(long, conflicts_with = "cancel")]
     unprotected: bool,
-    /// The node is lost for good while nobody leads: let the others go on without the acknowledged writes that only it had. Includes `--unprotected`
+    /// Unblock a failover by declaring the node permanently lost. Acknowledged writes that only it had are lost. Implies `--unprotected`
     #[arg(long, conflicts_with_all = ["cancel", "from"])]
     accept_loss: bool,
-    /// Why; kept in the audit trail
+    /// The reason, for the audit trail
     #[arg(long, value_name = "TEXT")]
     why: Option<String>,
-    /// Only say what would be copied, from where and for how long
+    /// Only show the source, size and estimated duration
     #[arg(long, conflicts_with = "cancel")]
     dry_run: bool,
-    /// Call the rebuild off; possible until the copy takes the place of the old directory
+    /// Cancel the rebuild; possible until the copy replaces the old directory
     #[arg(long)]
     cancel: bool,
-    /// Return when it is decided, instead of waiting until the node is healthy
+    /// Return when the request is committed, instead of waiting until the node is healthy
     #[arg(long)]
     detach: bool,
 }
@@ -84,7 +84,7 @@ pub(super) async fn run(console: Console, global: &Global, options: RebuildOptio
         } else {
             let name = &options.node;
             console.line(format_args!(
-                "{led}. {name} is given up, and made anew when it is there"
+                "{led}. {name} is given up, and is rebuilt when it returns"
             ));
         }
         return Ok(Exit::Ok);
@@ -111,16 +111,16 @@ pub(super) async fn run(console: Console, global: &Global, options: RebuildOptio
         (None, Some(node)) => console.line(format_args!("{name} is rebuilt and healthy at {}", node.gtid)),
         (None, None) if options.cancel => {
             console.line(format_args!(
-                "called off: {name} keeps its data directory; the supervisors do not rebuild this one by themselves"
+                "cancelled: {name} keeps its data directory; the supervisors do not rebuild it automatically"
             ));
             if was_unprotected(&client).await.unwrap_or(false) {
                 console.line(
-                    "no replica acknowledges writes; a primary that goes on without one does so until one is back",
+                    "no replica acknowledges writes; a primary that continues without one does so until one is back",
                 );
             }
         }
         (None, None) => console.line(format_args!(
-            "{name} will be made anew; `quorate status` shows how far it is"
+            "{name} will be rebuilt; `quorate status` shows the progress"
         )),
     }
     Ok(Exit::Ok)
@@ -146,14 +146,15 @@ fn would(plan: &RebuildPlan, was_unprotected: bool) -> String {
             ""
         };
         return format!(
-            "would give up {node}: {from}, or a node that has as much, leads as soon as every other node is there or given up too. {missing}{unprotected}. \
-             Until {node} is rebuilt, the primary confirms writes alone if it has no replica, as with `--unprotected`"
+            "would give up {node}: {from}, or a node that has as much, becomes primary as soon as every other node is reachable or \
+             given up too. {missing}{unprotected}. Until {node} is rebuilt, the primary confirms writes alone if it has no replica, \
+             as with `--unprotected`"
         );
     }
     let much = match (plan.bytes, plan.copying_ms) {
         (Some(bytes), Some(ms)) => format!("{}, about {} if 64 MiB/s are allowed", Bytes(bytes), time::span(ms)),
         _ => format!(
-            "how much is not known yet, nor whether {node} has room for it: the agent of {from} measures it in a while"
+            "the size is not known yet, nor whether {node} has space for it: the agent of {from} measures it in a while"
         ),
     };
     format!("would replace the data directory of {node} by a copy of {from}'s: {much}")
@@ -184,13 +185,13 @@ async fn led(console: Console, client: &Client) -> anyhow::Result<String> {
         {
             progress.done();
             return Ok(format!(
-                "nobody leads yet: the election also waits for {id}. Bring it back, or `quorate rebuild {id} --accept-loss`"
+                "no primary yet: the election also waits for {id}. Bring it back, or `quorate rebuild {id} --accept-loss`"
             ));
         }
         if begun.elapsed() > LED_WITHIN {
             let why = cluster.alarms.into_iter().next();
             let why = why.unwrap_or_else(|| format!("epoch {} has no primary yet", cluster.epoch));
-            let hint = "what you agreed to holds until there is one; `quorate explain` says what it waits for";
+            let hint = "your consent applies until there is one; `quorate explain` shows what it waits for";
             return Err(Problem::new(why, hint).exiting(Exit::Refused).into());
         }
         progress.stage("the others elect a primary");
@@ -220,7 +221,7 @@ async fn watch(console: Console, client: &Client, name: &str, reply: &ActionRepl
                 progress.stage(words(console, &node));
             }
             Err(error) if answered.elapsed() >= UNANSWERED_MAX => return Err(problem(error)),
-            Err(_) => progress.stage("no supervisor answers; the rebuild goes on"),
+            Err(_) => progress.stage("no supervisor answers; the rebuild continues"),
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }
@@ -242,7 +243,7 @@ async fn look(
         None => Ok(find("node_registered").is_some()),
         Some(event) => Err(Problem::new(
             event.what.clone(),
-            "`quorate events` says by whom; ask again if it is still needed",
+            "`quorate events` shows by whom; repeat the command if it is still needed",
         )
         .exiting(Exit::Refused)),
     };
@@ -255,12 +256,12 @@ async fn look(
 fn words(console: Console, node: &NodeStatus) -> String {
     match &node.rebuild {
         Some(_) if node.state == NodeStateView::Silent => format!(
-            "{}: is made anew once its machine is back. What you asked for is decided, and Ctrl-C ends only this wait; \
-             `quorate status` shows whether writes go on",
+            "{}: is rebuilt once its machine is back. The request is committed, and Ctrl-C ends only this wait; `quorate status` \
+             shows whether writes continue",
             node.id
         ),
         Some(rebuild) if rebuild.from.is_none() => {
-            format!("{}: waits for its turn; `quorate explain` says why", node.id)
+            format!("{}: waits for its turn; `quorate explain` shows why", node.id)
         }
         Some(rebuild) if !console.live => {
             let trouble = rebuild

@@ -25,10 +25,10 @@ pub(super) struct RoleOptions {
     /// The role's configuration (YAML)
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
-    /// Only check the configuration and the files that it names: names the line and the field that is wrong
+    /// Only check the configuration and the files that it names: reports the line and field of an error
     #[arg(long)]
     check_config: bool,
-    /// Be killed when the process that started this one ends
+    /// Exit when the parent process exits
     #[arg(long, hide = true)]
     exit_with_parent: bool,
     #[command(flatten)]
@@ -94,7 +94,7 @@ where
         tracing::warn!(file = %options.config.display(), "{warning}");
     }
     if options.exit_with_parent {
-        set_parent_process_death_signal(Some(Signal::KILL)).context("asking to end with the parent")?;
+        set_parent_process_death_signal(Some(Signal::KILL)).context("setting the parent-death signal")?;
     }
     let mut builder = if threads == DECIDER {
         Builder::new_current_thread()

@@ -23,13 +23,13 @@ const ENDPOINTS_LAG: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Clone, Copy, clap::Subcommand)]
 pub(super) enum Hook {
-    /// Return when the router takes connections
+    /// Wait until the router accepts connections
     #[command(name = "await-router")]
     Router,
-    /// Return when nobody else in the pod has a TCP socket; the pod's grace period is the limit
+    /// Wait until no other process in the pod has a TCP socket, at most for the pod's grace period
     #[command(name = "await-application")]
     Application,
-    /// Return when Services lead no new connections here
+    /// Wait until Services send no new connections here
     #[command(name = "await-service")]
     Service,
 }
@@ -44,7 +44,7 @@ pub(super) async fn run(hook: Hook) -> anyhow::Result<Exit> {
             };
             timeout(START_MAX, listens)
                 .await
-                .context("the router does not start; its log says why")?;
+                .context("the router does not start; its log shows why")?;
         }
         Hook::Application => {
             let (mut seen, mut before) = (Instant::now(), BTreeSet::new());

@@ -20,16 +20,16 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct SwitchoverOptions {
-    /// Who shall take over [default: the best replica]
+    /// The new primary [default: the best replica]
     #[arg(long, value_name = "NODE")]
     to: Option<String>,
-    /// Why; kept in the audit trail [default: who ran the command, and where]
+    /// The reason, for the audit trail [default: who ran the command, and where]
     #[arg(long, value_name = "TEXT")]
     why: Option<String>,
-    /// Only if this is still the epoch
+    /// Only if this is still the current epoch
     #[arg(long, value_name = "N")]
     epoch: Option<u64>,
-    /// Only say what would happen
+    /// Only show what would happen
     #[arg(long)]
     dry_run: bool,
 }
@@ -69,7 +69,7 @@ pub(super) async fn run(console: Console, global: &Global, options: SwitchoverOp
     }
     if let Some(to) = instead {
         console.remark(format_args!(
-            "{to} was lost meanwhile and has not taken over; `quorate events` says why"
+            "{to} was lost meanwhile and has not taken over; `quorate events` shows why"
         ));
     }
     Ok(if handed_over { Exit::Ok } else { Exit::Refused })
@@ -111,7 +111,7 @@ async fn watch(client: &Client, epoch: u64) -> anyhow::Result<EpochView> {
             Ok(None) => format!("epoch {epoch} is not open after {} s", WATCH_MAX.as_secs()),
             Err(error) => format!("the switchover is decided as epoch {epoch}, and its outcome is not known: {error}"),
         };
-        let hint = "it goes on by itself as soon as it can; `quorate explain` says what it waits for";
+        let hint = "it continues automatically as soon as it can; `quorate explain` shows what it waits for";
         return Err(Problem::new(what, hint).exiting(Exit::Refused).into());
     }
 }
@@ -132,7 +132,7 @@ fn print_outcome(console: Console, opened: &EpochView) {
     let after = opened.opened_after_ms.map_or_else(|| "?".to_owned(), time::span);
     if opened.primary == opened.deposed {
         console.line(format_args!(
-            "aborted: {primary} serves again under epoch {}; `quorate epochs {}` says why",
+            "aborted: {primary} serves again under epoch {}; `quorate epochs {}` shows why",
             opened.epoch, opened.epoch
         ));
     } else {

@@ -151,7 +151,7 @@ pub(crate) fn adjust(view: &View<'_>, draft: &mut Draft) {
 /// under it yet, so nothing rests on the word of those who leave.
 fn open_alone(view: &View<'_>, draft: &mut Draft) {
     if let Some((node, why)) = nobody_left(view) {
-        let why = format!("{why}: nobody can acknowledge the epoch row, and commits go on without protection");
+        let why = format!("{why}: no replica can acknowledge the epoch row, and commits continue without protection");
         propose(view, BTreeMap::new(), &node, why, draft);
     }
 }
@@ -193,7 +193,7 @@ fn remove(view: &View<'_>, primary: &NodeId, failing: &Failing, draft: &mut Draf
     }
     if all {
         let why = format!(
-            "{}: nobody can acknowledge, and commits go on without protection",
+            "{}: no replica can acknowledge, and commits continue without protection",
             failing.why
         );
         propose(view, BTreeMap::new(), node, why, draft);
@@ -217,7 +217,7 @@ fn remove(view: &View<'_>, primary: &NodeId, failing: &Failing, draft: &mut Draf
     match holder {
         Some(holder) => {
             let why = format!(
-                "leaves the ack set ({}): it can acknowledge nothing any more, and {holder} has received everything up to {end}",
+                "leaves the ack set ({}): it can no longer acknowledge, and {holder} has received everything up to {end}",
                 failing.why
             );
             propose(view, ack_set, node, why, draft);
@@ -242,7 +242,7 @@ fn fault(view: &View<'_>, node: &NodeId) -> Option<String> {
     let over = |since: Duration| since > patience && view.in_phase() > patience;
     let silence = view.silence(node);
     let Some(report) = view.report(node) else {
-        return over(silence).then(|| format!("not heard of for {}", ms(silence)));
+        return over(silence).then(|| format!("no report for {}", ms(silence)));
     };
     if over(silence) {
         return Some(format!("silent for {}", ms(silence)));
@@ -251,7 +251,7 @@ fn fault(view: &View<'_>, node: &NodeId) -> Option<String> {
         return Some("its data directory was replaced".to_owned());
     }
     if !view.spec.nodes.contains_key(node) {
-        return Some("it is not declared any more".to_owned());
+        return Some("it is no longer declared".to_owned());
     }
     let strayed = facts(report).and_then(|facts| facts.strayed.as_ref());
     if let Some(strayed) = strayed.filter(|_| !needed(view, node)) {

@@ -32,7 +32,7 @@ pub(crate) fn begin(view: &View<'_>, suspicion: Suspicion, draft: &mut Draft) {
     if view.state.paused.is_some() {
         match returned(view) {
             Ok(evidence) if suspicion.proven => {
-                draft.because("cluster", "paused, but the primary came back by itself: it opens again");
+                draft.because("cluster", "paused, but the primary has recovered: it reopens");
                 draft.change(Change::Begin {
                     epoch: view.epoch().next(),
                     cause: suspicion.cause,

@@ -93,7 +93,7 @@ fn unreached(view: &View<'_>, candidate: &NodeId, report: &AgentReport, draft: &
 /// Its disk has taken no writes since it was elected, or its server hangs. Its agent waits for the epoch row, so no step fails.
 fn stalled(view: &View<'_>, candidate: &NodeId, draft: &mut Draft) -> Option<Suspicion> {
     let (why, wanted) = if let Some(why) = view.bad_disk(candidate) {
-        (view.in_phase() >= APPLYING_MAX).then_some((why, "room on its disk"))?
+        (view.in_phase() >= APPLYING_MAX).then_some((why, "free space on its disk"))?
     } else {
         let why = view.hangs(candidate)?;
         (view.answer_age(candidate)? > STUCK_MAX).then_some((why, "its server"))?

@@ -19,7 +19,7 @@ pub(crate) enum Step {
 pub(crate) fn step(view: &View<'_>, node: &NodeId, report: &AgentReport) -> Step {
     let Some(facts) = facts(report) else {
         return Step::Gate(match &report.server {
-            ServerState::Down { exit: Some(exit) } => format!("its server ended ({exit}): boots behind the gate"),
+            ServerState::Down { exit: Some(exit) } => format!("its server exited ({exit}): restarts read-only"),
             _ => "boots behind the gate".to_owned(),
         });
     };
@@ -32,7 +32,7 @@ pub(crate) fn step(view: &View<'_>, node: &NodeId, report: &AgentReport) -> Step
         ));
     }
     if let Some(gtid) = view.errant(facts).first() {
-        return Step::Diverged(format!("{node} holds {gtid}, which nobody was entitled to write"));
+        return Step::Diverged(format!("{node} holds {gtid}, an errant transaction"));
     }
     if let Some(why) = outdated(view, node) {
         return Step::Outdated(why);
@@ -64,6 +64,6 @@ pub(crate) fn diverged(view: &View<'_>, node: &NodeId) -> Option<String> {
 pub(crate) fn unappliable(node: &NodeId, facts: &ServerFacts) -> Option<String> {
     let error = facts.unappliable.as_ref()?;
     Some(format!(
-        "{node} is stuck for good and needs a rebuild: it cannot carry out what the primary did: {error}"
+        "{node} is permanently stuck and needs a rebuild: it cannot apply the primary's changes: {error}"
     ))
 }

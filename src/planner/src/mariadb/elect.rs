@@ -60,10 +60,10 @@ pub(crate) fn elect(view: &View<'_>, draft: &mut Draft) {
         let mut waiting = if grounds.holding.is_empty() {
             grounds.missing
         } else {
-            vec![format!("a fit candidate: {}", unfit.join("; "))]
+            vec![format!("an eligible candidate: {}", unfit.join("; "))]
         };
         if only(view).is_some() {
-            waiting.push("or resume: in the pause nobody else may lead".to_owned());
+            waiting.push("or resume: no other node is promoted during a pause".to_owned());
         }
         draft.hold(format!("election in epoch {}", view.epoch()), waiting.join("; "), None);
         return;
@@ -137,7 +137,10 @@ fn all_busy(view: &View<'_>, candidates: &[Candidate<'_>], draft: &mut Draft) ->
         .filter_map(|candidate| obstacle(view, candidate.node, candidate.facts));
     let waiting: Vec<String> = waiting.collect();
     draft.hold(
-        format!("election in epoch {}: the first that is ready leads", view.epoch()),
+        format!(
+            "election in epoch {}: the first ready candidate is promoted",
+            view.epoch()
+        ),
         waiting.join("; or "),
         None,
     );
@@ -173,8 +176,8 @@ fn first_waits(view: &View<'_>, best: &Candidate<'_>, candidates: &[Candidate<'_
         && view.in_phase() < FIRST_WAIT;
     if waits {
         draft.hold(
-            format!("first election: {} could lead", best.node),
-            "every declared node, so that the preferred one leads",
+            format!("first election: {} could become primary", best.node),
+            "every declared node, so that the preferred one becomes primary",
             Some(view.seen.phase_since.after(FIRST_WAIT)),
         );
     }
@@ -257,8 +260,8 @@ const fn words(ground: &Ground) -> &'static str {
             "every member of the ack set is revoked and vouches, and it has received no less than any of them"
         }
         Kind::Dead => "the old primary is dead and it has received the whole binlog of it",
-        Kind::Frozen => "the old primary stands frozen and it has received everything up to there",
-        Kind::GivenUp => "an operator gave up those who are missing, and nobody else has received more",
-        Kind::Pristine => "nobody has written anything yet",
+        Kind::Frozen => "the old primary is frozen, and this node has received all of its writes",
+        Kind::GivenUp => "an operator declared the missing nodes lost, and no other node has received more",
+        Kind::Pristine => "nothing has been written yet",
     }
 }

@@ -28,10 +28,7 @@ pub(crate) fn forecast(view: &View<'_>) -> Forecast {
     };
     Forecast {
         successor: None,
-        note: format!(
-            "paused by {}: nobody takes over until {end}; then: {}",
-            pause.by, able.note
-        ),
+        note: format!("paused by {}: no failover until {end}; then: {}", pause.by, able.note),
         ..able
     }
 }
@@ -89,7 +86,7 @@ fn despite_cuts(view: &View<'_>, able: Forecast) -> Forecast {
         .find(|(node, _)| isolation(node).is_none() && cannot_attach(view, node).is_none());
     let note = match next {
         Some((node, _)) => format!("{node} would take over, some seconds late: {why}"),
-        None => format!("nobody could acknowledge the next primary's writes: {why}"),
+        None => format!("no replica could acknowledge the next primary's writes: {why}"),
     };
     Forecast {
         successor: next.map(|(node, _)| node.clone()),
@@ -178,7 +175,7 @@ pub(crate) fn dead_end(view: &View<'_>) -> Option<String> {
     match found {
         Err(why) => Some(why),
         Ok((node, facts)) if !elected && facts.strayed.is_some() && !is_away(view) => Some(format!(
-            "only {node} is left, whose data differ: the primary has some seconds to come back"
+            "only {node} is left, whose data differ: the primary has some seconds to recover"
         )),
         // The best of them: so all would stop half-way, and the primary may still live.
         Ok((node, facts)) if !elected => {
@@ -239,7 +236,7 @@ fn successor<'a>(view: &View<'a>, present_too: bool) -> Result<(&'a NodeId, &'a 
     let witness = participants(view, present_too).any(|node| node != best.0 && there(view, node).is_some());
     if !witness && !view.degrades() {
         return Err(format!(
-            "{} could lead, but nobody could acknowledge its writes until another node is back, the old primary or a replica",
+            "{} could become primary, but no replica could acknowledge its writes until another node is back, the old primary or a replica",
             best.0
         ));
     }
@@ -273,7 +270,7 @@ fn successors<'a>(view: &View<'a>, present_too: bool) -> Result<Vec<(&'a NodeId,
 }
 
 fn nobody(bad_disk: Option<String>) -> String {
-    let why = "no node that may lead holds everything that may have been acknowledged";
+    let why = "no eligible node holds everything that may have been acknowledged";
     bad_disk.map_or_else(|| why.to_owned(), |disk| format!("{why} and can take writes ({disk})"))
 }
 
@@ -353,6 +350,5 @@ pub(crate) fn last_one<'a>(view: &View<'a>) -> Result<&'a NodeId, String> {
             .find(|(_, facts)| applies(facts))
             .map(|(node, _)| *node),
     };
-    found
-        .ok_or_else(|| "nobody is there who has everything that may have been acknowledged and can apply it".to_owned())
+    found.ok_or_else(|| "no reachable node has and can apply all writes that may have been acknowledged".to_owned())
 }

@@ -11,7 +11,7 @@ pub(crate) fn form(view: &View<'_>, draft: &mut Draft) {
     let mut missing = Vec::new();
     for node in view.spec.nodes.keys() {
         if view.report(node).is_some() {
-            draft.order(node, Task::Revoke, "nobody leads yet: boots behind the gate and waits");
+            draft.order(node, Task::Revoke, "no primary yet: starts read-only and waits");
         }
         match untouched(view, node) {
             Ok(seen) => evidence.push(seen),
@@ -20,19 +20,16 @@ pub(crate) fn form(view: &View<'_>, draft: &mut Draft) {
     }
     let leads = view.spec.nodes.values().any(|spec| spec.priority > 0);
     if !leads {
-        missing.push("every declared node has priority 0: none may lead".to_owned());
+        missing.push("every declared node has priority 0: none can become primary".to_owned());
     }
     if view.spec.nodes.len() < 2 && !view.degrades() {
-        missing.push("only one node is declared: nobody could acknowledge its writes".to_owned());
+        missing.push("only one node is declared: no replica could acknowledge its writes".to_owned());
     }
     if !missing.is_empty() {
         draft.hold("first primary", missing.join("; "), None);
         return;
     }
-    draft.because(
-        "cluster",
-        "every declared node is up and untouched: the first epoch begins",
-    );
+    draft.because("cluster", "every declared node is up and empty: the first epoch begins");
     draft.change(Change::Begin {
         epoch: Epoch::ZERO.next(),
         cause: Cause::Bootstrap,
@@ -45,7 +42,7 @@ fn untouched(view: &View<'_>, node: &NodeId) -> Result<Evidence, String> {
         return Err(if view.report(node).is_some() {
             format!("{node}, silent for {}", ms(view.silence(node)))
         } else {
-            format!("{node}, which was not heard of yet")
+            format!("{node}, which has not reported yet")
         });
     };
     let Some(facts) = facts(report) else {
@@ -53,8 +50,8 @@ fn untouched(view: &View<'_>, node: &NodeId) -> Result<Evidence, String> {
     };
     if !report.pristine || !facts.binlog_state.is_empty() || !facts.applied.is_empty() {
         return Err(format!(
-            "a person: supervisors without memory meet data on {node} ({}); restore their Raft logs, or declare \
-             the cluster anew with empty data directories",
+            "an operator: supervisors with empty logs found data on {node} ({}); restore their Raft logs, or declare the cluster \
+             again with empty data directories",
             facts.applied
         ));
     }

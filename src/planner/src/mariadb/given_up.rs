@@ -46,7 +46,10 @@ pub(crate) fn given_up(view: &View<'_>, grounds: &mut Grounds) {
 }
 
 fn told(node: &NodeId, consent: &Rebuild) -> Evidence {
-    let fact = format!("given up by {} with all that only it had: {}", consent.by, consent.why);
+    let fact = format!(
+        "declared lost by {}, with the writes that only it had: {}",
+        consent.by, consent.why
+    );
     Evidence::new(node, fact)
 }
 
@@ -57,11 +60,16 @@ fn position<'a>(view: &View<'a>, node: &NodeId) -> Result<&'a GtidSet, String> {
     }
     let report = view
         .report(node)
-        .ok_or_else(|| format!("{node}, which was not heard of yet"))?;
+        .ok_or_else(|| format!("{node}, which has not reported yet"))?;
     if !view.known_directory(report) {
         return Err(format!("{node}, which has lost its data directory"));
     }
     let settled = facts(report).filter(|_| revoked(report, view.epoch()));
     let settled = settled.map(|facts| &facts.received);
-    settled.ok_or_else(|| format!("{node} to say what it has (last heard {} ago)", ms(view.silence(node))))
+    settled.ok_or_else(|| {
+        format!(
+            "{node} to report its position (last report {} ago)",
+            ms(view.silence(node))
+        )
+    })
 }

@@ -35,10 +35,10 @@ pub(crate) fn member_position<'a>(view: &View<'a>, member: &NodeId) -> Result<&'
     let epoch = view.epoch();
     let Some(report) = view.report(member) else {
         return Err(format!(
-            "{member}, which may hold acknowledged writes and was not heard of yet"
+            "{member}, which may hold acknowledged writes and has not reported yet"
         ));
     };
-    let heard = format!("last heard {} ago", ms(view.silence(member)));
+    let heard = format!("last report {} ago", ms(view.silence(member)));
     if view.state.ack_set.get(member) != Some(&report.incarnation) {
         return Err(format!(
             "an operator: {member} may have held acknowledged writes, but its data directory was replaced"

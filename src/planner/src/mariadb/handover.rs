@@ -23,7 +23,7 @@ pub(crate) fn on_planned_stop(view: &View<'_>, draft: &mut Draft) {
     if !view.fresh(primary).is_some_and(|report| report.wants_handover) {
         return;
     }
-    let what = format!("handover of {primary}, which is asked to stop");
+    let what = format!("handover of {primary}, which is shutting down");
     if view.state.paused.is_some() {
         draft.hold(what, "resume: the cluster is paused", None);
         return;
@@ -31,10 +31,10 @@ pub(crate) fn on_planned_stop(view: &View<'_>, draft: &mut Draft) {
     match precheck(view, None) {
         // Handed over to one that is stopping too, the role would only wander.
         Ok(target) if view.report(target).is_some_and(|report| report.wants_handover) => {
-            draft.hold(what, "a successor that is not asked to stop itself", None);
+            draft.hold(what, "a successor that is not shutting down itself", None);
         }
         Ok(target) => {
-            let why = format!("{primary} is asked to stop; {target} is caught up");
+            let why = format!("{primary} is shutting down; {target} is caught up");
             draft.because(primary, why.clone());
             draft.change(Change::Begin {
                 epoch: view.epoch().next(),
@@ -45,7 +45,7 @@ pub(crate) fn on_planned_stop(view: &View<'_>, draft: &mut Draft) {
                 evidence: vec![Evidence::new(primary, why)],
             });
         }
-        Err(refused) => draft.hold(what, format!("this to be mended: {}", refused.why), None),
+        Err(refused) => draft.hold(what, format!("this to be fixed: {}", refused.why), None),
     }
 }
 
@@ -71,7 +71,7 @@ pub(crate) fn hand_back(view: &View<'_>, draft: &mut Draft) {
         return;
     }
     let why = format!(
-        "{target} has caught up, and its server is older than that of {primary}: it leads until it is upgraded"
+        "{target} has caught up, and its server is older than that of {primary}: it is the primary until it is upgraded"
     );
     draft.because(target, why.clone());
     draft.change(Change::Begin {
@@ -98,7 +98,7 @@ pub(crate) fn to_reachable(view: &View<'_>, draft: &mut Draft) {
     }
     let Some(since) = unreached_since(view, primary) else {
         if let Some(router) = unheard_router(view, primary) {
-            let what = format!("handover, since no router that is heard can connect to {primary}");
+            let what = format!("handover, since no reporting router can connect to {primary}");
             let patience = ms(view.policy().router_patience);
             let waiting = format!(
                 "router {router}, which may still write there and is forgotten after {patience} of silence; or `quorate switchover`"
@@ -121,9 +121,9 @@ pub(crate) fn to_reachable(view: &View<'_>, draft: &mut Draft) {
     });
     match target {
         _ if view.state.paused.is_some() => draft.hold(what, "resume: the cluster is paused", None),
-        Err(refused) => draft.hold(what, format!("this to be mended: {}", refused.why), None),
+        Err(refused) => draft.hold(what, format!("this to be fixed: {}", refused.why), None),
         Ok(None) => draft.hold(what, "a replica that the routers reach", None),
-        Ok(_) if view.now < due => draft.hold(what, "certainty that it does not pass by itself", Some(due)),
+        Ok(_) if view.now < due => draft.hold(what, "the grace period for transient faults", Some(due)),
         Ok(Some(target)) => {
             let fact = format!("{why} ({})", unreachable(view, primary).unwrap_or_default());
             draft.because(primary, format!("{fact}: {target} takes over"));

@@ -30,27 +30,30 @@ pub fn loss_precheck(state: &State, seen: &Observations, now: Moment, node: &Nod
     // To give up the first of two nodes begins an epoch, which is not called blocked for some seconds.
     let goes_on = state.phase == Phase::Revoking && state.accepts_loss();
     let Some(view) = view.filter(|view| goes_on || service::blocked(view).is_some()) else {
-        let why = "writes go on, or a change of primary is under way: nothing has to be given up".to_owned();
+        let why = "writes continue, or a failover is in progress: no data needs to be given up".to_owned();
         return Err(refused(
             why,
-            "leave `--accept-loss` out, or wait: `quorate explain` says for what",
+            "omit `--accept-loss`, or wait: `quorate explain` shows what for",
         ));
     };
     let leads = |primary: &NodeId| view.state.phase == Phase::Open && view.fresh(primary).is_some();
     if let Some(primary) = state.primary.as_ref().filter(|primary| leads(primary)) {
-        let hint = "`--unprotected` in place of `--accept-loss` lets it go on without replicas";
-        return Err(refused(format!("{primary} leads and has everything"), hint));
+        let hint = "`--unprotected` in place of `--accept-loss` lets it continue without replicas";
+        return Err(refused(format!("{primary} is the primary and has all writes"), hint));
     }
     if !is_lost(&view, node) {
-        let hint = "give up only nodes that are lost for good; `quorate explain` names those that are waited for";
-        return Err(refused(format!("{node} is there, and so is what it has"), hint));
+        let hint = "give up only nodes that are permanently lost; `quorate explain` names those that are waited for";
+        return Err(refused(format!("{node} is reachable, and its data is intact"), hint));
     }
     if keeps_its_directory(&view, node) {
-        let hint = format!("`quorate rebuild {node} --cancel` starts its server again, so that what it has counts");
-        return Err(refused(format!("{node} is there with its old data directory"), &hint));
+        let hint = format!("`quorate rebuild {node} --cancel` starts its server again, so that its data counts");
+        return Err(refused(
+            format!("{node} is reachable with its old data directory"),
+            &hint,
+        ));
     }
     let leader = leader(&view).ok_or_else(|| {
-        let why = "nobody is there who could lead".to_owned();
+        let why = "no reachable node can become primary".to_owned();
         refused(why, "start the machine or the agent of a node that has its data")
     })?;
     let received = |node: &NodeId| view.report(node).and_then(facts).map(|facts| &facts.received);

@@ -139,7 +139,7 @@ fn judge(view: &View<'_>, report: &AgentReport, ailment: &Ailment) -> Option<(St
             if *failures >= FAILED_STARTS =>
         {
             let why = format!(
-                "its server ended {failures} times in a row while it started, for {lasted} ({})",
+                "its server exited {failures} times in a row during startup, for {lasted} ({})",
                 brief(exit)
             );
             Some((why, FAILING_FOR))

@@ -25,7 +25,7 @@ pub(crate) fn promote(view: &View<'_>, draft: &mut Draft) {
         required: view.state.required.clone(),
     };
     let does = match view.fresh(primary) {
-        Some(_) => "applies what it received, arms, writes the epoch row",
+        Some(_) => "applies its relay log, enables semi-sync, writes the epoch row",
         None => "it is silent, and gets this order when it is back",
     };
     draft.order(primary, task, format!("elected for epoch {}: {does}", view.epoch()));
@@ -129,7 +129,7 @@ fn read_fence(view: &View<'_>, primary: &NodeId) -> Result<Evidence, (String, Mo
         return Ok(Evidence::new("planner", "nobody led before"));
     };
     if old == primary {
-        return Ok(Evidence::new(old, "it leads on: there is no other old primary"));
+        return Ok(Evidence::new(old, "it remains primary: there is no other old primary"));
     }
     if view.policy().read_fence == ReadFence::Bounded {
         return Ok(Evidence::new(
@@ -159,7 +159,7 @@ fn read_fence(view: &View<'_>, primary: &NodeId) -> Result<Evidence, (String, Mo
         return Ok(Evidence::new(
             &view.seen.observer,
             format!(
-                "every lease of the old primary has ended: none was granted for {}",
+                "every lease of the old primary has expired: none was granted for {}",
                 ms(view.now.since(granted))
             ),
         ));
@@ -169,7 +169,7 @@ fn read_fence(view: &View<'_>, primary: &NodeId) -> Result<Evidence, (String, Mo
         format!(", that of router {}", names.join(", "))
     });
     Err((
-        format!("the word of {old} that it serves nobody{routers}, or the end of the lease"),
+        format!("confirmation from {old} that it serves no client{routers}, or the end of the lease"),
         until,
     ))
 }

@@ -168,6 +168,6 @@ fn serve(view: &View<'_>, draft: &mut Draft) {
             ack_set: ackset::wanted(view),
             routers: routers::wanted(view),
         };
-        draft.order(primary, task, format!("leads the open epoch {}", view.epoch()));
+        draft.order(primary, task, format!("primary of the open epoch {}", view.epoch()));
     }
 }

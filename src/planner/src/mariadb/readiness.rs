@@ -145,10 +145,10 @@ pub(crate) fn obstacle(view: &View<'_>, node: &NodeId, facts: &ServerFacts) -> O
             view.report(node).and_then(lacking).unwrap_or_default()
         )),
         Readiness::Halted => Some(format!(
-            "{node}, whose applier was stopped before the end of what it has received, and starts again once there is no primary"
+            "{node}, whose applier was stopped before the end of its relay log, and starts again once there is no primary"
         )),
         Readiness::Stopped => Some(format!(
-            "{node}, whose applier cannot go on to the end of what it has received: {}",
+            "{node}, whose applier cannot reach the end of its relay log: {}",
             facts.unappliable.as_deref().unwrap_or_default()
         )),
     }

@@ -30,7 +30,7 @@ pub(crate) fn begin(view: &View<'_>, draft: &mut Draft) {
         return;
     }
     for node in view.state.rebuilds.keys().filter(|node| view.fresh(node).is_none()) {
-        draft.hold(format!("rebuild of {node}"), "its agent to be heard of again", None);
+        draft.hold(format!("rebuild of {node}"), "its agent to report again", None);
     }
     let mut begun = false;
     for node in view.others().filter(|node| !view.state.rebuilds.contains_key(*node)) {
@@ -44,7 +44,7 @@ pub(crate) fn begin(view: &View<'_>, draft: &mut Draft) {
             draft.hold(what, "the rebuild before it: one at a time", None);
         } else {
             begun = true;
-            draft.because(node, format!("cannot come back by itself: {}; it is rebuilt", need.why));
+            draft.because(node, format!("cannot recover by itself: {}; it is rebuilt", need.why));
             draft.change(Change::RebuildBegan {
                 node: node.clone(),
                 incarnation: record.incarnation.clone(),
@@ -68,7 +68,7 @@ fn obstacle(view: &View<'_>, node: &NodeId, need: &Need) -> Option<(String, Opti
     }
     let record = view.state.nodes.get(node);
     if view.state.spared.get(node) == record.map(|record| &record.incarnation) {
-        let called_off = format!("an operator, who called it off: `quorate rebuild {node}` begins it again");
+        let called_off = format!("an operator, who cancelled it: `quorate rebuild {node}` restarts it");
         return Some((called_off, None));
     }
     if view.state.paused.is_some() {
@@ -76,11 +76,9 @@ fn obstacle(view: &View<'_>, node: &NodeId, need: &Need) -> Option<(String, Opti
     }
     if need.until.is_some() {
         let waiting = if need.again {
-            format!(
-                "time to pass since its last one, lest it is copied again and again for a cause that lasts (`quorate rebuild {node}` begins at once)"
-            )
+            format!("the minimum interval between automatic rebuilds (`quorate rebuild {node}` begins at once)")
         } else {
-            "certainty that it does not pass by itself".to_owned()
+            "the grace period for transient faults".to_owned()
         };
         return Some((waiting, need.until));
     }
@@ -142,7 +140,7 @@ fn call_off(view: &View<'_>, draft: &mut Draft) -> bool {
     let why = if leads(node) {
         "it is the primary by now"
     } else {
-        "it is not declared any more"
+        "it is no longer declared"
     };
     draft.because(node, format!("is not rebuilt: {why}"));
     draft.change(Change::RebuildCancelled {
@@ -194,7 +192,11 @@ pub(crate) fn order(view: &View<'_>, node: &NodeId, draft: &mut Draft) -> bool {
         }
     };
     let Some(door) = view.spec.nodes.get(source).map(|spec| spec.door.clone()) else {
-        draft.hold(what, format!("{source} to be declared: its door is not known"), None);
+        draft.hold(
+            what,
+            format!("{source} to be declared: its `door` address is not known"),
+            None,
+        );
         return false;
     };
     let task = Task::Rebuild {
@@ -202,7 +204,7 @@ pub(crate) fn order(view: &View<'_>, node: &NodeId, draft: &mut Draft) -> bool {
         source: source.clone(),
         source_door: door,
     };
-    let because = format!("is rebuilt from {source}, as {} asked: {}", rebuild.by, rebuild.why);
+    let because = format!("is rebuilt from {source}, as {} requested: {}", rebuild.by, rebuild.why);
     draft.order(node, task, because);
     true
 }
@@ -244,28 +246,28 @@ pub fn rebuild_precheck(
     let Some(view) = View::new(state, seen, now).filter(|view| view.state.phase != Phase::Forming) else {
         return Err(refused(
             "there has been no primary yet".to_owned(),
-            "wait until the first epoch is open; `explain` says what it waits for",
+            "wait until the first epoch is open; `explain` shows what it waits for",
         ));
     };
     let leads = |primary: &NodeId| view.state.phase == Phase::Open && view.fresh(primary).is_some();
     if !state.primary.as_ref().is_some_and(leads) {
         let hint = if unprotected {
-            "`explain` says what the next primary waits for. `--accept-loss` is for nodes that are lost for good"
+            "`explain` shows what the next primary waits for. `--accept-loss` is for nodes that are permanently lost"
         } else {
-            "wait for the next primary; `explain` says what it waits for. If nobody is left who could acknowledge, `--unprotected` lets it open \
-             alone"
+            "wait for the next primary; `explain` shows what it waits for. If no replica is left to acknowledge, `--unprotected` lets \
+             it open alone"
         };
         return alone(&view, node, from, unprotected).map_err(|why| refused(why, hint));
     }
     if state.primary.as_ref() == Some(node) {
         return Err(refused(
             format!("{node} is the primary"),
-            "hand its role over first; `quorate switchover --dry-run` says whether another node can take it",
+            "hand its role over first; `quorate switchover --dry-run` shows whether another node can take it",
         ));
     }
     if !unprotected {
-        let hint = "bring another replica back first; if there is none, `--unprotected` lets the primary go on without one until this node is \
-                    back: what is written meanwhile is on the primary only";
+        let hint = "bring another replica back first; if there is none, `--unprotected` lets the primary continue without one until this \
+                    node is back: writes made meanwhile exist on the primary only";
         may_leave(&view, node).map_err(|why| refused(format!("it waits for {why}"), hint))?;
     }
     // Of a directory that counts no more it does not matter whether it is there: it is made anew once its machine is back.
@@ -273,7 +275,7 @@ pub fn rebuild_precheck(
     if !unprotected && !there {
         return Err(refused(
             format!(
-                "the agent of {node} was not heard for {}, or its directory is not registered",
+                "the agent of {node} has not reported for {}, or its directory is not registered",
                 ms(view.silence(node))
             ),
             "start its agent; a node without one cannot be rebuilt",
@@ -288,7 +290,7 @@ pub fn rebuild_precheck(
         // It would only wait for room, and perhaps commits would go on without protection all that time.
         Some(why) => Err(refused(
             why,
-            "free some, for instance what lies in its `quarantine` folder, or enlarge the volume",
+            "free space, for example in its `quarantine` directory, or enlarge the volume",
         )),
         None => Ok(source),
     }
@@ -305,10 +307,10 @@ fn alone(view: &View<'_>, node: &NodeId, from: Option<&NodeId>, unprotected: boo
     }
     let leader = last_one(view)?;
     if leader == node {
-        return Err(format!("{node} is the one that would lead"));
+        return Err(format!("{node} would become the primary"));
     }
     match from {
-        Some(from) if from != leader => Err(format!("{leader} is the only source until it leads")),
+        Some(from) if from != leader => Err(format!("{leader} is the only source until it is promoted")),
         _ => Ok(leader.clone()),
     }
 }
@@ -320,7 +322,7 @@ fn lacking_room(view: &View<'_>, node: &NodeId, source: &NodeId) -> Option<Strin
     let free = report.probes.space?.free.saturating_add(report.reclaimable_bytes) >> 20;
     (free < needed).then(|| {
         format!(
-            "{node} has no room for a second copy: {needed} MiB are needed, {free} MiB are free or in its quarantine"
+            "{node} has no space for a second copy: {needed} MiB are needed, {free} MiB are free or in its quarantine"
         )
     })
 }

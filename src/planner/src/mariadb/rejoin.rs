@@ -15,7 +15,7 @@ pub(crate) fn orders(view: &View<'_>, draft: &mut Draft) {
     let Some(door) = view.spec.nodes.get(primary).map(|spec| spec.door.clone()) else {
         draft.hold(
             format!("replication from {primary}"),
-            format!("{primary} to be declared: its door is not known"),
+            format!("{primary} to be declared: its `door` address is not known"),
             None,
         );
         return;
@@ -24,7 +24,7 @@ pub(crate) fn orders(view: &View<'_>, draft: &mut Draft) {
         let Some(report) = view.report(node) else {
             draft.hold(
                 format!("{node} as a replica"),
-                "its agent, which was not heard of yet",
+                "its agent, which has not reported yet",
                 None,
             );
             continue;

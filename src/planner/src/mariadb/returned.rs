@@ -23,24 +23,23 @@ pub(crate) fn returned(view: &View<'_>) -> Result<Vec<Evidence>, String> {
         return Err(format!("{primary} has another data directory"));
     }
     if let Some(gtid) = view.errant(ours).first() {
-        return Err(format!("{primary} holds {gtid}, which nobody was entitled to write"));
+        return Err(format!("{primary} holds {gtid}, an errant transaction"));
     }
     if !ours.received.covers(&view.state.required) {
         return Err(format!("{primary} lacks a part of the agreed {}", view.state.required));
     }
     let mut evidence = vec![Evidence::new(
         primary,
-        format!(
-            "came back by itself in a pause, with everything up to {}",
-            ours.received
-        ),
+        format!("recovered during a pause, with everything up to {}", ours.received),
     )];
     for (member, incarnation) in &view.state.ack_set {
         let theirs = view
             .fresh(member)
             .filter(|report| report.incarnation == *incarnation && report.vouch)
             .and_then(facts)
-            .ok_or_else(|| format!("{member} may have received more than {primary} holds, and does not say"))?;
+            .ok_or_else(|| {
+                format!("{member} may have received more than {primary} holds, and has not reported its position")
+            })?;
         if !ours.received.covers(&theirs.received) {
             return Err(format!("{member} has received more than {primary} holds"));
         }

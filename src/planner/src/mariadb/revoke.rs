@@ -50,7 +50,7 @@ fn revoke_all(view: &View<'_>, draft: &mut Draft) {
         let Some(report) = view.report(node) else {
             draft.hold(
                 format!("revocation of {node}"),
-                "its agent, which was not heard of yet",
+                "its agent, which has not reported yet",
                 None,
             );
             continue;
@@ -65,7 +65,7 @@ fn revoke_all(view: &View<'_>, draft: &mut Draft) {
             format!("led before: must be killed and gated for epoch {}", view.epoch())
         } else {
             format!(
-                "must receive nothing under epochs below {} and say where it stands",
+                "must receive nothing under epochs below {} and report its position",
                 view.epoch()
             )
         };

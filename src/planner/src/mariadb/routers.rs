@@ -58,7 +58,7 @@ pub(crate) fn adjust(view: &View<'_>, draft: &mut Draft) {
             draft.because(
                 "routers",
                 format!(
-                    "there are more than {most}: doors may admit any, and none of them is waited for by name any more"
+                    "there are more than {most}: agents may admit any, and none of them is waited for by name any more"
                 ),
             );
             draft.change(Change::RoutersAdmitted {
@@ -70,7 +70,7 @@ pub(crate) fn adjust(view: &View<'_>, draft: &mut Draft) {
             let new = Admission::Named(&all - names);
             draft.because(
                 "routers",
-                format!("{new} reports: doors may admit it, and it must confirm every epoch"),
+                format!("{new} reports: agents may admit it, and it must confirm every epoch"),
             );
             draft.change(Change::RoutersAdmitted {
                 routers: Admission::Named(all),
@@ -82,7 +82,7 @@ pub(crate) fn adjust(view: &View<'_>, draft: &mut Draft) {
     if fewer == *agreed {
         return;
     }
-    let what = format!("end of the admission of routers that are away: {fewer} is left");
+    let what = format!("end of the admission of routers that are absent: {fewer} is left");
     let admitted = view
         .state
         .primary
@@ -93,10 +93,10 @@ pub(crate) fn adjust(view: &View<'_>, draft: &mut Draft) {
         .map(|report| &report.admitted);
     match admitted {
         Some(admitted) if admitted.is_within(&fewer) => {
-            draft.because("routers", format!("no door admits others than {fewer} any more"));
+            draft.because("routers", format!("agents now admit only {fewer}"));
             draft.change(Change::RoutersAdmitted { routers: fewer });
         }
-        Some(_) => draft.hold(what, "the primary's door to admit them no more", None),
+        Some(_) => draft.hold(what, "the primary's agent to stop admitting them", None),
         None => draft.hold(what, "a serving primary", None),
     }
 }

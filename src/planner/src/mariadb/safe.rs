@@ -38,7 +38,7 @@ pub(crate) fn grounds(view: &View<'_>) -> Grounds {
 
 fn ack_set_revoked(view: &View<'_>, grounds: &mut Grounds) {
     if view.state.ack_set.is_empty() {
-        let missing = "the old primary: the ack set was empty, so nobody else may hold what it acknowledged";
+        let missing = "the old primary: the ack set was empty, so it may be the only node with its acknowledged writes";
         grounds.missing.push(missing.to_owned());
         return;
     }
@@ -82,7 +82,7 @@ fn dead(view: &View<'_>, grounds: &mut Grounds) {
     let Some(report) = view.report(old) else {
         grounds
             .missing
-            .push(format!("or the end of the binlog of {old}, which was not heard of"));
+            .push(format!("or the end of the binlog of {old}, which has not reported"));
         return;
     };
     let harmless = report.promised >= view.epoch()
@@ -171,7 +171,7 @@ pub(crate) fn safe<'a>(view: &View<'a>, node: &NodeId, ground: &Ground) -> Resul
         return Err(format!("the server of {node} does not run"));
     };
     if view.spec.nodes.get(node).is_none_or(|spec| spec.priority == 0) {
-        return Err(format!("{node} has priority 0: it never leads"));
+        return Err(format!("{node} has priority 0: it is never promoted"));
     }
     if !view.known_directory(report) {
         return Err(format!("the data directory of {node} is not the registered one"));
@@ -184,14 +184,14 @@ pub(crate) fn safe<'a>(view: &View<'a>, node: &NodeId, ground: &Ground) -> Resul
         return Err(format!("{node} is not revoked for epoch {} yet", view.epoch()));
     }
     if let Some(gtid) = view.errant(facts).first() {
-        return Err(format!("{node} holds {gtid}, which nobody was entitled to write"));
+        return Err(format!("{node} holds {gtid}, an errant transaction"));
     }
     if let Some(error) = facts
         .unappliable
         .as_ref()
         .filter(|_| !facts.applied.covers(&facts.received))
     {
-        return Err(format!("{node} can never apply what it has received: {error}"));
+        return Err(format!("{node} can never apply its relay log: {error}"));
     }
     if ground.kind != Kind::GivenUp && !facts.received.covers(&view.state.required) {
         let agreed = &view.state.required;

@@ -88,13 +88,13 @@ fn unacknowledged(view: &View<'_>) -> Option<String> {
         view.phase_age()
     };
     let full = view.others().find(|node| view.bad_disk(node).is_some());
-    let room = full.map_or_else(String::new, |node| format!("make room on the disk of {node}, or "));
+    let room = full.map_or_else(String::new, |node| format!("free space on the disk of {node}, or "));
     let mend = stuck.map_or_else(String::new, |node| match cut(view, node, leader) {
         Some(why) => format!("check the firewalls ({why}), or "),
-        None => format!("mend what keeps {node} from replicating, or "),
+        None => format!("fix what keeps {node} from replicating, or "),
     });
     Some(format!(
-        "{leader} has everything and could lead: {room}{mend}{}{}{}{}",
+        "{leader} has everything and could become primary: {room}{mend}{}{}{}{}",
         another_server(view),
         or_kill(view),
         or_cancel(view),
@@ -127,7 +127,7 @@ fn alone(view: &View<'_>, missed: Duration, leader: &NodeId, first: &NodeId) -> 
     } else {
         ""
     };
-    format!(". If none comes back, {resume}`quorate rebuild {first} --unprotected` lets {leader} go on alone")
+    format!(". If none comes back, {resume}`quorate rebuild {first} --unprotected` lets {leader} continue alone")
 }
 
 /// The supervisors end it by themselves.
@@ -154,7 +154,7 @@ fn silent(view: &View<'_>, primary: &NodeId) -> Option<Blocked> {
     let connected: Vec<&NodeId> = view.state.ack_set.keys().filter(|node| fed(*node)).collect();
     if !connected.is_empty() && unreached_since(view, primary).is_some() {
         return Some(Blocked {
-            remedy: Some(format!("mend the network to {primary}; {}", or_replace(view))),
+            remedy: Some(format!("repair the network to {primary}; {}", or_replace(view))),
             ..passing(&format!(
                 "the primary {primary} is silent for {silence}, and no router can connect to it"
             ))
@@ -165,7 +165,7 @@ fn silent(view: &View<'_>, primary: &NodeId) -> Option<Blocked> {
         let pause = ms(pauses?.into_iter().min()?);
         return Some(Blocked {
             remedy: Some(format!(
-                "mend the network between {primary} and the supervisors, see its disk, and bring back any node that is missing"
+                "repair the network between {primary} and the supervisors, check its disk, and bring back any node that is missing"
             )),
             ..passing(&format!(
                 "the primary {primary} is silent for {silence}, and has written nothing for {pause}"
@@ -234,9 +234,7 @@ fn open(view: &View<'_>) -> Option<Blocked> {
     if let Some(node) = sound.max_by_key(|node| report.ackable.contains(*node)) {
         if !report.ackable.contains(node) {
             return Some(Blocked {
-                remedy: Some(
-                    "a majority of the supervisors lets it in again; or bring another replica back".to_owned(),
-                ),
+                remedy: Some("a majority of the supervisors readmits it; or bring another replica back".to_owned()),
                 ..passing(&format!("only {node} receives, and it was about to leave the ack set"))
             });
         }
@@ -246,7 +244,7 @@ fn open(view: &View<'_>) -> Option<Blocked> {
                 ms(stuck)
             ),
             remedy: Some(format!(
-                "see `SHOW PROCESSLIST` on {primary} for a lock that somebody holds, and its disk{}",
+                "see `SHOW PROCESSLIST` on {primary} for a blocking lock, and its disk{}",
                 if_paused(view)
             )),
             unknown: false,
@@ -285,8 +283,8 @@ fn runs(view: &View<'_>, node: &NodeId) -> bool {
 /// Ends the advice for a primary that may be replaced.
 const fn or_replace(view: &View<'_>) -> &'static str {
     match view.state.paused {
-        Some(_) => "or `quorate resume`: the forecast says whether another node takes over then",
-        None => "the forecast says whether another node can take over",
+        Some(_) => "or `quorate resume`: the forecast shows whether another node takes over then",
+        None => "the forecast shows whether another node can take over",
     }
 }
 
@@ -303,7 +301,9 @@ fn without_replicas(view: &View<'_>, primary: &NodeId, stuck: Duration) -> Block
     let missing = view.others().map(missing).collect::<Vec<_>>().join(", ");
     let (span, remedy) = (ms(stuck), bring_back(view, primary, stuck));
     Blocked {
-        why: format!("no write is acknowledged for {span}: {primary} leads, but every replica is missing: {missing}"),
+        why: format!(
+            "no write is acknowledged for {span}: {primary} is the primary, but every replica is missing: {missing}"
+        ),
         remedy: Some(remedy),
         unknown: false,
     }
@@ -316,13 +316,13 @@ fn bring_back(view: &View<'_>, primary: &NodeId, missed: Duration) -> String {
         None if view.others().all(|node| view.fresh(node).is_some()) => {
             format!("see its server, and its network to {primary}")
         }
-        None => "see that its machine, its agent and its server run, or mend its network".to_owned(),
+        None => "check that its machine, its agent and its server run, or repair its network".to_owned(),
     };
     // A rebuild needs room.
     let first = view.others().find(|node| view.bad_disk(node).is_none());
     let alone = first.map_or_else(String::new, |first| alone(view, missed, primary, first));
     format!(
-        "writes wait, and go on as soon as one is back: {how}{}{}{}{alone}",
+        "writes wait, and continue as soon as one is back: {how}{}{}{}{alone}",
         if_paused(view),
         or_kill(view),
         or_cancel(view)

@@ -76,7 +76,7 @@ pub fn doubt(plan: &Plan, state: &State, seen: &Observations, now: Moment) -> Op
     // A primary, and a replica that acknowledges.
     (unheard.len() >= 2).then(|| Blocked {
         why: format!(
-            "{NOT_KNOWN}: supervisor {me} has no quorum and does not hear {}, which may have gone on with the other supervisors",
+            "{NOT_KNOWN}: supervisor {me} has no quorum and has no report from {}, which may have continued with the other supervisors",
             names(&unheard)
         ),
         remedy: Some(match &blocked.remedy {
@@ -112,7 +112,7 @@ fn as_reported(view: &View<'_>, node: &NodeId) -> NodeVerdict {
         role,
         state: NodeState::Unknown,
         stuck: None,
-        note: format!("its agent says that it {says}"),
+        note: format!("its agent reports that it {says}"),
         ..judged
     }
 }

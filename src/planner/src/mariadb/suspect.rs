@@ -81,7 +81,7 @@ fn ended(view: &View<'_>, report: &AgentReport) -> Option<String> {
         Progress::Revoked { epoch } => Some(format!("its server was restarted behind the gate (epoch {epoch})")),
         Progress::Following { source, .. } => Some(format!("it replicates from {source}")),
         Progress::Busy { .. } | Progress::Stuck { .. } if facts(report).is_some_and(|facts| !facts.semi_sync_armed) => {
-            Some("its server is not armed any more: it was restarted behind the gate".to_owned())
+            Some("its server was restarted and is read-only".to_owned())
         }
         Progress::Busy { .. }
         | Progress::Stuck { .. }
@@ -94,7 +94,7 @@ fn ended(view: &View<'_>, report: &AgentReport) -> Option<String> {
 pub(super) fn down(exit: Option<&str>) -> String {
     exit.map_or_else(
         || "its server is not running".to_owned(),
-        |exit| format!("its server ended: {exit}"),
+        |exit| format!("its server exited: {exit}"),
     )
 }
 
@@ -162,7 +162,7 @@ fn silent(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> Option<Vec<Ev
     if stuck >= view.policy().stuck_commit {
         evidence.push(Evidence::new(
             primary,
-            format!("when last heard, commits had been stuck for {}", ms(stuck)),
+            format!("at its last report, commits had been stuck for {}", ms(stuck)),
         ));
         return Some(evidence);
     }
@@ -173,7 +173,7 @@ fn silent(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> Option<Vec<Ev
         if view.now < due {
             draft.hold(
                 what,
-                "certainty that the routers' cut does not pass by itself",
+                "the grace period for a transient network partition of the routers",
                 Some(due),
             );
             return None;
@@ -182,7 +182,7 @@ fn silent(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> Option<Vec<Ev
         return Some(evidence);
     }
     let waiting = if replicas.is_empty() {
-        "a replica to be heard of"
+        "a replica to report"
     } else if replicas
         .iter()
         .any(|node| view.hangs(node).is_some() && !cut.contains(node))
@@ -208,7 +208,7 @@ pub(super) fn here(view: &View<'_>, node: &NodeId, threshold: Duration) -> Evide
 
 pub(super) fn there(voter: &quorate_model::SupervisorId, node: &NodeId, silence: Option<Duration>) -> Evidence {
     let fact = silence.map_or_else(
-        || format!("never heard of {node}"),
+        || format!("no report ever received from {node}"),
         |silence| format!("nothing from {node} for {}", ms(silence)),
     );
     Evidence::new(voter, fact)
@@ -255,7 +255,7 @@ fn severed(view: &View<'_>, primary: &NodeId, node: &NodeId) -> Option<String> {
     let limit = view.policy().stuck_commit;
     let Some(report) = view.fresh(node) else {
         let silence = view.silence(node);
-        return (silence >= limit).then(|| format!("not heard of for {}", ms(silence)));
+        return (silence >= limit).then(|| format!("no report for {}", ms(silence)));
     };
     if !report.is_stuck()
         && view

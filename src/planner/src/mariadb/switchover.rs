@@ -60,7 +60,7 @@ pub(crate) fn precheck<'a>(view: &View<'a>, target: Option<&NodeId>) -> Result<&
     let Some(primary) = view.state.primary.as_ref().filter(|_| view.state.phase == Phase::Open) else {
         return Err(Refused::new(
             format!("epoch {} is not open: a change of primary is under way", view.epoch()),
-            "wait until it is open; `explain` says what it waits for",
+            "wait until it is open; `explain` shows what it waits for",
         ));
     };
     cooperates(view, primary)?;
@@ -85,14 +85,14 @@ pub(crate) fn precheck<'a>(view: &View<'a>, target: Option<&NodeId>) -> Result<&
         }
         if spec.priority == 0 {
             return Err(Refused::new(
-                format!("{node} has priority 0: it never leads"),
+                format!("{node} has priority 0: it is never promoted"),
                 "raise its priority in the declaration or name another node",
             ));
         }
         return match caught_up(view, primary, node) {
             Ok(_) => Ok(node),
             Err(why) => {
-                let usual = "mend that, or wait until it has caught up and can be reached";
+                let usual = "fix that, or wait until it has caught up and can be reached";
                 let first = lock(view, node).map_or(usual, |it| &it.remedy);
                 Err(Refused::new(why, format!("{first}, or name another node")))
             }
@@ -112,7 +112,7 @@ pub(crate) fn precheck<'a>(view: &View<'a>, target: Option<&NodeId>) -> Result<&
     fit.first().map(|(node, _)| *node).ok_or_else(|| {
         Refused::new(
             format!("no replica could take over: {}", whys.join("; ")),
-            "mend that first: a replica must run, have caught up, and be reached by the routers",
+            "fix that first: a replica must run, have caught up, and be reached by the routers",
         )
     })
 }
@@ -126,7 +126,7 @@ fn cooperates(view: &View<'_>, primary: &NodeId) -> Result<(), Refused> {
     };
     Err(Refused::new(
         format!("the primary {primary} {condition}: a handover needs its help"),
-        "`status` shows its condition; if it is lost, failover comes by itself",
+        "`status` shows its condition; if it is lost, failover is automatic",
     ))
 }
 
@@ -142,13 +142,13 @@ fn caught_up<'a>(view: &View<'a>, primary: &NodeId, node: &NodeId) -> Result<&'a
         return Err(format!("{node} is stuck: {why}"));
     }
     if let Some(why) = unreachable(view, node).filter(|_| unreachable(view, primary).is_none()) {
-        return Err(format!("routers cannot reach the door of {node} ({why})"));
+        return Err(format!("routers cannot reach the agent of {node} ({why})"));
     }
     let follows = matches!(&report.progress, Progress::Following { epoch, source }
         if *epoch == view.epoch() && source == primary);
     if follows && facts.io == IoThread::Yes && !facts.applier {
         return Err(format!(
-            "{node} receives and does not apply: its applier is stopped (`START SLAVE SQL_THREAD` there, if somebody stopped it)"
+            "{node} receives and does not apply: its applier is stopped (`START SLAVE SQL_THREAD` there, if it was stopped manually)"
         ));
     }
     if !follows || facts.io != IoThread::Yes {
@@ -167,7 +167,7 @@ fn caught_up<'a>(view: &View<'a>, primary: &NodeId, node: &NodeId) -> Result<&'a
     let has_witness = view.degrades() || view.others().any(|other| other != node && there(view, other).is_some());
     if let Some(why) = view.bad_disk(primary).filter(|_| !has_witness) {
         return Err(format!(
-            "nobody could acknowledge the writes of {node}: no other replica is there, and {primary} is stuck: {why}"
+            "no replica could acknowledge the writes of {node}: no other replica is reachable, and {primary} is stuck: {why}"
         ));
     }
     let position = view.report(primary).and_then(super::view::facts);
@@ -253,7 +253,7 @@ pub(crate) fn abort(view: &View<'_>, bound: GtidSet, why: &str, draft: &mut Draf
         return;
     };
     let said = format!(
-        "switchover aborted ({why}): it leads on under epoch {} with everything up to {bound}",
+        "switchover aborted ({why}): it remains primary under epoch {} with everything up to {bound}",
         view.epoch()
     );
     draft.because(old, said.clone());

@@ -40,7 +40,7 @@ pub(crate) fn verdict(view: &View<'_>, node: &NodeId) -> NodeVerdict {
             gtid: GtidSet::new(),
             lag_ms: None,
             age: None,
-            note: "not heard of yet".to_owned(),
+            note: "no report yet".to_owned(),
         };
     };
     let facts = facts(report);
@@ -94,10 +94,7 @@ fn role(view: &View<'_>, node: &NodeId, report: &AgentReport) -> NodeRole {
 
 fn condition(view: &View<'_>, node: &NodeId, report: &AgentReport) -> (NodeState, String) {
     if view.fresh(node).is_none() {
-        return (
-            NodeState::Silent,
-            format!("nothing heard for {}", ms(view.silence(node))),
-        );
+        return (NodeState::Silent, format!("no report for {}", ms(view.silence(node))));
     }
     if let Some(progress) = view.copying(node) {
         return (NodeState::Rebuilding, rebuilding(view, progress));
@@ -107,7 +104,7 @@ fn condition(view: &View<'_>, node: &NodeId, report: &AgentReport) -> (NodeState
             let note = exit.as_deref().unwrap_or("server not running").to_owned();
             return (NodeState::Down, note);
         }
-        (_, None) if report.wants_handover => return (NodeState::Down, "its agent was told to stop".to_owned()),
+        (_, None) if report.wants_handover => return (NodeState::Down, "its agent was signalled to stop".to_owned()),
         (_, None) => {
             return match view.bad_disk(node) {
                 Some(why) => (NodeState::Stuck, format!("its server is not up: {why}")),
@@ -123,7 +120,7 @@ fn condition(view: &View<'_>, node: &NodeId, report: &AgentReport) -> (NodeState
         return leading(view, report);
     }
     if holds_up_the_election(view, report) {
-        let note = "its data directory was replaced: what it had acknowledged is gone from there";
+        let note = "its data directory was replaced: it no longer has the writes that it acknowledged";
         return (NodeState::Stuck, note.to_owned());
     }
     if let Some(why) = diverged(view, node) {

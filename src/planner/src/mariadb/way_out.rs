@@ -4,7 +4,7 @@ use quorate_model::{AgentReport, GtidSet, NodeId, PLANNER, Phase, Rebuild, Rebui
 
 use super::view::{View, facts, revoked};
 
-const ROWS: &str = "(their rows in `quorate status` say what is missing)";
+const ROWS: &str = "(their rows in `quorate status` show what is missing)";
 
 pub(crate) fn consent<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a Rebuild> {
     view.state.rebuilds.get(node).filter(|rebuild| rebuild.accept_loss)
@@ -38,10 +38,10 @@ pub(crate) fn make_room(view: &View<'_>, first: &NodeId) -> String {
         .filter(|node| *node != first && view.bad_disk(node).is_some())
         .collect();
     if more.is_empty() {
-        return format!("make room on the disk of {first}, or mend it");
+        return format!("free space on the disk of {first}, or repair it");
     }
     format!(
-        "make room on the disk of {first}, and on {}, or mend them",
+        "free space on the disk of {first}, and on {}, or repair them",
         names(&more)
     )
 }
@@ -99,7 +99,7 @@ fn bring_up(view: &View<'_>) -> Option<String> {
         let too =
             (!away.is_empty()).then(|| format!(". Also get the servers of {} running and reachable", names(&away)));
         return Some(format!(
-            "first `quorate rebuild {node} --cancel`: {node} is there with its old data directory, and {}{}",
+            "first `quorate rebuild {node} --cancel`: {node} is reachable with its old data directory, and {}{}",
             at_stake(leader),
             too.unwrap_or_default()
         ));
@@ -156,14 +156,14 @@ fn has_forgotten(view: &View<'_>, node: &NodeId) -> bool {
 /// What to do about members that have [forgotten](has_forgotten). The nodes that are `away` may still have what these had.
 fn without(view: &View<'_>, leader: &NodeId, forgetful: &[&NodeId], away: &[&NodeId]) -> String {
     let (who, commands) = (names(forgetful), accept_loss(forgetful));
-    let useless = format!("do not wait for {who}: what was acknowledged there may be gone from its disk");
+    let useless = format!("do not wait for {who}: acknowledged writes may be gone from its disk");
     if away.is_empty() {
         let cost = nothing_at_stake(view, leader, forgetful)
             .unwrap_or_else(|| format!("Acknowledged writes that {leader} lacks are lost then"));
-        return format!("{useless}. With {commands} {leader} leads. {cost}");
+        return format!("{useless}. With {commands} {leader} becomes primary. {cost}");
     }
     format!(
-        "{useless}. First get the servers of {} running and reachable {ROWS}: {}. Then {commands} lets the node with most lead. {}",
+        "{useless}. First get the servers of {} running and reachable {ROWS}: {}. Then {commands} promotes the most advanced node. {}",
         names(away),
         at_stake(leader),
         remedy(away)
@@ -182,7 +182,7 @@ fn nothing_at_stake(view: &View<'_>, leader: &NodeId, lost: &[&NodeId]) -> Optio
     // An epoch that has not opened has acknowledged nothing beyond what its election required.
     if view.state.phase == Phase::Elected && has(required) {
         return Some(format!(
-            "{leader} has every acknowledged write, but an election needs the word of the ack set"
+            "{leader} has every acknowledged write, but an election needs confirmation from the ack set"
         ));
     }
     // Recovery truncates no commit that a client was told of (docs/decisions/mariadb-durability.md).
@@ -209,9 +209,10 @@ pub(crate) fn pass_over(view: &View<'_>) -> Option<String> {
     let others = view.state.primary.iter().chain(&view.state.deposed);
     let away = others.into_iter().find(|node| view.fresh(node).is_none())?;
     Some(format!(
-        "start the machine or the agent of {away}. If it does not come back: {leader} has received everything, and stops at one transaction that it cannot \
-         apply. Let it pass over that one, which is then lost although it was acknowledged; on its machine as `admin`: `STOP SLAVE SQL_THREAD; SET GLOBAL sql_slave_skip_counter = 1; START SLAVE \
-         SQL_THREAD`; see docs/runbooks/blocked-failover.md"
+        "start the machine or the agent of {away}. If it does not come back: {leader} has received everything, and stops at one \
+         transaction that it cannot apply. Let it skip that one, which is then lost although it was acknowledged; on its machine \
+         as `admin`: `STOP SLAVE SQL_THREAD; SET GLOBAL sql_slave_skip_counter = 1; START SLAVE SQL_THREAD`; see \
+         docs/runbooks/blocked-failover.md"
     ))
 }
 
@@ -229,7 +230,7 @@ pub(crate) fn remedy(nodes: &[&NodeId]) -> String {
         _ => (format!("{} are", names(nodes)), "give"),
     };
     format!(
-        "Only if {lost} lost for good: {} {gives} up what nobody else has",
+        "Only if {lost} permanently lost: {} {gives} up the writes that no other node has",
         accept_loss(nodes)
     )
 }

@@ -150,7 +150,7 @@ fn what_was_written_without_protection_is_on_a_replica_before_it_joins() {
         "{plan:#?}"
     );
     assert!(!scene.plan().orders[&node("m1")].unprotected);
-    assert!(scene.plan().waits_for("m1 to let commits wait again"));
+    assert!(scene.plan().waits_for("m1 to wait for acknowledgements again"));
 
     scene.hear(lone(&scene, "0-1-160", true));
     assert_eq!(scene.plan().ack_set(), None, "ten rows are on m1 only");
@@ -235,7 +235,7 @@ fn a_member_that_lost_what_it_received_leaves() {
     scene.hear(serving("m1", 1, "0-1-100", &["m2"]));
     assert_eq!(scene.step().ack_set(), Some(vec!["m2"]));
     let plan = scene.plan();
-    assert!(plan.waits_for("its word that it has lost nothing"));
+    assert!(plan.waits_for("its confirmation that it has lost nothing"));
 }
 
 #[test]

@@ -40,7 +40,7 @@ fn the_last_node_leads_once_an_operator_has_given_up_all_others() {
     for name in ["m1", "m3"] {
         assert!(remedy.contains(&format!("rebuild {name} --accept-loss`")), "{remedy}");
     }
-    assert!(ask(&scene, "m2").unwrap_err().contains("is there"));
+    assert!(ask(&scene, "m2").unwrap_err().contains("is reachable"));
 
     give_up(&mut scene, "m3");
     assert_eq!(scene.step().elects(), None, "m1 may have more, and comes back");
@@ -131,7 +131,7 @@ fn an_old_primary_with_a_new_disk_does_not_hide_the_way_to_go_on_alone() {
     scene.pass(15_000);
     scene.refresh_except(&["m3"]);
     let remedy = scene.plan().blocked.and_then(|blocked| blocked.remedy).unwrap();
-    assert!(remedy.contains("--unprotected` lets m2 go on alone"), "{remedy}");
+    assert!(remedy.contains("--unprotected` lets m2 continue alone"), "{remedy}");
 }
 
 /// Somebody finds the disk after all.
@@ -191,5 +191,5 @@ fn one_that_lacks_what_was_agreed_leads_if_nobody_else_is_left() {
 #[test]
 fn nothing_is_given_up_while_somebody_leads() {
     let scene = Scene::open();
-    assert!(ask(&scene, "m3").unwrap_err().contains("writes go on"));
+    assert!(ask(&scene, "m3").unwrap_err().contains("writes continue"));
 }

@@ -63,7 +63,7 @@ fn a_primary_that_no_router_reaches_hands_over() {
     let mut scene = Scene::open();
     routers_miss(&mut scene, 0, [&["m1", "m2"]; 2]);
     routers_miss(&mut scene, 9_000, [&["m1", "m2"]; 2]);
-    assert!(scene.plan().begins().is_none() && scene.plan().waits_for("certainty"));
+    assert!(scene.plan().begins().is_none() && scene.plan().waits_for("the grace period for"));
     routers_miss(&mut scene, 1_000, [&["m1", "m2"]; 2]);
     let plan = scene.plan();
     assert!(matches!(plan.begins(), Some(Cause::Switchover { target, .. }) if *target == Some(node("m3"))));
@@ -149,7 +149,7 @@ fn a_primary_that_neither_supervisors_nor_routers_reach_is_replaced() {
         scene.plan()
     };
     let early = plan(9_000, [&["m1"]; 2]);
-    assert!(early.begins().is_none() && early.waits_for("certainty"));
+    assert!(early.begins().is_none() && early.waits_for("the grace period for"));
     assert!(early.blocked.unwrap().why.contains("no router can connect to it"));
     assert_eq!(plan(10_000, [&["m1"]; 2]).begins(), Some(&Cause::PrimarySilent));
     let serving = plan(60_000, [&[], &["m1"]]);

@@ -244,7 +244,7 @@ fn a_rebuild_that_a_person_called_off_is_not_begun_again_by_itself() {
     });
     let plan = scene.plan();
     assert_eq!((plan.rebuilds(), plan.copies("m1")), (None, None));
-    assert!(plan.waits_for("an operator, who called it off"));
+    assert!(plan.waits_for("an operator, who cancelled it"));
 }
 
 /// It said "about 34 s left" for as long as the source hung.
@@ -430,7 +430,7 @@ fn the_last_one_that_can_acknowledge_is_not_given_up() {
         });
     });
     let refused = rebuild_precheck(&full.state, &full.seen, full.now, &node("m2"), None, true).unwrap_err();
-    assert!(refused.why.contains("no room"), "{refused:?}");
+    assert!(refused.why.contains("no space"), "{refused:?}");
 
     // An operator decides that the primary goes on alone: then nobody may acknowledge, and the copy can be made.
     let from = rebuild_precheck(&scene.state, &scene.seen, scene.now, &node("m2"), None, true);

@@ -27,7 +27,7 @@ fn a_router_is_forgotten_only_after_the_door_is_shut_to_it() {
     scene.again("m1", |_| {});
     let plan = scene.plan();
     assert!(!is_about_routers(&plan));
-    assert!(plan.waits_for("the primary's door to admit them no more"));
+    assert!(plan.waits_for("the primary's agent to stop admitting them"));
     assert!(matches!(plan.task("m1"), Some(Task::Serve { routers, .. }) if *routers == Admission::default()));
     let mut report = serving("m1", 1, "0-1-100", &["m2", "m3"]);
     report.admitted = Admission::default();

@@ -53,7 +53,7 @@ fn two_lost_replicas_are_named_and_the_writes_wait() {
     scene.refresh_except(&["m3"]);
     hangs(&mut scene, 11_500);
     let blocked = scene.plan().blocked.unwrap();
-    for words in ["m1 leads", "m2 (killed by signal 9)", "m3 (nothing heard"] {
+    for words in ["m1 is the primary", "m2 (killed by signal 9)", "m3 (no report for"] {
         assert!(blocked.why.contains(words), "{words}: {blocked:?}");
     }
     assert!(blocked.remedy.unwrap().contains("its machine, its agent"));
@@ -92,7 +92,7 @@ fn the_small_side_of_a_cut_does_not_know() {
     hangs(&mut scene, 11_500);
     assert!(doubts(&scene).unwrap().unknown);
     scene.crash("m1");
-    assert!(doubts(&scene).unwrap().why.contains("does not hear m2 and m3"));
+    assert!(doubts(&scene).unwrap().why.contains("has no report from m2 and m3"));
     scene.refresh_except(&["m3"]);
     assert!(scene.plan().blocked.is_some());
     assert_eq!(doubts(&scene), None, "one node serves nobody");
@@ -214,7 +214,7 @@ fn replicas_with_full_disks_need_room() {
         scene.again(name, |report| report.probes.disk_stalled = Duration::from_secs(12));
     }
     let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
-    assert!(remedy.contains("make room") && !remedy.contains("rebuild"), "{remedy}");
+    assert!(remedy.contains("free space") && !remedy.contains("rebuild"), "{remedy}");
 }
 
 /// The quorum was lost in the middle of a removal, and the alarm blamed a lock.
@@ -308,7 +308,7 @@ fn a_person_is_asked_for_room_when_only_one_could_lead() {
     scene.streams_end(&["m2", "m3"]);
     scene.again("m3", |report| report.probes.disk_stalled = Duration::from_secs(15));
     let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
-    assert!(remedy.contains("make room on the disk of m3"), "{remedy}");
+    assert!(remedy.contains("free space on the disk of m3"), "{remedy}");
 }
 
 /// Room was made, and nobody was there to acknowledge: a server that hangs, or one without data, had counted.
@@ -356,7 +356,7 @@ fn a_person_is_asked_for_room_when_no_server_can_start() {
         scene.again(member, |report| report.probes.disk_stalled = Duration::from_secs(15));
     }
     let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
-    assert!(remedy.starts_with("first make room on the disk of m2"), "{remedy}");
+    assert!(remedy.starts_with("first free space on the disk of m2"), "{remedy}");
 }
 
 /// The epoch was shown as open and writable for as long as the primary's disk was full.
@@ -388,7 +388,7 @@ fn the_member_that_alone_may_have_the_last_transaction_is_asked_for() {
     scene.pass(15_000);
     scene.refresh();
     let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
-    assert!(remedy.starts_with("first make room on the disk of m3"), "{remedy}");
+    assert!(remedy.starts_with("first free space on the disk of m3"), "{remedy}");
 }
 
 /// The dead primary was sent for, and `--accept-loss` offered, while two nodes had everything.
@@ -402,7 +402,7 @@ fn replicas_that_answer_with_full_disks_need_room_and_nobody_else() {
         scene.again(member, |report| report.probes.disk_stalled = Duration::from_secs(15));
     }
     let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
-    assert_eq!(remedy, "first make room on the disk of m2, and on m3, or mend them");
+    assert_eq!(remedy, "first free space on the disk of m2, and on m3, or repair them");
 }
 
 /// One disk was named, and writes needed two.
@@ -419,7 +419,7 @@ fn every_full_disk_is_named_while_the_primary_is_stuck() {
     }
     let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
     assert!(
-        remedy.starts_with("make room on the disk of m1, and on m2 and m3"),
+        remedy.starts_with("free space on the disk of m1, and on m2 and m3"),
         "{remedy}"
     );
 }
@@ -434,7 +434,7 @@ fn the_full_disk_of_a_candidate_is_named() {
         scene.again(node, |report| report.probes.disk_stalled = Duration::from_secs(15));
     }
     let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
-    assert!(remedy.contains("make room on the disk of m2, and on m3"), "{remedy}");
+    assert!(remedy.contains("free space on the disk of m2, and on m3"), "{remedy}");
 }
 
 /// There was no advice, and `--unprotected` was accepted for a copy from the dead one.
@@ -465,7 +465,7 @@ fn the_advice_names_a_full_disk_that_the_missing_member_will_need() {
     scene.streams_end(&["m3"]);
     scene.again("m3", |report| report.probes.disk_stalled = Duration::from_secs(15));
     let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
-    let expected = "first make room on the disk of m3, or mend it; then get the servers of m2";
+    let expected = "first free space on the disk of m3, or repair it; then get the servers of m2";
     assert!(remedy.contains(expected), "{remedy}");
 }
 
@@ -624,7 +624,7 @@ fn a_member_that_has_forgotten_is_not_waited_for_and_the_old_primary_is() {
         old.final_binlog = Some(set("0-1-102"));
         scene.hear(old);
         let said = scene.plan().blocked.unwrap().remedy.unwrap();
-        let way = "With `quorate rebuild m3 --accept-loss` m1 leads. m1 has every write that was confirmed";
+        let way = "With `quorate rebuild m3 --accept-loss` m1 becomes primary. m1 has every write that was confirmed";
         assert!(said.contains(way) && !said.contains("running"), "{said}");
     }
 }

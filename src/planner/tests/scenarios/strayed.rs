@@ -102,7 +102,7 @@ fn a_replica_that_can_never_go_on_is_judged_so_and_not_elected() {
     let verdict = &plan.nodes[&node("m2")];
     assert_eq!(verdict.state, NodeState::Diverged);
     assert!(
-        verdict.note.contains("stuck for good") && verdict.note.contains(error),
+        verdict.note.contains("permanently stuck") && verdict.note.contains(error),
         "{verdict:?}"
     );
     assert!(

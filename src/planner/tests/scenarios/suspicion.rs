@@ -469,7 +469,7 @@ fn a_silent_candidate_is_given_up_if_there_is_another() {
     scene.witness("m2", 900);
     let plan = scene.plan();
     assert_eq!(plan.begins(), None, "m1 is down, m3 would have nobody to acknowledge");
-    assert!(plan.waits_for("nobody could acknowledge"));
+    assert!(plan.waits_for("no replica could acknowledge"));
     scene.hear(super::scene::revoked("m1", 2, "0-1-100"));
     assert_eq!(scene.plan().begins(), Some(&Cause::CandidateLost));
 }

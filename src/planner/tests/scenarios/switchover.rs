@@ -50,7 +50,11 @@ fn a_primary_on_a_full_disk_does_not_hand_over_to_the_last_replica() {
     scene.refresh_except(&["m3"]);
     full(&mut scene);
     for target in [None, Some("m2")] {
-        assert!(check(&scene, target).unwrap_err().contains("nobody could acknowledge"));
+        assert!(
+            check(&scene, target)
+                .unwrap_err()
+                .contains("no replica could acknowledge")
+        );
     }
 }
 
@@ -111,7 +115,7 @@ fn a_planned_stop_of_everything_does_not_pass_the_role_around() {
     scene.again("m3", |report| report.wants_handover = true);
     let plan = scene.plan();
     assert_eq!(plan.begins(), None);
-    assert!(plan.waits_for("not asked to stop itself"));
+    assert!(plan.waits_for("not shutting down itself"));
 }
 
 #[test]

@@ -270,13 +270,21 @@ impl Tunnel {
         let route = self.routes.borrow();
         let why = match (route.writable(), trouble) {
             (_, trouble) if self.spares_primary(&route) => format!(
-                "no replica lets anybody in ({}), and `reads.primary` is `never`",
+                "no replica accepts connections ({}), and `reads.primary` is `never`",
                 trouble.unwrap_or_else(|| "none was reached".to_owned())
             ),
             (Some(primary), Some(trouble)) => {
-                format!("{} leads epoch {}, but {trouble}", primary.node, route.epoch())
+                format!(
+                    "{} is the primary of epoch {}, but {trouble}",
+                    primary.node,
+                    route.epoch()
+                )
             }
-            (Some(primary), None) => format!("{} leads epoch {}, but is not reached", primary.node, route.epoch()),
+            (Some(primary), None) => format!(
+                "{} is the primary of epoch {}, but is unreachable",
+                primary.node,
+                route.epoch()
+            ),
             (None, _) => self.visitor.why_closed(&route),
         };
         Refusal {

@@ -65,7 +65,7 @@ impl Filers {
             looks = looks.saturating_add(1);
             if looks == UNREACHED_AFTER {
                 tracing::warn!(
-                    "no filer has said that its store works, so a 404 of a gateway is passed on unchecked: check `s3.filers`, and that \
+                    "no filer has confirmed that its store works, so a 404 of a gateway is passed on unchecked: check `s3.filers`, and that \
                      `s3.filers_tls` is set if and only if they have a security.toml"
                 );
             }

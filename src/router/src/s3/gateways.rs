@@ -277,8 +277,8 @@ impl Gateway {
     pub(super) async fn ensure_alive(&self, filers: &Filers) -> Result<(), Failure> {
         let why = match tokio::join!(self.is_alive(), self.can_lock(filers)) {
             (true, true) => return Ok(()),
-            (false, _) => "it does not answer a look",
-            (true, false) => "its first filer does not answer a look",
+            (false, _) => "it does not answer a health check",
+            (true, false) => "its first filer does not answer a health check",
         };
         self.doubt(true);
         Err(Failure::not_sent(why))

@@ -66,7 +66,7 @@ pub(crate) fn describe() {
     );
     describe_counter!(
         "quorate_router_s3_unspooled_total",
-        "Uploads that found no room in the spool: they fail if their gateway does."
+        "Uploads that found no space in the spool: they fail if their gateway does."
     );
     describe_counter!(
         "quorate_router_s3_checksum_mismatches_total",

@@ -267,7 +267,7 @@ impl Race<'_> {
                 && !Box::pin(completion.make_safe(&filers)).await
                 && was_sent
             {
-                return Err(Failure::not_sent("no filer tells whether the upload is complete"));
+                return Err(Failure::not_sent("no filer confirms whether the upload is complete"));
             }
             let answer = gateway.send(writes, request);
             match limit {

@@ -74,7 +74,7 @@ async fn tell_gateways(gateways: &Gateways, ask: &Ask, upload: Option<&Upload>) 
             tracing::warn!(
                 gateway = gateway.address(),
                 path = ask.head.uri.path(),
-                "a gateway did not take a bucket's setting; it has it after its next start"
+                "a gateway did not accept a bucket setting; it loads it at its next start"
             );
         }
     });

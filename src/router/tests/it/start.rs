@@ -80,7 +80,7 @@ async fn a_door_of_another_node_is_not_passed() {
     supervisor.push(wrong);
     supervisor.confirmed(1).await;
     let (_, text) = refusal(&mut connect(router.rw).await).await;
-    assert!(text.contains("no TLS session"), "{text}");
+    assert!(text.contains("failed the TLS handshake"), "{text}");
     assert_eq!(m1.knocks(), 0);
 
     supervisor.push(table(1, 6, Some(&m1), &[]));

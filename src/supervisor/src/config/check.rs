@@ -54,7 +54,7 @@ pub enum ConfigError {
     #[error("{0} is empty; name at least one node")]
     NoNodes(String),
     /// Nobody may lead.
-    #[error("{0}: every priority is 0, so no node may lead; give one a higher priority")]
+    #[error("{0}: every priority is 0, so no node can become primary; give one a higher priority")]
     NoCandidate(String),
     /// A duration makes no sense.
     #[error("clusters: policy.{field} is {value}; {rule}")]

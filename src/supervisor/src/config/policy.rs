@@ -137,7 +137,7 @@ impl PolicyConfig {
             "lease_ttl_ms",
             self.lease_ttl_ms,
             500,
-            "use at least 500, or short stalls close the door",
+            "use at least 500, or short stalls expire the primary's lease",
         )?;
         at_least(
             "silence_floor_ms",

@@ -91,7 +91,7 @@ impl Machine {
         let node = wanted.difference(&allowed).next()?;
         Some(Change::Noted {
             what: format!("{node} may acknowledge again"),
-            why: "its removal from the ack set was called off".to_owned(),
+            why: "its removal from the ack set was cancelled".to_owned(),
         })
     }
 

@@ -130,7 +130,7 @@ impl Machine {
         }
         Err(Denied::Unfit {
             why: format!("the rebuild of {node} has been agreed already"),
-            hint: "`quorate status` shows how far it is, and `quorate explain` what it waits for".to_owned(),
+            hint: "`quorate status` shows the progress, and `quorate explain` what it waits for".to_owned(),
         })
     }
 

@@ -62,7 +62,7 @@ impl Machine {
         }) else {
             return false;
         };
-        let why = "the pause was agreed to end now".to_owned();
+        let why = "the requested duration has passed".to_owned();
         self.propose(now, &by, Change::Resumed { why }, None, effects);
         true
     }

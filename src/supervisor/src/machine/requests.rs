@@ -162,7 +162,7 @@ impl Machine {
         }
         let preview = self.preview(now, to, epoch)?;
         Ok(format!(
-            "switchover from {} asked for; {} is fit to take over",
+            "switchover from {} requested; {} is eligible to take over",
             preview.from, preview.to
         ))
     }

@@ -31,10 +31,10 @@ impl Strangers {
         Some(Finding {
             code: "semi_sync.stranger".to_owned(),
             severity: Severity::Critical,
-            problem: "somebody who is no replica of this cluster acknowledges commits, past the door".to_owned(),
+            problem: "a client that is not a replica of this cluster bypasses the agent's proxy and acknowledges commits".to_owned(),
             lost_guarantee: "writes are confirmed to clients although no other node holds them".to_owned(),
-            remedy: "on the server's unix socket, find the connections with the command `Binlog Dump` in `SHOW PROCESSLIST` and end \
-                     the one that is not of the replication account; let readers of the binlog connect through a router"
+            remedy: "on the server's unix socket, find the connections with the command `Binlog Dump` in `SHOW PROCESSLIST` and kill the one \
+                     that does not use the replication account; let readers of the binlog connect through a router"
                 .to_owned(),
         })
     }
@@ -84,7 +84,7 @@ impl Machine {
             code: code.to_owned(),
             severity: Severity::Critical,
             problem,
-            lost_guarantee: "this node cannot be counted on to take or receive writes".to_owned(),
+            lost_guarantee: "this node cannot reliably accept or replicate writes".to_owned(),
             remedy: remedy.to_owned(),
         })
     }
@@ -95,8 +95,8 @@ impl Machine {
             code: "disk.filling".to_owned(),
             severity: Severity::Warning,
             problem: format!("the disk with data and binlogs is {} % full", space.used_percent()),
-            lost_guarantee: "none yet; once it is full, this node can neither take writes nor receive them".to_owned(),
-            remedy: "enlarge the file system, or make room: old data directories in `quarantine`, binlogs kept for fewer days \
+            lost_guarantee: "none yet; once it is full, this node can neither accept nor replicate writes".to_owned(),
+            remedy: "enlarge the file system, or free space: delete old data directories in `quarantine`, or keep binlogs for fewer days \
                      (`server.sizes.binlog_days`)"
                 .to_owned(),
         })
@@ -107,7 +107,7 @@ fn asleep() -> Finding {
     Finding {
         code: Finding::COMMITS_ASLEEP.to_owned(),
         severity: Severity::Warning,
-        problem: "its disk was full, and the server looks for room again only once a minute".to_owned(),
+        problem: "its disk was full, and the server checks for free space only once a minute".to_owned(),
         lost_guarantee: "no write is confirmed until then; nothing is lost".to_owned(),
         remedy: "wait for up to a minute; with a majority of the supervisors it is started again at once".to_owned(),
     }

@@ -254,7 +254,7 @@ impl Machine {
     /// The one next thing towards what the order says.
     fn advance(&mut self) {
         if self.stopping_now() {
-            self.kill("the agent was told to stop");
+            self.kill("the agent was signalled to stop");
             return;
         }
         let Some(order) = self.order.clone() else {

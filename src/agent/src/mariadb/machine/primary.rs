@@ -53,7 +53,7 @@ impl Machine {
         self.findings.retain(|finding| finding.code != REPLICAS_ACCOUNT);
         self.kill("only a new start brings the replicas' account back");
         self.trouble = Some(format!(
-            "the replicas' account is missing, so nobody could acknowledge epoch {epoch}; the server makes it anew while it starts"
+            "the replicas' account is missing, so no replica could acknowledge epoch {epoch}; the server recreates it at startup"
         ).into());
     }
 
@@ -68,8 +68,10 @@ impl Machine {
         let began = self.leading == Some((epoch, up.boot));
         if self.durable.led >= epoch && !began {
             self.trouble = Some(
-                format!("the server was restarted since it was made primary of epoch {epoch}; that takes a new epoch")
-                    .into(),
+                format!(
+                    "the server was restarted since it was made primary of epoch {epoch}; that requires a new epoch"
+                )
+                .into(),
             );
             return;
         }
@@ -114,13 +116,13 @@ impl Machine {
             code: "primary.local_write".to_owned(),
             severity: Severity::Critical,
             problem,
-            lost_guarantee: "what was written there was acknowledged and exists on this node only".to_owned(),
+            lost_guarantee: "those writes were acknowledged and exist only on this node".to_owned(),
             remedy: format!(
-                "read it with mariadb-binlog (GTID domain {LOCAL_DOMAIN}) and write it again on the primary; find the session that \
-                 sets gtid_domain_id, and take SUPER and BINLOG REPLAY from its account"
+                "read it with mariadb-binlog (GTID domain {LOCAL_DOMAIN}) and write it again on the primary; find the session that sets \
+                 gtid_domain_id, and revoke SUPER and BINLOG REPLAY from its account"
             ),
         });
-        self.kill("somebody wrote to it what no replica gets");
+        self.kill("a client made a write that is not replicated");
     }
 
     /// An aborted handover: the same server goes on as primary, under a new epoch and with a new epoch row.

@@ -79,7 +79,7 @@ impl Reason {
 async fn look(site: &Site, session: &mut Option<Session>) -> Option<Work> {
     let found = applier_work(opened(site, session).await?, &site.secrets.agent.user, LIMIT).await;
     found
-        .inspect_err(|error| tracing::debug!(%error, "it cannot be seen what the applier does"))
+        .inspect_err(|error| tracing::debug!(%error, "cannot read the applier's state"))
         .ok()?
 }
 
@@ -104,21 +104,20 @@ fn finding(work: &Work) -> Finding {
         Some(Obstacle::Suspects(all)) => (
             Finding::APPLIER_LOCKED,
             format!("its applier waits for a lock with {statement}: {}", one_of(all)),
-            "let these transactions finish, or end one after the other on this server with KILL, until it goes on"
+            "let these transactions finish, or KILL them one by one on this server until replication continues"
                 .to_owned(),
         ),
         Some(Obstacle::NoKey(table)) => (
             "applier.no_key",
             format!("for each row of {statement} its applier searches {table}, which has no unique key, since {since}"),
             format!(
-                "wait, or let a copy of another node bring the result at once: `quorate rebuild` with this node's name. Then give {table} a \
-                 primary key"
+                "wait, or copy the result from another node: `quorate rebuild` with this node's name. Then give {table} a primary key"
             ),
         ),
         Some(Obstacle::Delay) => (
             Finding::APPLIER_DELAYED,
-            format!("somebody set MASTER_DELAY: its applier waits with everything, since {since}"),
-            "restart its agent: it then applies what it has at once, and without a delay from there on".to_owned(),
+            format!("MASTER_DELAY is set: its applier has delayed all transactions since {since}"),
+            "restart its agent to clear the delay".to_owned(),
         ),
         None => (
             "applier.long",
@@ -130,8 +129,8 @@ fn finding(work: &Work) -> Finding {
         code: code.to_owned(),
         severity: Severity::Warning,
         problem,
-        lost_guarantee:
-            "speed: reads go to other nodes, and if it took over it would first have to apply what it lacks".to_owned(),
+        lost_guarantee: "speed: reads go to other nodes, and if it took over it would first have to apply its backlog"
+            .to_owned(),
         remedy,
     }
 }
@@ -145,7 +144,7 @@ fn one_of(suspects: &[Culprit]) -> String {
     }
     let what = suspects.first().map_or("", |it| it.what.as_str());
     format!(
-        "one of the connections {} {what}; the server does not tell which",
+        "one of the connections {} {what}; the server does not report which",
         names.join(", ")
     )
 }

@@ -49,15 +49,15 @@ pub(super) async fn work(site: Arc<Site>, kill: Kill) {
                 0
             }
             Err(error) if error.server_code().is_none() && site.mood.answers(LOGIN_MAX) => {
-                tracing::warn!(error = %chain(&error), "the server answers those who are in, but not a login");
+                tracing::warn!(error = %chain(&error), "the server answers existing connections but not new logins");
                 unanswered + 1
             }
             // One that hangs altogether is judged by others.
             Err(_) => 0,
         };
         if unanswered >= UNANSWERED_MAX && Clock.now().since(began) > SOON {
-            tracing::error!("the server lets nobody in any more: it is killed");
-            kill.order("it let nobody in any more");
+            tracing::error!("the server accepts no new connections and is killed");
+            kill.order("it accepted no new connections");
             return;
         }
     }
@@ -82,9 +82,11 @@ async fn make_room(site: &Site, inside: &mut Session) {
         Ok(()) => tracing::warn!(
             was = now.max,
             configured,
-            "max_connections let nobody in, and has its value again"
+            "max_connections blocked all logins and was restored"
         ),
-        Err(error) => tracing::warn!(error = %chain(&error), "max_connections lets nobody in, and cannot be restored"),
+        Err(error) => {
+            tracing::warn!(error = %chain(&error), "max_connections blocks all logins and cannot be restored")
+        }
     }
 }
 

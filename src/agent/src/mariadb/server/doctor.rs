@@ -53,10 +53,10 @@ pub(super) async fn work(site: Arc<Site>) {
                 match restore(open, role, &found, LIMIT).await {
                     Ok(restored) if restored.is_empty() => {}
                     Ok(restored) => {
-                        tracing::warn!(?restored, "variables that somebody changed have their values again");
+                        tracing::warn!(?restored, "changed variables were restored");
                         mended = true;
                     }
-                    Err(error) => tracing::warn!(%error, "a variable that somebody changed cannot be restored"),
+                    Err(error) => tracing::warn!(%error, "a changed variable cannot be restored"),
                 }
                 give_back_own(&site, open, role).await;
                 if role.is_open() {
@@ -119,8 +119,8 @@ async fn give_back_own(site: &Site, session: &mut Session, role: Role) {
     };
     match give_back(session, role, server_id, LIMIT).await {
         Ok(given) if given.is_empty() => {}
-        Ok(given) => tracing::warn!(?given, "what somebody changed or dropped is as it was"),
-        Err(error) => tracing::warn!(%error, "what somebody changed or dropped cannot be given back"),
+        Ok(given) => tracing::warn!(?given, "changed or dropped system objects were restored"),
+        Err(error) => tracing::warn!(%error, "changed or dropped system objects cannot be restored"),
     }
 }
 
@@ -131,8 +131,8 @@ fn unreachable(site: &Site) -> Option<Finding> {
         code: "server.socket".to_owned(),
         severity: Severity::Critical,
         problem: format!("its socket was deleted: {}", socket.display()),
-        lost_guarantee: "availability: nobody can log in to this server any more, and it could not lead".to_owned(),
-        remedy: "restart this node's agent, which makes it anew; if it is the primary, `quorate switchover` first"
+        lost_guarantee: "availability: this server accepts no logins and cannot become primary".to_owned(),
+        remedy: "restart this node's agent, which recreates it; if it is the primary, `quorate switchover` first"
             .to_owned(),
     })
 }
@@ -157,7 +157,7 @@ async fn kept_waiting(session: &mut Session, own: &str) -> Option<Finding> {
         code: Finding::STATEMENTS_LOCKED.to_owned(),
         severity: Severity::Warning,
         problem: format!("statements wait for a lock: connection {connection} ({who}) {what}"),
-        lost_guarantee: "speed: whoever uses that table waits. Nothing is lost, and no failover would help".to_owned(),
+        lost_guarantee: "speed: statements on that table wait. Nothing is lost, and no failover would help".to_owned(),
         remedy: format!("let it finish, or end it on the primary: KILL {connection}"),
     })
 }

@@ -62,7 +62,7 @@ async fn unlock(site: &Site, session: &mut Option<Session>, waited: Duration) {
     };
     let obstacle = match applier_work(open, &site.secrets.agent.user, LIMIT).await {
         Ok(work) => work.and_then(|work| work.obstacle),
-        Err(error) => return tracing::debug!(%error, "it cannot be seen what the applier waits for"),
+        Err(error) => return tracing::debug!(%error, "cannot determine what the applier waits for"),
     };
     let (culprits, why) = match obstacle {
         Some(Obstacle::Lock(culprit)) => (vec![culprit], "a failover waited for its lock"),
@@ -115,7 +115,7 @@ fn finding(culprit: &Culprit) -> Finding {
         code: Finding::COMMITS_LOCKED.to_owned(),
         severity: Severity::Warning,
         problem: format!("writes wait for a lock: connection {connection} ({who}) {what}, since {since}"),
-        lost_guarantee: "no write is confirmed until the lock is gone; nothing is lost, and no failover would help"
+        lost_guarantee: "no write is confirmed until the lock is released; nothing is lost, and no failover would help"
             .to_owned(),
         remedy: format!("let it finish, or end it on the primary: KILL {connection}"),
     }

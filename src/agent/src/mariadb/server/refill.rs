@@ -21,18 +21,18 @@ const LAG_MAX: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_secs(5);
 const LIMIT: Duration = Duration::from_secs(5);
 /// Why a server whose applier was forgiving is made anew. It passes over such changes without a word.
-const FORGAVE: &str = "may have passed over changes that did not fit: somebody set slave_exec_mode=IDEMPOTENT";
+const FORGAVE: &str = "may have skipped conflicting changes: slave_exec_mode=IDEMPOTENT was set";
 
 /// Before anything is applied: what was lost must not stop the applier.
 pub(super) async fn begin(site: &Site, session: &mut Session) {
     let lost = listed(&site.config.layout).await.unwrap_or_else(|error| {
-        tracing::warn!(%error, "tables in memory are not looked for");
+        tracing::warn!(%error, "cannot check for MEMORY tables");
         None
     });
     site.mood.set_lacks_rows(lost.is_some());
     let Some(lost) = lost else {
         if let Err(error) = allow(site, session, false).await {
-            tracing::warn!(error = %chain(&error), "the applier may pass over changes that do not fit");
+            tracing::warn!(error = %chain(&error), "the applier may skip conflicting changes");
         }
         return;
     };
@@ -66,9 +66,7 @@ pub(super) async fn end_forgiving(site: &Site, session: &mut Session, replicates
         return Ok(());
     }
     if replicates {
-        tracing::error!(
-            "the applier was told to pass over changes that do not fit: the data may differ from the others'"
-        );
+        tracing::error!("the applier was set to skip conflicting changes: this node may have diverged");
         let log = site.connector.local_log();
         log.suspect(FORGAVE).await.map_err(SqlError::LocalLog)?;
     }
@@ -83,13 +81,13 @@ pub(super) async fn settle(site: &Site, session: &mut Session) {
     let lost = listed(&site.config.layout).await.ok().flatten().unwrap_or_default();
     tracing::warn!(
         lost,
-        "this server has started and leads: tables in memory are empty from now on"
+        "this server became primary after a restart: its MEMORY tables are empty"
     );
     let finding = finding(
         "table.emptied",
-        format!("it had just started when it had to lead, so these were emptied: {lost}"),
-        "their rows: they live in memory only, and no server that could lead had them",
-        "let the application fill them again; then ALTER TABLE ... ENGINE=InnoDB. This is told until the server ends",
+        format!("it became primary just after a restart, so these were emptied: {lost}"),
+        "their rows: they live in memory only, and no server that could become primary had them",
+        "let the application fill them again; then ALTER TABLE ... ENGINE=InnoDB. This finding remains until the server restarts",
     );
     tell(site, Some(finding)).await;
     let settled = async {

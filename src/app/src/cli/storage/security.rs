@@ -12,13 +12,13 @@ use crate::output::{Console, Exit, Problem};
 /// For which server.
 #[derive(Debug, Args)]
 pub(super) struct SecurityOptions {
-    /// The folder with ca.crt and this server's certificate, as the server will see it
+    /// The directory with ca.crt and this server's certificate, as the server will see it
     #[arg(value_name = "DIR")]
     dir: PathBuf,
     /// The name of this server's certificate, as given to `quorate pki issue --seaweedfs`
     #[arg(value_name = "ID")]
     id: String,
-    /// The names of all other certificates of SeaweedFS's servers
+    /// The certificate names of all other SeaweedFS servers
     #[arg(long, value_name = "ID", value_delimiter = ',')]
     seaweedfs: Vec<String>,
     /// The names of the supervisors

@@ -39,9 +39,9 @@ impl Kubectl {
 
     /// The objects of a folder.
     pub(super) async fn render(&self, dir: &Path) -> anyhow::Result<Vec<Value>> {
-        let dir = dir.to_str().context("the folder's name is not UTF-8")?;
+        let dir = dir.to_str().context("the directory's name is not UTF-8")?;
         let text = self.run(&["kustomize", dir], &[]).await?;
-        manifests::kubectl_yaml::parse(&text).context("reading what `kubectl kustomize` says")
+        manifests::kubectl_yaml::parse(&text).context("reading the output of `kubectl kustomize`")
     }
 
     /// An object as it is; none if there is none.
@@ -156,7 +156,7 @@ impl Kubectl {
         let ended = async { tokio::join!(feeding, child.wait_with_output()).1 };
         let ended = timeout(LIMIT, ended)
             .await
-            .with_context(|| format!("`{}` does not end", spoken()))??;
+            .with_context(|| format!("`{}` timed out", spoken()))??;
         if !ended.status.success() {
             // It repeats a patch that was refused, and that may hold secrets.
             let said = String::from_utf8_lossy(&ended.stderr);
@@ -166,7 +166,7 @@ impl Kubectl {
                 .collect();
             let said = said.join("\n");
             let hint = if said.contains("updates to statefulset spec") {
-                "Kubernetes cannot change the disks of a set; docs/kubernetes.md says how they grow"
+                "Kubernetes cannot change a StatefulSet's volume claims; docs/kubernetes.md explains how to enlarge them"
             } else if input.is_empty() {
                 "`kubectl get nodes` must work here: see KUBECONFIG"
             } else {

@@ -49,10 +49,10 @@ fn misfit(present: &Value, objects: &[Value]) -> Option<(String, String)> {
         .iter()
         .find(|it| it["kind"] == kind && it["metadata"]["name"] == name);
     if kind == "Secret" {
-        let remedy = "use the folder that it was installed from, or `secrets: cluster` if it was installed so";
+        let remedy = "use the directory that it was installed from, or `secrets: cluster` if it was installed so";
         return (next?["type"] != present["type"]).then(|| {
             (
-                "this folder's passwords and keys are not those of the tier that runs".to_owned(),
+                "this directory's passwords and keys are not those of the running deployment".to_owned(),
                 remedy.to_owned(),
             )
         });
@@ -60,8 +60,8 @@ fn misfit(present: &Value, objects: &[Value]) -> Option<(String, String)> {
     next.is_none().then(|| {
         let part = format!("{}/{name}", kind.to_lowercase());
         (
-            format!("{part} runs, and is not in the folder"),
-            format!("name it in quorate.yaml; or, if it shall end: kubectl delete -n {namespace} {part}"),
+            format!("{part} is running but is not in the manifests"),
+            format!("name it in quorate.yaml; or, to remove it: kubectl delete -n {namespace} {part}"),
         )
     })
 }

@@ -19,7 +19,7 @@ pub(crate) fn joins(view: &View<'_>, primary: &NodeId, report: &AgentReport) -> 
         return Err("the end of its rebuild".to_owned());
     }
     if let Some(why) = view.bad_disk(node) {
-        return Err(format!("a disk that takes writes ({why})"));
+        return Err(format!("a writable disk ({why})"));
     }
     if let Some(why) = view.hangs(node) {
         return Err(format!("an answer of its server ({why})"));
@@ -36,10 +36,10 @@ pub(crate) fn joins(view: &View<'_>, primary: &NodeId, report: &AgentReport) -> 
         return Err(format!("its stream from {primary} to be steady"));
     }
     if !report.vouch {
-        return Err("its word that it has lost nothing".to_owned());
+        return Err("its confirmation that it has lost nothing".to_owned());
     }
     let Some(theirs) = facts(report).filter(|facts| view.errant(facts).is_empty()) else {
-        return Err("a history without transactions that nobody was entitled to write".to_owned());
+        return Err("a history without errant transactions".to_owned());
     };
     if let Some(strayed) = theirs.strayed.as_ref().filter(|_| !needed(view, node)) {
         return Err(format!("its rebuild: it alone {strayed}"));

@@ -22,7 +22,7 @@ pub(super) fn restore(view: &View<'_>, primary: &NodeId, draft: &mut Draft) {
                 view,
                 primary,
                 false,
-                "nobody can acknowledge any more".to_owned(),
+                "no replica can acknowledge any more".to_owned(),
                 draft,
             );
         }
@@ -56,7 +56,7 @@ pub(super) fn restore(view: &View<'_>, primary: &NodeId, draft: &mut Draft) {
         ),
         None => draft.hold(
             format!("{node} in the ack set"),
-            format!("{primary} to let commits wait again"),
+            format!("{primary} to wait for acknowledgements again"),
             None,
         ),
     }

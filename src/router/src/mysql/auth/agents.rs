@@ -45,9 +45,9 @@ pub(super) enum AskError {
     Limited,
     #[error("other logins of this account still wait for an agent to check their passwords")]
     Queued,
-    #[error("the agent says: {0}")]
+    #[error("the agent reports: {0}")]
     Failed(String),
-    #[error("the agent's answer does not fit the question")]
+    #[error("the agent's reply does not match the request")]
     Unexpected,
 }
 

@@ -70,7 +70,7 @@ impl Credentials {
 
     fn read(&self, found: &Metadata) -> Result<HashMap<String, Secret>, CredentialsError> {
         if found.mode() & 0o007 != 0 {
-            return Err(self.wrong("is open to everybody on this machine; chmod o= it".to_owned()));
+            return Err(self.wrong("is accessible to all users on this machine; chmod o= it".to_owned()));
         }
         if found.len() > FILE_MAX {
             return Err(self.wrong(format!("is larger than {FILE_MAX} bytes")));

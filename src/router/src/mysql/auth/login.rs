@@ -58,7 +58,7 @@ pub(crate) enum LoginError {
     #[error(transparent)]
     Unanswerable(#[from] Unanswerable),
     /// The connection broke.
-    #[error("the login at the server did not come to its end")]
+    #[error("the login at the server did not complete")]
     Packet(#[from] PacketError),
     /// A packet that does not belong into a login.
     #[error("the server sent an unexpected packet during the login ({0})")]

@@ -25,7 +25,7 @@ pub(crate) enum PacketError {
         max: usize,
     },
     /// Its number is not the next one.
-    #[error("packet {got} came in place of {expected}")]
+    #[error("received packet {got} instead of {expected}")]
     OutOfOrder {
         /// The number that was due.
         expected: u8,

@@ -23,8 +23,8 @@ pub(crate) enum Secret {
 /// A server asks for something that the router cannot give.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error(
-    "the server asks for the authentication plugin `{plugin}`, which a router cannot answer; use `mysql_native_password`, \
-     or `ed25519` with the user's password in `credentials_file`"
+    "the server requires the authentication plugin `{plugin}`, which the router does not support; use \
+     `mysql_native_password`, or `ed25519` with the user's password in `credentials_file`"
 )]
 pub(crate) struct Unanswerable {
     plugin: String,

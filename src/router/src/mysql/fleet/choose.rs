@@ -233,7 +233,7 @@ impl fmt::Display for Unfit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Failed => f.write_str("a connection to it failed a moment ago"),
-            Self::LagUnknown => f.write_str("its lag was not measured lately"),
+            Self::LagUnknown => f.write_str("its lag was not measured recently"),
             Self::Lag { lag, bound } => {
                 write!(f, "{} ms behind, more than {} ms", lag.as_millis(), bound.as_millis())
             }

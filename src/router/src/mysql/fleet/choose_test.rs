@@ -153,7 +153,7 @@ fn explanations_name_every_replica_and_its_reason() {
         [
             "m2 is fit: cost 300 (0 under way, 300 us to answer)",
             "m3 is not read: 2500 ms behind, more than 1000 ms",
-            "m4 is not read: its lag was not measured lately",
+            "m4 is not read: its lag was not measured recently",
         ]
     );
 }

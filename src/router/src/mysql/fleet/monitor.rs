@@ -221,7 +221,7 @@ impl Shared {
         }
         if watch.role == Role::Primary && now.since(since) > monitor.config.load().limits.hold_wait() {
             if monitor.connections.any_at(watch.epoch, node) {
-                tracing::warn!(%node, "the primary has not answered for long: its statements are given up");
+                tracing::warn!(%node, "the primary is unresponsive: its statements are aborted");
                 monitor.connections.end_at(watch.epoch, node);
             }
             *silent_since = None;

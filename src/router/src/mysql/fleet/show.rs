@@ -219,7 +219,7 @@ mod tests {
         let (columns, rows) = routes(&fleet, |_| 8, &Reads::default(), NOW);
         assert!(rows.iter().all(|row| row.len() == columns.len()));
         assert_eq!(rows[0][..4], ["m1", "primary", "m1:1", "fallback"]);
-        assert_eq!(rows[1][3], "no: its lag was not measured lately");
+        assert_eq!(rows[1][3], "no: its lag was not measured recently");
     }
 
     #[test]

@@ -29,10 +29,10 @@ pub(super) struct Pending {
 
 const AT_WORK: &str = "its old connection is still at work on the primary";
 const BLIND: &str = "the router's account does not see whether the old connection is gone (it needs PROCESS)";
-const PARTIAL: &str = "it changed a table without transactions, perhaps only a part of what it should";
+const PARTIAL: &str = "it changed a non-transactional table, possibly only in part";
 const FAILED: &str = "it failed after a part of its effect";
 const FOREIGN: &str =
-    "somebody brought in another cluster's binlog, and its sequence numbers hide to which epoch a transaction belongs";
+    "another cluster's binlog was imported, and its sequence numbers hide to which epoch a transaction belongs";
 const OTHER_FORM: &str = "it is logged in another form than expected";
 
 /// Asks the primary, which is open under `epoch` or a later one, once and answers what it can.
@@ -45,7 +45,7 @@ pub(super) async fn round<P: Primary>(
     limits: Limits,
     pending: &mut Vec<Pending>,
 ) -> Result<(), String> {
-    let failed = |error: QueryError| format!("the present primary cannot be asked ({error})");
+    let failed = |error: QueryError| format!("the current primary cannot be queried ({error})");
     // In a later epoch the server is another one, and the connection's number means nothing.
     let is_within = |question: &Question| question.epoch >= epoch;
     let is_later = pending.iter().any(|pending| !is_within(&pending.question));

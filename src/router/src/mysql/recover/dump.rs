@@ -26,13 +26,13 @@ pub(super) enum DumpError {
     #[error("the connection broke while the binlog was read ({0})")]
     Broken(#[from] io::Error),
     /// Before the dump began.
-    #[error("the binlog could not be asked for ({0})")]
+    #[error("the binlog could not be requested ({0})")]
     Ask(#[from] QueryError),
     /// The agent was not asked.
-    #[error("the primary's agent could not be asked ({0})")]
+    #[error("the primary's agent could not be queried ({0})")]
     Search(#[from] LinkError),
     /// The command was not sent.
-    #[error("the binlog could not be asked for ({0})")]
+    #[error("the binlog could not be requested ({0})")]
     Send(#[from] PacketError),
     /// The server has no such position, or the account may not read it.
     #[error("the primary does not show its binlog ({0})")]

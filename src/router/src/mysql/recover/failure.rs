@@ -59,7 +59,7 @@ impl fmt::Display for Failure {
             ),
             Self::StateLost { why } => write!(
                 f,
-                "the server was lost, and with it what only its connection had: {why}; what was neither committed nor prepared is rolled \
+                "the server was lost, and with it the connection's state: {why}; work that was neither committed nor prepared is rolled \
                  back, reconnect"
             ),
         }

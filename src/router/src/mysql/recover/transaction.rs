@@ -168,7 +168,7 @@ impl TransactionLog {
             Some(None) => Ok(()),
             Some(Some(_)) | None => Err(Failure::Retry {
                 why: format!(
-                    "statement {} of the transaction gave another result on the new primary",
+                    "statement {} of the transaction returned a different result on the new primary",
                     index.saturating_add(1)
                 ),
             }),
@@ -237,7 +237,7 @@ impl fmt::Display for Obstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::TooLong { bytes_max } => write!(f, "it is longer than the {bytes_max} bytes that are kept"),
-            Self::PartCommitted => f.write_str("a part of it was committed by itself"),
+            Self::PartCommitted => f.write_str("a part of it was committed implicitly"),
             Self::Unrepeatable(what) => write!(f, "{what} cannot be repeated"),
         }
     }

@@ -136,7 +136,12 @@ impl Session {
             match self.connect(&primary, epoch, Access::Write).await {
                 Ok(backend) => return Ok(backend),
                 Err(NoBackend::Refused(error)) => return Err(error),
-                Err(error) => *trouble = Some(format!("{} leads epoch {epoch}, but {error}", primary.node())),
+                Err(error) => {
+                    *trouble = Some(format!(
+                        "{} is the primary of epoch {epoch}, but {error}",
+                        primary.node()
+                    ))
+                }
             }
             sleep(RETRY).await;
         }
@@ -149,7 +154,7 @@ impl Session {
         let visitor = &self.split.visitor;
         let why = why_not_passed([&visitor.dials, &visitor.closed], node)?;
         Some(format!(
-            "{node} leads epoch {}, but this router cannot connect to it at {why}",
+            "{node} is the primary of epoch {}, but this router cannot connect to it at {why}",
             view.epoch
         ))
     }
@@ -159,7 +164,7 @@ impl Session {
         let view = self.split.fleet.view();
         match &view.primary {
             Some(primary) => format!(
-                "{} leads epoch {} as far as this router knows, but no connection to it became free or was accepted",
+                "{} is the primary of epoch {} as far as this router knows, but no connection to it became free or was accepted",
                 primary.node(),
                 view.epoch
             ),

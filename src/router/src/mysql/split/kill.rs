@@ -239,7 +239,7 @@ impl Session {
                 self.drop_backend(Side::Primary);
                 self.lost_between();
                 let (code, sqlstate) = QUERY_INTERRUPTED;
-                let text = "the primary was lost before it said whom to kill; nothing was killed";
+                let text = "the primary was lost before it identified the target connection; nothing was killed";
                 self.send_error(code, sqlstate, text).await?;
                 Ok(None)
             }

@@ -91,7 +91,7 @@ impl Session {
         }
         let node = backend.node.clone();
         let unanswered = |node| {
-            let source = LoginError::Unexpected("its end, while it was asked for the account's rights");
+            let source = LoginError::Unexpected("a closed connection during a privilege check");
             NoBackend::Login { node, source }
         };
         if backend.is_primary {
@@ -136,7 +136,7 @@ pub(super) async fn log_in_anew(backend: &mut Backend, login: &Login) -> Result<
     let node = backend.node.clone();
     // The new login would keep the role.
     if backend.takes_off_role() && !matches!(say(backend, ROLE_OFF.as_bytes()).await, Ok(Ok(_))) {
-        let source = LoginError::Unexpected("its end, while a role was taken off");
+        let source = LoginError::Unexpected("a closed connection during SET ROLE NONE");
         return Err(NoBackend::Login { node, source });
     }
     let logged_in = backend.log_in(login).await;
@@ -192,7 +192,7 @@ async fn renew(backend: &mut Backend, login: &Login, since: u64, patience_s: f64
     }
     let wait = format!("SELECT MASTER_GTID_WAIT('0-1-{since}',{patience_s:.3})");
     let waited = say(backend, wait.as_bytes()).await;
-    let waited = waited.map_err(|_| LoginError::Unexpected("its end, while the accounts were waited for"))?;
+    let waited = waited.map_err(|_| LoginError::Unexpected("a closed connection while waiting for account changes"))?;
     if waited.ok().and_then(|outcome| outcome.first?.number()) != Some(0) {
         return Ok(false);
     }

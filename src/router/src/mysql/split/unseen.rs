@@ -90,7 +90,7 @@ pub(super) async fn finish_checked(
                 return Ok((outcome, sum));
             }
             Progress::More => backend.fill().await?,
-            Progress::SendFile => return Err(Stop::Malformed(Malformed("a request for a file that nobody sends"))),
+            Progress::SendFile => return Err(Stop::Malformed(Malformed("an unexpected request for a local file"))),
         }
     }
 }

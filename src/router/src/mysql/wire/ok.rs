@@ -102,7 +102,7 @@ impl<'a> OkPacket<'a> {
             &[]
         };
         if !fields.is_empty() {
-            return Err(Malformed("an OK packet goes on after its end"));
+            return Err(Malformed("an OK packet has trailing bytes"));
         }
         Ok(Self {
             affected_rows,

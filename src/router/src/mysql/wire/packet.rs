@@ -7,7 +7,7 @@ pub(crate) const PACKET_MAX: u32 = 0x00ff_ffff;
 
 /// What came is not the protocol. The connection it came from is of no further use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("not the MySQL protocol: {0}; the connection cannot go on")]
+#[error("not the MySQL protocol: {0}; the connection cannot continue")]
 pub(crate) struct Malformed(pub(crate) &'static str);
 
 /// Payload length and sequence id of the packet at the start of `bytes`.

@@ -18,8 +18,7 @@ const TABLES_MAX: usize = 16;
 const UNANNOTATED: &str = "a transaction in the binlog does not carry its statements' texts \
                            (binlog_annotate_row_events, replicate_annotate_row_events and binlog_format=ROW must be on everywhere)";
 const COMPRESSED: &str = "a statement in the binlog is compressed";
-const HIDDEN: &str =
-    "a trigger or a function wrote first, and its text stands in the binlog in place of the statement's";
+const HIDDEN: &str = "a trigger or a function wrote first, and its text is in the binlog in place of the statement's";
 const INCIDENT: &str = "the binlog has a hole";
 
 /// What was found of one marker.

@@ -42,7 +42,7 @@ impl Reply {
         }
         let follow = !self.dialect.cache_metadata || fields.is_empty() || fields.u8()? != 0;
         if !fields.is_empty() {
-            return Err(Malformed("a column count goes on after its end"));
+            return Err(Malformed("a column count has trailing bytes"));
         }
         let owed = std::mem::take(&mut self.owed);
         if !follow && !owed.is_empty() {
