@@ -1,6 +1,7 @@
 //! The IO side of a controller.
 
 use std::convert::Infallible;
+use std::time::Duration;
 
 use quorate_raft::Node;
 use tokio::sync::{mpsc, watch};
@@ -10,10 +11,13 @@ use super::{Controller, leads};
 
 /// Observes and changes one cluster's servers. All calls run concurrently on the cluster's own thread.
 pub(crate) trait Driver<C: Controller>: Send + 'static {
+    /// How long a cancelled action may continue before it is dropped. At shutdown the supervisor waits five seconds at most.
+    const CANCEL_TIMEOUT: Duration = Duration::from_secs(4);
+
     /// Observes until dropped. `poll` has the controller's latest [`Effect::Poll`](super::Effect::Poll).
     async fn observe(&self, poll: watch::Receiver<C::Poll>, observations: mpsc::Sender<C::Observation>) -> Infallible;
 
-    /// Runs an action. After cancellation it has four seconds to release its locks and return; then it is dropped.
+    /// Runs an action. After cancellation it must stop at a safe point and release its locks.
     async fn execute(&self, action: C::Action, execution: Execution<C>) -> C::Outcome;
 
     /// Exports a new status as metrics.

@@ -29,8 +29,6 @@ use super::{
 const TICK: Duration = Duration::from_millis(50);
 /// The status is refreshed at least this often, and at the tick after each observation or change.
 const STATUS_EVERY: Duration = Duration::from_millis(500);
-/// How long a cancelled action may clean up. It is below the supervisor's shutdown timeout.
-const CANCEL_TIMEOUT: Duration = Duration::from_secs(4);
 /// Frames from links that can wait: two from each of a thousand agents.
 const EVENTS_MAX: usize = 2048;
 /// Requests or observations that can wait.
@@ -292,7 +290,7 @@ impl<C: Controller, D: Driver<C>> Shell<'_, C, D> {
         self.work.push(Box::pin(async move {
             let overdue = async {
                 cancel.cancelled().await;
-                sleep(CANCEL_TIMEOUT).await;
+                sleep(D::CANCEL_TIMEOUT).await;
             };
             let outcome = tokio::select! {
                 outcome = driver.execute(action, execution) => Some(outcome),
