@@ -68,7 +68,6 @@ test-upgrade: ## Upgrade all three engines from the last release under load, and
 	@cp "$(CARGO_TARGET_DIR)/debug/quorate" "$(CARGO_TARGET_DIR)/quorate-next"
 	@$(CARGO) build --locked $(AS_TESTED)
 	@QUORATE_NEXT="$(CARGO_TARGET_DIR)/quorate-next" $(IGNORED_LAB_TESTS) versions::
-	@$(CARGO) test --locked --package quorate-planner --features next --lib tally
 
 test-valkey: ## The Redis tests on Valkey 9.1 (ONLY=s55)
 	@scripts/setup.sh --dev

@@ -120,7 +120,7 @@ async fn versions_meet_in_any_order_and_part_again() {
         tier.roll(part, Some(&next)).await;
     }
     let lab = &tier.alone.lab;
-    lab.must_say(&["events"], "write format 3 now", RECOVERY).unwrap();
+    lab.must_say(&["events"], "write format 4 now", RECOVERY).unwrap();
     tier.workload.wait_for(STEP, RECOVERY).await.unwrap();
 
     // It votes, applies nothing that it does not understand, and says so. Nobody waits for it.

@@ -18,34 +18,36 @@
 //!
 //! Start with [`State`], then [`Order`] and [`AgentReport`].
 
+pub mod agent;
+pub mod cluster;
 mod clusters;
 mod command;
+pub mod legacy;
 mod mariadb;
 mod opinion;
 pub mod redis;
 pub mod seaweedfs;
-#[cfg(feature = "next")]
-pub mod tally;
 mod tier;
 
 pub use clusters::{ClusterState, Removed, SharedMap, Tier};
-pub use command::{Cause, Change, Command, Evidence, Refusal, Reply};
+pub use command::{Cause, Change, Command, Refusal, Reply};
 pub use mariadb::admission::Admission;
 pub use mariadb::ailment::{Ailing, Ailment};
 pub use mariadb::alike::{ALIKE, Alike, differing};
+pub use mariadb::evidence::{Evidence, EvidenceCode};
 pub use mariadb::gtid::{Gtid, GtidSet, HISTORY_DOMAIN, LOCAL_DOMAIN, ParseGtidError};
 pub use mariadb::observations::{Failure, Hindrance, Link, Observations, Seen, VoterView};
 pub use mariadb::order::{LeaseGrant, Order, Task};
 pub use mariadb::plan::{Blocked, Forecast, HeldBack, NodeRole, NodeState, NodeVerdict, Plan, Reason};
+pub use mariadb::reason::{Coded, ExitKind, ExitReason, StuckCode, StuckReason};
 pub use mariadb::rebuild::{Bytes, Rebuild, RebuildProgress, RebuildStep, made_by, room_for_copy};
 pub use mariadb::report::{
-    AgentReport, DATA_GONE, DoorState, HALTED, IoThread, LeaseKind, ProbeFacts, Progress, SHUT_DOWN, ServerFacts,
-    ServerState,
+    AgentReport, DoorState, IoThread, LeaseKind, ProbeFacts, Progress, ServerFacts, ServerState,
 };
 pub use mariadb::route::{Endpoint, RouteTable, RouterReport};
 pub use mariadb::spec::{ClusterSpec, EmptyAckSet, NodeSpec, Policy, ReadFence, RebuildPolicy};
 pub use mariadb::state::{
-    EpochRecord, HISTORY_MAX, JOURNAL_MAX, JournalEntry, NodeRecord, Operation, PLANNER, Pause, Phase, State,
+    EpochRecord, EventDetail, HISTORY_MAX, JOURNAL_MAX, JournalEntry, NodeRecord, Operation, PLANNER, Pause, Phase, State,
 };
 pub use mariadb::timeline::{Term, Timeline};
 pub use mariadb::version::{Series, ServerVersion};

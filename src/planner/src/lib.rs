@@ -12,7 +12,7 @@
 pub mod mariadb;
 pub mod redis;
 pub mod seaweedfs;
-#[cfg(feature = "next")]
-pub mod tally;
 
-pub use mariadb::{Loss, Refused, Violation, audit, loss_precheck, plan, rebuild_precheck, switchover_precheck};
+pub use mariadb::{
+    Loss, Refused, Violation, audit, loss_precheck, maintenance_precheck, plan, rebuild_precheck, switchover_precheck,
+};

@@ -8,26 +8,29 @@
 //!                             └──────────────── quorate-raft ───────────────────┘
 //! ```
 //!
-//! All decisions are in [`machine`], which has no IO; the rest carries events in and effects out. Start there, then [`run`].
+//! MariaDB's decisions are in [`machine`]; those of [`redis`] and [`seaweedfs`] are controllers of the [`runner`].
+//! None of them has IO; the rest carries events in and effects out. Start there, then [`run`].
 
 pub mod config;
 pub mod machine;
+pub mod redis;
 pub mod rest;
+pub mod runner;
+pub mod seaweedfs;
 
-mod board;
 mod builds;
 mod certificates;
 mod core;
+mod engines;
 mod error;
 mod group;
 mod lanes;
 mod link;
 mod metric;
 mod pods;
-mod redis;
 mod run;
-mod seaweedfs;
 mod stragglers;
+mod tier;
 
 pub use config::Config;
 pub use error::Error;

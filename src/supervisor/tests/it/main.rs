@@ -9,9 +9,12 @@
 
 mod certificates;
 mod clusters;
+mod engine_api;
 mod failover;
 mod group;
 mod links;
 mod played;
+mod records;
 mod rest;
+mod seaweedfs;
 mod strangers;

@@ -76,7 +76,7 @@ impl Agents {
         let report = nodes.get_mut(&NodeId::from(node)).unwrap();
         let end = facts(report).map(|facts| facts.binlog_pos.clone());
         report.server = ServerState::Down {
-            exit: Some("killed by signal 9".to_owned()),
+            exit: Some("killed by signal 9".into()),
         };
         report.final_binlog = end;
         report.progress = Progress::Idle;
@@ -161,7 +161,7 @@ impl Agent {
                             FromSupervisor::Routes(_)
                             | FromSupervisor::Certificate(_)
                             | FromSupervisor::Doors(_)
-                            | FromSupervisor::Redis(_) => {}
+                            | FromSupervisor::Redis(_) | FromSupervisor::RedisOrder(_) | FromSupervisor::SeaweedfsOrder(_) => {}
                         }
                     }
                 };
