@@ -52,7 +52,7 @@ impl Machine {
     fn is_backed(&self) -> bool {
         let others = self.seen.voters.values().map(|seen| &seen.value.declares);
         let own = &self.settings.declares;
-        majority(others.chain([own]), self.settings.supervisors) == Some(own)
+        majority([own].into_iter().chain(others), self.settings.supervisors) == Some(own)
     }
 
     /// A node on which acknowledged writes rest, and which the file leaves out.
