@@ -103,7 +103,7 @@ impl Identity {
         let path = folder.join(FILE);
         let written = serde_json::to_vec_pretty(self)
             .map_err(io::Error::from)
-            .and_then(|bytes| fsio::replace(&path, &[&bytes]));
+            .and_then(|bytes| quorate_fs::replace(&path, &bytes, quorate_fs::Options::DEFAULT));
         written.map_err(|source| IdentityError::Write { path, source })
     }
 }

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
-use std::io::{self, BufReader, Read as _, Write as _};
+use std::io::{self, BufReader, Read as _};
 use std::net::IpAddr;
 use std::path::Path;
 
-use tempfile::NamedTempFile;
+use quorate_fs::Options;
 
 /// Well above the size of a full cache.
 const BYTES_MAX: u64 = 8 << 20;
@@ -54,11 +54,5 @@ pub(crate) fn load(path: &Path) -> Hosts {
 
 /// The temporary name is unique because two routers share the file during a takeover.
 fn replace(path: &Path, hosts: &Hosts) -> io::Result<()> {
-    let path = std::path::absolute(path)?;
-    let directory = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
-    let mut file = NamedTempFile::new_in(directory)?;
-    file.write_all(&serde_json::to_vec_pretty(hosts)?)?;
-    file.as_file().sync_all()?;
-    file.persist(&path)?;
-    File::open(directory)?.sync_all()
+    quorate_fs::replace(path, &serde_json::to_vec_pretty(hosts)?, Options::PRIVATE.concurrent())
 }

@@ -11,7 +11,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::contract;
-use crate::durable;
 use crate::layout::{Layout, RELAY_LOG};
 
 pub use include::{Include, IncludeError};
@@ -118,8 +117,8 @@ impl ServerConfig {
     }
 
     fn write_files(&self, text: &str) -> io::Result<()> {
-        durable::replace(&self.layout.init_file(), self.at_start.as_bytes(), 0o600)?;
-        durable::replace(&self.layout.config_file(), text.as_bytes(), 0o640)
+        quorate_fs::replace(&self.layout.init_file(), self.at_start.as_bytes(), quorate_fs::Options::PRIVATE)?;
+        quorate_fs::replace(&self.layout.config_file(), text.as_bytes(), quorate_fs::Options::mode(0o640))
     }
 
     /// Options other than sizes that the included file may replace.

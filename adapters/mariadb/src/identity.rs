@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 use quorate_model::{ClusterId, Incarnation, NodeId};
 use serde::{Deserialize, Serialize};
 
-use crate::durable;
 
 /// The marker's name inside the data directory.
 pub const IDENTITY_FILE: &str = "quorate-identity.json";
@@ -96,7 +95,7 @@ impl Identity {
             source,
         };
         let text = serde_json::to_vec_pretty(self).map_err(|error| failed(error.into()))?;
-        durable::replace(&path, &text, 0o644).map_err(failed)
+        quorate_fs::replace(&path, &text, quorate_fs::Options::mode(0o644)).map_err(failed)
     }
 
     /// Refuses a directory of another node or cluster.

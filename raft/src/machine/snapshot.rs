@@ -186,7 +186,8 @@ impl SnapshotStore {
         if *covered > index {
             return Ok(());
         }
-        fsio::replace(&self.path, &[&line, &body.0]).map_err(|source| {
+        let content = [&line[..], &body.0[..]].concat();
+        quorate_fs::replace(&self.path, &content, quorate_fs::Options::DEFAULT).map_err(|source| {
             io::Error::other(SnapshotError::Write {
                 path: self.path.clone(),
                 source,

@@ -8,9 +8,8 @@
 //! ```
 
 use std::fs;
-use std::io::{self, Write as _};
+use std::io;
 use std::net::IpAddr;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -279,16 +278,5 @@ pub(crate) fn write_private(path: &Path, text: &str) -> Result<(), PkiError> {
         path: path.to_owned(),
         source,
     };
-    let draft = path.with_extension("new");
-    let mut file = fs::OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(&draft)
-        .map_err(failed)?;
-    file.write_all(text.as_bytes())
-        .and_then(|()| file.sync_all())
-        .map_err(failed)?;
-    fs::rename(&draft, path).map_err(failed)
+    quorate_fs::replace(path, text.as_bytes(), quorate_fs::Options::PRIVATE).map_err(failed)
 }

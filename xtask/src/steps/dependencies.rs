@@ -14,30 +14,47 @@ use crate::context::Context;
 use crate::outcome::Outcome;
 
 /// A crate of the workspace and the crates of the workspace it may depend on.
-const ARROWS: [(&str, &[&str]); 14] = [
+const ARROWS: [(&str, &[&str]); 15] = [
     (TEST_KIT, &[]),
     ("quorate-model", &[]),
-    ("quorate-dns", &[]),
+    ("quorate-fs", &[]),
+    ("quorate-dns", &["quorate-fs"]),
     ("quorate-planner", &["quorate-model"]),
-    ("quorate-api", &["quorate-dns", "quorate-model"]),
-    ("quorate-mariadb", &["quorate-model"]),
+    ("quorate-api", &["quorate-dns", "quorate-fs", "quorate-model"]),
+    ("quorate-mariadb", &["quorate-fs", "quorate-model"]),
     ("quorate-kubernetes", &[]),
-    ("quorate-redis", &["quorate-dns", "quorate-model"]),
+    ("quorate-redis", &["quorate-dns", "quorate-fs", "quorate-model"]),
     ("quorate-seaweedfs", &["quorate-dns", "quorate-model"]),
-    ("quorate-raft", &["quorate-dns", "quorate-model"]),
+    ("quorate-raft", &["quorate-dns", "quorate-fs", "quorate-model"]),
     (
         "quorate-router",
-        &["quorate-api", "quorate-dns", "quorate-model", "quorate-redis"],
+        &[
+            "quorate-api",
+            "quorate-dns",
+            "quorate-fs",
+            "quorate-model",
+            "quorate-redis",
+        ],
     ),
     (
         "quorate-agent",
-        &["quorate-api", "quorate-dns", "quorate-mariadb", "quorate-model"],
+        &[
+            "quorate-api",
+            "quorate-dns",
+            "quorate-fs",
+            "quorate-mariadb",
+            "quorate-model",
+            "quorate-planner",
+            "quorate-redis",
+            "quorate-seaweedfs",
+        ],
     ),
     (
         "quorate-supervisor",
         &[
             "quorate-api",
             "quorate-dns",
+            "quorate-fs",
             "quorate-kubernetes",
             "quorate-mariadb",
             "quorate-model",
@@ -53,6 +70,7 @@ const ARROWS: [(&str, &[&str]); 14] = [
             "quorate-agent",
             "quorate-api",
             "quorate-dns",
+            "quorate-fs",
             "quorate-kubernetes",
             "quorate-mariadb",
             "quorate-model",
@@ -70,7 +88,7 @@ const ARROWS: [(&str, &[&str]); 14] = [
 const TEST_KIT: &str = "quorate-testkit";
 
 /// Tools around the product; they may use anything.
-const UNBOUND: [&str; 3] = ["quorate-chaos", "quorate-s3-client", "xtask"];
+const UNBOUND: [&str; 4] = ["quorate-chaos", "quorate-s3-client", "quorate-sim", "xtask"];
 
 /// Pure crates and all the foreign crates they may name outside tests.
 const PURE: [(&str, &[&str]); 2] = [

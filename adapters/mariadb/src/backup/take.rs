@@ -12,7 +12,6 @@ use tokio::sync::watch;
 
 use super::BackupError;
 use super::tools::{Tools, listen};
-use crate::durable;
 use crate::layout::Layout;
 use crate::parse::groups::state_at;
 use crate::secrets::Account;
@@ -150,7 +149,7 @@ impl Scratch {
             quoted(&account.user),
             quoted(account.password.reveal()),
         );
-        match durable::replace(&path, text.as_bytes(), 0o600) {
+        match quorate_fs::replace(&path, text.as_bytes(), quorate_fs::Options::PRIVATE) {
             Ok(()) => Ok(path),
             Err(source) => Err(BackupError::Files { path, source }),
         }

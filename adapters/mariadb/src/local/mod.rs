@@ -16,7 +16,6 @@ use quorate_model::GtidSet;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
-use crate::durable;
 use crate::layout::Layout;
 use crate::parse::LogError;
 use reading::{Bookmark, read};
@@ -186,7 +185,7 @@ impl State {
         let path = self.datadir.join(LOCAL_LOG_FILE);
         let written = serde_json::to_vec_pretty(&verdict)
             .map_err(io::Error::from)
-            .and_then(|text| durable::replace(&path, &text, 0o640));
+            .and_then(|text| quorate_fs::replace(&path, &text, quorate_fs::Options::mode(0o640)));
         if let Err(error) = written {
             tracing::warn!(%error, path = %path.display(), "the verdict on local statements cannot be kept");
         }

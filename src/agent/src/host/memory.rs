@@ -4,8 +4,8 @@
 //! off spoils the first copy and leaves the second, which holds what was kept before; damage that comes later
 //! spoils one of two equal copies. The file itself is made beside and renamed into place.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write as _};
+use std::fs::{self, OpenOptions};
+use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -100,19 +100,8 @@ impl Memory {
 
     fn create(&self, memory: &Durable) -> Result<(), MemoryError> {
         let copy = self.copy(memory)?;
-        let created = || {
-            let temporary = self.path.with_extension("new");
-            let mut file = File::create(&temporary)?;
-            file.write_all(&copy)?;
-            file.write_all(&copy)?;
-            file.sync_all()?;
-            fs::rename(&temporary, &self.path)?;
-            match self.path.parent() {
-                Some(parent) => File::open(parent)?.sync_all(),
-                None => Ok(()),
-            }
-        };
-        created().map_err(|source| self.access(source))
+        quorate_fs::replace(&self.path, &copy.repeat(2), quorate_fs::Options::DEFAULT)
+            .map_err(|source| self.access(source))
     }
 
     /// Keeps it: durable on return.

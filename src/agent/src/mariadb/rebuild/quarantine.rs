@@ -1,7 +1,7 @@
 //! Replaced data directories, with a note each, kept for a while. Those that alone hold something are kept for good.
 
 use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -49,12 +49,8 @@ impl Note {
 
     /// Appears whole or not at all.
     pub(super) fn write(&self, folder: &Path) -> io::Result<()> {
-        let temporary = folder.join("note.new");
-        let mut file = File::create(&temporary)?;
-        file.write_all(&serde_json::to_vec_pretty(self)?)?;
-        file.sync_all()?;
-        fs::rename(&temporary, folder.join(NOTE))?;
-        sync(folder)
+        let text = serde_json::to_vec_pretty(self)?;
+        quorate_fs::replace(&folder.join(NOTE), &text, quorate_fs::Options::DEFAULT)
     }
 
     /// Whether all that it holds is elsewhere too, for certain.
@@ -124,7 +120,7 @@ pub(super) fn make_room(home: &Path, needed: u64) -> io::Result<u64> {
         if free(home)? >= needed {
             break;
         }
-        tracing::warn!(path = %old.path.display(), "deleting a replaced data directory: its room is needed");
+        tracing::warn!(path = %old.path.display(), "deleting a replaced data directory: its space is needed");
         fs::remove_dir_all(&old.path)?;
     }
     free(home)
@@ -149,13 +145,13 @@ pub(crate) fn unclaimed(home: &Path) -> Option<Finding> {
         Some(lost) => (
             format!("has transactions that the primary lacked then ({lost})"),
             format!(
-                "read {}; what is still wanted can be replayed on the primary, once: that of another node may have the same",
+                "read {}; replay the transactions that you need on the primary, only once: another node's quarantine may have the same ones",
                 path.join(LOST_SQL).display()
             ),
         ),
         None => (
             "could not be compared with the other nodes".to_owned(),
-            "look at its binlog with mariadb-binlog".to_owned(),
+            "inspect its binlog with mariadb-binlog".to_owned(),
         ),
     };
     let more = match kept.len() {
@@ -166,7 +162,7 @@ pub(crate) fn unclaimed(home: &Path) -> Option<Finding> {
         code: "quarantine.lost".to_owned(),
         severity: Severity::Notice,
         problem: format!("the data directory that was replaced at {} {what}{more}", note.when),
-        lost_guarantee: "none, unless `--accept-loss` or a write past Quorate gave up what somebody still wants"
+        lost_guarantee: "none, unless `--accept-loss` or a write that bypassed Quorate left data here that is still needed"
             .to_owned(),
         remedy: format!(
             "{look}. Then move or delete {}, which is kept until you do",

@@ -13,7 +13,7 @@ mod repairs;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -171,9 +171,8 @@ impl Cache {
 
     /// Writes and indexes a record whose body is in place.
     fn save(&self, state: &mut State, record: Record) -> io::Result<()> {
-        let mut draft = self.draft()?;
-        draft.file.write_all(&serde_json::to_vec(&record)?)?;
-        fs::rename(&draft.path, self.file(&record.name(), "json"))?;
+        let (path, text) = (self.file(&record.name(), "json"), serde_json::to_vec(&record)?);
+        quorate_fs::replace(&path, &text, quorate_fs::Options::PRIVATE.unsynced())?;
         self.add(&mut state.index, record);
         Ok(())
     }
