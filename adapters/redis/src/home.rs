@@ -185,18 +185,22 @@ impl Home {
 
     /// Replaces a file whole, or not at all.
     fn replace(&self, name: &str, text: &str) -> io::Result<()> {
-        let new = self.dir.join(format!("{name}.new"));
-        fs::write(&new, text)?;
-        fs::File::open(&new)?.sync_all()?;
-        fs::rename(new, self.dir.join(name))
+        quorate_fs::replace(&self.dir.join(name), text.as_bytes(), quorate_fs::Options::DEFAULT)
     }
 
     /// Notes for the next start that its replicas lacked something when it ended: it goes on itself then.
+    /// `is_complete`: it shut down with all of its data on disk.
     ///
     /// # Errors
     /// The note cannot be written.
-    pub fn note_ahead(&self) -> io::Result<()> {
-        fs::write(self.dir.join(AHEAD), "")
+    pub fn note_ahead(&self, is_complete: bool) -> io::Result<()> {
+        fs::write(self.dir.join(AHEAD), if is_complete { COMPLETE } else { "" })
+    }
+
+    /// Whether that was noted with `is_complete`.
+    #[must_use]
+    pub fn is_complete(&self) -> bool {
+        fs::read_to_string(self.dir.join(AHEAD)).is_ok_and(|text| text == COMPLETE)
     }
 
     /// Whether that was noted.
@@ -233,6 +237,7 @@ impl Home {
 const CERTIFICATE: &str = "tls-cert-file";
 /// A note beside the data.
 const AHEAD: &str = "quorate-ahead";
+const COMPLETE: &str = "complete";
 /// From the last write to a snapshot at a shutdown, over its sync, to the end of the process.
 const SAVED_WITHIN: Duration = Duration::from_secs(10);
 

@@ -1,7 +1,14 @@
-//! The agent as a process on its host: links to the supervisors, its state file, health endpoint and signals.
+//! The agent as a process on its host: its child process, supervisor links, state files, health endpoints and signals.
 
+pub(crate) mod endpoints;
+pub(crate) mod error;
 pub(crate) mod health;
 pub(crate) mod links;
 pub(crate) mod memory;
+pub(crate) mod node;
+pub(crate) mod options;
+pub(crate) mod orders;
 pub(crate) mod peers;
+pub(crate) mod process;
 pub(crate) mod signals;
+pub(crate) mod state_file;

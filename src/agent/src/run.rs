@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_api::BuildInfo;
 use quorate_api::clock::Clock;
 use quorate_api::files::raise_file_limit;
-use quorate_api::link::FailsafeGrant;
+use quorate_api::link::{FailsafeGrant, FromSupervisor, Hello, PROTOCOL, Peer};
 use quorate_api::tls::{Role, Tls, keep_fresh};
 use quorate_mariadb::Connector;
 use quorate_mariadb::act::Source;
@@ -269,19 +269,44 @@ impl Agent {
     fn links(&self) -> watch::Sender<Option<Frame>> {
         let (reports, frames) = watch::channel(None);
         for supervisor in &self.config.supervisors {
+            let (caller, peers) = (self.caller.clone(), self.peers.clone());
             let link = Link {
                 address: supervisor.address.clone(),
-                build: self.build.clone(),
-                caller: self.caller.clone(),
+                hello: Hello {
+                    protocol: PROTOCOL,
+                    cluster: self.caller.cluster.clone(),
+                    peer: Peer::Agent {
+                        node: self.caller.node.clone(),
+                    },
+                    build: Some(self.build.clone()),
+                },
+                tls: self.tls.clone(),
                 reports: frames.clone(),
+                translate: Box::new(move |frame| translate(frame, &caller, &peers)),
                 events: self.events.clone(),
-                peers: self.peers.clone(),
+                linked: Arc::default(),
                 renewed: self.tls.changes(),
             };
             self.spawn(link.run(self.stop.clone()));
         }
         reports
     }
+}
+
+/// Returns orders and leases as events for the machine, and handles the other frames itself.
+fn translate(frame: FromSupervisor, caller: &Caller, peers: &Peers) -> Option<Event> {
+    match frame {
+        FromSupervisor::Order(order) => return Some(Event::Order(order)),
+        FromSupervisor::Lease(grant) => return Some(Event::Lease(grant)),
+        FromSupervisor::Certificate(pem) => caller.tls.adopt(&pem),
+        FromSupervisor::Doors(mut doors) => {
+            doors.remove(&caller.node);
+            quorate_dns::prefetch(doors.values());
+            peers.doors.send_replace(doors);
+        }
+        _ => {}
+    }
+    None
 }
 
 type Answering = mpsc::Sender<FailsafeGrant>;

@@ -20,7 +20,11 @@ use std::process::ExitCode;
 use quorate_api::BuildInfo;
 
 fn main() -> ExitCode {
+    cli::main(build_info())
+}
+
+fn build_info() -> BuildInfo {
     // Read only here, so that an incremental build after a commit recompiles no other module.
     let commit = option_env!("QUORATE_COMMIT").filter(|commit| !commit.is_empty());
-    cli::main(BuildInfo::new(commit))
+    BuildInfo::new(commit)
 }

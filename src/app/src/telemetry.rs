@@ -22,7 +22,7 @@ pub(crate) enum LogFormat {
 /// What to log and how.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct LogOptions {
-    /// What is logged: a level, or targets with levels (`info,quorate_agent=debug`)
+    /// Log filter: a level, or targets with levels (`info,quorate_agent=debug`)
     #[arg(
         long,
         env = "QUORATE_LOG",
@@ -31,7 +31,7 @@ pub(crate) struct LogOptions {
         hide_env_values = true
     )]
     log: String,
-    /// How log lines look
+    /// Log format
     #[arg(long, value_enum, default_value_t)]
     log_format: LogFormat,
 }
@@ -58,6 +58,8 @@ pub(crate) fn start(options: &LogOptions) -> anyhow::Result<()> {
     })?;
     let log = tracing_subscriber::fmt()
         .with_env_filter(filter)
+        // Reporting a failed write to stderr on stderr would panic, and an agent takes its server with it.
+        .log_internal_errors(false)
         .with_writer(io::stderr);
     match options.log_format {
         LogFormat::Human => log

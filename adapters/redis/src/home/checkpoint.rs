@@ -114,6 +114,16 @@ impl Home {
         Some(offset.saturating_add(appended.saturating_sub(AOF_ONLY_BYTES)))
     }
 
+    /// The approximate offset at which the AOF ends, if a power failure has cut it short of the checkpoint.
+    #[must_use]
+    pub fn truncated_offset(&self, checkpoint: &Checkpoint) -> Option<u64> {
+        let (offset, from) = checkpoint.written;
+        let end = self
+            .log_end()
+            .filter(|end| end.sequence == from.sequence && *end < from)?;
+        Some(offset.saturating_sub(from.bytes - end.bytes))
+    }
+
     /// Whether the AOF may have writes beyond the checkpoint's last observed offset.
     #[must_use]
     pub fn has_unobserved_writes(&self, checkpoint: &Checkpoint) -> bool {

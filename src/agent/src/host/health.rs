@@ -1,20 +1,15 @@
-//! Health and metrics of this agent. Local facts only: whether replication works is not its liveness.
+//! Health and metrics of the MariaDB agent. Local facts only: whether replication works is not its liveness.
 
-use std::fmt::Write as _;
 use std::sync::Arc;
 
-use axum::Router;
 use axum::http::StatusCode;
-use axum::routing::get;
-use quorate_api::open_port::OpenPort;
 use quorate_api::tls::Tls;
-use quorate_model::{
-    AgentReport, DiskSpace, DoorState, IoThread, LeaseKind, RebuildProgress, RebuildStep, ServerState,
-};
+use quorate_model::{AgentReport, DoorState, IoThread, LeaseKind, RebuildProgress, RebuildStep, ServerState};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use super::endpoints::{self, Scrape};
 use crate::mariadb::door::Gate;
 use crate::mariadb::rebuild::Donor;
 
@@ -30,21 +25,15 @@ pub(crate) async fn serve(
     stop: CancellationToken,
 ) {
     let ready = heard.clone();
-    let app = Router::new()
-        .route("/healthz", get(|| async { "ok\n" }))
-        .route(
-            "/readyz",
-            get(move || async move { readiness(ready.borrow().as_ref()) }),
-        )
-        .route(
-            "/metrics",
-            get(move || async move { metrics(heard.borrow().as_ref(), &gate, &donor, &tls) }),
-        );
-    let served =
-        axum::serve(OpenPort::new(listener), app).with_graceful_shutdown(async move { stop.cancelled().await });
-    if let Err(error) = served.await {
-        tracing::error!(%error, "the health listener ended");
-    }
+    let collect = move |scrape: &Scrape| {
+        let report = heard.borrow().clone();
+        scrape.certificate(&tls);
+        itself(&gate, &donor, scrape);
+        if let Some(report) = report {
+            metrics(&report, scrape);
+        }
+    };
+    endpoints::serve(listener, move || readiness(ready.borrow().as_ref()), collect, stop).await;
 }
 
 /// A node counts as ready once it is the primary or can acknowledge: whoever restarts one node after the other waits for it, or the next
@@ -80,109 +69,88 @@ fn readiness(report: Option<&AgentReport>) -> (StatusCode, String) {
     }
 }
 
-fn metrics(report: Option<&AgentReport>, gate: &Gate, donor: &Donor, tls: &Tls) -> String {
-    let mut text = String::new();
-    let mut gauge = |name: &str, help: &str, value: u64| {
-        let _infallible = writeln!(text, "# HELP {name} {help}\n# TYPE {name} gauge\n{name} {value}");
-    };
-    itself(gate, donor, tls, &mut gauge);
-    let Some(report) = report else { return text };
-    disk(report.probes.space, &mut gauge);
-    rebuild(report.rebuild.as_ref(), &mut gauge);
-    gauge(
+fn metrics(report: &AgentReport, scrape: &Scrape) {
+    if let Some(space) = report.probes.space {
+        scrape.disk(&[], space);
+    }
+    rebuild(report.rebuild.as_ref(), scrape);
+    scrape.gauge(
         "quorate_agent_promised_epoch",
         "Highest epoch promised.",
         report.promised.0,
     );
-    gauge(
+    scrape.gauge(
         "quorate_agent_fenced_epoch",
         "Highest epoch under which this node is harmless.",
         report.fenced.0,
     );
     let open = matches!(report.door, DoorState::Open { .. });
-    gauge("quorate_agent_open", "Whether clients may write here.", u64::from(open));
+    scrape.gauge("quorate_agent_open", "Whether clients may write here.", u64::from(open));
     let failsafe = report.lease == LeaseKind::Failsafe;
-    gauge(
+    scrape.gauge(
         "quorate_agent_failsafe",
         "Whether clients are served without the supervisors.",
         u64::from(failsafe),
     );
-    gauge(
+    scrape.gauge(
         "quorate_agent_findings",
         "Guarantees that the doctor found broken.",
         count(report.findings.len()),
     );
     if let ServerState::Running { facts, age } = &report.server {
         let unprotected = facts.unprotected_commits;
-        gauge(
+        scrape.gauge(
             "quorate_agent_unprotected_commits",
             "Commits that no replica acknowledged.",
             unprotected,
         );
-        gauge(
+        scrape.gauge(
             "quorate_agent_waiting_commits",
             "Commits that wait for an acknowledgement.",
             facts.waiting_commits,
         );
         if let Some(lag_ms) = facts.lag_ms.filter(|_| *age <= AgentReport::STUCK_AFTER) {
-            text.push_str(&lag(lag_ms));
+            lag(lag_ms, scrape);
         }
     }
-    text
 }
 
 /// The lag in seconds, and under its deprecated name in milliseconds.
-fn lag(lag_ms: u64) -> String {
-    let (name, deprecated) = ("quorate_agent_lag_seconds", "quorate_agent_lag_milliseconds");
-    let (seconds, millis) = (lag_ms / 1000, lag_ms % 1000);
-    format!(
-        "# HELP {name} Age of the newest heartbeat applied here.\n# TYPE {name} gauge\n{name} {seconds}.{millis:03}\n\
-         # HELP {deprecated} Deprecated: use {name}.\n# TYPE {deprecated} gauge\n{deprecated} {lag_ms}\n"
-    )
+fn lag(lag_ms: u64, scrape: &Scrape) {
+    scrape.sample(
+        "quorate_agent_lag_seconds",
+        "Age of the newest heartbeat applied here.",
+        &[],
+        lag_ms as f64 / 1000.0,
+    );
+    scrape.gauge(
+        "quorate_agent_lag_milliseconds",
+        "Deprecated: use quorate_agent_lag_seconds.",
+        lag_ms,
+    );
 }
 
-fn itself(gate: &Gate, donor: &Donor, tls: &Tls, gauge: &mut impl FnMut(&str, &str, u64)) {
+fn itself(gate: &Gate, donor: &Donor, scrape: &Scrape) {
     let (clients, replicas) = gate.count();
-    gauge(
+    scrape.gauge(
         "quorate_agent_clients",
         "Client connections inside the door.",
         count(clients),
     );
-    gauge(
+    scrape.gauge(
         "quorate_agent_replicas",
         "Replication streams inside the door.",
         count(replicas),
     );
-    gauge(
+    scrape.gauge(
         "quorate_agent_copy_sent_bytes",
         "Bytes sent to nodes that copied this one's data, since the agent began.",
         donor.sent(),
     );
-    if let Ok(own) = tls.own() {
-        gauge(
-            "quorate_agent_certificate_expiry_timestamp_seconds",
-            "When this agent's certificate ends.",
-            own.life.ends,
-        );
-    }
 }
 
-fn disk(space: Option<DiskSpace>, gauge: &mut impl FnMut(&str, &str, u64)) {
-    let Some(space) = space else { return };
-    gauge(
-        "quorate_agent_disk_size_bytes",
-        "Size of the disk with data and binlogs.",
-        space.size,
-    );
-    gauge(
-        "quorate_agent_disk_free_bytes",
-        "Bytes that may still be written there.",
-        space.free,
-    );
-}
-
-fn rebuild(rebuild: Option<&RebuildProgress>, gauge: &mut impl FnMut(&str, &str, u64)) {
-    gauge(
+fn rebuild(rebuild: Option<&RebuildProgress>, scrape: &Scrape) {
+    scrape.gauge(
         "quorate_agent_rebuild_step",
         "Rebuild of this node: 0 none, 1 waiting, 2 copying, 3 preparing, 4 placing.",
         rebuild.map_or(0, |rebuild| match rebuild.step {
@@ -192,12 +160,12 @@ fn rebuild(rebuild: Option<&RebuildProgress>, gauge: &mut impl FnMut(&str, &str,
             RebuildStep::Placing => 4,
         }),
     );
-    gauge(
+    scrape.gauge(
         "quorate_agent_rebuild_copied_bytes",
         "Bytes of data that the present attempt has received.",
         rebuild.map_or(0, |rebuild| rebuild.copied),
     );
-    gauge(
+    scrape.gauge(
         "quorate_agent_rebuild_total_bytes",
         "Bytes of data at the source, about.",
         rebuild.map_or(0, |rebuild| rebuild.total),
@@ -214,8 +182,9 @@ mod tests {
 
     #[test]
     fn the_lag_is_exported_under_both_names() {
-        let text = lag(1042);
-        let samples: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();
+        let text = Scrape::render(|scrape| lag(1042, scrape));
+        let mut samples: Vec<&str> = text.lines().filter(|line| line.starts_with("quorate")).collect();
+        samples.sort_by(|a, b| b.cmp(a));
         assert_eq!(
             samples,
             ["quorate_agent_lag_seconds 1.042", "quorate_agent_lag_milliseconds 1042"]

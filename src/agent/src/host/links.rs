@@ -2,12 +2,13 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use quorate_api::BuildInfo;
 use quorate_api::backoff::Backoff;
-use quorate_api::link::{FromSupervisor, Hello, LinkError, PROTOCOL, Peer, Welcome, receive, receive_known, send};
-use quorate_api::tls::{Role, server_name};
+use quorate_api::chain;
+use quorate_api::link::{FromSupervisor, Hello, LinkError, Welcome, receive, receive_known, send};
+use quorate_api::tls::{Role, Tls, server_name};
 use quorate_dns::Freshness;
 use rustix::net::sockopt::set_tcp_user_timeout;
 use tokio::io::AsyncWriteExt as _;
@@ -18,11 +19,6 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_util::sync::CancellationToken;
 
-use super::peers::Peers;
-use crate::mariadb::feed::Caller;
-use crate::mariadb::machine::Event;
-use quorate_api::chain;
-
 /// An encoded report; the newest replaces one that was not sent yet, since each says everything.
 pub(crate) type Frame = Arc<Vec<u8>>;
 
@@ -30,14 +26,17 @@ const GREETING_MAX: Duration = Duration::from_secs(3);
 /// A supervisor that takes in nothing for this long is dialled anew.
 const STALLED_MS: u32 = 2_000;
 
-/// One link.
-pub(crate) struct Link {
+/// One link, of any engine's agent. `E` is what that agent receives.
+pub(crate) struct Link<E> {
     pub(crate) address: String,
-    pub(crate) build: BuildInfo,
-    pub(crate) caller: Caller,
+    pub(crate) hello: Hello,
+    pub(crate) tls: Arc<Tls>,
     pub(crate) reports: watch::Receiver<Option<Frame>>,
-    pub(crate) events: mpsc::Sender<Event>,
-    pub(crate) peers: Arc<Peers>,
+    /// Returns the event for a frame, if it causes one.
+    pub(crate) translate: Box<dyn Fn(FromSupervisor) -> Option<E> + Send + Sync>,
+    pub(crate) events: mpsc::Sender<E>,
+    /// Counts the agent's links that are up.
+    pub(crate) linked: Arc<AtomicU64>,
     /// Our certificate was replaced: supervisors shall see the new one.
     pub(crate) renewed: watch::Receiver<()>,
 }
@@ -49,23 +48,24 @@ enum Talk {
     Renewed,
 }
 
-impl Link {
+impl<E> Link<E> {
     pub(crate) async fn run(mut self, stop: CancellationToken) {
         let mut backoff = Backoff::new();
         let mut said = None;
         loop {
-            let mut up = None;
+            let mut up: Option<Instant> = None;
             let ended = tokio::select! {
                 () = stop.cancelled() => return,
                 ended = self.once(&mut up) => ended,
             };
+            self.linked.fetch_sub(up.is_some().into(), Ordering::Relaxed);
             let mut why = match ended {
                 Ok(()) => return,
                 Err(error) => chain(&error),
             };
-            let lived = up.map(|up: Instant| up.elapsed());
+            let lived = up.map(|up| up.elapsed());
             if lived.is_some_and(Backoff::is_short) {
-                why.push_str("; it had hardly begun: does another agent run under this id?");
+                why.push_str("; the link closed right after it opened: does another agent run under this id?");
             }
             // Once for each reason, not once for each attempt.
             if said.as_ref() != Some(&why) {
@@ -83,6 +83,7 @@ impl Link {
     async fn once(&mut self, up: &mut Option<Instant>) -> Result<(), LinkError> {
         let mut link = self.greet_in_time().await?;
         *up = Some(Instant::now());
+        self.linked.fetch_add(1, Ordering::Relaxed);
         tracing::info!(supervisor = self.address, "linked");
         while self.talk(&mut link).await? == Talk::Renewed {
             // The old one stands until the new one does: nobody shall take this for a lost node.
@@ -100,25 +101,13 @@ impl Link {
     }
 
     async fn talk(&mut self, link: &mut TlsStream<TcpStream>) -> Result<Talk, LinkError> {
-        let revoked = self.caller.tls.server_revoked(link);
+        let revoked = self.tls.server_revoked(link);
         let (mut from, mut to) = tokio::io::split(link);
-        let (events, tls) = (self.events.clone(), self.caller.tls.clone());
+        let (events, translate) = (&self.events, &self.translate);
         let listen = async {
             loop {
-                let event = match receive_known(&mut from).await? {
-                    FromSupervisor::Order(order) => Event::Order(order),
-                    FromSupervisor::Lease(grant) => Event::Lease(grant),
-                    FromSupervisor::Certificate(pem) => {
-                        tls.adopt(&pem);
-                        continue;
-                    }
-                    FromSupervisor::Doors(mut doors) => {
-                        doors.remove(&self.caller.node);
-                        quorate_dns::prefetch(doors.values());
-                        self.peers.doors.send_replace(doors);
-                        continue;
-                    }
-                    FromSupervisor::Routes(_) | FromSupervisor::Redis(_) => continue,
+                let Some(event) = translate(receive_known(&mut from).await?) else {
+                    continue;
                 };
                 if events.send(event).await.is_err() {
                     return Ok(Talk::Over);
@@ -154,17 +143,9 @@ impl Link {
         let _best_effort = stream.set_nodelay(true);
         let _best_effort = set_tcp_user_timeout(&stream, STALLED_MS);
         let name = server_name(Role::Supervisor, None).map_err(|error| LinkError::Io(error.into()))?;
-        let connector = TlsConnector::from(self.caller.tls.link_client());
+        let connector = TlsConnector::from(self.tls.link_client());
         let mut link = connector.connect(name, stream).await.map_err(LinkError::Io)?;
-        let hello = Hello {
-            protocol: PROTOCOL,
-            cluster: self.caller.cluster.clone(),
-            peer: Peer::Agent {
-                node: self.caller.node.clone(),
-            },
-            build: Some(self.build.clone()),
-        };
-        send(&mut link, &hello).await?;
+        send(&mut link, &self.hello).await?;
         match receive(&mut link).await? {
             Welcome::Accepted { .. } => Ok(link),
             Welcome::Refused { why, .. } => Err(LinkError::Io(io::Error::new(io::ErrorKind::PermissionDenied, why))),

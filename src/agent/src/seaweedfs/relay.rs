@@ -1,7 +1,7 @@
 //! Time-outs for a server whose sockets cannot be borrowed: the usual seccomp profile of containers forbids `pidfd_getfd`.
 //!
-//! gRPC obeys `HTTPS_PROXY`. So the parent is its child's proxy (`CONNECT`, RFC 9110, 9.3.6), and the connections to other machines are its own.
-//! Those that come in become its own if the server listens on loopback only, and the parent in [`front`] of it.
+//! gRPC obeys `HTTPS_PROXY`. So the agent is its child's proxy (`CONNECT`, RFC 9110, 9.3.6), and the connections to other machines are its own.
+//! Those that come in become its own if the server listens on loopback only, and the agent in [`front`] of it.
 
 use std::convert::Infallible;
 use std::io;
@@ -17,7 +17,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::Blocklist;
+use super::blocklist::Blocklist;
 use super::timeouts::set_timeout;
 
 /// gRPC keeps about one for each other server.
@@ -31,23 +31,23 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 /// A proxy on loopback.
 #[derive(Debug)]
-pub(in crate::cli) struct Relay(TcpListener);
+pub(super) struct Relay(TcpListener);
 
 impl Relay {
     /// The variable that tells a server of it.
-    pub(in crate::cli) const VARIABLE: &str = "HTTPS_PROXY";
+    pub(super) const VARIABLE: &str = "HTTPS_PROXY";
 
-    pub(in crate::cli) async fn bind() -> io::Result<Self> {
+    pub(super) async fn bind() -> io::Result<Self> {
         Ok(Self(TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?))
     }
 
-    pub(in crate::cli) fn url(&self) -> io::Result<String> {
+    pub(super) fn url(&self) -> io::Result<String> {
         Ok(format!("http://{}", self.0.local_addr()?))
     }
 
     /// A connection whose other end acknowledges nothing for `limit` is ended, and so is an attempt to connect. So is every
     /// connection to a peer on the blocklist.
-    pub(in crate::cli) async fn serve(&self, limit: Duration, blocklist: &Blocklist) -> Infallible {
+    pub(super) async fn serve(&self, limit: Duration, blocklist: &Blocklist) -> Infallible {
         accept(&self.0, |near| carry(near, limit, blocklist.clone())).await
     }
 }
@@ -56,11 +56,7 @@ impl Relay {
 ///
 /// # Errors
 /// The address is taken, or not this machine's.
-pub(in crate::cli) async fn front(
-    address: SocketAddr,
-    limit: Duration,
-    blocklist: &Blocklist,
-) -> io::Result<Infallible> {
+pub(super) async fn front(address: SocketAddr, limit: Duration, blocklist: &Blocklist) -> io::Result<Infallible> {
     let server = (Ipv4Addr::LOCALHOST, address.port());
     // An open port says that the server is ready.
     while TcpStream::connect(server).await.is_err() {
@@ -74,7 +70,7 @@ pub(in crate::cli) async fn front(
 }
 
 /// Runs `carry` for each connection, up to a limit.
-pub(in crate::cli) async fn accept<F>(listener: &TcpListener, carry: impl Fn(TcpStream) -> F) -> Infallible
+pub(super) async fn accept<F>(listener: &TcpListener, carry: impl Fn(TcpStream) -> F) -> Infallible
 where
     F: Future<Output = io::Result<()>> + Send + 'static,
 {

@@ -21,10 +21,10 @@ use rustix::net::{AddressFamily, Shutdown, SocketType, getpeername, shutdown};
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, getpid, pidfd_getfd, pidfd_open};
 use tokio::time::sleep;
 
-use super::Blocklist;
+use super::blocklist::Blocklist;
 
 /// Between looks for new sockets.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_EVERY: Duration = Duration::from_millis(100);
 /// Looks take at most this part of a core.
 const LOOK_SHARE: u32 = 50;
 /// Silence after which the kernel asks whether the other machine is there, and how often it asks.
@@ -35,7 +35,7 @@ const QUESTIONS: u32 = 2;
 type Inode = String;
 
 /// Whether the kernel, and the container if there is one, let a process borrow sockets at all.
-pub(in crate::cli) fn can_borrow() -> bool {
+pub(super) fn can_borrow() -> bool {
     let own = pidfd_open(getpid(), PidfdFlags::empty());
     own.and_then(|own| pidfd_getfd(&own, own.as_raw_fd(), PidfdGetfdFlags::empty()))
         .is_ok()
@@ -43,7 +43,7 @@ pub(in crate::cli) fn can_borrow() -> bool {
 
 /// Sees to it until the server ends: a connection whose other end acknowledges nothing for `limit` is ended, and so is an attempt to
 /// connect. So is every connection to a peer on the blocklist.
-pub(in crate::cli) async fn keep(pid: u32, limit: Duration, blocklist: &Blocklist) {
+pub(super) async fn keep(pid: u32, limit: Duration, blocklist: &Blocklist) {
     let Some(server) = i32::try_from(pid).ok().and_then(Pid::from_raw) else {
         return;
     };
@@ -69,7 +69,7 @@ pub(in crate::cli) async fn keep(pid: u32, limit: Duration, blocklist: &Blocklis
             known.insert(inode, connecting.then_some(since));
         }
         // With many thousand connections a look takes long enough to matter.
-        sleep(LOOK_EVERY.max(Clock.now().since(now) * LOOK_SHARE)).await;
+        sleep(POLL_EVERY.max(Clock.now().since(now) * LOOK_SHARE)).await;
     }
 }
 
@@ -103,7 +103,7 @@ fn look_after(socket: &OwnedFd, overdue: bool, limit: Duration, blocked: &BTreeS
 }
 
 /// Lets the kernel end a connection whose other end acknowledges nothing for `limit`.
-pub(in crate::cli) fn set_timeout(socket: BorrowedFd<'_>, limit: Duration) -> io::Result<()> {
+pub(super) fn set_timeout(socket: BorrowedFd<'_>, limit: Duration) -> io::Result<()> {
     let millis = u32::try_from(limit.as_millis()).unwrap_or(u32::MAX);
     set_tcp_user_timeout(socket, millis)?;
     set_socket_keepalive(socket, true)?;

@@ -1,4 +1,4 @@
-//! Before a start, `redis serve` writes the other servers' present addresses into `nodes.conf`.
+//! Before a start, the agent writes the other servers' present addresses into `nodes.conf`.
 //!
 //! All that guards a start asks the nodes of that file. With old addresses it would find nobody.
 
@@ -13,23 +13,13 @@ use quorate_planner::redis::relocated;
 use quorate_redis::{Client, Home};
 use tokio::time::timeout;
 
-use crate::output::Console;
-
 /// A name server that is down delays a start by so much.
 const LOOKUP_MAX: Duration = Duration::from_secs(1);
 /// Addresses that are asked together.
 const AT_ONCE: usize = 64;
 
-/// Checks a value of `--nodes`.
-pub(super) fn host_and_port(text: &str) -> Result<String, &'static str> {
-    match text.rsplit_once(':') {
-        Some((host, port)) if !host.is_empty() && port.parse::<u16>().is_ok() => Ok(text.to_owned()),
-        _ => Err("expected HOST:PORT, for example redis-nodes:6379"),
-    }
-}
-
 /// Looks for the nodes of the file behind `names`, and notes those that have moved there.
-pub(super) async fn refresh(console: Console, client: &Client, home: &Home, names: &[String]) {
+pub(super) async fn refresh(client: &Client, home: &Home, names: &[String]) {
     let mut addresses = resolve(names).await;
     let Some(known) = home.nodes().filter(|_| !addresses.is_empty()) else {
         return;
@@ -45,14 +35,11 @@ pub(super) async fn refresh(console: Console, client: &Client, home: &Home, name
         return;
     }
     if let Err(error) = home.readdress(&moved) {
-        return console.remark(format_args!("new addresses cannot be written to `nodes.conf`: {error}"));
+        return tracing::warn!("new addresses cannot be written to `nodes.conf`: {error}");
     }
     for node in moved {
         let address = node.address.as_deref().unwrap_or_default();
-        console.remark(format_args!(
-            "`nodes.conf` has the new address of {}: {address}",
-            node.id
-        ));
+        tracing::info!("`nodes.conf` has the new address of {}: {address}", node.id);
     }
 }
 

@@ -2,22 +2,23 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::{env, fs};
+use std::{env, fmt, fs, io};
 
-use anyhow::Context as _;
 use mysql_async::{Opts, OptsBuilder};
+use thiserror::Error;
 use toml::{Table, Value};
 
-use crate::output::Problem;
-
-pub(super) const FILE_NAME: &str = "filer.toml";
+/// The name of a filer's configuration file.
+pub const FILE_NAME: &str = "filer.toml";
 /// Variables with this prefix override the file.
 const ENV_PREFIX: &str = "WEED_MYSQL2_";
 
-/// A metadata store with one table per bucket. Not `Debug`, because it holds the password.
-pub(super) struct StoreConfig {
-    pub(super) host: String,
-    pub(super) port: u16,
+/// A metadata store with one table per bucket.
+pub struct StoreConfig {
+    /// The database's host.
+    pub host: String,
+    /// Its port.
+    pub port: u16,
     /// The statement that creates the table of a new bucket.
     pub(super) create_table: String,
     user: String,
@@ -25,22 +26,63 @@ pub(super) struct StoreConfig {
     database: String,
 }
 
+/// Why the settings cannot be loaded.
+#[derive(Debug, Error)]
+pub enum StoreConfigError {
+    /// The file is unreadable.
+    #[error("cannot read `{}`", .0.display())]
+    Read(PathBuf, #[source] io::Error),
+    /// The file or a variable has a mistake.
+    #[error("`{}` is invalid", .0.display())]
+    Invalid(PathBuf, #[source] InvalidSetting),
+}
+
+/// A mistake in the settings.
+#[derive(Debug, Error)]
+pub enum InvalidSetting {
+    /// A line number, and the parser's message.
+    #[error("line {0}: {1}; correct the TOML syntax")]
+    Syntax(usize, String),
+    /// The value of `port`.
+    #[error("mysql2.port is {0:?}, which is not a port number; set it to the router's `tunnel` port")]
+    Port(String),
+}
+
+/// Leaves out the password.
+impl fmt::Debug for StoreConfig {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("StoreConfig")
+            .field("host", &self.host)
+            .field("port", &self.port)
+            .finish_non_exhaustive()
+    }
+}
+
 impl StoreConfig {
     /// Reads `file` and the environment. Returns `None` if the filer uses another store.
-    pub(super) fn load(file: Option<&Path>) -> anyhow::Result<Option<Self>> {
-        let context = || format!("reading `{}`", file.unwrap_or_else(|| Path::new(FILE_NAME)).display());
-        let text = file.map(fs::read_to_string).transpose().with_context(context)?;
+    ///
+    /// # Errors
+    /// If the file is unreadable or invalid.
+    pub fn load(file: Option<&Path>) -> Result<Option<Self>, StoreConfigError> {
+        let path = || file.unwrap_or_else(|| Path::new(FILE_NAME)).to_owned();
+        let text = file
+            .map(fs::read_to_string)
+            .transpose()
+            .map_err(|error| StoreConfigError::Read(path(), error))?;
         let variables =
             env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
-        Self::parse(&text.unwrap_or_default(), variables).with_context(context)
+        Self::parse(&text.unwrap_or_default(), variables).map_err(|error| StoreConfigError::Invalid(path(), error))
     }
 
-    fn parse(text: &str, variables: impl IntoIterator<Item = (String, String)>) -> Result<Option<Self>, Problem> {
+    fn parse(
+        text: &str,
+        variables: impl IntoIterator<Item = (String, String)>,
+    ) -> Result<Option<Self>, InvalidSetting> {
         // The parser's own report quotes the line, which may hold the password.
         let file = text.parse::<Table>().map_err(|error| {
             let before = error.span().and_then(|span| text.get(..span.start));
             let line = before.unwrap_or_default().split('\n').count();
-            Problem::usage(format!("line {line}: {}", error.message()), "correct the TOML syntax")
+            InvalidSetting::Syntax(line, error.message().to_owned())
         })?;
         let section = file.iter().find(|(name, _)| name.eq_ignore_ascii_case("mysql2"));
         let mut settings = BTreeMap::new();
@@ -68,12 +110,7 @@ impl StoreConfig {
                 "" => "localhost".to_owned(),
                 host => host.to_owned(),
             },
-            port: port.parse().map_err(|_| {
-                Problem::usage(
-                    format!("mysql2.port is {port:?}, which is not a port number"),
-                    "set it to the router's `tunnel` port",
-                )
-            })?,
+            port: port.parse().map_err(|_| InvalidSetting::Port(port))?,
             create_table: take("createtable"),
             user: take("username"),
             password: take("password"),
@@ -95,7 +132,8 @@ impl StoreConfig {
 }
 
 /// The file that `weed` loads when it is started with `command`.
-pub(super) fn locate(command: &[String]) -> Option<PathBuf> {
+#[must_use]
+pub fn locate(command: &[String]) -> Option<PathBuf> {
     let home = env::home_dir();
     let chosen = config_dir(command).map(|dir| match (Path::new(dir).strip_prefix("~"), &home) {
         (Ok(rest), Some(home)) => home.join(rest),
@@ -131,7 +169,7 @@ mod tests {
 
     #[test]
     fn the_environment_overrides_the_file() {
-        let file = quorate_seaweedfs::store::settings("db", 3308, "secret");
+        let file = quorate_seaweedfs::store::settings("seaweedfs", "db", 3308, "secret");
         let with = |name: &str, value: &str| StoreConfig::parse(&file, [(name.to_owned(), value.to_owned())]);
         let config = with("WEED_MYSQL2_PORT", "7").unwrap().unwrap();
         assert_eq!((config.host.as_str(), config.port), ("db", 7));
@@ -142,8 +180,8 @@ mod tests {
 
     #[test]
     fn a_syntax_error_does_not_reveal_the_password() {
-        let error = StoreConfig::parse("[mysql2]\npassword = \"secret", []).err().unwrap();
-        let text = format!("{error:?}");
+        let error = StoreConfig::parse("[mysql2]\npassword = \"secret", []).unwrap_err();
+        let text = format!("{error} {error:?}");
         assert!(text.contains("line 2") && !text.contains("secret"), "{text}");
     }
 

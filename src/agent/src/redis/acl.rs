@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::fs;
 use std::future::pending;
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::Context as _;
 use futures_util::future::join_all;
 use quorate_api::clock::Clock;
 use quorate_api::log_limit::LogLimit;
@@ -20,7 +19,7 @@ use sha2::{Digest as _, Sha256};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use crate::output::{Console, Problem};
+use crate::host::error::ServeError;
 
 const FILE: &str = "quorate-users.json";
 /// Between attempts to reach a starting server, which lacks the recorded changes until then.
@@ -48,7 +47,6 @@ struct Stored {
 
 /// Keeps the ACL users of one server process.
 pub(super) struct UserSync<'a> {
-    console: Console,
     client: &'a Client,
     home: &'a Home,
     state: AclState,
@@ -77,23 +75,15 @@ pub(super) async fn attend(users: Option<&mut UserSync<'_>>) -> Infallible {
 
 impl<'a> UserSync<'a> {
     /// Reads the record before the server starts. Starting without it could restore revoked access.
-    pub(super) fn load(console: Console, client: &'a Client, home: &'a Home) -> anyhow::Result<Self> {
+    pub(super) fn load(client: &'a Client, home: &'a Home) -> Result<Self, ServeError> {
         let path = home.dir().join(FILE);
-        let stored = read(&path).map_err(|error| {
-            let what = format!("Redis agent: cannot read the ACL users in `{}`", path.display());
-            Problem::new(
-                what,
-                "restore the file, or delete it to copy the users from the other nodes",
-            )
-            .because(error)
-        })?;
+        let stored = read(&path).map_err(|source| ServeError::AclFile { path, source })?;
         let digest = |(name, line): (String, String)| (name, format!("{:x}", Sha256::digest(line)));
         let configured: BTreeMap<String, String> = home.configured_users().into_iter().map(digest).collect();
         let modified = home.configured_at().map(|at| at.min(Clock.unix()));
         let edited_at = |name: &str| modified.filter(|_| configured.get(name) != stored.configured.get(name));
         let state = AclState::new(stored.changes.clone(), edited_at);
         Ok(Self {
-            console,
             client,
             home,
             state,
@@ -169,7 +159,7 @@ impl<'a> UserSync<'a> {
                 .iter()
                 .for_each(|name| self.state.applied(name, listed.remove(name)));
             let names: Vec<String> = accepted.iter().map(|name| readable(name)).collect();
-            self.console.remark(format_args!("updated ACL users {names:?}"));
+            tracing::info!("updated ACL users {names:?}");
         }
         Ok(())
     }
@@ -227,8 +217,7 @@ impl<'a> UserSync<'a> {
 
     fn warn(&self, problem: &str) {
         if self.warnings.due((), Clock.now()).is_some() {
-            self.console
-                .remark(format_args!("warning: ACL users are not kept in sync: {problem}"));
+            tracing::warn!("ACL users are not kept in sync: {problem}");
         }
     }
 }
@@ -244,22 +233,20 @@ fn readable(name: &str) -> String {
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-fn read(path: &Path) -> anyhow::Result<Stored> {
+fn read(path: &Path) -> io::Result<Stored> {
     match fs::read(path) {
         // The parser's message may quote rules.
-        Ok(bytes) => serde_json::from_slice(&bytes).ok().context("the file is damaged"),
+        Ok(bytes) => serde_json::from_slice(&bytes).map_err(|_| io::Error::other("the file is damaged")),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Stored::default()),
-        Err(error) => Err(error.into()),
+        Err(error) => Err(error),
     }
 }
 
 /// Replaces the file atomically, with mode 0600.
 fn write(directory: &Path, stored: &Stored) -> io::Result<()> {
-    let mut file = tempfile::NamedTempFile::new_in(directory)?;
-    file.write_all(&serde_json::to_vec(stored)?)?;
-    file.as_file().sync_all()?;
-    file.persist(directory.join(FILE))?;
-    fs::File::open(directory)?.sync_all()
+    // The flush before a stop can overlap the write of a cancelled poll.
+    let options = quorate_fs::Options::PRIVATE.concurrent();
+    quorate_fs::replace(&directory.join(FILE), &serde_json::to_vec(stored)?, options)
 }
 
 #[cfg(test)]

@@ -18,11 +18,11 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
-use super::filer_config::{StoreConfig, locate};
-use super::migrate;
+use super::filer_config::{StoreConfig, StoreConfigError, locate};
+use super::filer_schema;
+use super::relay::accept;
 use super::table_drops::{Action, TableDrops};
-use crate::cli::child::{accept, set_timeout};
-use crate::output::Console;
+use super::timeouts::set_timeout;
 
 /// A packet starts with its length in three bytes, and a sequence number that is 0 for a command.
 const HEADER_BYTES: usize = 4;
@@ -39,7 +39,7 @@ pub(super) struct StoreProxy {
     listener: TcpListener,
     address: SocketAddr,
     /// After an error the filer connects directly: it may accept a file that the agent does not.
-    config: anyhow::Result<StoreConfig>,
+    config: Result<StoreConfig, StoreConfigError>,
 }
 
 /// State shared by the connections of one filer.
@@ -47,13 +47,12 @@ struct Upstream {
     config: StoreConfig,
     drops: Mutex<TableDrops>,
     peer_timeout: Duration,
-    console: Console,
     failures: LogLimit<()>,
 }
 
 impl StoreProxy {
     /// Returns `None` unless `command` can run a filer with the `mysql2` store.
-    pub(super) async fn bind(command: &[String]) -> anyhow::Result<Option<Self>> {
+    pub(super) async fn bind(command: &[String]) -> io::Result<Option<Self>> {
         if !command.iter().any(|word| matches!(word.as_str(), "filer" | "server")) {
             return Ok(None);
         }
@@ -80,14 +79,15 @@ impl StoreProxy {
         ]
     }
 
-    pub(super) async fn serve(self, console: Console, peer_timeout: Duration) -> Infallible {
+    pub(super) async fn serve(self, peer_timeout: Duration) -> Infallible {
         let config = match self.config {
             Ok(config) => config,
             Err(error) => {
-                console.remark(format_args!(
-                    "filer store: {error:#}. Until that is corrected and the agent restarted, a bucket that is deleted and \
-                     created again can lose its objects"
-                ));
+                tracing::warn!(
+                    "filer store: {}. Until that is corrected and the agent restarted, a bucket that is deleted and \
+                     created again can lose its objects",
+                    quorate_api::chain(&error)
+                );
                 return pending().await;
             }
         };
@@ -95,11 +95,10 @@ impl StoreProxy {
             config,
             drops: Mutex::default(),
             peer_timeout,
-            console,
             failures: LogLimit::new(LOG_INTERVAL),
         });
         let serving = accept(&self.listener, |filer| upstream.clone().relay(filer));
-        tokio::join!(serving, migrate::remind(console, &upstream.config)).0
+        tokio::join!(serving, filer_schema::remind(&upstream.config)).0
     }
 }
 
@@ -120,10 +119,11 @@ impl Upstream {
         // The filer sees only a closed connection.
         let mut database = self.connect().await.inspect_err(|error| {
             if self.failures.due((), Clock.now()).is_some() {
-                self.console.remark(format_args!(
+                tracing::warn!(
                     "filer store: cannot connect to {}:{}: {error}; check the router, and [mysql2] in filer.toml",
-                    self.config.host, self.config.port
-                ));
+                    self.config.host,
+                    self.config.port
+                );
             }
         })?;
         loop {

@@ -5,19 +5,17 @@ use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 
-use clap::Args;
 use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_api::files::disk_space;
-use quorate_model::redis::{NodeId, Sight, Sights, Step};
+use quorate_model::redis::{NodeId, Sight, Sights, Step, TakeoverCause};
 use quorate_planner::redis::{AofExtent, Gate, examine, gate, has_stalled_replica, replicas_of};
-use quorate_redis::{Checkpoints, Client, Divergence, Home};
+use quorate_redis::{Checkpoint, Checkpoints, Client, Divergence, Home};
 use tokio::time::{sleep, timeout};
 
-use super::damage::on_disk;
-use super::newcomer::LOOK_EVERY;
-use super::promote;
-use crate::output::Console;
+use super::agent::{Agent, POLL_EVERY};
+use super::decision::{Files, Restart};
+use super::integrity::on_disk;
 
 /// Polls of replicas that are still reading a dead master's stream, and the pause between them.
 const DRAIN_POLLS: usize = 50;
@@ -29,37 +27,37 @@ const SLOW_POLL: Duration = Duration::from_millis(500);
 /// How long the agent waits to readmit barred replicas. Supervisors and `fix` readmit later ones.
 const READMIT_MAX: Duration = Duration::from_secs(600);
 
-/// Limits on recovery.
-#[derive(Debug, Clone, Copy, Args)]
-pub(super) struct RecoveryOptions {
-    /// Time that a crashed master gets to restart from its AOF if its replica lacks writes; 0 promotes the replica instead, for caches
-    #[arg(long, value_name = "SECONDS", default_value_t = 30)]
-    restart_timeout: u32,
-    /// Disk space for AOFs that may have writes which a failover lost; 0 keeps none
-    #[arg(long, value_name = "MIB", default_value_t = 1024)]
-    quarantine_mib: u32,
-}
-
 /// Recovery for one server.
 #[derive(Clone, Copy)]
 pub(super) struct Recovery<'a> {
-    pub(super) console: Console,
-    pub(super) client: &'a Client,
-    pub(super) home: &'a Home,
-    pub(super) options: RecoveryOptions,
+    agent: &'a Agent,
+    client: &'a Client,
+    home: &'a Home,
 }
 
-impl Recovery<'_> {
+pub(super) fn has_all_data(home: &Home) -> bool {
+    home.has_data() && !home.is_log_short()
+}
+
+impl<'a> Recovery<'a> {
+    pub(super) const fn new(agent: &'a Agent) -> Self {
+        Self {
+            agent,
+            client: &agent.client,
+            home: &agent.home,
+        }
+    }
+
     /// Keeps the checkpoint current while the server is a master.
     pub(super) async fn record(self) -> Infallible {
         let (mut checkpoints, mut saved) = (Checkpoints::default(), None);
         loop {
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_EVERY).await;
             let Ok(mut server) = self.client.peer(&self.home.address).await else {
                 continue;
             };
             while let Ok(position) = server.write_position().await {
-                let pause = if position.is_some() { LOOK_EVERY } else { SLOW_POLL };
+                let pause = if position.is_some() { POLL_EVERY } else { SLOW_POLL };
                 if let Some(position) = position
                     && let Some(end) =
                         on_disk(self.home, |home| home.log_end().filter(|_| !home.is_log_superseded())).await
@@ -77,31 +75,38 @@ impl Recovery<'_> {
         }
     }
 
-    fn extent(self) -> Option<AofExtent> {
-        let checkpoint = self.home.checkpoint().filter(|_| self.home.has_data())?;
+    fn extent(self, covered: fn(&Home, &Checkpoint) -> Option<u64>) -> Option<AofExtent> {
+        let checkpoint = self.home.checkpoint()?;
         Some(AofExtent {
-            covered: self.home.covered_offset(&checkpoint)?,
+            covered: covered(self.home, &checkpoint)?,
             has_unobserved: self.home.has_unobserved_writes(&checkpoint),
             seen: checkpoint.seen,
             history: checkpoint.history,
         })
     }
 
-    /// The AOF's extent, if a restart is allowed and has not been tried.
-    fn restartable(self) -> Option<AofExtent> {
-        self.extent()
-            .filter(|_| self.options.restart_timeout > 0 && self.home.fallback().is_none())
-    }
-
-    /// The bytes that a restart would save.
-    pub(super) fn gap(self, own: &NodeId, sights: &Sights) -> Option<u64> {
-        self.restartable()?.recoverable(own, sights)
+    /// Reads the data directory.
+    pub(super) fn files(self) -> Files {
+        if !has_all_data(self.home) {
+            return Files::default();
+        }
+        let intact = self.extent(Home::covered_offset);
+        Files {
+            has_all_data: true,
+            keeps_role: self.home.is_ahead(),
+            is_complete: self.home.is_complete(),
+            may_restart: intact.is_some()
+                && !self.agent.options.restart_timeout.is_zero()
+                && self.home.fallback().is_none(),
+            aof: intact.or_else(|| self.extent(Home::truncated_offset)),
+        }
     }
 
     /// Polls the other nodes until the replicas have read all that the dead master sent. Replicas with a gap are barred at once, so that
     /// neither supervisors nor Redis promote them. The result does not show these bars.
     pub(super) async fn drain(self, own: &NodeId, others: &[String]) -> Sights {
-        let (begun, extent) = (Clock.now(), self.restartable());
+        let (begun, files) = (Clock.now(), self.files());
+        let extent = self.agent.decide(|rules| rules.restartable(&files));
         let (mut polls, mut barred) = (0, BTreeSet::new());
         loop {
             let mut sights = self.client.look(others).await;
@@ -112,7 +117,7 @@ impl Recovery<'_> {
                     (view.replication.barred, view.replication.awaited_bytes) = (false, 0);
                 }
             }
-            let ahead = extent.as_ref().filter(|it| it.recoverable(own, &sights).is_some());
+            let ahead = extent.filter(|it| it.recoverable(own, &sights).is_some());
             if let Some(extent) = ahead {
                 for replica in replicas_of(own, &sights).filter(|it| !it.replication.barred) {
                     if barred.insert(replica.id.clone()) {
@@ -141,35 +146,32 @@ impl Recovery<'_> {
         }
     }
 
+    fn is_in_maintenance(self, replica: &NodeId) -> bool {
+        self.agent.node.order().is_in_maintenance(replica, Clock.unix())
+    }
+
     async fn bar(self, replica: &NodeId, until: Option<u64>, sights: &Sights) {
+        if until.is_none() && self.is_in_maintenance(replica) {
+            return;
+        }
         if let Err(error) = self.client.bar_until(replica, until, sights).await {
-            self.console.remark(format_args!(
-                "cannot change whether {replica} may be promoted: {}",
-                chain(&error)
-            ));
+            tracing::warn!("cannot change whether {replica} may be promoted: {}", chain(&error));
         }
     }
 
-    /// Whether the master is to be restarted instead of carrying out `takeover`. `sights` are those of [`Recovery::drain`].
-    pub(super) async fn begin(self, takeover: &Step, sights: &Sights) -> bool {
-        let Step::TakeOver { node, from } = takeover else {
-            return false;
-        };
-        let Some(gap) = self.gap(from, sights) else {
-            return false;
-        };
+    /// Records the restart of the master `from`, and returns whether that worked. `sights` are those of [`Recovery::drain`].
+    pub(super) async fn begin(self, from: &NodeId, restart: &Restart, sights: &Sights) -> bool {
+        let Restart { fallback: node, gap } = restart;
         if let Err(error) = self.home.save_fallback(node) {
-            self.console.remark(format_args!(
-                "{from} is not restarted, because its directory is not writable: {error}"
-            ));
+            tracing::warn!("{from} is not restarted, because its directory is not writable: {error}");
             self.bar(node, None, sights).await;
             return false;
         }
-        self.console.remark(format_args!(
+        tracing::warn!(
             "{from} restarts from its AOF: replica {node} lacks at least {gap} bytes of it, and is promoted only if the restart fails or \
              takes over {} s",
-            self.options.restart_timeout
-        ));
+            self.agent.options.restart_timeout.as_secs()
+        );
         true
     }
 
@@ -177,16 +179,23 @@ impl Recovery<'_> {
     pub(super) async fn deadline(self, is_restart: bool) {
         let loaded = async {
             while !matches!(self.client.look_at(&self.home.address).await, Sight::Answers(_)) {
-                sleep(LOOK_EVERY).await;
+                sleep(POLL_EVERY).await;
             }
         };
-        let seconds = self.options.restart_timeout;
-        if !is_restart {
-            loaded.await;
-        } else if timeout(Duration::from_secs(seconds.into()), loaded).await.is_err() {
-            return self.console.remark(format_args!(
-                "the server has not loaded its AOF within {seconds} s (--restart-timeout) and is killed"
-            ));
+        let seconds = self.agent.options.restart_timeout.as_secs();
+        let overdue = async {
+            sleep(Duration::from_secs(seconds)).await;
+            // Killing the server is of no use while the replica may not be promoted.
+            let fallback = self.home.fallback();
+            while self.agent.decide(|rules| rules.hold_on(fallback.as_ref()?)).is_some() {
+                sleep(SLOW_POLL).await;
+            }
+        };
+        tokio::select! {
+            () = loaded => {}
+            () = overdue, if is_restart => {
+                return tracing::warn!("the server has not loaded its AOF within {seconds} s (--restart-timeout) and is killed");
+            }
         }
         self.home.clear_fallback();
         let _left_to_the_supervisors = timeout(READMIT_MAX, self.readmit()).await;
@@ -200,7 +209,7 @@ impl Recovery<'_> {
         loop {
             let sights = self.client.look(std::slice::from_ref(&self.home.address)).await;
             let barred: Vec<&NodeId> = replicas_of(&own.id, &sights)
-                .filter(|it| it.replication.barred)
+                .filter(|it| it.replication.barred && !self.is_in_maintenance(&it.id))
                 .map(|it| &it.id)
                 .collect();
             if barred.is_empty()
@@ -227,47 +236,42 @@ impl Recovery<'_> {
             return false;
         };
         let sights = self.client.look_patiently(others).await;
-        if !replicas_of(own, &sights).any(|it| it.id == node && it.replication.history == checkpoint.history) {
+        let Some(step) = self
+            .agent
+            .decide(|rules| rules.fall_back(own, &node, &checkpoint.history, &sights))
+        else {
             return false;
-        }
-        let outcome = promote(
-            self.client,
-            &Step::TakeOver {
-                node,
-                from: own.clone(),
-            },
-            &sights,
-        )
-        .await;
+        };
+        let outcome = self.agent.promote(&step, TakeoverCause::RestartFailed, &sights).await;
         for replica in replicas_of(own, &sights) {
             self.bar(&replica.id, None, &sights).await;
         }
-        self.console
-            .remark(format_args!("{own} failed to restart from its AOF: {outcome}"));
+        tracing::warn!("{own} failed to restart from its AOF: {outcome}");
         true
     }
 
     /// Before a replaced master starts: preserves its AOF unless `successor` is known to have all of it.
     pub(super) fn quarantine(self, successor: Option<&NodeId>, sights: &Sights) {
-        if self.options.quarantine_mib == 0 || self.home.log_end().is_none() || !self.home.has_data() {
+        if self.agent.options.quarantine_bytes == 0 || self.home.log_end().is_none() || !self.home.has_data() {
             return;
         }
-        let (divergence, has) = match self.extent().and_then(|it| it.is_ahead_of(successor?, sights)) {
+        let (divergence, has) = match self
+            .extent(Home::covered_offset)
+            .and_then(|it| it.is_ahead_of(successor?, sights))
+        {
             Some(false) => return,
             Some(true) => (Divergence::Known, "has"),
             None => (Divergence::Possible, "may have"),
         };
         // The resynchronization needs room for a snapshot and a new AOF.
         let room = disk_space(self.home.dir()).map_or(u64::MAX, |space| space.free / 2);
-        let limit = room.min(u64::from(self.options.quarantine_mib) << 20);
+        let limit = room.min(self.agent.options.quarantine_bytes);
         let outcome = match self.home.preserve_log(divergence, limit, Clock.unix()) {
             Ok(directory) => format!("it is quarantined in {}", directory.display()),
             Err(error) => format!(
                 "it cannot be quarantined and will be overwritten: {error}. Check --quarantine-mib and the free disk space"
             ),
         };
-        self.console.remark(format_args!(
-            "warning: the AOF {has} writes that the new master lacks; {outcome}"
-        ));
+        tracing::warn!("the AOF {has} writes that the new master lacks; {outcome}");
     }
 }

@@ -10,19 +10,17 @@ use quorate_planner::seaweedfs::abandoned;
 use quorate_seaweedfs::{StatusClient, named_masters};
 use tokio::time::sleep;
 
-use crate::cli::child::Blocker;
-use crate::output::Console;
+use super::blocklist::Blocker;
 
 /// Between questions to the masters.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 
 /// Keeps the blocklist of the server that `command` starts. Returns at once if that has no choice of masters, or `limit` is zero.
 pub(super) async fn monitor(
-    console: Console,
     command: &[String],
     limit: Duration,
     mut blocker: Blocker,
-) -> anyhow::Result<()> {
+) -> Result<(), quorate_seaweedfs::Error> {
     let masters = named_masters(command);
     if masters.len() < 2 || limit.is_zero() {
         return Ok(());
@@ -32,9 +30,9 @@ pub(super) async fn monitor(
     loop {
         let left = abandoned(&client.roles(&masters).await);
         for master in left.difference(&before) {
-            console.remark(format_args!(
-                "master {master} has not answered for {limit:?} and another one leads: the server's connections to it are ended"
-            ));
+            tracing::warn!(
+                "master {master} has not answered for {limit:?} and another is the leader: closing the server's connections to it"
+            );
         }
         let mut peers = BTreeSet::new();
         for master in &left {

@@ -3,28 +3,21 @@
 //! Redis cannot tell the two apart. The replicas of whoever was at its address before ask it for a first copy, and would delete all they have
 //! for nothing. So it starts with copies withheld until it belongs to a cluster; meanwhile the best of those who ask takes over.
 
-use std::time::Duration;
-
-use quorate_api::chain;
 use quorate_api::clock::Clock;
-use quorate_model::redis::{NodeId, Sight, Sights};
-use quorate_planner::redis::{Gate, deserted, gate};
-use quorate_redis::{AskError, Client, Home};
+use quorate_model::redis::{NodeId, Sight, Sights, TakeoverCause};
+use quorate_planner::redis::deserted;
+use quorate_redis::AskError;
 use tokio::time::sleep;
 
-use crate::output::Console;
-
-/// Between looks at the other nodes.
-pub(super) const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// How often it is said what a start waits for.
-pub(super) const SAY_EVERY: Duration = Duration::from_secs(10);
+use super::agent::{Agent, LOG_EVERY, POLL_EVERY};
+use super::decision::Start;
 
 /// Returns once the server belongs to a cluster, and nobody follows it by mistake.
-pub(super) async fn attend(console: Console, client: &Client, home: &Home) {
+pub(super) async fn attend(agent: &Agent) {
     let mut said = None;
     loop {
-        sleep(LOOK_EVERY).await;
-        let problem = match settle(console, client, home).await {
+        sleep(POLL_EVERY).await;
+        let problem = match settle(agent).await {
             Ok(Settled::Member) => return,
             Ok(Settled::Waits { why }) => why,
             Err(AskError::Server(error)) if matches!(error.code(), Some("NOPERM" | "NOAUTH" | "WRONGPASS")) => {
@@ -34,9 +27,15 @@ pub(super) async fn attend(console: Console, client: &Client, home: &Home) {
             Ok(Settled::Alone) | Err(_) => continue,
         };
         let now = Clock.now();
-        if said.is_none_or(|at| now.since(at) > SAY_EVERY) {
-            said = Some(now);
-            console.remark(format_args!("{} gives nobody a copy: {problem}", home.address));
+        if said
+            .as_ref()
+            .is_none_or(|(at, before)| now.since(*at) > LOG_EVERY || *before != problem)
+        {
+            tracing::warn!(
+                "{} withholds full synchronization from replicas: {problem}",
+                agent.home.address
+            );
+            said = Some((now, problem));
         }
     }
 }
@@ -46,11 +45,12 @@ enum Settled {
     Member,
     /// It knows nobody.
     Alone,
-    /// Somebody has data that only a person can save.
+    /// A replica has data that a full synchronization would delete.
     Waits { why: String },
 }
 
-async fn settle(console: Console, client: &Client, home: &Home) -> Result<Settled, AskError> {
+async fn settle(agent: &Agent) -> Result<Settled, AskError> {
+    let Agent { client, home, .. } = agent;
     let mut server = client.peer(&home.address).await?;
     let followers = server.followers().await?;
     let nodes = server.nodes().await?;
@@ -64,23 +64,14 @@ async fn settle(console: Console, client: &Client, home: &Home) -> Result<Settle
     let asked = followers.iter().filter_map(|address| master_of(&sights, address));
     lost.extend(asked.filter(|id| !nodes.contains_key(id)));
     for master in &lost {
-        match gate(master, false, &sights) {
-            Gate::Open { .. } => {}
-            Gate::After(step) => {
-                let done = client.carry_out(&step, &sights).await;
-                super::warn_of_conflicts(client, |warning| console.remark(warning));
-                return Ok(match done {
-                    Ok(()) => {
-                        console.remark(format_args!("{} has lost what {master} had: {step}", home.address));
-                        Settled::Alone
-                    }
-                    Err(error) => Settled::Waits {
-                        why: format!("{step}: {}", chain(&error)),
-                    },
-                });
-            }
-            Gate::Closed { why } => return Ok(Settled::Waits { why }),
-        }
+        let why = match agent.decide(|rules| rules.after_disk_loss(master, &sights)) {
+            Start::Now { .. } | Start::Restart(_) => continue,
+            Start::AfterTakeover(step) => agent.promote(&step, TakeoverCause::DiskLost, &sights).await,
+            Start::Held(hold) => format!("no replica is promoted, because {hold}"),
+            Start::Blocked { why } => why,
+        };
+        let why = format!("it has lost the data of master {master}; {why}");
+        return Ok(Settled::Waits { why });
     }
     if nodes.len() < 2 {
         return Ok(Settled::Alone);

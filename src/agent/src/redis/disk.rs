@@ -1,20 +1,20 @@
-//! The disk watch of `redis serve`: supervisors hear of a disk that fills, and a master hands over before it is full.
+//! The disk watch of the agent: supervisors hear of a disk that fills, and a master hands over before it is full.
 
 use std::convert::Infallible;
 use std::time::Duration;
 
 use quorate_api::files::disk_space;
-use quorate_model::redis::{Sight, Step};
-use quorate_planner::redis::{has_room, is_nearly_full, successor};
+use quorate_model::redis::{Sight, Step, TakeoverCause};
+use quorate_planner::redis::{has_room, is_nearly_full};
 use quorate_redis::{AskError, Client, Home, Peer};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use crate::output::Console;
+use super::agent::Agent;
 
 /// Between measurements.
 const MEASURE_EVERY: Duration = Duration::from_secs(1);
-/// A handover is tried at every so many measurements in a row that call for one. The replica's parent has told of its own disk by then.
+/// A handover is tried at every so many measurements in a row that call for one. The replica's agent has told of its own disk by then.
 const TRY_EVERY: u64 = 5;
 /// Between questions whether the log can be written. A server tries again once a second.
 const LOG_EVERY: Duration = Duration::from_millis(500);
@@ -22,7 +22,8 @@ const LOG_EVERY: Duration = Duration::from_millis(500);
 const REWRITE_EVERY: Duration = Duration::from_secs(60);
 
 /// Watches for as long as the server runs.
-pub(super) async fn attend(console: Console, client: &Client, home: &Home) -> Infallible {
+pub(super) async fn attend(agent: &Agent) -> Infallible {
+    let Agent { client, home, .. } = agent;
     let (mut notice, mut full_for) = (None, 0_u64);
     loop {
         sleep(MEASURE_EVERY).await;
@@ -33,7 +34,7 @@ pub(super) async fn attend(console: Console, client: &Client, home: &Home) -> In
         notice = announce(client, home, notice, percent).await.ok();
         full_for = if is_nearly_full(percent) { full_for + 1 } else { 0 };
         if full_for > 0 && full_for.is_multiple_of(TRY_EVERY) {
-            hand_over(console, client, home, percent).await;
+            hand_over(agent, percent).await;
         }
     }
 }
@@ -48,12 +49,13 @@ async fn announce(client: &Client, home: &Home, open: Option<Peer>, percent: u64
     Ok(server)
 }
 
-async fn hand_over(console: Console, client: &Client, home: &Home, percent: u64) {
+async fn hand_over(agent: &Agent, percent: u64) {
+    let Agent { client, home, .. } = agent;
     let Some((own, _)) = home.cluster().filter(|(own, _)| !own.slots.is_empty()) else {
         return;
     };
-    let sights = client.look(std::slice::from_ref(&home.address)).await;
-    let Some(step) = successor(&own.id, &sights) else {
+    let sights = agent.poll_cluster().await;
+    let Some(step) = agent.decide(|rules| rules.hand_over_full_disk(&own.id, &sights)) else {
         return;
     };
     let Step::HandOver { node, .. } = &step else { return };
@@ -64,12 +66,12 @@ async fn hand_over(console: Console, client: &Client, home: &Home, percent: u64)
     if !client.parent(address).await.is_some_and(|it| has_room(it.disk_percent)) {
         return;
     }
-    let outcome = super::promote(client, &step, &sights).await;
-    console.remark(format_args!("the disk is {percent} % full: {outcome}"));
+    let outcome = agent.promote(&step, TakeoverCause::DiskFull, &sights).await;
+    tracing::warn!("the disk is {percent} % full: {outcome}");
 }
 
 /// Has the append-only log written anew once it can be written again. Valkey 9.1 can leave half a command in it, and then cannot load it.
-pub(super) async fn rewrite_failed_log(console: Console, client: &Client, home: &Home) -> Infallible {
+pub(super) async fn rewrite_failed_log(client: &Client, home: &Home) -> Infallible {
     let mut has_failed = false;
     loop {
         sleep(LOG_EVERY).await;
@@ -78,12 +80,14 @@ pub(super) async fn rewrite_failed_log(console: Console, client: &Client, home: 
         };
         while let Ok(fails) = server.has_log_failed().await {
             if fails && !std::mem::replace(&mut has_failed, true) {
-                console.remark("the server cannot write its append-only log");
+                tracing::warn!("the server cannot write its AOF; check the disk");
             }
             if has_failed && !fails && has_room(disk_percent(home).await) {
                 has_failed = !rewrite(&mut server).await.unwrap_or(false);
                 if has_failed {
-                    console.remark("the append-only log may be damaged, and could not be written anew: make room, or run BGREWRITEAOF");
+                    tracing::warn!(
+                        "the AOF may be damaged, and its rewrite failed: free disk space, or run BGREWRITEAOF"
+                    );
                     sleep(REWRITE_EVERY).await;
                 }
             }
@@ -104,7 +108,7 @@ async fn rewrite(server: &mut Peer) -> Result<bool, AskError> {
 /// How full the disk is, if it is filling.
 async fn disk_percent(home: &Home) -> Option<u64> {
     let dir = home.dir().to_owned();
-    // A disk that hangs must not hold up the parent's other duties.
+    // A disk that hangs must not hold up the agent's other duties.
     let space = spawn_blocking(move || disk_space(&dir).ok()).await.ok().flatten();
     space.filter(|it| it.is_filling()).map(|it| it.used_percent())
 }

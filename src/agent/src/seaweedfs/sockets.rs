@@ -1,8 +1,8 @@
-//! Connections of this host on which nothing has arrived for a while, as the kernel knows them (`sock_diag(7)`). It needs no privilege.
+//! Idle connections and listeners of this host, as the kernel knows them (`sock_diag(7)`). It needs no privilege.
 
 use std::collections::BTreeSet;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use netlink_packet_core::{NLM_F_DUMP, NLM_F_REQUEST, NetlinkHeader, NetlinkMessage, NetlinkPayload};
@@ -24,17 +24,29 @@ const LAST_DATA_RECV: usize = 52;
 ///
 /// # Errors
 /// The kernel lacks the module `tcp_diag`, or this process may not use netlink.
-pub(in crate::cli) fn idle_peers(ports: &BTreeSet<u16>, idle: Duration) -> io::Result<Vec<SocketAddr>> {
-    // A kernel may have no IPv6.
-    let v6 = established(AF_INET6, SocketId::new_v6()).unwrap_or_default();
-    let all = established(AF_INET, SocketId::new_v4())?.into_iter().chain(v6);
-    let ends = all
+pub(super) fn idle_peers(ports: &BTreeSet<u16>, idle: Duration) -> io::Result<Vec<SocketAddr>> {
+    let ends = sockets(StateFlags::ESTABLISHED)?
         .filter(|it| idle_time(it) >= Some(idle))
         .map(|it| it.header.socket_id);
     let ends = ends.filter(|it| ports.contains(&it.source_port));
     Ok(ends
         .map(|it| (it.destination_address, it.destination_port).into())
         .collect())
+}
+
+/// The address of a listener at `port`, preferring one that is not on loopback.
+pub(super) fn listening_ip(port: u16) -> Option<IpAddr> {
+    let listeners = sockets(StateFlags::LISTEN).ok()?.map(|it| it.header.socket_id);
+    let addresses = listeners
+        .filter(|it| it.source_port == port)
+        .map(|it| it.source_address);
+    addresses.min_by_key(IpAddr::is_loopback)
+}
+
+fn sockets(states: StateFlags) -> io::Result<impl Iterator<Item = InetResponse>> {
+    // A kernel may have no IPv6.
+    let v6 = dump(AF_INET6, SocketId::new_v6(), states.clone()).unwrap_or_default();
+    Ok(dump(AF_INET, SocketId::new_v4(), states)?.into_iter().chain(v6))
 }
 
 fn idle_time(connection: &InetResponse) -> Option<Duration> {
@@ -45,7 +57,7 @@ fn idle_time(connection: &InetResponse) -> Option<Duration> {
     Some(Duration::from_millis(u32::from_ne_bytes(*millis?).into()))
 }
 
-fn established(family: u8, socket_id: SocketId) -> io::Result<Vec<InetResponse>> {
+fn dump(family: u8, socket_id: SocketId, states: StateFlags) -> io::Result<Vec<InetResponse>> {
     let kernel = socket_with(
         AddressFamily::NETLINK,
         SocketType::DGRAM,
@@ -53,7 +65,7 @@ fn established(family: u8, socket_id: SocketId) -> io::Result<Vec<InetResponse>>
         Some(netlink::SOCK_DIAG),
     )?;
     set_socket_timeout(&kernel, Timeout::Recv, Some(ANSWER_MAX))?;
-    send(&kernel, &request(family, socket_id), SendFlags::empty())?;
+    send(&kernel, &request(family, socket_id, states), SendFlags::empty())?;
     let (mut found, mut datagram) = (Vec::new(), vec![0; DATAGRAM_BYTES]);
     loop {
         let (len, _) = recv(&kernel, &mut datagram[..], RecvFlags::empty())?;
@@ -70,14 +82,14 @@ fn established(family: u8, socket_id: SocketId) -> io::Result<Vec<InetResponse>>
     }
 }
 
-fn request(family: u8, socket_id: SocketId) -> Vec<u8> {
+fn request(family: u8, socket_id: SocketId, states: StateFlags) -> Vec<u8> {
     let mut header = NetlinkHeader::default();
     header.flags = NLM_F_REQUEST | NLM_F_DUMP;
     let request = SockDiagMessage::InetRequest(InetRequest {
         family,
         protocol: IPPROTO_TCP,
         extensions: ExtensionFlags::INFO,
-        states: StateFlags::ESTABLISHED,
+        states,
         socket_id,
     });
     let mut request = NetlinkMessage::new(header, NetlinkPayload::from(request));
@@ -92,6 +104,13 @@ mod tests {
     use std::net::{TcpListener, TcpStream};
 
     use super::*;
+
+    #[test]
+    fn a_listener_is_found_by_its_port() {
+        let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
+        let address = listener.local_addr().unwrap();
+        assert_eq!(listening_ip(address.port()), Some(address.ip()));
+    }
 
     #[tokio::test]
     async fn a_client_that_sends_nothing_becomes_idle() {

@@ -14,10 +14,10 @@ use quorate_seaweedfs::{Client, probe_silence};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::cli::child::{Blocker, idle_peers};
-use crate::output::Console;
+use super::blocklist::Blocker;
+use super::sockets::idle_peers;
 
-/// Between questions for the list of members. Each parent asks, and the answer names all volumes: so the more members, the rarer.
+/// Between questions for the list of members. Each agent asks, and the answer names all volumes: so the more members, the rarer.
 const LIST_EVERY: Duration = Duration::from_secs(5);
 const LIST_EVERY_PER_MEMBER: Duration = Duration::from_millis(500);
 /// Questions in a row without an answer, after which that is said. An election costs fewer.
@@ -28,7 +28,6 @@ const IDLE_MIN: Duration = Duration::from_secs(7);
 /// Watches the members for one server.
 #[derive(Debug)]
 pub(super) struct Monitor {
-    pub(super) console: Console,
     pub(super) client: Client,
     /// For each probe, and from one to the next.
     pub(super) limit: Duration,
@@ -55,11 +54,11 @@ impl Monitor {
             failures = if members.is_ok() { 0 } else { failures.saturating_add(1) };
             match members {
                 Ok(members) => drop(listed.send_replace(members)),
-                Err(error) if failures == FAILURES_TOLD => self.console.remark(format_args!(
-                    "the masters do not list the servers, so one that hangs may hold this one up; with a security.toml give --cacert, \
+                Err(error) if failures == FAILURES_TOLD => tracing::warn!(
+                    "cannot list the servers at the masters, so an unresponsive one may stall this one; with a security.toml, pass --cacert, \
                      --cert, --key and --tls-name: {}",
                     chain(&error)
-                )),
+                ),
                 Err(_) => {}
             }
             let count = u32::try_from(listed.borrow().len()).unwrap_or(u32::MAX);
@@ -85,11 +84,11 @@ impl Monitor {
             let hung = detector.probed(&targets, |member| silent.contains_key(member));
             for member in hung.symmetric_difference(&before.into_keys().collect()) {
                 let news = if hung.contains(member) {
-                    "hangs: the server's connections to it are ended"
+                    "is unresponsive: closing the server's connections to it"
                 } else {
                     "is no longer blocked"
                 };
-                self.console.remark(format_args!("{} {news}", member.address));
+                tracing::warn!("{} {news}", member.address);
             }
             silent.retain(|member, _| hung.contains(member));
             let to_drop = silent.iter().filter(|(member, _)| listed.borrow().contains(member));
@@ -110,9 +109,9 @@ impl Monitor {
             return Vec::new();
         }
         let mut idle = idle_peers(&self.client.master_ports(), IDLE_MIN).unwrap_or_else(|error| {
-            self.console.remark(format_args!(
-                "the master keeps a server that hangs for 80 s; load the kernel's module tcp_diag, and allow AF_NETLINK: {error}"
-            ));
+            tracing::warn!(
+                "cannot list connections, so the master keeps an unresponsive server for 80 s; load the kernel module tcp_diag, and allow AF_NETLINK: {error}"
+            );
             Vec::new()
         });
         idle.retain(|peer| hosts.contains(&peer.ip().to_canonical()));

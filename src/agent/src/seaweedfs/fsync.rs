@@ -13,8 +13,6 @@ use futures_util::future::join_all;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use crate::output::Console;
-
 /// Data, index and settings of a volume. By name the data come before the index, which points into them.
 const EXTENSIONS: [&str; 3] = ["dat", "idx", "vif"];
 
@@ -29,14 +27,14 @@ struct Version {
 }
 
 /// Syncs what has changed in `folders`, with a pause of `interval`; never if that is zero. A disk that hangs holds up only its own folder.
-pub(super) async fn run(console: Console, folders: Vec<String>, interval: Duration) -> Infallible {
+pub(super) async fn run(folders: Vec<String>, interval: Duration) -> Infallible {
     if !interval.is_zero() {
-        join_all(folders.iter().map(|folder| keep_synced(console, folder, interval))).await;
+        join_all(folders.iter().map(|folder| keep_synced(folder, interval))).await;
     }
     pending().await
 }
 
-async fn keep_synced(console: Console, folder: &str, interval: Duration) {
+async fn keep_synced(folder: &str, interval: Duration) {
     let (mut synced, mut has_failed) = (Synced::new(), false);
     loop {
         sleep(interval).await;
@@ -45,9 +43,9 @@ async fn keep_synced(console: Console, folder: &str, interval: Duration) {
         let result;
         (result, synced) = round.await.unwrap_or_else(|error| (Err(error.into()), Synced::new()));
         if let (Err(error), false) = (&result, has_failed) {
-            console.remark(format_args!(
-                "`{folder}` cannot be synced, so a power cut may cost more of its objects; check that disk: {error}"
-            ));
+            tracing::warn!(
+                "cannot sync `{folder}`, so a power failure may lose more objects: {error}. Check that disk"
+            );
         }
         has_failed = result.is_err();
     }

@@ -1,17 +1,16 @@
-//! What `redis serve` does about files with which its server cannot start, or should not.
+//! What the agent does about files with which its server cannot start, or should not.
 
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::Context as _;
 use quorate_api::clock::Clock;
 use quorate_planner::redis::{is_expendable, is_given_away, successor_of};
 use quorate_redis::{Client, Home, LogEnd};
 use tokio::process::Command;
 use tokio::time::{sleep, timeout};
 
-use crate::output::Console;
+use crate::host::error::ServeError;
 
 /// How far the copy of `nodes.conf` may be behind.
 const BACK_UP_EVERY: Duration = Duration::from_millis(250);
@@ -21,22 +20,17 @@ const NOTE_LOG_EVERY: Duration = Duration::from_secs(3);
 const CHECK_MAX: Duration = Duration::from_secs(600);
 
 /// Before the start: without its `nodes.conf` the server would be a stranger, and with half of it it would end at once.
-pub(super) fn restore_state(console: Console, home: &Home) {
+pub(super) fn restore_state(home: &Home) {
     match home.restore_state() {
-        Ok(true) => console.remark("`nodes.conf` was damaged or missing, and is restored from its copy"),
+        Ok(true) => tracing::warn!("`nodes.conf` was damaged or missing, and is restored from its copy"),
         Ok(false) => {}
-        Err(error) => console.remark(format_args!("`nodes.conf` is damaged, and cannot be restored: {error}")),
+        Err(error) => tracing::warn!("`nodes.conf` is damaged, and cannot be restored: {error}"),
     }
 }
 
 /// Before the start: the server would delete its keys if its slots went to other shards, or to a replica that lacked some of them.
 /// `is_ahead` says that its replicas did when it ended.
-pub(super) async fn quarantine_unique_data(
-    console: Console,
-    client: &Client,
-    home: &Home,
-    is_ahead: bool,
-) -> anyhow::Result<()> {
+pub(super) async fn quarantine_unique_data(client: &Client, home: &Home, is_ahead: bool) -> Result<(), ServeError> {
     let (Some(known), Some((own, others)), true) = (home.nodes(), home.cluster(), home.has_data()) else {
         return Ok(());
     };
@@ -44,28 +38,28 @@ pub(super) async fn quarantine_unique_data(
     let why = if is_given_away(&known, &sights) {
         "other shards serve its slots now"
     } else if is_ahead && successor_of(&own, &sights).is_some() {
-        "a replica leads now that may lack some of its writes"
+        "a replica that may lack some of its writes was promoted"
     } else {
         return Ok(());
     };
     let kept = home
         .quarantine_data(Clock.unix())
-        .with_context(|| format!("{why}; putting its data aside"))?;
-    console.remark(format_args!(
-        "{why}; it starts empty, and its data is kept in {}",
+        .map_err(|source| ServeError::Quarantine { why, source })?;
+    tracing::warn!(
+        "{why}; the server starts empty, and its data is quarantined in {}",
         kept.display()
-    ));
+    );
     Ok(())
 }
 
 /// While the server runs.
-pub(super) async fn back_up_state(console: Console, home: &Home) -> Infallible {
+pub(super) async fn back_up_state(home: &Home) -> Infallible {
     let mut worked = true;
     loop {
         sleep(BACK_UP_EVERY).await;
         let failure = on_disk(home, |home| home.back_up_state().err()).await;
         if let Some(error) = failure.as_ref().filter(|_| worked) {
-            console.remark(format_args!("no copy of `nodes.conf` can be kept: {error}"));
+            tracing::warn!("cannot back up `nodes.conf`: {error}");
         }
         worked = failure.is_none();
     }
@@ -103,7 +97,7 @@ pub(super) async fn on_disk<T: Default + Send + 'static>(
 }
 
 /// After the server has ended with an error: if that is for its log, and a master has the data, the next start is without the log.
-pub(super) async fn quarantine_log(console: Console, client: &Client, home: &Home, program: &str) {
+pub(super) async fn quarantine_log(client: &Client, home: &Home, program: &str) {
     let (Some(manifest), Some((own, mut all))) = (home.log_manifest(), home.cluster()) else {
         return;
     };
@@ -116,19 +110,19 @@ pub(super) async fn quarantine_log(console: Console, client: &Client, home: &Hom
     };
     all.push(home.address.clone());
     if !is_expendable(&own, &client.look(&all).await) {
-        return console.remark(format_args!(
-            "the log is damaged, and no master is known to have its data. Start the shard's other nodes. If only a replica has \
-             keys, let it lead: `redis-cli -h HOST -p PORT cluster failover takeover`. Only if nobody has any, copy the folder and run \
+        return tracing::warn!(
+            "the AOF is damaged, and no master is known to have its data. Start the shard's other nodes. If only a replica has \
+             keys, promote it: `redis-cli -h HOST -p PORT cluster failover takeover`. Only if no node has any, copy the directory and run \
              `redis-check-aof --fix {}`, which drops everything after the damage",
             damaged.display()
-        ));
+        );
     }
     match home.quarantine_log(Clock.unix()) {
-        Ok(kept) => console.remark(format_args!(
-            "the log is damaged, and is kept as {}; the next start copies from the master",
+        Ok(kept) => tracing::warn!(
+            "the AOF is damaged, and is quarantined as {}; the next start resynchronizes from the master",
             kept.display()
-        )),
-        Err(error) => console.remark(format_args!("the log is damaged, and cannot be put aside: {error}")),
+        ),
+        Err(error) => tracing::warn!("the AOF is damaged, and cannot be quarantined: {error}"),
     }
 }
 

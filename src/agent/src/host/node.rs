@@ -1,0 +1,294 @@
+//! The control side of a Redis or SeaweedFS agent: reports out, orders in, health and metrics. The server depends on none of it.
+
+use std::convert::Infallible;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use quorate_api::clock::Clock;
+use quorate_api::link::{FromSupervisor, Hello, PROTOCOL, Peer, ToSupervisor, encode};
+use quorate_api::log_limit::LogLimit;
+use quorate_api::tls::{Role, Tls, keep_fresh};
+use quorate_model::agent::{Hold, ProcessState};
+use quorate_model::{ClusterId, UnixMillis};
+use tokio::net::TcpListener;
+use tokio::sync::{mpsc, watch};
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use super::endpoints::{self, Scrape};
+use super::error::ServeError;
+use super::links::{Frame, Link};
+use super::options::{LinkOptions, NodeOptions};
+use super::orders::{Order, Orders};
+
+/// An unchanged report is repeated after this time.
+const REPORT_EVERY: Duration = Duration::from_secs(1);
+/// Time for the links to send the last report before the agent exits.
+const LINGER: Duration = Duration::from_millis(20);
+/// Orders that wait to be checked.
+const ORDERS_MAX: usize = 16;
+/// Between log lines about stale orders.
+const LOG_STALE_EVERY: Duration = Duration::from_secs(60);
+
+/// An engine's report, and its other differences on the link.
+pub(crate) trait Report: Clone + Default + PartialEq + Send + Sync + 'static {
+    type Order: Order;
+    /// The role in the agent's certificate.
+    const ROLE: Role;
+
+    fn new(node: String, host: String) -> Self;
+    fn peer(&self, cluster: &str) -> Peer;
+    fn into_frame(self, server: ProcessState, order_index: Option<u64>) -> ToSupervisor;
+    fn order(frame: FromSupervisor) -> Option<Self::Order>;
+    fn hold(&self, order: &Self::Order, now: UnixMillis) -> Option<Hold>;
+    /// Records the engine's own metrics.
+    fn collect(&self, scrape: &Scrape);
+}
+
+/// One agent, as supervisors and monitoring see it.
+pub(crate) struct Node<R: Report> {
+    status: watch::Sender<(ProcessState, R)>,
+    starts: AtomicU64,
+    supervision: Option<Supervision<R::Order>>,
+    options: NodeOptions,
+}
+
+/// What only an agent with supervisors has.
+struct Supervision<O> {
+    tls: Arc<Tls>,
+    /// A renewal exists only in the agent's memory. It would hide the expiry of a certificate that the server reads from disk.
+    adopts_renewals: bool,
+    state_dir: PathBuf,
+    orders: Orders<O>,
+    linked: Arc<AtomicU64>,
+}
+
+impl<R: Report> Node<R> {
+    /// Loads the certificate and the stored order. `data_dir` is the default state directory.
+    pub(crate) fn open(options: NodeOptions, data_dir: &Path, server_has_tls: bool) -> Result<Arc<Self>, ServeError> {
+        let (mut report, mut supervision) = (R::default(), None);
+        if let Some(link) = &options.link {
+            let (tls, node) = link.identity(R::ROLE)?;
+            let state_dir = link.state_dir.as_deref().unwrap_or(data_dir);
+            report = R::new(node, link.host());
+            supervision = Some(Supervision {
+                tls,
+                adopts_renewals: !server_has_tls,
+                state_dir: state_dir.to_owned(),
+                orders: Orders::load(state_dir, &link.tier, &link.cluster),
+                linked: Arc::default(),
+            });
+        }
+        Ok(Arc::new(Self {
+            status: watch::Sender::new((ProcessState::Waiting, report)),
+            starts: AtomicU64::new(0),
+            supervision,
+            options,
+        }))
+    }
+
+    /// Whether the status has any reader. If not, the server need not be probed.
+    pub(crate) const fn is_monitored(&self) -> bool {
+        self.supervision.is_some() || self.options.metrics_listen.is_some()
+    }
+
+    /// None for a standalone agent.
+    pub(crate) fn state_dir(&self) -> Option<&Path> {
+        Some(&self.supervision.as_ref()?.state_dir)
+    }
+
+    /// The order in force.
+    pub(crate) fn order(&self) -> R::Order {
+        self.supervision
+            .as_ref()
+            .map(|it| it.orders.current())
+            .unwrap_or_default()
+    }
+
+    /// What forbids automatic action now.
+    pub(crate) fn hold(&self) -> Option<Hold> {
+        self.status.borrow().1.hold(&self.order(), Clock.unix())
+    }
+
+    pub(crate) fn update(&self, change: impl FnOnce(&mut R)) {
+        self.status.send_if_modified(|(_, report)| {
+            let before = report.clone();
+            change(report);
+            *report != before
+        });
+    }
+
+    pub(crate) fn state(&self) -> ProcessState {
+        self.status.borrow().0
+    }
+
+    pub(crate) fn set_state(&self, new: ProcessState) {
+        self.status
+            .send_if_modified(|(state, _)| std::mem::replace(state, new) != new);
+    }
+
+    /// Records that a server process was started.
+    pub(crate) fn started(&self) {
+        self.starts.fetch_add(1, Relaxed);
+        self.set_state(ProcessState::Starting);
+    }
+
+    /// Records the result of a probe.
+    pub(crate) fn probed(&self, found: ProcessState) {
+        match (self.state(), found) {
+            (ProcessState::Stopping, _)
+            | (ProcessState::Starting | ProcessState::Loading, ProcessState::Unresponsive) => {}
+            _ => self.set_state(found),
+        }
+    }
+
+    /// Runs the links and endpoints for as long as `work` takes.
+    pub(crate) async fn serve<T>(
+        self: &Arc<Self>,
+        work: impl Future<Output = Result<T, ServeError>>,
+    ) -> Result<T, ServeError> {
+        let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
+        let _stop_at_the_end = stop.clone().drop_guard();
+        if let Some(address) = self.options.metrics_listen {
+            let listener = TcpListener::bind(address).await;
+            let listener = listener.map_err(|source| ServeError::Listen { address, source })?;
+            let (probed, scraped) = (self.clone(), self.clone());
+            let collect = move |scrape: &Scrape| scraped.collect(scrape);
+            tasks.spawn(endpoints::serve(
+                listener,
+                move || readiness(probed.state()),
+                collect,
+                stop.clone(),
+            ));
+        }
+        let (Some(supervision), Some(link)) = (&self.supervision, &self.options.link) else {
+            return work.await;
+        };
+        let (frames, (sender, inbox)) = (watch::Sender::new(None), mpsc::channel(ORDERS_MAX));
+        tasks.spawn(keep_fresh(supervision.tls.clone(), stop.clone()));
+        for address in &link.supervisors {
+            let (tls, adopts_renewals) = (supervision.tls.clone(), supervision.adopts_renewals);
+            let translate = move |frame: FromSupervisor| {
+                if adopts_renewals && let FromSupervisor::Certificate(pem) = &frame {
+                    tls.adopt(pem);
+                }
+                R::order(frame)
+            };
+            let link = Link {
+                address: address.clone(),
+                hello: self.hello(link),
+                tls: supervision.tls.clone(),
+                reports: frames.subscribe(),
+                translate: Box::new(translate),
+                events: sender.clone(),
+                renewed: supervision.tls.changes(),
+                linked: supervision.linked.clone(),
+            };
+            tasks.spawn(link.run(stop.clone()));
+        }
+        let work = async {
+            let outcome = work.await;
+            tokio::join!(supervision.orders.file.flush(), sleep(LINGER));
+            outcome
+        };
+        tokio::select! {
+            outcome = work => outcome,
+            never = self.report(supervision, &frames) => match never {},
+            never = supervision.receive(inbox) => match never {},
+            never = supervision.orders.file.keep_saved() => match never {},
+        }
+    }
+
+    fn hello(&self, link: &LinkOptions) -> Hello {
+        Hello {
+            protocol: PROTOCOL,
+            cluster: ClusterId::new(link.tier.as_str()),
+            peer: self.status.borrow().1.peer(&link.cluster),
+            build: Some(link.build.clone()),
+        }
+    }
+
+    async fn report(&self, supervision: &Supervision<R::Order>, frames: &watch::Sender<Option<Frame>>) -> Infallible {
+        let mut status = self.status.subscribe();
+        loop {
+            let (state, report) = status.borrow_and_update().clone();
+            match encode(&report.into_frame(state, supervision.saved_index())) {
+                Ok(frame) => drop(frames.send_replace(Some(Arc::new(frame)))),
+                Err(error) => tracing::error!(%error, "cannot encode the report"),
+            }
+            let _changed_or_due = timeout(REPORT_EVERY, status.changed()).await;
+        }
+    }
+
+    fn collect(&self, scrape: &Scrape) {
+        let (current, report) = self.status.borrow().clone();
+        for state in ProcessState::ALL {
+            let labels = [("state", state.as_str().to_owned())];
+            scrape.sample(
+                "quorate_agent_server_state",
+                "1 for the state of the server's process.",
+                &labels,
+                (state == current).into(),
+            );
+        }
+        scrape.counter(
+            "quorate_agent_server_starts_total",
+            "Server processes that this agent has started.",
+            self.starts.load(Relaxed),
+        );
+        scrape.gauge(
+            "quorate_agent_paused",
+            "Whether a pause, maintenance mode or `repair: manual` forbids automatic action.",
+            self.hold().is_some().into(),
+        );
+        report.collect(scrape);
+        let Some(supervision) = &self.supervision else { return };
+        scrape.certificate(&supervision.tls);
+        scrape.gauge(
+            "quorate_agent_supervisors_linked",
+            "Supervisors that this agent has a link to.",
+            supervision.linked.load(Relaxed),
+        );
+        if let Some(index) = supervision.saved_index() {
+            scrape.gauge("quorate_agent_order_index", "Log index of the order on disk.", index);
+        }
+    }
+}
+
+impl<O: Order> Supervision<O> {
+    fn saved_index(&self) -> Option<u64> {
+        self.orders.file.saved().borrow().order.as_ref().map(O::index)
+    }
+
+    async fn receive(&self, mut inbox: mpsc::Receiver<O>) -> Infallible {
+        let log = LogLimit::new(LOG_STALE_EVERY);
+        while let Some(order) = inbox.recv().await {
+            let index = order.index();
+            if let Err(current) = self.orders.accept(order)
+                && log.due((), Clock.now()).is_some()
+            {
+                tracing::warn!(
+                    "refused a stale order: its log index is {index}, and the stored one has {current}. Only if all supervisors \
+                     have lost their data, delete `{}` and restart the agent",
+                    self.orders.file.path().display()
+                );
+            }
+        }
+        std::future::pending().await
+    }
+}
+
+/// Readiness is local. A new cluster can be formed only from ready servers, and a lost quorum must not take any out of service.
+fn readiness(state: ProcessState) -> (StatusCode, String) {
+    if state == ProcessState::Running {
+        return (StatusCode::OK, "ready\n".to_owned());
+    }
+    (
+        StatusCode::SERVICE_UNAVAILABLE,
+        format!("not ready: the server's state is `{}`\n", state.as_str()),
+    )
+}

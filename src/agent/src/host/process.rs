@@ -1,0 +1,125 @@
+//! A Redis or SeaweedFS server as a child process that never outlives its agent.
+
+use std::process::{ExitStatus, Stdio};
+use std::time::Duration;
+use std::{fs, io};
+
+use quorate_api::clock::Clock;
+use quorate_model::Moment;
+use rustix::process::{Pid, Signal, getpid, kill_process};
+use tokio::process::{Child, Command};
+use tokio::signal::unix::{self, SignalKind, signal};
+use tokio::time::timeout;
+
+use super::error::ServeError;
+
+/// Shorter stops are harmless: no client has given up.
+const FROZEN_MIN: Duration = Duration::from_millis(500);
+/// From SIGTERM to SIGKILL.
+const STOP_MAX: Duration = Duration::from_secs(30);
+
+/// A server's process.
+#[derive(Debug)]
+pub(crate) struct Process(Child);
+
+impl Process {
+    /// Starts a server. It is killed when the calling thread ends, however that happens.
+    pub(crate) fn start(command: &[String], environment: &[(&str, String)]) -> Result<Self, ServeError> {
+        let spawn = || -> io::Result<Child> {
+            let (program, arguments) = command.split_first().ok_or(io::ErrorKind::InvalidInput)?;
+            let mut child = if getpid().is_init() {
+                // Server images often lack `setpriv`. The kernel kills a container's processes with its first one.
+                Command::new(program)
+            } else {
+                let mut bound = Command::new("setpriv");
+                bound.args(["--pdeathsig", "KILL"]).arg(program);
+                bound
+            };
+            child.args(arguments).envs(environment.iter().cloned());
+            child.stdin(Stdio::null()).kill_on_drop(true).spawn()
+        };
+        spawn().map(Self).map_err(|source| ServeError::Start {
+            program: command.first().cloned().unwrap_or_default(),
+            source,
+        })
+    }
+
+    pub(crate) fn pid(&self) -> Option<u32> {
+        self.0.id()
+    }
+
+    pub(crate) async fn wait(&mut self) -> Result<ExitStatus, ServeError> {
+        self.0.wait().await.map_err(ServeError::Process)
+    }
+
+    pub(crate) async fn kill(&mut self) -> Result<ExitStatus, ServeError> {
+        self.0.kill().await.map_err(ServeError::Process)?;
+        self.wait().await
+    }
+
+    /// Sends SIGTERM, and SIGKILL if the shutdown takes too long.
+    pub(crate) async fn stop(&mut self) -> Result<ExitStatus, ServeError> {
+        if let Some(pid) = self.pid().and_then(|pid| Pid::from_raw(pid.try_into().ok()?)) {
+            let _may_have_exited = kill_process(pid, Signal::TERM);
+        }
+        if let Ok(status) = timeout(STOP_MAX, self.wait()).await {
+            return status;
+        }
+        tracing::warn!("the server did not exit within {STOP_MAX:?} and is killed");
+        self.kill().await
+    }
+}
+
+/// SIGTERM and SIGINT.
+#[derive(Debug)]
+pub(crate) struct StopSignals {
+    terminate: unix::Signal,
+    interrupt: unix::Signal,
+}
+
+impl StopSignals {
+    pub(crate) fn listen() -> Result<Self, ServeError> {
+        Ok(Self {
+            terminate: signal(SignalKind::terminate()).map_err(ServeError::Signals)?,
+            interrupt: signal(SignalKind::interrupt()).map_err(ServeError::Signals)?,
+        })
+    }
+
+    pub(crate) async fn received(&mut self) {
+        tokio::select! {
+            _ = self.terminate.recv() => {}
+            _ = self.interrupt.recv() => {}
+        }
+    }
+}
+
+/// Tells a frozen server from a busy one by its process state.
+#[derive(Debug)]
+pub(crate) struct FreezeDetector {
+    pid: Option<u32>,
+    since: Option<Moment>,
+}
+
+impl FreezeDetector {
+    pub(crate) const fn new(pid: Option<u32>) -> Self {
+        Self { pid, since: None }
+    }
+
+    /// Whether it has been stopped for long enough to affect its clients.
+    pub(crate) fn is_frozen(&mut self) -> bool {
+        let now = Clock.now();
+        if !self.pid.is_some_and(is_stopped) {
+            self.since = None;
+            return false;
+        }
+        now.since(*self.since.get_or_insert(now)) >= FROZEN_MIN
+    }
+}
+
+/// Whether a process is stopped by a signal or a debugger.
+fn is_stopped(pid: u32) -> bool {
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+    // The state follows the name, which may itself contain parentheses.
+    stat.rsplit_once(") ")
+        .is_some_and(|(_, rest)| rest.starts_with(['T', 't']))
+}

@@ -1,0 +1,29 @@
+//! The Redis agent: runs one server of a Redis Cluster, so that its starts, stops and crashes lose no data.
+//!
+//! ```text
+//!   startup ──► run: fence, disk, acl, integrity, eligibility, status ──► shutdown (handover)
+//!      ▲                        │ exit or freeze
+//!      └─ recovery (from AOF) ◄─┴─► failover (takeover)
+//! ```
+//!
+//! [`decision`] is pure; the other modules observe and act. The agent needs no supervisor. If it has any, their last order binds it.
+
+mod acl;
+mod addresses;
+mod agent;
+mod bootstrap;
+pub mod decision;
+mod disk;
+mod eligibility;
+mod failover;
+mod fence;
+mod integrity;
+mod recovery;
+mod run;
+mod shutdown;
+mod startup;
+mod status;
+mod takeovers;
+
+pub use agent::Options;
+pub use run::serve;

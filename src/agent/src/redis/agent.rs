@@ -1,0 +1,85 @@
+//! The settings and state that all tasks of a Redis agent share.
+
+use std::cell::RefCell;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_api::chain;
+use quorate_api::clock::Clock;
+use quorate_model::redis::{AgentReport, Sights, Step, TakeoverCause};
+use quorate_planner::redis::Offsets;
+use quorate_redis::{Client, Home};
+
+use super::decision::Rules;
+use super::takeovers::Takeovers;
+use crate::host::node::Node;
+
+/// Between polls of a server.
+pub(super) const POLL_EVERY: Duration = Duration::from_millis(100);
+/// Between repetitions of the reason for a wait.
+pub(super) const LOG_EVERY: Duration = Duration::from_secs(10);
+
+/// How a server is run.
+#[derive(Debug, Clone)]
+pub struct Options {
+    /// The server's command line.
+    pub command: Vec<String>,
+    /// `host:port` names behind which the other nodes are found after their addresses have changed.
+    pub nodes: Vec<String>,
+    /// Skips the start gate.
+    pub start_empty: bool,
+    /// Keeps `min-replicas-to-write` at 1 while the server has a replica.
+    pub fence_writes: bool,
+    /// Persists ACL changes and copies them between nodes.
+    pub sync_users: bool,
+    /// Time for a restart from the AOF; zero allows none.
+    pub restart_timeout: Duration,
+    /// Disk space for AOFs with writes that a failover may have lost.
+    pub quarantine_bytes: u64,
+}
+
+pub(super) struct Agent {
+    pub(super) client: Client,
+    pub(super) home: Home,
+    pub(super) options: Options,
+    pub(super) node: Arc<Node<AgentReport>>,
+    /// The recent replication offsets of the current server process.
+    pub(super) offsets: RefCell<Offsets>,
+    pub(super) takeovers: Takeovers,
+}
+
+impl Agent {
+    /// Takes a decision under the order in force.
+    pub(super) fn decide<T>(&self, decision: impl FnOnce(Rules<'_>) -> T) -> T {
+        decision(Rules {
+            order: &self.node.order(),
+            offsets: &self.offsets.borrow(),
+            now: Clock.unix(),
+        })
+    }
+
+    /// Records the masters' offsets, and marks how far the replicas of a silent master are behind.
+    pub(super) fn compare(&self, sights: &mut Sights) {
+        self.offsets.borrow_mut().compare(sights, Clock.now());
+    }
+
+    /// Polls the server and all nodes that it knows.
+    pub(super) async fn poll_cluster(&self) -> Sights {
+        self.client.look(std::slice::from_ref(&self.home.address)).await
+    }
+
+    /// Carries out a takeover or a handover and records it for the supervisors. Returns the outcome for the log.
+    pub(super) async fn promote(&self, step: &Step, cause: TakeoverCause, sights: &Sights) -> String {
+        let outcome = match Box::pin(self.client.carry_out(step, sights)).await {
+            Ok(()) => {
+                self.takeovers.record(step, cause, sights);
+                step.to_string()
+            }
+            Err(error) => format!("failed: {step}: {}", chain(&error)),
+        };
+        match self.client.take_conflicts() {
+            Some(conflicts) => format!("{outcome}; warning: {conflicts}"),
+            None => outcome,
+        }
+    }
+}

@@ -1,0 +1,14 @@
+//! The decisions of a Redis agent, without IO or clocks. The agent and the simulation call the same functions.
+//!
+//! A pause and `repair: manual` stop the agent from changing roles by itself. They do not stop what only protects data: the start gate,
+//! fences, a restart from the AOF, and the handover before a stop that an operator has requested.
+
+mod fences;
+mod rules;
+#[cfg(test)]
+mod tests;
+mod types;
+
+pub use fences::{ElectionBar, WriteFence, write_fence};
+pub use rules::{Rules, owns_slots};
+pub use types::{AfterExit, Exit, Files, Restart, Start, WhileFrozen};

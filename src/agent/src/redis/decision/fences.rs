@@ -1,0 +1,71 @@
+//! When the server is fenced against writes, and when it is barred from Redis's elections. Both hold during a pause.
+
+use quorate_model::redis::{AgentOrder, Policy, Replication, View};
+use quorate_redis::Protection;
+
+use super::rules::Rules;
+
+/// Polls for which a replica must keep up before its agent overrules the order. Supervisors with a quorum readmit it sooner.
+const READMIT_POLLS: u32 = 25;
+
+/// The next change of `min-replicas-to-write`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum WriteFence {
+    /// No change.
+    Keep,
+    /// Set it to 1.
+    Set,
+    /// Set it to 0.
+    Lift,
+    /// Set it to 0 if [`quorate_planner::redis::may_write_alone`] holds for a new poll of the cluster.
+    LiftUnlessReplaced,
+}
+
+/// Decides on the write fence of a server.
+#[must_use]
+pub const fn write_fence(server: &Protection) -> WriteFence {
+    match (server.is_master, server.has_replica, server.needs_replica) {
+        (true, true, false) => WriteFence::Set,
+        (true, false, true) => WriteFence::LiftUnlessReplaced,
+        (false, _, true) => WriteFence::Lift,
+        _ => WriteFence::Keep,
+    }
+}
+
+/// Decides whether the agent's own replica may stand in Redis's elections.
+#[derive(Debug, Clone, Default)]
+pub struct ElectionBar {
+    /// An order has excluded the replica, and its bar may still be set.
+    was_excluded: bool,
+    /// Consecutive polls in which it had caught up.
+    caught_up: u32,
+}
+
+impl ElectionBar {
+    /// Whether polls can be skipped.
+    #[must_use]
+    pub fn is_idle(&self, order: &AgentOrder) -> bool {
+        !self.was_excluded && order.ineligible.is_empty() && order.maintenance.is_empty()
+    }
+
+    /// Returns whether to set or lift the bar; none leaves it. `master` is its master's position at the previous poll.
+    pub fn next(&mut self, rules: Rules<'_>, own: &View, master: Option<&Replication>) -> Option<bool> {
+        let stream = &own.replication;
+        let has_reached = |master: &Replication| master.history == stream.history && master.offset <= stream.offset;
+        let has_caught_up = stream.is_in_sync() && stream.awaited_bytes == 0 && master.is_some_and(has_reached);
+        self.caught_up = if has_caught_up {
+            self.caught_up.saturating_add(1)
+        } else {
+            0
+        };
+        let is_in_maintenance = rules.order.is_in_maintenance(&own.id, rules.now);
+        let is_ineligible = rules.order.policy == Policy::Store && rules.order.ineligible.contains(&own.id);
+        self.was_excluded = is_in_maintenance || is_ineligible || (self.was_excluded && stream.barred);
+        own.master()?;
+        if is_in_maintenance || (is_ineligible && !has_caught_up) {
+            return (!stream.barred).then_some(true);
+        }
+        let needed = if is_ineligible { READMIT_POLLS } else { 1 };
+        (self.was_excluded && stream.barred && self.caught_up >= needed).then_some(false)
+    }
+}

@@ -1,0 +1,212 @@
+//! When a master is started, restarted or replaced.
+
+use quorate_model::UnixMillis;
+use quorate_model::agent::Hold;
+use quorate_model::redis::{AgentOrder, Eligibility, NodeId, NodeLine, Policy, Role, Sights, Step, View};
+use quorate_planner::redis::{
+    AofExtent, Gate, Offsets, Standstill, gate, has_stalled_replica, is_replaced, replicas_of, standstill, successor,
+};
+
+use super::types::{AfterExit, Exit, Files, Restart, Start, WhileFrozen};
+
+/// By how much [`AofExtent::covered`] may understate an intact AOF.
+const COVERED_ERROR_BYTES: u64 = 4096;
+
+/// What every decision depends on. For an exit or a freeze, `sights` must have passed through [`Offsets::compare`].
+#[derive(Debug, Clone, Copy)]
+pub struct Rules<'a> {
+    /// The order in force.
+    pub order: &'a AgentOrder,
+    /// What the agent has observed of its current server process; empty before the first start.
+    pub offsets: &'a Offsets,
+    /// The time, for the expiry of pauses.
+    pub now: UnixMillis,
+}
+
+/// Whether a node is a master with slots. Any other one starts and stops without a decision.
+#[must_use]
+pub fn owns_slots(own: &NodeLine) -> bool {
+    own.role == Role::Master && !own.slots.is_empty()
+}
+
+impl Rules<'_> {
+    /// Decides after the exit of the master `own`. `sights` are those of the other nodes.
+    #[must_use]
+    pub fn after_exit(self, own: &NodeId, exit: Exit, files: &Files, sights: &Sights) -> AfterExit {
+        let why = match gate(own, false, &self.with_exclusions(sights)) {
+            Gate::Open { .. } => return AfterExit::Nothing,
+            Gate::Closed { why } => why,
+            Gate::After(step) => match (self.restart(&step, files, sights), self.hold()) {
+                (Some(restart), _) if exit == Exit::Crashed => return AfterExit::Restart(restart),
+                (Some(Restart { gap, .. }), _) => format!("its replicas lack {gap} bytes of its AOF"),
+                (None, Some(hold)) if exit == Exit::Saved => hold.to_string(),
+                (None, Some(hold)) => return AfterExit::Held(hold),
+                (None, None) => return AfterExit::TakeOver(step),
+            },
+        };
+        // An old snapshot must not overwrite a replica that is only silent.
+        if exit == Exit::Unsaved {
+            AfterExit::Nothing
+        } else {
+            AfterExit::KeepRole { why }
+        }
+    }
+
+    /// Decides while the master `own` is frozen. `sights` are those of the other nodes.
+    #[must_use]
+    pub fn while_frozen(self, own: &NodeLine, files: &Files, sights: &Sights) -> WhileFrozen {
+        let kill = |why| WhileFrozen::Kill { why };
+        match (standstill(&own.id, &self.with_exclusions(sights)), self.hold()) {
+            (Standstill::Wait, _) => WhileFrozen::Wait,
+            // Killing a replaced master is a fence, which no order suspends.
+            (Standstill::Kill { why }, Some(_)) if is_replaced(own, sights) => kill(why),
+            (_, Some(hold)) => WhileFrozen::Held(hold),
+            (Standstill::Kill { why }, None) => kill(why),
+            // If it woke up after the takeover, it would acknowledge keys to their source, which then deletes them.
+            (Standstill::Replace(_), None) if !own.importing.is_empty() => kill("it is the target of a slot migration"),
+            (Standstill::Replace(_), None) if self.gap(&own.id, files, sights).is_some() => {
+                kill("its AOF has writes that its replicas lack")
+            }
+            (Standstill::Replace(step), None) => WhileFrozen::TakeOver(step),
+        }
+    }
+
+    /// Decides whether the former master `own` may start. `has_replicas`: whether its `nodes.conf` lists any node without slots.
+    #[must_use]
+    pub fn start(self, own: &NodeId, has_replicas: bool, files: &Files, sights: &Sights) -> Start {
+        let sights = &self.with_exclusions(sights);
+        // Without replicas there is no copy to protect, and empty masters would wait for each other.
+        let why = match gate(own, files.has_all_data || !has_replicas, sights) {
+            Gate::Closed { why } => return Start::Blocked { why },
+            Gate::Open { why } => why,
+            Gate::After(_) if files.keeps_role && files.has_all_data => "no replica could replace it when it exited",
+            Gate::After(step) => match (self.restart(&step, files, sights), self.hold()) {
+                (Some(restart), _) => return Start::Restart(restart),
+                (None, None) => return Start::AfterTakeover(step),
+                (None, Some(_)) if replicas_of(own, sights).all(|it| covers(files, it) == Some(true)) => {
+                    "its AOF has every write of its replicas"
+                }
+                (None, Some(hold)) => return Start::Held(hold),
+            },
+        };
+        self.protect_replicas(own, files, sights).unwrap_or(Start::Now { why })
+    }
+
+    /// A start as the master overwrites the replicas. One that has more than the AOF is the better copy, even if it is ineligible.
+    fn protect_replicas(self, own: &NodeId, files: &Files, sights: &Sights) -> Option<Start> {
+        if self.order.policy == Policy::Cache
+            || files.is_complete
+            || matches!(gate(own, false, sights), Gate::Open { .. })
+        {
+            return None;
+        }
+        let is_in_maintenance = |replica: &View| self.order.is_in_maintenance(&replica.id, self.now);
+        let ahead = replicas_of(own, sights).filter(|it| {
+            // Without an AOF there is only a snapshot, and a replica in maintenance is probably newer.
+            let is_newer = || files.aof.is_none() && it.keys > 0 && is_in_maintenance(it);
+            !it.replication.syncing && covers(files, it).map_or_else(is_newer, |covers| !covers)
+        });
+        let Some(best) = ahead.max_by_key(|it| (it.replication.offset, !is_in_maintenance(it))) else {
+            let lost = files.aof.as_ref().map_or(0, |aof| aof.seen.saturating_sub(aof.covered));
+            return (lost > COVERED_ERROR_BYTES && has_stalled_replica(own, sights)).then(|| Start::Blocked {
+                why: format!("a replica that may have the last {lost} bytes is unresponsive"),
+            });
+        };
+        Some(match self.hold_on(&best.id) {
+            Some(hold) => Start::Held(hold),
+            None => Start::AfterTakeover(Step::TakeOver {
+                node: best.id.clone(),
+                from: own.clone(),
+            }),
+        })
+    }
+
+    /// Decides whether an empty server at the address of the lost `master` may serve full synchronizations.
+    #[must_use]
+    pub fn after_disk_loss(self, master: &NodeId, sights: &Sights) -> Start {
+        self.start(master, true, &Files::default(), sights)
+    }
+
+    /// The takeover after a failed [`Restart`]. `history` is the master's replication ID at the crash.
+    #[must_use]
+    pub fn fall_back(self, own: &NodeId, fallback: &NodeId, history: &str, sights: &Sights) -> Option<Step> {
+        let is_unchanged = replicas_of(own, sights).any(|it| it.id == *fallback && it.replication.history == history);
+        (is_unchanged && self.hold_on(fallback).is_none()).then(|| Step::TakeOver {
+            node: fallback.clone(),
+            from: own.clone(),
+        })
+    }
+
+    /// The handover before a planned stop. `sights` are those of the whole cluster.
+    #[must_use]
+    pub fn hand_over(self, own: &NodeId, sights: &Sights) -> Option<Step> {
+        successor(own, &self.with_exclusions(sights))
+    }
+
+    /// The handover of a master whose disk is nearly full.
+    #[must_use]
+    pub fn hand_over_full_disk(self, own: &NodeId, sights: &Sights) -> Option<Step> {
+        self.hand_over(own, sights).filter(|_| self.hold().is_none())
+    }
+
+    /// The AOF's extent, if a restart from it is allowed. A cache prefers the faster takeover where that is allowed.
+    #[must_use]
+    pub fn restartable(self, files: &Files) -> Option<&AofExtent> {
+        let is_wanted = self.order.policy == Policy::Store || self.hold().is_some();
+        files.aof.as_ref().filter(|_| files.may_restart && is_wanted)
+    }
+
+    /// The bytes that a restart of `own` would save.
+    #[must_use]
+    pub fn gap(self, own: &NodeId, files: &Files, sights: &Sights) -> Option<u64> {
+        self.restartable(files)?.recoverable(own, sights)
+    }
+
+    /// What forbids the automatic promotion of `replica`.
+    #[must_use]
+    pub fn hold_on(self, replica: &NodeId) -> Option<Hold> {
+        let maintenance = self
+            .order
+            .is_in_maintenance(replica, self.now)
+            .then_some(Hold::Maintenance);
+        self.hold().or(maintenance)
+    }
+
+    fn hold(self) -> Option<Hold> {
+        self.order.hold(self.now)
+    }
+
+    fn restart(self, takeover: &Step, files: &Files, sights: &Sights) -> Option<Restart> {
+        let Step::TakeOver { node, from } = takeover else {
+            return None;
+        };
+        Some(Restart {
+            gap: self.gap(from, files, sights)?,
+            fallback: node.clone(),
+        })
+    }
+
+    fn with_exclusions(self, sights: &Sights) -> Sights {
+        let maintenance = self
+            .order
+            .maintenance
+            .keys()
+            .filter(|node| self.order.is_in_maintenance(node, self.now));
+        let eligibility = Eligibility {
+            lagging: self.order.ineligible.clone(),
+            maintenance: maintenance.cloned().collect(),
+        };
+        let mut sights = sights.clone();
+        self.offsets.exclude(&mut sights, &eligibility);
+        sights
+    }
+}
+
+/// Whether the AOF has every write of `replica`; none if they cannot be compared.
+fn covers(files: &Files, replica: &View) -> Option<bool> {
+    let aof = files
+        .aof
+        .as_ref()
+        .filter(|aof| files.has_all_data && aof.history == replica.replication.history)?;
+    Some(aof.covered >= replica.replication.offset)
+}

@@ -1,0 +1,50 @@
+//! Keeps the agent's own replica out of Redis's elections while the order excludes it. A restart clears the bar on the server, and
+//! the supervisors may be down.
+
+use std::convert::Infallible;
+use std::future::pending;
+use std::time::Duration;
+
+use quorate_api::chain;
+use quorate_model::redis::{Sight, Sights, Step};
+use tokio::time::{sleep, timeout};
+
+use super::agent::Agent;
+use super::decision::ElectionBar;
+
+/// Redis starts an election half a second after it has found the master failed.
+const POLL_EVERY: Duration = Duration::from_millis(200);
+
+/// Runs for as long as the server does.
+pub(super) async fn enforce(agent: &Agent) -> Infallible {
+    let Agent { client, home, .. } = agent;
+    let (mut bar, mut master, mut is_failing) = (ElectionBar::default(), None, false);
+    while agent.node.state_dir().is_some() {
+        sleep(POLL_EVERY).await;
+        let earlier = master.take();
+        if bar.is_idle(&agent.node.order()) {
+            continue;
+        }
+        let Sight::Answers(view) = client.look_at(&home.address).await else {
+            continue;
+        };
+        let source = view.replication.source.clone();
+        if let Some(barred) = agent.decide(|rules| bar.next(rules, &view, earlier.as_ref())) {
+            let step = Step::Bar {
+                node: view.id.clone(),
+                barred,
+            };
+            let sights = Sights::from([(home.address.clone(), Sight::Answers(view))]);
+            let outcome = Box::pin(client.carry_out(&step, &sights)).await;
+            match &outcome {
+                Ok(()) => tracing::info!("{step}"),
+                Err(_) if is_failing => {}
+                Err(error) => tracing::warn!("failed: {step}: {}", chain(error)),
+            }
+            is_failing = outcome.is_err();
+        }
+        let position = async { client.peer(&source?).await.ok()?.replication().await.ok() };
+        master = timeout(POLL_EVERY, position).await.ok().flatten();
+    }
+    pending().await
+}

@@ -1,0 +1,100 @@
+//! Replaces a master that has exited or is frozen. Its agent is the first to know, and needs no quorum.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use quorate_model::redis::{Sight, Sights, TakeoverCause};
+use tokio::time::sleep;
+use tracing::warn;
+
+use super::agent::{Agent, POLL_EVERY};
+use super::decision::{AfterExit, Exit, WhileFrozen, owns_slots};
+use super::recovery::{Recovery, has_all_data};
+use crate::host::process::FreezeDetector;
+
+/// Between samples of the server's replication offset.
+const SAMPLE_EVERY: Duration = Duration::from_secs(1);
+
+/// Samples the server's offset, so that a replica that has fallen behind is not promoted.
+pub(super) async fn track_offset(agent: &Agent) -> Infallible {
+    let mut has_answered = false;
+    loop {
+        sleep(if has_answered { SAMPLE_EVERY } else { POLL_EVERY }).await;
+        let sight = agent.client.look_at(&agent.home.address).await;
+        if matches!(sight, Sight::Answers(_)) {
+            agent.compare(&mut Sights::from([(agent.home.address.clone(), sight)]));
+            if !std::mem::replace(&mut has_answered, true) {
+                agent.home.forget_ahead();
+            }
+        }
+    }
+}
+
+/// Returns whether the server is to be restarted from its AOF instead of being replaced.
+pub(super) async fn after_exit(agent: &Agent, exit: Exit) -> bool {
+    let (home, recovery) = (&agent.home, Recovery::new(agent));
+    let Some((own, others)) = home.cluster().filter(|(own, _)| owns_slots(own)) else {
+        return false;
+    };
+    // A server that is still marked as ahead has failed to start, so its offset was not observed.
+    if (home.is_ahead() && has_all_data(home)) || recovery.fall_back(&own.id, &others).await {
+        return false;
+    }
+    let mut sights = recovery.drain(&own.id, &others).await;
+    agent.compare(&mut sights);
+    let mut files = recovery.files();
+    loop {
+        match agent.decide(|rules| rules.after_exit(&own.id, exit, &files, &sights)) {
+            AfterExit::Nothing => {}
+            AfterExit::Restart(restart) if recovery.begin(&own.id, &restart, &sights).await => return true,
+            AfterExit::Restart(_) => {
+                files.may_restart = false;
+                continue;
+            }
+            AfterExit::TakeOver(step) => {
+                let outcome = agent.promote(&step, TakeoverCause::Exited, &sights).await;
+                warn!("master {} has exited: {outcome}", own.id);
+            }
+            AfterExit::Held(hold) => warn!("master {} has exited and is not replaced, because {hold}", own.id),
+            AfterExit::KeepRole { why } => {
+                warn!(
+                    "master {} has exited and is not replaced ({why}). Start it again with its data",
+                    own.id
+                );
+                if let Err(error) = home.note_ahead(exit == Exit::Saved) {
+                    warn!("cannot record that for the next start: {error}");
+                }
+            }
+        }
+        return false;
+    }
+}
+
+/// Returns once the server is frozen and may be killed. If it woke up, it would acknowledge writes that no other node receives.
+pub(super) async fn until_frozen_and_replaced(agent: &Agent, pid: Option<u32>) {
+    let (mut detector, mut logged) = (FreezeDetector::new(pid), None);
+    loop {
+        sleep(POLL_EVERY).await;
+        if !detector.is_frozen() {
+            logged = None;
+            continue;
+        }
+        let Some((own, others)) = agent.home.cluster().filter(|(own, _)| owns_slots(own)) else {
+            continue;
+        };
+        let mut sights = agent.client.look(&others).await;
+        agent.compare(&mut sights);
+        let files = Recovery::new(agent).files();
+        match agent.decide(|rules| rules.while_frozen(&own, &files, &sights)) {
+            WhileFrozen::Kill { why } => return warn!("master {} is frozen and is killed: {why}", own.id),
+            WhileFrozen::TakeOver(step) => {
+                let outcome = agent.promote(&step, TakeoverCause::Frozen, &sights).await;
+                warn!("master {} is frozen: {outcome}", own.id);
+            }
+            WhileFrozen::Held(hold) if logged.replace(hold) != Some(hold) => {
+                warn!("master {} is frozen and is not replaced, because {hold}", own.id);
+            }
+            WhileFrozen::Held(_) | WhileFrozen::Wait => {}
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! The write fence of the agent: a master that was replaced behind its back takes no writes.
+//!
+//! With `min-replicas-to-write 1` a master refuses writes from the moment its replica leaves to lead. Set for good, it would refuse them
+//! whenever that replica dies. So the agent sets it while there is a replica, and lifts it once the other nodes say that none took over.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use quorate_api::chain;
+use quorate_planner::redis::may_write_alone;
+use quorate_redis::{AskError, Client, Home, Peer};
+use tokio::time::sleep;
+
+use super::agent::POLL_EVERY;
+use super::decision::{WriteFence, write_fence};
+
+const SETTING: &str = "min-replicas-to-write";
+/// Between questions to a server that no missing replica can hold up.
+const CALM: Duration = Duration::from_millis(500);
+
+/// Further arguments of a server that is fenced. It starts unfenced, whatever `CONFIG REWRITE` has left in its file.
+pub(super) fn arguments() -> [String; 4] {
+    ["--min-replicas-to-write", "0", "--min-replicas-max-lag", "2"].map(str::to_owned)
+}
+
+/// Holds the connection by which supervisors know that the server has an agent. With `fences` it keeps the setting right.
+pub(super) async fn attend(client: &Client, home: &Home, fences: bool) -> Infallible {
+    let mut is_told = false;
+    loop {
+        sleep(POLL_EVERY).await;
+        // It is on its way up or down, or busy.
+        let Ok(mut server) = client.peer(&home.address).await else {
+            continue;
+        };
+        let Err(error) = watch(client, home, &mut server, fences).await;
+        if matches!(&error, AskError::Server(error) if matches!(error.code(), Some("NOPERM" | "NOAUTH" | "ERR"))) {
+            if !std::mem::replace(&mut is_told, true) {
+                tracing::warn!(
+                    "the account needs CLIENT SETNAME, INFO and CONFIG SET: {}",
+                    chain(&error)
+                );
+            }
+            sleep(CALM).await;
+        }
+    }
+}
+
+async fn watch(client: &Client, home: &Home, server: &mut Peer, fences: bool) -> Result<Infallible, AskError> {
+    server.introduce_parent().await?;
+    loop {
+        let protection = server.protection().await?;
+        match fences.then(|| write_fence(&protection)) {
+            Some(WriteFence::Set) => server.set(&[(SETTING, "1".to_owned())]).await?,
+            Some(WriteFence::Lift) => server.set(&[(SETTING, "0".to_owned())]).await?,
+            Some(WriteFence::LiftUnlessReplaced) if is_still_master(client, home).await => {
+                server.set(&[(SETTING, "0".to_owned())]).await?;
+                tracing::warn!(
+                    "no replica is in sync and none was promoted: the master accepts writes without a replica"
+                );
+            }
+            _ => {}
+        }
+        sleep(if fences && protection.is_master {
+            POLL_EVERY
+        } else {
+            CALM
+        })
+        .await;
+    }
+}
+
+async fn is_still_master(client: &Client, home: &Home) -> bool {
+    let Some((own, mut all)) = home.cluster() else {
+        return true;
+    };
+    all.push(home.address.clone());
+    may_write_alone(&own.id, &client.look(&all).await)
+}

@@ -1,0 +1,170 @@
+//! The life of a Redis agent: the start gate, then one server process after another.
+
+use std::cell::RefCell;
+use std::convert::Infallible;
+use std::future::pending;
+use std::process::ExitStatus;
+use std::time::Duration;
+
+use quorate_api::chain;
+use quorate_api::clock::Clock;
+use quorate_model::agent::ProcessState;
+use quorate_redis::{Client, Home};
+use tokio::time::sleep;
+
+use super::acl::{self, UserSync};
+use super::agent::{Agent, Options};
+use super::decision::Exit;
+use super::recovery::Recovery;
+use super::takeovers::Takeovers;
+use super::{bootstrap, disk, eligibility, failover, fence, integrity, shutdown, startup, status};
+use crate::host::error::ServeError;
+use crate::host::node::Node;
+use crate::host::options::NodeOptions;
+use crate::host::process::{Process, StopSignals};
+
+/// Between reads of the server's certificate file.
+const CERTIFICATE_EVERY: Duration = Duration::from_secs(5);
+
+/// Runs a server until it exits or the agent gets SIGTERM or SIGINT. Returns the server's exit status; success if it never started.
+///
+/// # Errors
+/// If the agent or the server cannot be started.
+pub async fn serve(client: Client, options: Options, node: NodeOptions) -> Result<ExitStatus, ServeError> {
+    let signals = StopSignals::listen()?;
+    let home = Home::of(&options.command);
+    let node = Node::open(node, home.dir(), home.certificate().is_some())?;
+    let agent = Agent {
+        takeovers: Takeovers::load(node.clone()),
+        offsets: RefCell::default(),
+        client,
+        home,
+        options,
+        node,
+    };
+    let work = Box::pin(agent.takeovers.save_during(Box::pin(supervise(&agent, signals))));
+    tokio::select! {
+        outcome = agent.node.serve(work) => outcome,
+        never = status::measure(&agent) => match never {},
+    }
+}
+
+async fn supervise(agent: &Agent, mut signals: StopSignals) -> Result<ExitStatus, ServeError> {
+    let mut is_restart = false;
+    if !agent.options.start_empty {
+        startup::prepare(agent).await?;
+        is_restart = tokio::select! {
+            is_restart = Box::pin(startup::wait(agent)) => is_restart,
+            () = signals.received() => return Ok(ExitStatus::default()),
+        };
+    }
+    loop {
+        let status = Box::pin(run_process(agent, is_restart, &mut signals)).await?;
+        let exit = match (status.success(), agent.node.state()) {
+            (true, _) if agent.home.has_saved(Clock.unix()) => Exit::Saved,
+            (true, _) => Exit::Unsaved,
+            (false, ProcessState::Stopping) => Exit::FailedToStop,
+            (false, _) => Exit::Crashed,
+        };
+        agent.node.set_state(ProcessState::Exited);
+        // Also after a stop without a handover: the next start must know whether the replicas lack writes.
+        is_restart = Box::pin(failover::after_exit(agent, exit)).await;
+        if is_restart {
+            continue;
+        }
+        if let (Exit::Crashed, Some(1), Some(program)) = (exit, status.code(), agent.options.command.first()) {
+            tokio::select! {
+                () = integrity::quarantine_log(&agent.client, &agent.home, program) => {}
+                () = signals.received() => {}
+            }
+        }
+        return Ok(status);
+    }
+}
+
+async fn run_process(agent: &Agent, is_restart: bool, signals: &mut StopSignals) -> Result<ExitStatus, ServeError> {
+    let Agent {
+        client, home, options, ..
+    } = agent;
+    let recovery = Recovery::new(agent);
+    let mut users = options.sync_users.then(|| UserSync::load(client, home)).transpose()?;
+    let is_new = !options.start_empty && home.is_newcomer();
+    let certificate = home.certificate().map(|(content, _)| content);
+    home.forget_log_end();
+    agent.offsets.take();
+    let mut server = Process::start(&command_line(options, is_new), &[])?;
+    agent.node.started();
+    let pid = server.pid();
+    let joining = async {
+        if is_new {
+            bootstrap::attend(agent).await;
+        } else {
+            startup::clear_failure_flags(client, home).await;
+        }
+        pending::<Infallible>().await
+    };
+    // The other tasks go on during this wait.
+    let stopping = async {
+        signals.received().await;
+        agent.node.set_state(ProcessState::Stopping);
+        shutdown::wait_for_successor(agent).await;
+    };
+    tokio::select! {
+        status = server.wait() => return status,
+        () = stopping => {}
+        never = joining => match never {},
+        never = reload_certificate(client, home, certificate) => match never {},
+        never = integrity::back_up_state(home) => match never {},
+        never = integrity::note_log_end(client, home) => match never {},
+        never = fence::attend(client, home, options.fence_writes) => match never {},
+        never = disk::attend(agent) => match never {},
+        never = disk::rewrite_failed_log(client, home) => match never {},
+        never = failover::track_offset(agent) => match never {},
+        never = recovery.record() => match never {},
+        never = acl::attend(users.as_mut()) => match never {},
+        never = eligibility::enforce(agent) => match never {},
+        never = status::probe(agent, pid) => match never {},
+        () = recovery.deadline(is_restart) => return server.kill().await,
+        () = failover::until_frozen_and_replaced(agent, pid) => return server.kill().await,
+    }
+    if let Some(users) = &mut users {
+        users.flush().await;
+    }
+    tokio::select! {
+        status = shutdown::stop(agent, &mut server) => status,
+        never = failover::track_offset(agent) => match never {},
+        never = recovery.record() => match never {},
+    }
+}
+
+fn command_line(options: &Options, is_new: bool) -> Vec<String> {
+    let mut command = options.command.clone();
+    if is_new {
+        command.extend(Home::without_copies());
+    }
+    if options.fence_writes {
+        command.extend(fence::arguments());
+    }
+    command
+}
+
+/// Redis reads its certificate only at startup, and its peers refuse an expired one.
+async fn reload_certificate(client: &Client, home: &Home, mut loaded: Option<Vec<u8>>) -> Infallible {
+    loop {
+        sleep(CERTIFICATE_EVERY).await;
+        let changed = home
+            .certificate()
+            .filter(|(content, _)| Some(content) != loaded.as_ref());
+        let Some((content, setting)) = changed else { continue };
+        match async { client.peer(&home.address).await?.set(&[setting]).await }.await {
+            Ok(()) => {
+                tracing::info!("the server has loaded its new certificate");
+                loaded = Some(content);
+            }
+            Err(error) => tracing::warn!(
+                "the server cannot load its new certificate and keeps the old one: {}",
+                chain(&error)
+            ),
+        }
+    }
+}

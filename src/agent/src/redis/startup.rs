@@ -1,0 +1,120 @@
+//! What the agent checks before it starts its server, so that the start loses no data.
+
+use std::time::Duration;
+
+use quorate_api::chain;
+use quorate_api::clock::Clock;
+use quorate_model::redis::{NodeLine, Sights, TakeoverCause};
+use quorate_planner::redis::{believe, is_replaced, successor_of};
+use quorate_redis::{Client, Home};
+use tokio::time::sleep;
+use tracing::{info, warn};
+
+use super::agent::{Agent, LOG_EVERY, POLL_EVERY};
+use super::decision::{Start, owns_slots};
+use super::recovery::Recovery;
+use super::{addresses, integrity};
+use crate::host::error::ServeError;
+
+/// Supervisors replace a dead master within this time. After it, the agent does.
+const SUPERVISORS_MAX: Duration = Duration::from_secs(2);
+/// For how long after a start the agent clears other nodes' `fail` flags.
+const CLEAR_FLAGS_FOR: Duration = Duration::from_secs(15);
+const PROMOTE_BY_HAND: &str = "promote the best replica with `redis-cli -h HOST -p PORT cluster failover takeover`";
+
+/// Repairs `nodes.conf`, and quarantines data that the start would delete.
+pub(super) async fn prepare(agent: &Agent) -> Result<(), ServeError> {
+    let Agent { client, home, .. } = agent;
+    integrity::restore_state(home);
+    addresses::refresh(client, home, &agent.options.nodes).await;
+    integrity::quarantine_unique_data(client, home, home.is_ahead()).await
+}
+
+/// Waits until the start does no harm. Returns whether it is a restart from the AOF in place of a takeover.
+pub(super) async fn wait(agent: &Agent) -> bool {
+    let (Agent { client, home, .. }, recovery) = (agent, Recovery::new(agent));
+    let Some((own, mut others)) = home.cluster().filter(|(own, _)| owns_slots(own)) else {
+        return false;
+    };
+    recovery.fall_back(&own.id, &others).await;
+    let has_replicas = home
+        .nodes()
+        .is_none_or(|nodes| nodes.values().any(|it| it.slots.is_empty()));
+    let (begun, mut logged, mut may_restart) = (Clock.now(), None, true);
+    loop {
+        let (mut sights, mut files) = (client.look(&others).await, recovery.files());
+        files.may_restart &= may_restart;
+        if agent.decide(|rules| rules.gap(&own.id, &files, &sights)).is_some() {
+            sights = recovery.drain(&own.id, &others).await;
+        }
+        let now = Clock.now();
+        let why = match agent.decide(|rules| rules.start(&own.id, has_replicas, &files, &sights)) {
+            Start::Now { why } => {
+                info!("{} starts: {why}", own.id);
+                rejoin(agent, &own, &sights);
+                return false;
+            }
+            Start::Restart(restart) if recovery.begin(&own.id, &restart, &sights).await => return true,
+            Start::Restart(_) => {
+                may_restart = false;
+                continue;
+            }
+            Start::AfterTakeover(step) if now.since(begun) < SUPERVISORS_MAX => format!("until {step}"),
+            Start::AfterTakeover(step) => agent.promote(&step, TakeoverCause::Exited, &sights).await,
+            Start::Held(hold) => format!(
+                "a replica may have writes that this server lacks, and is not promoted because {hold}. End that, or {PROMOTE_BY_HAND}"
+            ),
+            Start::Blocked { why } => format!(
+                "{}, and {why}. Start the replicas, or {PROMOTE_BY_HAND}. `--start-empty` would delete their data",
+                if home.has_data() {
+                    "its AOF is truncated"
+                } else {
+                    "it has no data"
+                }
+            ),
+        };
+        if logged
+            .as_ref()
+            .is_none_or(|(at, before)| now.since(*at) > LOG_EVERY || *before != why)
+        {
+            warn!("{} waits: {why}", own.id);
+            logged = Some((now, why));
+        }
+        sleep(POLL_EVERY).await;
+        addresses::refresh(client, home, &agent.options.nodes).await;
+        if let Some((_, present)) = home.cluster() {
+            others = present;
+        }
+    }
+}
+
+/// Prepares a master that has been replaced to start as a replica.
+fn rejoin(agent: &Agent, own: &NodeLine, sights: &Sights) {
+    let successor = successor_of(own, sights);
+    if successor.is_some() || is_replaced(own, sights) {
+        Recovery::new(agent).quarantine(successor.as_ref(), sights);
+    }
+    if let Some(master) = successor
+        && let Err(error) = agent.home.follow(&master)
+    {
+        warn!("cannot write `nodes.conf`, so the server starts as a master instead of a replica of {master}: {error}");
+    }
+}
+
+/// Some nodes still flag a restarted master as failed. Its replica could then be elected while clients write to it, and those writes
+/// would be lost. So this also runs during a pause.
+pub(super) async fn clear_failure_flags(client: &Client, home: &Home) {
+    let Some((own, mut all)) = home.cluster() else { return };
+    all.push(home.address.clone());
+    let begun = Clock.now();
+    while Clock.now().since(begun) < CLEAR_FLAGS_FOR {
+        let sights = client.look(&all).await;
+        for step in believe(&own.id, &sights) {
+            // Supervisors do the same, and may have been first.
+            if let Err(error) = client.carry_out(&step, &sights).await {
+                info!("{step}: {}", chain(&error));
+            }
+        }
+        sleep(POLL_EVERY).await;
+    }
+}

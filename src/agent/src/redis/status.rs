@@ -1,0 +1,129 @@
+//! What a Redis agent reports to supervisors, probes and Prometheus.
+
+use std::convert::Infallible;
+use std::future::pending;
+use std::time::Duration;
+
+use quorate_api::files::disk_space;
+use quorate_api::link::{FromSupervisor, Peer, ToSupervisor};
+use quorate_api::tls::Role;
+use quorate_model::UnixMillis;
+use quorate_model::agent::{Hold, ProcessState};
+use quorate_model::redis::{AgentOrder, AgentReport};
+use tokio::time::sleep;
+
+use super::agent::Agent;
+use super::integrity::on_disk;
+use crate::host::endpoints::Scrape;
+use crate::host::node::Report;
+use crate::host::orders::Order;
+use crate::host::process::FreezeDetector;
+
+/// How old the answer of `/readyz` may be.
+const PROBE_EVERY: Duration = Duration::from_millis(250);
+/// Between reads of `nodes.conf` and of the free space.
+const MEASURE_EVERY: Duration = Duration::from_secs(1);
+
+/// Tracks the state of one server process.
+pub(super) async fn probe(agent: &Agent, pid: Option<u32>) -> Infallible {
+    let mut detector = FreezeDetector::new(pid);
+    while agent.node.is_monitored() {
+        if let Ok(mut server) = agent.client.peer(&agent.home.address).await {
+            while let Ok(is_loading) = server.is_loading().await {
+                agent.node.probed(if is_loading {
+                    ProcessState::Loading
+                } else {
+                    ProcessState::Running
+                });
+                sleep(PROBE_EVERY).await;
+            }
+        }
+        agent.node.probed(if detector.is_frozen() {
+            ProcessState::Frozen
+        } else {
+            ProcessState::Unresponsive
+        });
+        sleep(PROBE_EVERY).await;
+    }
+    pending().await
+}
+
+/// Tracks the node's identity and disk, also while its server does not run.
+pub(super) async fn measure(agent: &Agent) -> Infallible {
+    while agent.node.is_monitored() {
+        let (cluster, disk) = on_disk(&agent.home, |home| (home.cluster(), disk_space(home.dir()).ok())).await;
+        let (id, address) = cluster.map(|(own, _)| (own.id, own.address)).unzip();
+        let address = address.flatten().unwrap_or_else(|| agent.home.address.clone());
+        agent
+            .node
+            .update(|report| (report.id, report.address, report.disk) = (id, address, disk));
+        sleep(MEASURE_EVERY).await;
+    }
+    pending().await
+}
+
+impl Order for AgentOrder {
+    fn index(&self) -> u64 {
+        self.index
+    }
+
+    fn manual() -> Self {
+        Self {
+            manual: true,
+            ..Self::default()
+        }
+    }
+}
+
+impl Report for AgentReport {
+    type Order = AgentOrder;
+    const ROLE: Role = Role::Redis;
+
+    fn new(node: String, host: String) -> Self {
+        Self {
+            node,
+            host,
+            ..Self::default()
+        }
+    }
+
+    fn peer(&self, cluster: &str) -> Peer {
+        Peer::RedisAgent {
+            cluster: Some(cluster.to_owned()),
+            node: self.node.clone(),
+        }
+    }
+
+    fn into_frame(self, server: ProcessState, order_index: Option<u64>) -> ToSupervisor {
+        ToSupervisor::RedisAgent(Box::new(Self {
+            server,
+            order_index,
+            ..self
+        }))
+    }
+
+    fn order(frame: FromSupervisor) -> Option<AgentOrder> {
+        let FromSupervisor::RedisOrder(order) = frame else {
+            return None;
+        };
+        Some(*order)
+    }
+
+    fn hold(&self, order: &AgentOrder, now: UnixMillis) -> Option<Hold> {
+        order.hold(now)
+    }
+
+    fn collect(&self, scrape: &Scrape) {
+        if let Some(space) = self.disk {
+            scrape.disk(&[], space);
+        }
+        for takeover in &self.takeovers {
+            scrape.sample(
+                "quorate_agent_last_takeover_timestamp_seconds",
+                "When this agent last promoted a replica.",
+                &[("cause", takeover.cause.as_str().to_owned())],
+                Duration::from_millis(takeover.at.0).as_secs_f64(),
+            );
+        }
+    }
+}

@@ -1,0 +1,24 @@
+//! The SeaweedFS agent: runs one `weed` process, and keeps it from holding up the others.
+//!
+//! A frozen volume server keeps its connections: writes through it wait for up to two minutes, and the master counts it as healthy for
+//! 80 seconds. So the agent kills and restarts it, which loses nothing that the kernel has. `timeouts` and `relay` end connections to
+//! lost machines, `masters` and `members` those to unresponsive servers.
+
+mod blocklist;
+mod command_line;
+pub mod decision;
+pub mod filer_config;
+pub mod filer_schema;
+mod fsync;
+mod masters;
+mod members;
+mod relay;
+mod restarts;
+mod run;
+mod sockets;
+mod status;
+mod store_proxy;
+mod table_drops;
+mod timeouts;
+
+pub use run::{Options, serve};

@@ -1,0 +1,58 @@
+//! When a SeaweedFS agent restarts its server. Which peers it disconnects is decided by the planner's `abandoned` and `FailureDetector`.
+
+use quorate_model::agent::Hold;
+
+/// A reason to restart the server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Trigger {
+    /// The server is frozen.
+    Frozen,
+    /// A file that it reads only at startup has changed.
+    FileChanged,
+    /// A filer or gateway was suspended together with its agent.
+    Suspended,
+}
+
+/// Decides on a restart, given the order's [`hold`](quorate_model::seaweedfs::AgentOrder::hold).
+///
+/// # Errors
+/// Returns the hold if the restart must wait for its end.
+pub const fn may_restart(trigger: Trigger, hold: Option<Hold>) -> Result<(), Hold> {
+    match (trigger, hold) {
+        // After a suspension the restart is a fence: the server would apply old requests over newer ones.
+        // `repair: manual` has no end, so a certificate would expire while its restart waited.
+        (_, None) | (Trigger::Suspended, _) | (Trigger::FileChanged, Some(Hold::Manual)) => Ok(()),
+        (_, Some(hold)) => Err(hold),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_model::seaweedfs::AgentOrder;
+    use quorate_model::{Pause, UnixMillis};
+
+    use super::*;
+
+    #[test]
+    fn an_order_defers_restarts_but_not_the_fence() {
+        let allowed = |order: &AgentOrder, node, now| {
+            let hold = order.hold(node, "host:8080", UnixMillis(now));
+            [Trigger::Frozen, Trigger::FileChanged, Trigger::Suspended].map(|it| may_restart(it, hold).is_ok())
+        };
+        let pause = Pause {
+            by: "admin".to_owned(),
+            why: "test".to_owned(),
+            at: UnixMillis(0),
+            until: Some(UnixMillis(9)),
+        };
+        let mut order = AgentOrder::default();
+        order.maintenance.insert("v1".to_owned(), pause.clone());
+        assert_eq!(allowed(&order, "v1", 8), [false, false, true]);
+        assert_eq!(allowed(&order, "v2", 8), [true; 3]);
+        order.paused = Some(pause);
+        assert_eq!(allowed(&order, "v2", 8), [false, false, true]);
+        assert_eq!(allowed(&order, "v1", 9), [true; 3]);
+        order.manual = true;
+        assert_eq!(allowed(&order, "v1", 9), [false, true, true]);
+    }
+}

@@ -1,0 +1,150 @@
+//! The life of a SeaweedFS agent: its monitors and proxies, and one server process after another.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::future::pending;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use quorate_model::agent::ProcessState;
+use quorate_model::seaweedfs::AgentReport;
+use quorate_seaweedfs::{Client, named_folders, named_home};
+use tokio::sync::watch;
+use tracing::{info, warn};
+
+use super::blocklist::{Blocker, Blocklist};
+use super::command_line::CommandLine;
+use super::relay::{Relay, front};
+use super::restarts::{self, WatchedFiles};
+use super::store_proxy::StoreProxy;
+use super::{fsync, masters, members, status, timeouts};
+use crate::host::error::ServeError;
+use crate::host::node::Node;
+use crate::host::options::NodeOptions;
+use crate::host::process::{Process, StopSignals};
+
+/// How a server is run.
+#[derive(Debug, Clone)]
+pub struct Options {
+    /// The server's command line.
+    pub command: Vec<String>,
+    /// Connections to a peer that acknowledges nothing for this long are closed; zero closes none.
+    pub peer_timeout: Duration,
+    /// Between syncs of a volume server's changed files; zero syncs none.
+    pub fsync_interval: Duration,
+    /// Addresses at which the agent accepts connections for a server that has the same ports on loopback.
+    pub fronts: Vec<SocketAddr>,
+    /// Files whose change restarts the server.
+    pub restart_for: Vec<PathBuf>,
+    /// The longest random delay of such a restart.
+    pub restart_within: Duration,
+}
+
+/// Runs a server until it exits or the agent gets SIGTERM or SIGINT, and returns its exit status. `client` is for the masters.
+///
+/// # Errors
+/// If the agent or the server cannot be started.
+pub async fn serve(client: Client, options: Options, node: NodeOptions) -> Result<ExitStatus, ServeError> {
+    let has_data = CommandLine(&options.command).runs(&["master", "volume", "server"]);
+    let home = named_home(&options.command).filter(|_| has_data);
+    if let Some(home) = &home {
+        quorate_dns::persist(Path::new(home).join(quorate_dns::CACHE_FILE));
+    }
+    let node = Node::open(node, Path::new(home.as_deref().unwrap_or(".")), client.has_tls())?;
+    node.serve(Box::pin(run(client, &options, &node))).await
+}
+
+async fn run(client: Client, options: &Options, node: &Node<AgentReport>) -> Result<ExitStatus, ServeError> {
+    let (command, limit) = (CommandLine(&options.command), options.peer_timeout);
+    let members = members::Monitor {
+        client,
+        limit,
+        is_master: command.runs(&["master", "server"]),
+    };
+    let mut folders = named_folders(&options.command);
+    folders.retain(|_| command.runs(&["volume", "server"]));
+    let store = StoreProxy::bind(&options.command).await.map_err(ServeError::Proxy)?;
+    let mut environment: Vec<_> = store.iter().flat_map(StoreProxy::environment).collect();
+    let relay = relay(limit).await?;
+    if let Some(relay) = &relay {
+        environment.push((Relay::VARIABLE, relay.url().map_err(ServeError::Proxy)?));
+    }
+    let (block, blocklist) = watch::channel(BTreeSet::new());
+    let fronts = options.fronts.iter().map(|address| front(*address, limit, &blocklist));
+    tokio::select! {
+        Err(error) = masters::monitor(&options.command, limit, Blocker::new(&block)) => Err(ServeError::Masters(Box::new(error))),
+        never = Box::pin(members.run(Blocker::new(&block))) => match never {},
+        never = fsync::run(folders, options.fsync_interval) => match never {},
+        never = status::measure(node, &options.command) => match never {},
+        Some(never) = async { Some(Box::pin(store?.serve(limit)).await) } => match never {},
+        Some(never) = async { Some(relay?.serve(limit, &blocklist).await) } => match never {},
+        Err(error) = try_join_all(fronts) => Err(ServeError::Front(error)),
+        status = supervise(options, node, &environment, &blocklist) => status,
+    }
+}
+
+/// Opens a relay if the server's sockets cannot be borrowed.
+async fn relay(limit: Duration) -> Result<Option<Relay>, ServeError> {
+    if limit.is_zero() || timeouts::can_borrow() {
+        return Ok(None);
+    }
+    if [Relay::VARIABLE, "https_proxy"]
+        .into_iter()
+        .any(|name| std::env::var_os(name).is_some())
+    {
+        warn!(
+            "--peer-timeout has no effect, so a lost machine stalls this server for a minute. Allow pidfd_getfd, or unset HTTPS_PROXY"
+        );
+        return Ok(None);
+    }
+    info!("pidfd_getfd is not allowed here, so the agent proxies the server's gRPC connections");
+    Relay::bind().await.map(Some).map_err(ServeError::Proxy)
+}
+
+async fn supervise(
+    options: &Options,
+    node: &Node<AgentReport>,
+    environment: &[(&str, String)],
+    blocklist: &Blocklist,
+) -> Result<ExitStatus, ServeError> {
+    let (command, mut signals) = (CommandLine(&options.command), StopSignals::listen()?);
+    let stop = async |server: &mut Process| {
+        node.set_state(ProcessState::Stopping);
+        server.stop().await
+    };
+    let status = loop {
+        let files = WatchedFiles::read(&options.restart_for).await?;
+        let mut server = Process::start(&options.command, environment)?;
+        node.started();
+        let pid = server.pid();
+        let timeouts = async {
+            if let Some(pid) = pid.filter(|_| !options.peer_timeout.is_zero() && timeouts::can_borrow()) {
+                timeouts::keep(pid, options.peer_timeout, blocklist).await;
+            }
+            pending::<Infallible>().await
+        };
+        tokio::select! {
+            status = server.wait() => break status,
+            () = signals.received() => break stop(&mut server).await,
+            never = timeouts => match never {},
+            never = status::probe(node, command, pid) => match never {},
+            () = files.changed(node, options.restart_within) => {
+                stop(&mut server).await?;
+            }
+            () = restarts::resumed(node), if command.runs(&["filer", "s3"]) => {
+                // Before the log line: this is a race with the server.
+                server.kill().await?;
+                warn!("the agent was suspended: the server is restarted, so that it applies no old request over a newer one");
+            }
+            () = restarts::frozen(node, pid) => {
+                warn!("the server is frozen: it is killed and restarted");
+                server.kill().await?;
+            }
+        }
+    };
+    node.set_state(ProcessState::Exited);
+    status
+}

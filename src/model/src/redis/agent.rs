@@ -1,0 +1,115 @@
+//! What a Redis agent reports to the supervisors, and the order that binds it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::{NodeId, Policy};
+use crate::agent::{Hold, ProcessState, is_in_force};
+use crate::{DiskSpace, Pause, UnixMillis};
+
+/// The state of one server. Sent to every supervisor on each change, and at least once a second.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct AgentReport {
+    /// The node's name for operators, such as `c1`.
+    pub node: String,
+    /// Its cluster node ID, once it has a `nodes.conf`.
+    pub id: Option<NodeId>,
+    /// `host:port` for clients.
+    pub address: String,
+    /// The machine that it runs on.
+    pub host: String,
+    /// The state of its process.
+    pub server: ProcessState,
+    /// The file system of its data directory.
+    pub disk: Option<DiskSpace>,
+    /// The index of the order that the agent has on disk.
+    pub order_index: Option<u64>,
+    /// The agent's latest promotions, oldest first. They are kept on disk and repeated in every report.
+    pub takeovers: Vec<Takeover>,
+}
+
+/// A promotion that an agent made without the supervisors.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Takeover {
+    /// When. Strictly increasing for one agent, so that it also identifies the takeover.
+    pub at: UnixMillis,
+    /// The new master.
+    pub node: NodeId,
+    /// The former master.
+    pub from: NodeId,
+    /// Why.
+    pub cause: TakeoverCause,
+    /// Bytes of the replication stream that the new master was known to lack.
+    #[serde(default)]
+    pub gap_bytes: u64,
+}
+
+/// Why an agent promoted a replica.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum TakeoverCause {
+    /// The master's process exited.
+    Exited,
+    /// The master was frozen.
+    Frozen,
+    /// The master failed to restart from its AOF.
+    RestartFailed,
+    /// The master came back with an empty data directory.
+    DiskLost,
+    /// A handover before the master's disk was full.
+    DiskFull,
+    /// A handover before a planned stop.
+    Stopping,
+}
+
+impl TakeoverCause {
+    /// The name in JSON and in metric labels.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Exited => "exited",
+            Self::Frozen => "frozen",
+            Self::RestartFailed => "restart_failed",
+            Self::DiskLost => "disk_lost",
+            Self::DiskFull => "disk_full",
+            Self::Stopping => "stopping",
+        }
+    }
+}
+
+/// The committed policy, the same for all agents of a cluster. The default is that of an agent without supervisors.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct AgentOrder {
+    /// The log index that the order reflects. An agent refuses a lower one than it has.
+    pub index: u64,
+    /// Under `cache` a crashed master is replaced at once instead of being restarted from its AOF.
+    pub policy: Policy,
+    /// Whether the cluster has `repair: manual`.
+    pub manual: bool,
+    /// The cluster's pause.
+    pub paused: Option<Pause>,
+    /// Nodes in maintenance mode. They are not promoted.
+    pub maintenance: BTreeMap<NodeId, Pause>,
+    /// Replicas that may lack acknowledged writes.
+    pub ineligible: BTreeSet<NodeId>,
+}
+
+impl AgentOrder {
+    /// What forbids automatic promotions at `now`.
+    #[must_use]
+    pub fn hold(&self, now: UnixMillis) -> Option<Hold> {
+        if is_in_force(self.paused.as_ref(), now) {
+            return Some(Hold::Paused);
+        }
+        self.manual.then_some(Hold::Manual)
+    }
+
+    /// Whether `node` is in maintenance mode at `now`.
+    #[must_use]
+    pub fn is_in_maintenance(&self, node: &NodeId, now: UnixMillis) -> bool {
+        is_in_force(self.maintenance.get(node), now)
+    }
+}

@@ -1,0 +1,92 @@
+//! What a SeaweedFS agent reports to the supervisors, and the order that binds it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::agent::{Hold, ProcessState, is_in_force};
+use crate::{DiskSpace, Pause, UnixMillis};
+
+/// The state of one `weed` process. Sent to every supervisor on each change, and at least once a second.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct AgentReport {
+    /// The node's name for operators, such as `v1`.
+    pub node: String,
+    /// `host:port` of its HTTP port, as the masters list it. For `weed server`, that of the volume server.
+    pub address: String,
+    /// The machine that it runs on.
+    pub host: String,
+    /// What the process runs.
+    pub roles: BTreeSet<ServerRole>,
+    /// The state of the process.
+    pub server: ProcessState,
+    /// One entry for each data directory.
+    pub disks: Vec<DataDisk>,
+    /// The index of the order that the agent has on disk.
+    pub order_index: Option<u64>,
+}
+
+/// A service of `weed`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ServerRole {
+    /// A master.
+    Master,
+    /// A volume server.
+    Volume,
+    /// A filer.
+    Filer,
+    /// An S3 gateway.
+    Gateway,
+}
+
+/// The file system of one data directory.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DataDisk {
+    /// The directory, as the command line names it.
+    pub dir: String,
+    /// Its size and free space.
+    pub space: DiskSpace,
+    /// `-minFreeSpace` or `-minFreeSpacePercent` in bytes: with less free space the volumes turn read-only. 0 for a master.
+    pub min_free_bytes: u64,
+}
+
+impl DataDisk {
+    /// Bytes that can be added before the volumes turn read-only.
+    #[must_use]
+    pub const fn usable_bytes(&self) -> u64 {
+        self.space.free.saturating_sub(self.min_free_bytes)
+    }
+}
+
+/// The committed policy, the same for all agents of a cluster. The default is that of an agent without supervisors.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct AgentOrder {
+    /// The log index that the order reflects. An agent refuses a lower one than it has.
+    pub index: u64,
+    /// Whether the cluster has `repair: manual`.
+    pub manual: bool,
+    /// The cluster's pause.
+    pub paused: Option<Pause>,
+    /// Nodes in maintenance mode, by name or address.
+    pub maintenance: BTreeMap<String, Pause>,
+}
+
+impl AgentOrder {
+    /// What forbids automatic restarts of this node at `now`.
+    #[must_use]
+    pub fn hold(&self, node: &str, address: &str, now: UnixMillis) -> Option<Hold> {
+        if is_in_force(self.paused.as_ref(), now) {
+            return Some(Hold::Paused);
+        }
+        if [node, address]
+            .iter()
+            .any(|key| is_in_force(self.maintenance.get(*key), now))
+        {
+            return Some(Hold::Maintenance);
+        }
+        self.manual.then_some(Hold::Manual)
+    }
+}
