@@ -1,8 +1,6 @@
-//! Proof that the promise holds: deterministic simulation, invariants, and chaos on real servers.
+//! Tests and chaos on real servers. The simulation is the crate `quorate-sim`.
 //!
 //! ```text
-//!   sim           the real machines in virtual time, one seed decides everything
-//!   invariants/   one promise per file, checked in the simulation and on real histories
 //!   lab           the real thing on this machine, driven through the `quorate` binary
 //!   nemesis       what goes wrong
 //!   workloads     what clients do meanwhile
@@ -21,6 +19,7 @@
 //!   bench         the figures: gaps, overheads, idle costs
 //! ```
 
+pub mod agent;
 pub mod bench;
 pub mod chaos;
 pub mod checkers;
@@ -29,7 +28,6 @@ pub mod clients;
 pub mod compat;
 pub mod differ;
 pub mod group;
-pub mod invariants;
 pub mod lab;
 pub mod nemesis;
 mod process;
@@ -38,7 +36,6 @@ pub mod s3;
 pub mod seaweedfs;
 pub mod setup;
 pub mod signals;
-pub mod sim;
 pub mod standalone;
 pub mod wait;
 pub mod wire;

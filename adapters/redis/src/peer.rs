@@ -193,6 +193,15 @@ impl Peer {
         })
     }
 
+    /// Whether it is loading its data set, and answers commands with `LOADING`.
+    ///
+    /// # Errors
+    /// If it does not answer.
+    pub async fn is_loading(&mut self) -> Result<bool, AskError> {
+        let answer = self.info("persistence").await?;
+        Ok(Info::of(&answer).text("loading") == Some("1"))
+    }
+
     /// Whether its append-only log is switched off. A server that loads its log says so too, and that does not count.
     ///
     /// # Errors

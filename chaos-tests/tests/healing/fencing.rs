@@ -186,7 +186,7 @@ fn a_log_that_could_not_be_written_is_written_anew() -> Result<()> {
     limit(Some(8192))?;
     let count = write_many(&cluster)?;
     until("a parent that knows", || {
-        Ok(fs::read_to_string(master.folder.with_extension("log"))?.contains("cannot write its append-only log"))
+        Ok(fs::read_to_string(master.folder.with_extension("log"))?.contains("cannot write its AOF"))
     })?;
     limit(None)?;
     until("a new log", || {

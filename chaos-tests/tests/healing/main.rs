@@ -4,6 +4,7 @@
 //!   masters     a master dies, and the supervisors have troubles of their own
 //!   candidates  which replica may take over
 //!   policies    store and cache, where data is lost
+//!   quorum      committed eligibility, pause, maintenance and jobs
 //!   starts      a master comes back with less than it had
 //!   recovery    a master crashes with writes that only its AOF has
 //!   stops       a master is told to stop, and its replica is not ready
@@ -23,6 +24,7 @@
 //! asserts a time.
 
 mod addresses;
+mod agents;
 mod candidates;
 mod capacity;
 mod clients;
@@ -32,6 +34,7 @@ mod masters;
 mod members;
 mod moves;
 mod policies;
+mod quorum;
 mod reads;
 mod recovery;
 mod slots;

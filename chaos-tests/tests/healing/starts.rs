@@ -63,7 +63,7 @@ fn s09_a_log_that_was_cut_short_does_not_overwrite_a_whole_one() -> Result<()> {
         let log = fs::OpenOptions::new().write(true).open(folder.join(LOG))?;
         Ok(log.set_len(log.metadata()?.len() / 2)?)
     };
-    waits_for_its_replica(damage, "waits: its log has lost its end")
+    waits_for_its_replica(damage, "waits: its AOF is truncated")
 }
 
 /// What a server has forked to write its log. It outlives the server, and ends with this.
@@ -103,7 +103,7 @@ fn misses_writes(settings: &[&str], is_ready: fn(&Path) -> Result<bool>) -> Resu
     cluster.servers[3].kill()?;
     cluster.servers[0].kill()?;
     drop(forks);
-    lets_its_replica_lead(cluster, &count, "waits: its log has lost its end")
+    lets_its_replica_lead(cluster, &count, "waits: its AOF is truncated")
 }
 
 /// Every replica writes its log anew after a restart, for minutes if it is large, and may lead by then.

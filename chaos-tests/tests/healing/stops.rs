@@ -57,7 +57,7 @@ fn s37_a_master_hands_over_once_its_replica_has_a_copy() -> Result<()> {
     master.terminate()?;
     let gave_up = || has_logged(master, "without a handover");
     until("the parent's word", || {
-        Ok(has_logged(master, "has a whole copy")? || gave_up()?)
+        Ok(has_logged(master, "has finished its full synchronization")? || gave_up()?)
     })?;
     ensure!(!gave_up()?, "it has not waited");
     master.ask("CONFIG SET repl-diskless-sync-delay 0")?;

@@ -132,7 +132,7 @@ fn late_delete() -> Result<()> {
             drop(hang_parent(&gateway)?);
             let log = world.dir().join(format!("log/{}.log", gateway.id));
             until("the restart", async || {
-                Ok(std::fs::read_to_string(&log)?.contains("stood still"))
+                Ok(std::fs::read_to_string(&log)?.contains("was suspended"))
             })
             .await?;
             drop(hanging);

@@ -9,16 +9,21 @@
 //!   leftovers what a repair that was broken off leaves behind
 //!   masters   volume ids, scripts and TLS
 //!   policies  buckets that go on with fewer copies, or do not
+//!   default_policy  S3 uploads while servers are down
+//!   quorum    the replicated record, and operations through the API
 //! ```
 //! Servers have no parent. `a` and `b` have the volume at first, `c` and `d` do not. Nothing here asserts a time.
 
 mod absence;
+mod agents;
 mod copying;
 mod damage;
+mod default_policy;
 mod layout;
 mod leftovers;
 mod masters;
 mod policies;
+mod quorum;
 mod returns;
 
 use std::time::Duration;
@@ -55,6 +60,13 @@ fn says(store: &Store, words: &str, text: &str) -> Result<()> {
         ensure!(said.contains(text), "{said}");
         Ok(true)
     })
+}
+
+/// The output of a command that uses the supervisors' API. It may report findings, and must not fail otherwise.
+fn operate(store: &Store, words: &str) -> Result<String> {
+    let output = store.group()?.quorate(words)?;
+    ensure!(matches!(output.status.code(), Some(0 | 5)), "{words}: {output:?}");
+    Ok(String::from_utf8(output.stdout)?)
 }
 
 fn no_steps(store: &Store) -> Result<bool> {

@@ -1,4 +1,6 @@
-//! Beside each `mariadbd`: its parent process, its only door, its boot gate and its lease.
+//! The agents: each starts, gates, fences and reports on one server. See [`redis`] and [`seaweedfs`] for those engines.
+//!
+//! The MariaDB agent is the parent process of a `mariadbd`, its only door, its boot gate and its lease.
 //!
 //! Decisions are taken in [`machine`], which does no IO; the rest of the crate carries them out.
 //!
@@ -17,12 +19,16 @@ mod error;
 mod host;
 mod mariadb;
 mod prepare;
+pub mod redis;
 mod run;
+pub mod seaweedfs;
 mod shell;
 mod tuning;
 
 pub use config::{Config, Door, Metrics, Rebuild, Relay, Server, Sizes, Supervisor, Timing};
 pub use error::{Error, MemoryError};
+pub use host::error::ServeError;
+pub use host::options::{LinkOptions, NodeOptions};
 pub use mariadb::machine;
 pub use run::{run, run_with_build};
 pub use tuning::check_include;

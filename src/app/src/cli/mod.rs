@@ -1,6 +1,5 @@
 //! The command line: one file per verb.
 
-mod child;
 mod cluster;
 mod completions;
 pub(crate) mod connect;
@@ -11,8 +10,11 @@ mod events;
 mod explain;
 mod generate;
 mod global;
+mod job;
 mod lab;
+mod maintenance;
 mod manifests;
+mod operation;
 mod pause;
 mod pki;
 mod rebuild;
@@ -21,6 +23,7 @@ mod replace;
 mod role;
 mod route;
 mod secrets;
+mod serve;
 mod sidecar;
 pub(crate) mod status;
 mod storage;
@@ -39,9 +42,9 @@ use crate::output::{Console, EXIT_CODES, Exit, exit_of};
 
 use global::{Global, Plain, Within};
 
-/// Keeps a MariaDB tier open for writes: who may write is agreed by three supervisors, and nothing acknowledged is lost.
+/// Automatic failover and repair for MariaDB, Redis Cluster and SeaweedFS, with a local router for each application.
 ///
-/// Try it: `quorate lab demo` starts everything on this machine and kills the primary before your eyes.
+/// Try it: `quorate lab demo` starts everything on this machine and demonstrates a failover.
 #[derive(Debug, Parser)]
 #[command(name = "quorate", version, after_long_help = EXIT_CODES, max_term_width = 110, arg_required_else_help = true)]
 struct Cli {
@@ -53,56 +56,60 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Run a supervisor: one of the three that agree
+    /// Run a supervisor, one of the three Raft voters
     Supervise(role::RoleOptions),
-    /// Run an agent: the parent and the door of one mariadbd
+    /// Run a MariaDB agent: manages one mariadbd and proxies its connections
     Agent(role::RoleOptions),
-    /// Run a router: an application's local address
+    /// Run a router: serves MySQL, Redis and S3 to one application
     Route(route::RouteOptions),
-    /// Run all of it on this machine with real servers
+    /// Run a complete deployment on this machine, with real servers
     Lab(lab::LabOptions),
-    /// Who leads, who replicates, who supervises
+    /// Show the state of all clusters and supervisors
     Status(Within<status::StatusOptions>),
-    /// What is done now, what is not, and why
+    /// Show what the supervisors are doing or waiting for, and why
     Explain(Within<Plain>),
-    /// Hand the primary role over without losing a write
+    /// Switch the MariaDB primary to a replica without losing a write
     Switchover(Within<switchover::SwitchoverOptions>),
-    /// Replace the data directory of a node by a copy of another one's
+    /// Replace a MariaDB node's data directory with a copy from another node
     Rebuild(Within<rebuild::RebuildOptions>),
-    /// Stop all automatic action in a MariaDB cluster; leases and fences stay in force
+    /// Pause failover and repair in one cluster of any engine; leases and fences stay in force
     Pause(Within<pause::PauseOptions>),
-    /// Allow automatic action again
+    /// Resume failover and repair
     Resume(Within<pause::ReasonOptions>),
-    /// What was decided, by whom and why
+    /// Show the event log: failovers, repairs and operators' changes
     Events(Within<events::EventsOptions>),
-    /// The primary terms with the evidence that each rests on
+    /// Show MariaDB's primary changes and the evidence for each
     Epochs(Within<epochs::EpochsOptions>),
-    /// Which guarantee is weaker than declared, and what to do
+    /// Report problems, their impact and how to fix them
     Doctor(Within<Plain>),
-    /// End the supervision of a cluster
+    /// Take one node of any engine out of service, or return it
+    Maintenance(maintenance::MaintenanceOptions),
+    /// List, follow or cancel long operations
+    Job(job::JobOptions),
+    /// List the clusters, or stop supervising one
     Cluster(cluster::ClusterOptions),
-    /// Examine and mend a Redis Cluster or a Valkey
+    /// Create, check, repair and reshard a Redis or Valkey cluster
     Redis(redis::RedisOptions),
-    /// Run SeaweedFS so that no server holds up the others
+    /// Run, check and repair SeaweedFS, and set replication policies
     Storage(storage::StorageOptions),
-    /// Make certificates for a site
+    /// Issue, renew and revoke certificates
     Pki(pki::PkiOptions),
-    /// Make API tokens
+    /// Create API tokens
     Token(token::TokenOptions),
-    /// Write everything that Kubernetes needs, for `kubectl apply -k`
+    /// Generate Kubernetes manifests for `kubectl apply -k`
     Manifests(manifests::ManifestsOptions),
-    /// Put a router beside every application in some Kubernetes manifests
+    /// Add a router sidecar to the workloads in Kubernetes manifests
     Inject(manifests::InjectOptions),
-    /// Make and share passwords and keys that are kept in Kubernetes
+    /// Create and share passwords and keys as Kubernetes Secrets
     Secrets(secrets::SecretsOptions),
-    /// The hooks of a router's container
+    /// Lifecycle hooks for a router's container
     #[command(hide = true, subcommand)]
     Sidecar(sidecar::Hook),
-    /// Take a changed folder of manifests over, part by part in the right order (Kubernetes)
+    /// Roll out changed manifests, one component at a time (Kubernetes)
     Upgrade(upgrade::UpgradeOptions),
-    /// Free what has its disk on a machine that never returns, so that it starts on another one (Kubernetes)
+    /// Delete a dead node's PVCs and pods so that they are rescheduled (Kubernetes)
     ReplaceNode(replace::ReplaceOptions),
-    /// Copy this program into a folder, for init containers
+    /// Copy this program into a directory, for init containers
     #[command(hide = true)]
     CopyTo(manifests::CopyOptions),
     /// Print a completion script for a shell
@@ -165,6 +172,8 @@ fn dispatch(console: Console, cli: Cli, build: BuildInfo) -> anyhow::Result<Exit
         Verb::Redis(options) => block_on(redis::run(console, &global, options)),
         Verb::Storage(options) => block_on(storage::run(console, &global, options)),
         Verb::Cluster(options) => block_on(cluster::run(console, &global, options)),
+        Verb::Job(options) => block_on(job::run(console, &global, options)),
+        Verb::Maintenance(options) => block_on(maintenance::run(console, &global, options)),
         Verb::Status(it) => block_on(status::run(console, &it.global(&global), it.options)),
         Verb::Explain(it) => block_on(explain::run(console, &it.global(&global), it.options)),
         Verb::Switchover(it) => block_on(switchover::run(console, &it.global(&global), it.options)),
