@@ -38,8 +38,9 @@ impl Router {
     /// If it does not start.
     pub fn start(binary: &Path, nodes: &[String], adjust: impl FnOnce(&mut RedisSide)) -> Result<Self> {
         let mut router = Self::launch(binary, |config, [store, cache]| {
-            let side = serde_json::from_value(json!({"nodes": nodes, "listen": store, "cache": cache}))?;
-            adjust(config.redis.insert(side));
+            let mut side = serde_json::from_value(json!({"nodes": nodes, "listen": store, "cache": cache}))?;
+            adjust(&mut side);
+            config.redis.push(side);
             Ok(())
         })?;
         let serves = until("the router", || {
@@ -56,7 +57,9 @@ impl Router {
     /// If it does not start.
     pub fn start_s3(binary: &Path, gateways: Vec<String>, adjust: impl FnOnce(&mut S3Side)) -> Result<Self> {
         let router = Self::launch(binary, |config, [store, _]| {
-            adjust(config.s3.insert(S3Side::usual(gateways, store.parse()?)));
+            let mut side = S3Side::usual(gateways, store.parse()?);
+            adjust(&mut side);
+            config.s3.push(side);
             Ok(())
         })?;
         until("the router", || router.open().map(|_| true)).with_context(|| router.log().unwrap_or_default())?;
@@ -122,7 +125,7 @@ impl Router {
     /// # Errors
     /// If the file cannot be written.
     pub fn change(&mut self, adjust: impl FnOnce(&mut RedisSide)) -> Result<()> {
-        adjust(self.config.redis.as_mut().context("no `redis`")?);
+        adjust(self.config.redis.first_mut().context("no `redis`")?);
         fs::write(self.file("next.yaml"), serde_json::to_vec(&self.config)?)?;
         fs::rename(self.file("next.yaml"), self.file("router.yaml"))?;
         Ok(kill_process(Pid::from_raw(self.pid()).context("no pid")?, Signal::HUP)?)

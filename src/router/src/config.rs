@@ -16,7 +16,9 @@ use serde::{Deserialize, Serialize};
 use crate::Error;
 
 mod access;
+mod engines;
 mod fleet;
+mod list;
 mod memory;
 mod redis;
 mod s3;
@@ -24,11 +26,15 @@ mod s3;
 pub(crate) use self::access::Network;
 pub use self::access::{ClientTls, ProxyProtocol, ServerSide, ServiceAccount};
 pub use self::fleet::{CausalLevel, Pooling, ReadPrimary, Reads};
-pub use self::redis::{RedisSide, ReplicaReads};
+pub use self::list::OneOrMany;
+pub use self::redis::{Durability, RedisSide, ReplicaReads};
 pub use self::s3::{S3Cache, S3Side, S3Verify};
 
 /// The settings as of now: replaced as a whole when they are read again, and looked at wherever one is needed.
 pub(crate) type Live = Arc<ArcSwap<Config>>;
+
+/// The same for one entry of `redis`.
+pub(crate) type LiveRedis = Arc<ArcSwap<RedisSide>>;
 
 /// One router's settings.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -38,9 +44,12 @@ pub struct Config {
     #[serde(default = "unnamed")]
     #[schemars(with = "String")]
     pub router: RouterId,
-    /// The deployment; peers of another one are refused.
+    /// The id of the MariaDB cluster, or with `mariadb: false` the supervisors' `tier`. Peers of another deployment are refused.
     #[schemars(with = "String")]
     pub cluster: ClusterId,
+    /// Whether MariaDB is served. If false, `listen.rw`, `listen.ro` and `listen.tunnel` are not opened. True unless set.
+    #[serde(default = "yes", skip_serializing_if = "Clone::clone")]
+    pub mariadb: bool,
     /// `host:port` of every supervisor's link, by supervisor id.
     #[schemars(with = "BTreeMap<String, String>")]
     pub supervisors: BTreeMap<SupervisorId, String>,
@@ -84,12 +93,12 @@ pub struct Config {
     /// Whether clients are offered `LOAD DATA LOCAL INFILE`; the servers must allow it, too.
     #[serde(default = "yes")]
     pub local_infile: bool,
-    /// A Redis Cluster that is served as well.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub redis: Option<RedisSide>,
-    /// The S3 gateways of a SeaweedFS cluster that are served as well.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub s3: Option<S3Side>,
+    /// The Redis Clusters to serve: one section, or a list. A cluster may be listed twice, for listeners with different settings.
+    #[serde(default, skip_serializing_if = "OneOrMany::is_empty")]
+    pub redis: OneOrMany<RedisSide>,
+    /// The SeaweedFS clusters whose S3 is served: one section, or a list.
+    #[serde(default, skip_serializing_if = "OneOrMany::is_empty")]
+    pub s3: OneOrMany<S3Side>,
 }
 
 fn unnamed() -> RouterId {
@@ -225,7 +234,7 @@ impl Config {
         if self.cluster.as_str().is_empty() {
             return wrong(
                 "cluster",
-                "is empty; it must equal the supervisors' `cluster`".to_owned(),
+                "is empty; set it to the id of a MariaDB cluster, or to the supervisors' `tier`".to_owned(),
             );
         }
         if self.supervisors.is_empty() {
@@ -258,21 +267,18 @@ impl Config {
             }
         }
         if limits.dial_timeout_ms == 0 {
-            return wrong(
-                "limits.dial_timeout_ms",
-                "is 0; no door could ever be reached".to_owned(),
-            );
+            return wrong("limits.dial_timeout_ms", "is 0; it must be at least 1".to_owned());
         }
         if limits.handshake_ms == 0 {
             return wrong("limits.handshake_ms", "is 0; no client could ever log in".to_owned());
         }
         let service = self.service.as_ref().and_then(ServiceAccount::wrong);
-        let redis = self.redis.as_ref().and_then(RedisSide::wrong);
-        let s3 = self.s3.as_ref().and_then(S3Side::wrong);
         let wrongs = service.or_else(|| self.reads.wrong()).or_else(|| self.pool.wrong());
-        match wrongs.or(redis).or(s3) {
+        match wrongs {
             Some((field, problem)) => wrong(field, problem),
-            None => Ok(()),
+            None => self
+                .engine_mistake()
+                .map_or(Ok(()), |(field, problem)| wrong(&field, problem)),
         }
     }
 }
@@ -280,18 +286,6 @@ impl Config {
 impl Listen {
     /// What is wrong with it: the field and the remedy.
     fn wrong(&self) -> Option<(String, String)> {
-        let Self { rw, ro, tunnel, .. } = *self;
-        let pairs = [
-            ("ro", Some(ro), "rw", rw),
-            ("tunnel", tunnel, "rw", rw),
-            ("tunnel", tunnel, "ro", ro),
-        ];
-        for (later, address, earlier, taken) in pairs {
-            if let Some(address) = address.filter(|it| *it == taken && it.port() != 0) {
-                let problem = format!("{address} is `listen.{earlier}` too; give each a port");
-                return Some((format!("listen.{later}"), problem));
-            }
-        }
         let bad = self.proxy_from.iter().find(|it| Network::parse(it).is_none())?;
         let problem = format!("has `{bad}`, which is no network such as `10.0.0.0/8`");
         Some(("listen.proxy_from".to_owned(), problem))

@@ -16,7 +16,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::config::Live;
+use crate::config::{Live, LiveRedis};
 use crate::core::admin::Admin;
 use crate::core::balance::Balance;
 use crate::core::connections::Connections;
@@ -82,6 +82,8 @@ pub(crate) struct Parts {
     fleet: Arc<Fleet>,
     registry: Arc<Registry>,
     config: Live,
+    /// One for each entry of `redis`.
+    redis: Vec<LiveRedis>,
     /// Once clients log in here.
     accounts: OnceLock<Accounts>,
     login_fault: watch::Sender<Option<String>>,
@@ -146,6 +148,10 @@ impl Parts {
             fleet: Fleet::new(),
             registry: Registry::new(rand::rng().random_range(1..1 << 30)),
             config: live,
+            redis: config
+                .redis_entries()
+                .map(|side| Arc::new(ArcSwap::from_pointee(side)))
+                .collect(),
         };
         (parts, routes, for_driver)
     }
@@ -206,6 +212,9 @@ impl Parts {
             connected: self.fleet.supervisors.clone(),
         };
         self.outward.spawn(links.run(self.yielded.clone()));
+        if !config.mariadb {
+            return;
+        }
         let probing = probe_alternatives(self.visitor.clone(), self.route.clone(), alternatives);
         self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(probing));
         let watching = watch_doors(self.visitor.clone(), self.route.clone());
@@ -229,6 +238,7 @@ impl Parts {
     /// Health, readiness and metrics.
     pub(crate) fn start_admin(&self, socket: TcpListener, tls: Arc<Tls>) {
         let admin = Admin {
+            serves_mariadb: self.config.load().mariadb,
             dials: self.visitor.dials.clone(),
             refusals: self.visitor.refusals.clone(),
             closed: self.visitor.closed.clone(),
@@ -249,8 +259,12 @@ impl Parts {
 
     /// Takes up changed settings.
     pub(crate) fn start_reload(&self, changes: watch::Receiver<Config>) {
-        self.tasks
-            .spawn(reload::take_up(self.config.clone(), changes, self.stop.clone()));
+        self.tasks.spawn(reload::take_up(
+            self.config.clone(),
+            self.redis.clone(),
+            changes,
+            self.stop.clone(),
+        ));
     }
 
     /// Watches the servers of every table.

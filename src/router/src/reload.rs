@@ -11,10 +11,15 @@ use tokio_util::sync::CancellationToken;
 use std::sync::Arc;
 
 use crate::Config;
-use crate::config::{Live, RedisSide};
+use crate::config::{Live, LiveRedis, OneOrMany, RedisSide};
 
 /// Takes up changes until `stop`.
-pub(crate) async fn take_up(live: Live, mut changes: watch::Receiver<Config>, stop: CancellationToken) {
+pub(crate) async fn take_up(
+    live: Live,
+    redis: Vec<LiveRedis>,
+    mut changes: watch::Receiver<Config>,
+    stop: CancellationToken,
+) {
     loop {
         tokio::select! {
             () = stop.cancelled() => return,
@@ -36,6 +41,9 @@ pub(crate) async fn take_up(live: Live, mut changes: watch::Receiver<Config>, st
         if next == **live.load() {
             continue;
         }
+        for (entry, side) in redis.iter().zip(next.redis_entries()) {
+            entry.store(Arc::new(side));
+        }
         live.store(Arc::new(next));
         tracing::info!(at = Clock.unix().0, "the changed configuration is in effect");
     }
@@ -47,6 +55,7 @@ fn merged(present: &Config, wanted: Config) -> (Config, Vec<&'static str>) {
     let Config {
         router,
         cluster,
+        mariadb,
         supervisors,
         listen,
         tls,
@@ -68,6 +77,7 @@ fn merged(present: &Config, wanted: Config) -> (Config, Vec<&'static str>) {
     let fixed = [
         ("router", router != present.router),
         ("cluster", cluster != present.cluster),
+        ("mariadb", mariadb != present.mariadb),
         ("listen", listen != present.listen),
         ("tls", tls != present.tls),
         ("enrolment", enrolment != present.enrolment),
@@ -78,23 +88,18 @@ fn merged(present: &Config, wanted: Config) -> (Config, Vec<&'static str>) {
         ("client_tls", client_tls != present.client_tls),
         ("server", server != present.server),
         ("local_infile", local_infile != present.local_infile),
-        ("redis", redis.is_some() != present.redis.is_some()),
+        ("redis", redis.len() != present.redis.len()),
         (
             "redis.listen, redis.cache",
-            redis
-                .as_ref()
-                .zip(present.redis.as_ref())
-                .is_some_and(|(a, b)| listeners(a) != listeners(b)),
+            redis.len() == present.redis.len()
+                && redis
+                    .iter()
+                    .any(|new| present.redis.iter().all(|old| listeners(old) != listeners(new))),
         ),
         ("s3", s3 != present.s3),
     ];
-    let redis = present.redis.as_ref().map(|present| RedisSide {
-        listen: present.listen,
-        cache: present.cache,
-        ..redis.unwrap_or_else(|| present.clone())
-    });
     let next = Config {
-        redis,
+        redis: merged_redis(&present.redis, &redis),
         supervisors,
         limits,
         reads,
@@ -105,6 +110,22 @@ fn merged(present: &Config, wanted: Config) -> (Config, Vec<&'static str>) {
         .into_iter()
         .filter_map(|(field, changed)| changed.then_some(field));
     (next, fixed.collect())
+}
+
+/// Several entries are matched by `listen`, not by position: reordering the list must not point a listener at another cluster.
+fn merged_redis(present: &[RedisSide], wanted: &[RedisSide]) -> OneOrMany<RedisSide> {
+    let is_single = present.len() == 1 && wanted.len() == 1;
+    let merge = |(index, old): (usize, &RedisSide)| {
+        // The same position comes first, since several entries may have port 0.
+        let mut candidates = wanted.get(index).into_iter().chain(wanted);
+        let new = candidates.find(|new| is_single || new.listen == old.listen);
+        RedisSide {
+            listen: old.listen,
+            cache: old.cache,
+            ..new.unwrap_or(old).clone()
+        }
+    };
+    present.iter().enumerate().map(merge).collect()
 }
 
 #[cfg(test)]
@@ -131,9 +152,20 @@ mod tests {
     }
 
     #[test]
+    fn reordering_or_removing_entries_moves_no_listener_to_another_cluster() {
+        let side = |node: &str, port: u16| RedisSide::usual(vec![node.to_owned()], ([127, 0, 0, 1], port).into());
+        let present = [side("a:1", 1), side("b:1", 2)];
+        for wanted in [vec![side("b:2", 2), side("a:1", 1)], vec![side("b:2", 2)]] {
+            assert_eq!(*merged_redis(&present, &wanted), [side("a:1", 1), side("b:2", 2)]);
+        }
+    }
+
+    #[test]
     fn of_redis_only_the_listeners_stay() {
         let mut present: Config = serde_json::from_value(least()).unwrap();
-        let side = |node: &str, listen: &str| Some(RedisSide::usual(vec![node.to_owned()], listen.parse().unwrap()));
+        let side = |node: &str, listen: &str| {
+            OneOrMany::from(vec![RedisSide::usual(vec![node.to_owned()], listen.parse().unwrap())])
+        };
         present.redis = side("a:1", "127.0.0.1:1");
         let change = |redis| {
             let (next, fixed) = merged(
@@ -149,6 +181,6 @@ mod tests {
             change(side("b:1", "127.0.0.1:2")),
             (side("b:1", "127.0.0.1:1"), vec!["redis.listen, redis.cache"])
         );
-        assert_eq!(change(None), (present.redis.clone(), vec!["redis"]));
+        assert_eq!(change(OneOrMany::default()), (present.redis.clone(), vec!["redis"]));
     }
 }

@@ -12,6 +12,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::core::handover::{Claimed, Identity, NotHanded, Offer, Predecessor, Successor, claim};
+use crate::core::listener::Port;
 use crate::core::metrics::Metrics;
 use crate::core::plane::Plane;
 use crate::core::state_file::StateFile;
@@ -26,7 +27,7 @@ pub struct Router {
     config: Config,
     tls: Arc<Tls>,
     files: ClientFiles,
-    redis: Option<redis::Files>,
+    redis: Vec<redis::Files>,
     file: StateFile,
     table: Option<RouteTable>,
     metrics: Metrics,
@@ -73,7 +74,11 @@ impl Router {
     async fn prepare(config: Config, claimed: Option<&mut Claimed>) -> Result<Self, Error> {
         config.check()?;
         let files = ClientFiles::load(&config)?;
-        let redis = redis::Files::load(&config)?;
+        let redis = config
+            .redis
+            .iter()
+            .map(|side| redis::Files::load(&config, side))
+            .collect::<Result<_, _>>()?;
         let tls = Tls::load(&config.tls).map_err(Error::Tls)?;
         check_name(&config, &tls)?;
         let metrics = Metrics::new().map_err(|error| Error::Config {
@@ -115,15 +120,18 @@ impl Router {
     /// The addresses for writing and for reading, with the ports that were given out for port 0.
     ///
     /// # Errors
-    /// If the system does not tell.
+    /// If MariaDB is not served.
     pub fn addresses(&self) -> std::io::Result<(SocketAddr, SocketAddr)> {
-        Ok((self.sockets.rw.local_addr()?, self.sockets.ro.local_addr()?))
+        Ok((
+            self.sockets.mysql_address(Port::Rw)?,
+            self.sockets.mysql_address(Port::Ro)?,
+        ))
     }
 
     /// The address of the connection level, if there is one.
     #[must_use]
     pub fn tunnel_address(&self) -> Option<SocketAddr> {
-        self.sockets.tunnel.as_ref().and_then(|tunnel| tunnel.local_addr().ok())
+        self.sockets.mysql_address(Port::Tunnel).ok()
     }
 
     /// Address of `/healthz`, `/readyz` and `/metrics`, if there is one.
@@ -158,7 +166,6 @@ impl Router {
             build,
         } = self;
         let offer = open_offer(&config, &sockets);
-        let (ports, further) = sockets.split();
         let (parts, routes, tables) = Parts::new(&config, &tls, metrics, plane);
         parts.start_core(Start {
             routes,
@@ -169,16 +176,14 @@ impl Router {
             predecessor,
             build,
         });
+        if config.mariadb {
+            parts.start_monitor();
+            parts.start_mysql(files, sockets.mysql.into_iter());
+        }
+        parts.start_redis(redis, sockets.redis);
+        parts.start_s3(sockets.s3);
         parts.start_reload(changes);
-        parts.start_monitor();
-        parts.start_mysql(files, ports);
-        if let (Some(side), Some(files)) = (&config.redis, redis) {
-            parts.start_redis(side, files, further.redis);
-        }
-        if let (Some(side), Some(socket)) = (&config.s3, further.s3) {
-            parts.start_s3(side, socket);
-        }
-        if let Some(socket) = further.admin {
+        if let Some(socket) = sockets.admin {
             parts.start_admin(socket, tls.clone());
         }
         parts.start_certificates(tls);

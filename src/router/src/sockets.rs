@@ -1,5 +1,6 @@
 //! The listening sockets: opened, or taken over open.
 
+use std::io;
 use std::net::SocketAddr;
 
 use tokio::net::TcpListener;
@@ -9,30 +10,19 @@ use crate::core::listener::Port;
 use crate::{Config, Error};
 
 /// All of a router's.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Sockets {
-    pub(crate) rw: TcpListener,
-    pub(crate) ro: TcpListener,
-    pub(crate) tunnel: Option<TcpListener>,
+    pub(crate) mysql: Vec<(Port, TcpListener)>,
     pub(crate) admin: Option<TcpListener>,
-    pub(crate) redis: Option<TcpListener>,
-    pub(crate) cache: Option<TcpListener>,
-    pub(crate) s3: Option<TcpListener>,
+    /// In the order of the configuration's entries.
+    pub(crate) redis: Vec<RedisSockets>,
+    pub(crate) s3: Vec<TcpListener>,
 }
 
-/// Those for other things than MySQL.
-#[derive(Debug)]
-pub(crate) struct Further {
-    pub(crate) redis: RedisSockets,
-    pub(crate) s3: Option<TcpListener>,
-    /// For people.
-    pub(crate) admin: Option<TcpListener>,
-}
-
-/// Those for Redis.
+/// Those of one `redis` entry.
 #[derive(Debug)]
 pub(crate) struct RedisSockets {
-    pub(crate) store: Option<TcpListener>,
+    pub(crate) store: TcpListener,
     pub(crate) cache: Option<TcpListener>,
 }
 
@@ -48,78 +38,51 @@ impl Sockets {
             };
             opened.map_err(|source| Error::listen(setting, address, source))
         };
-        let listen = &config.listen;
-        let rw = one("rw", "listen.rw", listen.rw).await?;
-        let ro = one("ro", "listen.ro", listen.ro).await?;
-        let tunnel = match listen.tunnel {
-            Some(address) => Some(one("tunnel", "listen.tunnel", address).await?),
-            None => None,
-        };
-        let admin = match listen.admin {
-            Some(address) => Some(one("admin", "listen.admin", address).await?),
-            None => None,
-        };
-        let redis = match &config.redis {
-            Some(side) => Some(one("redis", "redis.listen", side.listen).await?),
-            None => None,
-        };
-        let cache = match config.redis.as_ref().and_then(|side| side.cache) {
-            Some(address) => Some(one("cache", "redis.cache", address).await?),
-            None => None,
-        };
-        let s3 = match &config.s3 {
-            Some(side) => Some(one("s3", "s3.listen", side.listen).await?),
-            None => None,
-        };
-        Ok(Self {
-            rw,
-            ro,
-            tunnel,
-            admin,
-            redis,
-            cache,
-            s3,
-        })
-    }
-
-    /// Adds them to what may be taken over.
-    pub(crate) fn offer(&self, offer: &mut Offer) -> std::io::Result<()> {
-        let sockets = [
-            ("rw", Some(&self.rw)),
-            ("ro", Some(&self.ro)),
-            ("tunnel", self.tunnel.as_ref()),
-            ("admin", self.admin.as_ref()),
-            ("redis", self.redis.as_ref()),
-            ("cache", self.cache.as_ref()),
-            ("s3", self.s3.as_ref()),
-        ];
-        for (field, socket) in sockets {
-            if let Some(socket) = socket {
-                offer.add(field, socket.local_addr()?, socket)?;
+        let (listen, mut sockets) = (&config.listen, Self::default());
+        for (port, setting, address) in [
+            (Port::Rw, "listen.rw", Some(listen.rw)),
+            (Port::Ro, "listen.ro", Some(listen.ro)),
+            (Port::Tunnel, "listen.tunnel", listen.tunnel),
+        ] {
+            if let (Some(address), true) = (address, config.mariadb) {
+                sockets.mysql.push((port, one(port.name(), setting, address).await?));
             }
         }
-        Ok(())
+        if let Some(address) = listen.admin {
+            sockets.admin = Some(one("admin", "listen.admin", address).await?);
+        }
+        for side in config.redis.iter() {
+            let store = one("redis", "redis.listen", side.listen).await?;
+            let cache = match side.cache {
+                Some(address) => Some(one("cache", "redis.cache", address).await?),
+                None => None,
+            };
+            sockets.redis.push(RedisSockets { store, cache });
+        }
+        for side in config.s3.iter() {
+            sockets.s3.push(one("s3", "s3.listen", side.listen).await?);
+        }
+        Ok(sockets)
     }
 
-    /// Those for MySQL, and all others.
-    pub(crate) fn split(self) -> (impl Iterator<Item = (Port, TcpListener)>, Further) {
-        let ports = [
-            (Port::Rw, Some(self.rw)),
-            (Port::Ro, Some(self.ro)),
-            (Port::Tunnel, self.tunnel),
-        ];
-        let ports = ports
-            .into_iter()
-            .filter_map(|(port, socket)| socket.map(|socket| (port, socket)));
-        let redis = RedisSockets {
-            store: self.redis,
-            cache: self.cache,
-        };
-        let further = Further {
-            redis,
-            s3: self.s3,
-            admin: self.admin,
-        };
-        (ports, further)
+    /// Adds them to what may be taken over. Sockets of the same name are told apart by their addresses.
+    pub(crate) fn offer(&self, offer: &mut Offer) -> io::Result<()> {
+        let mysql = self.mysql.iter().map(|(port, socket)| (port.name(), socket));
+        let mut all = mysql
+            .chain(self.admin.iter().map(|socket| ("admin", socket)))
+            .chain(self.redis.iter().map(|entry| ("redis", &entry.store)))
+            .chain(
+                self.redis
+                    .iter()
+                    .filter_map(|entry| Some(("cache", entry.cache.as_ref()?))),
+            )
+            .chain(self.s3.iter().map(|socket| ("s3", socket)));
+        all.try_for_each(|(name, socket)| offer.add(name, socket.local_addr()?, socket))
+    }
+
+    /// The address of a MySQL listener; `NotFound` if it is not configured.
+    pub(crate) fn mysql_address(&self, wanted: Port) -> io::Result<SocketAddr> {
+        let found = self.mysql.iter().find(|(port, _)| *port == wanted);
+        found.ok_or(io::ErrorKind::NotFound)?.1.local_addr()
     }
 }

@@ -211,8 +211,8 @@ impl RoleConfig for quorate_router::Config {
                 [tls.ca.as_ref(), Some(&tls.cert), Some(&tls.key)],
             ));
         }
-        if let Some(redis) = &self.redis {
-            found.extend(redis_files("redis", redis.password_file.as_ref(), redis.tls.as_ref()));
+        for (path, redis) in self.redis.with_paths("redis") {
+            found.extend(redis_files(&path, redis.password_file.as_ref(), redis.tls.as_ref()));
         }
         if let Some(enrolment) = &self.enrolment {
             // Enrolment creates these two.
@@ -232,8 +232,14 @@ impl RoleConfig for quorate_router::Config {
             .supervisors
             .iter()
             .map(|(id, address)| (format!("supervisors.{id}"), address.as_str()));
-        let redis = self.redis.iter().flat_map(|redis| listed("redis.nodes", &redis.nodes));
-        let s3 = self.s3.iter().flat_map(|s3| listed("s3.gateways", &s3.gateways));
+        let redis = self
+            .redis
+            .with_paths("redis")
+            .flat_map(|(path, redis)| listed(&format!("{path}.nodes"), &redis.nodes));
+        let s3 = self
+            .s3
+            .with_paths("s3")
+            .flat_map(|(path, s3)| listed(&format!("{path}.gateways"), &s3.gateways));
         supervisors.chain(redis).chain(s3).collect()
     }
 

@@ -23,6 +23,7 @@ use crate::mysql::auth::accounts::Accounts;
 /// What the handlers read.
 #[derive(Debug, Clone)]
 pub(crate) struct Admin {
+    pub(crate) serves_mariadb: bool,
     pub(crate) routes: watch::Receiver<Route>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) dials: Arc<Dials>,
@@ -83,7 +84,8 @@ impl Admin {
 async fn ready(State(admin): State<Admin>) -> impl IntoResponse {
     let route = admin.routes.borrow().clone();
     let shut_out = admin.why_shut_out();
-    let ready = route.is_known() && shut_out.is_none();
+    // Redis and S3 are found from the configuration, without a supervisor.
+    let ready = (route.is_known() || !admin.serves_mariadb) && shut_out.is_none();
     let status = if ready {
         StatusCode::OK
     } else {
@@ -94,7 +96,7 @@ async fn ready(State(admin): State<Admin>) -> impl IntoResponse {
         epoch: route.epoch().0,
         primary: route.writable().map(|primary| primary.node.to_string()),
         why: shut_out
-            .or_else(|| admin.why_holding(&route))
+            .or_else(|| admin.why_holding(&route).filter(|_| admin.serves_mariadb))
             .or_else(|| admin.why_no_logins()),
     };
     (status, Json(body))

@@ -257,7 +257,13 @@ async fn receive(
                 });
             }
             Ok(FromSupervisor::Certificate(pem)) => identity.adopt(&pem),
-            Ok(FromSupervisor::Order(_) | FromSupervisor::Lease(_) | FromSupervisor::Doors(_)) => {
+            Ok(
+                FromSupervisor::Order(_)
+                | FromSupervisor::Lease(_)
+                | FromSupervisor::Doors(_)
+                | FromSupervisor::RedisOrder(_)
+                | FromSupervisor::SeaweedfsOrder(_),
+            ) => {
                 return Broken::NotForUs;
             }
             Err(error) => return Broken::Talk(error),

@@ -1,33 +1,31 @@
 //! What the router counts. Label values are closed sets, so their number is bounded.
 
 use std::fmt;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use metrics::{
-    Counter, Gauge, Histogram, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
+    Counter, Gauge, Histogram, Label, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
     with_local_recorder,
 };
-use metrics_exporter_prometheus::{BuildError, PrometheusBuilder, PrometheusHandle};
+use metrics_exporter_prometheus::{BuildError, PrometheusBuilder, PrometheusHandle, PrometheusRecorder};
 
 use crate::core::fleet_metrics::{self, FleetMetrics};
+use crate::core::labelled::Labelled;
 use crate::core::listener::Port;
 use crate::core::session_metrics::{self, SessionMetrics};
-use crate::redis::{self, metrics::RedisMetrics};
-use crate::s3::{self, metrics::S3Metrics};
+use crate::{redis, s3};
 
 const HOLD_BUCKETS_S: [f64; 10] = [0.001, 0.005, 0.02, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0];
 
 /// Every metric of one router. Handles are made once; nothing is looked up by name while serving.
 pub(crate) struct Metrics {
+    recorder: Arc<PrometheusRecorder>,
     handle: PrometheusHandle,
     /// What becomes of split sessions.
     pub(crate) sessions: SessionMetrics,
     /// Servers and connections to them.
     pub(crate) fleet: FleetMetrics,
-    /// Redis.
-    pub(crate) redis: Arc<RedisMetrics>,
-    /// Of S3.
-    pub(crate) s3: Arc<S3Metrics>,
     /// Client connections now.
     pub(crate) connections: Gauge,
     /// Client connections that wait now.
@@ -90,15 +88,14 @@ pub(crate) enum DoorFailure {
 impl Metrics {
     /// Registers everything with a recorder of its own, so that several routers fit into one process.
     pub(crate) fn new() -> Result<Self, BuildError> {
-        let recorder = PrometheusBuilder::new().set_buckets(&HOLD_BUCKETS_S)?.build_recorder();
+        let recorder = Arc::new(PrometheusBuilder::new().set_buckets(&HOLD_BUCKETS_S)?.build_recorder());
         let handle = recorder.handle();
-        with_local_recorder(&recorder, describe);
-        Ok(with_local_recorder(&recorder, || Self {
+        with_local_recorder(&*recorder, describe);
+        Ok(with_local_recorder(&*recorder, || Self {
+            recorder: recorder.clone(),
             handle,
             sessions: SessionMetrics::new(),
             fleet: FleetMetrics::new(),
-            redis: Arc::new(RedisMetrics::new()),
-            s3: Arc::new(S3Metrics::new()),
             connections: gauge!("quorate_router_connections"),
             held: gauge!("quorate_router_held_connections"),
             epoch: gauge!("quorate_router_epoch"),
@@ -117,6 +114,20 @@ impl Metrics {
             door_failures: ["connect", "talk", "refused", "timeout"]
                 .map(|why| counter!("quorate_router_door_failures_total", "cause" => why)),
         }))
+    }
+
+    /// Registers one set of metrics for each of an engine's `listeners`. Only several sets get the label `listener`, and an engine that
+    /// is not configured still reports zeros: both keep the series of earlier releases.
+    pub(crate) fn per_listener<T>(&self, listeners: &[SocketAddr], register: fn() -> T) -> Vec<Arc<T>> {
+        let inner = &*self.recorder;
+        let with = |labels| Arc::new(with_local_recorder(&Labelled { inner, labels }, register));
+        if listeners.len() < 2 {
+            return vec![with(Vec::new())];
+        }
+        listeners
+            .iter()
+            .map(|address| with(vec![Label::new("listener", address.to_string())]))
+            .collect()
     }
 
     /// A client was let through.

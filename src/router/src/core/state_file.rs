@@ -3,10 +3,8 @@
 //! Two lines: a header with the checksum of the second, and the table as JSON. It is replaced as a whole, and durable
 //! before it counts, because a confirmation is given on it.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use quorate_model::{ClusterId, RouteTable};
 use serde::{Deserialize, Serialize};
@@ -46,7 +44,7 @@ impl StateFile {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 // Found out now rather than at the first table.
-                this.write_draft(b"").map_err(failed)?;
+                this.write_probe(b"").map_err(failed)?;
                 return Ok((this, None));
             }
             Err(error) => return Err(failed(error)),
@@ -70,32 +68,21 @@ impl StateFile {
 
     /// Replaces the table. It survives a power loss when this returns.
     pub(crate) fn replace(&self, table: &RouteTable) -> io::Result<()> {
-        let draft = self.write_draft(&encode(table)?)?;
-        fs::rename(&draft, &self.path)?;
-        let folder = self.path.parent().filter(|folder| !folder.as_os_str().is_empty());
-        File::open(folder.unwrap_or_else(|| Path::new(".")))?.sync_all()
+        // Two routers share the file during a takeover.
+        quorate_fs::replace(&self.path, &encode(table)?, quorate_fs::Options::PRIVATE.concurrent())
     }
 
     /// Tries whether there is room for another table. Nothing is flushed, and nothing stays.
     pub(crate) fn probe(&self) -> io::Result<()> {
+        self.write_probe(&[0; PROBE_BYTES])
+    }
+
+    fn write_probe(&self, bytes: &[u8]) -> io::Result<()> {
         let probe = beside(&self.path, ".probe");
-        let written = fs::write(&probe, [0; PROBE_BYTES]);
+        let written = fs::write(&probe, bytes);
         // A router that takes over may have been quicker.
         let _ = fs::remove_file(&probe);
         written
-    }
-
-    fn write_draft(&self, bytes: &[u8]) -> io::Result<PathBuf> {
-        let draft = beside(&self.path, ".draft");
-        let mut file = OpenOptions::new()
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .mode(0o600)
-            .open(&draft)?;
-        file.write_all(bytes)?;
-        file.sync_data()?;
-        Ok(draft)
     }
 }
 

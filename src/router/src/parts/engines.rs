@@ -5,29 +5,57 @@ use std::sync::Arc;
 use tokio::net::TcpListener;
 
 use super::Parts;
-use crate::config::{RedisSide, S3Side};
+use crate::config::{LiveRedis, S3Side};
 use crate::core::room::Room;
+use crate::redis::metrics::RedisMetrics;
 use crate::redis::{Files, Redis, manners};
+use crate::s3::metrics::S3Metrics;
 use crate::s3::{Cache, S3};
 use crate::sockets::RedisSockets;
 
 impl Parts {
-    /// The listeners for Redis clients, and who looks at the cluster.
-    pub(crate) fn start_redis(&self, side: &RedisSide, files: Files, sockets: RedisSockets) {
+    /// Serves every entry of `redis`. `limits.max_connections` counts their clients together.
+    pub(crate) fn start_redis(&self, files: Vec<Files>, sockets: Vec<RedisSockets>) {
+        let addresses = Vec::from_iter(self.config.load().redis.iter().map(|side| side.listen));
+        let metrics = self.metrics.per_listener(&addresses, RedisMetrics::new);
+        let room = Arc::default();
+        for (((side, files), sockets), metrics) in self.redis.iter().zip(files).zip(sockets).zip(metrics) {
+            self.serve_redis(side, files, sockets, metrics, &room);
+        }
+    }
+
+    /// The same for `s3`.
+    pub(crate) fn start_s3(&self, sockets: Vec<TcpListener>) {
+        let config = self.config.load();
+        let addresses = Vec::from_iter(config.s3.iter().map(|side| side.listen));
+        let metrics = self.metrics.per_listener(&addresses, S3Metrics::new);
+        let room = Arc::default();
+        for ((side, socket), metrics) in config.s3.iter().zip(sockets).zip(metrics) {
+            self.serve_s3(side, socket, metrics, &room);
+        }
+    }
+
+    fn serve_redis(
+        &self,
+        side: &LiveRedis,
+        files: Files,
+        sockets: RedisSockets,
+        metrics: Arc<RedisMetrics>,
+        room: &Arc<Room>,
+    ) {
         let redis = Redis::start(
-            self.config.clone(),
+            side.clone(),
             files,
             self.redis_maps.subscribe(),
-            self.metrics.redis.clone(),
+            metrics,
             &self.tasks,
             [&self.stop, &self.stopping, &self.stopped],
         );
-        let room = Arc::new(Room::default());
-        let (store, cache) = manners(side);
-        let sockets = [("redis", sockets.store, store), ("cache", sockets.cache, cache)];
+        let (store, cache) = manners(&side.load());
+        let sockets = [("redis", Some(sockets.store), store), ("cache", sockets.cache, cache)];
         for (name, socket, manner) in sockets {
             let Some(socket) = socket else { continue };
-            let listener = self.listener(name, socket, &room);
+            let listener = self.listener(name, socket, room);
             let redis = redis.clone();
             let serve = move |client, slot| redis.clone().serve(client, slot, manner);
             self.tasks
@@ -35,22 +63,21 @@ impl Parts {
         }
     }
 
-    /// The listener for S3 clients, and who looks at the gateways.
-    pub(crate) fn start_s3(&self, side: &S3Side, socket: TcpListener) {
+    fn serve_s3(&self, side: &S3Side, socket: TcpListener, metrics: Arc<S3Metrics>, room: &Arc<Room>) {
         let opened = side.cache.as_ref().map(|cache| Cache::open(cache, &self.tasks));
         let cache = opened.transpose().unwrap_or_else(|error| {
-            tracing::error!(%error, "`s3.cache.dir` cannot be used: nothing is kept for the time when the store is away");
+            tracing::error!(%error, "`s3.cache.dir` cannot be used: the object cache is disabled");
             None
         });
         let s3 = S3::start(
             side,
             &self.identity,
             cache,
-            self.metrics.s3.clone(),
+            metrics,
             &self.tasks,
             [&self.stop, &self.stopping, &self.stopped],
         );
-        let listener = self.listener("s3", socket, &Arc::new(Room::default()));
+        let listener = self.listener("s3", socket, room);
         let serve = move |client, slot| s3.clone().serve(client, slot);
         self.tasks
             .spawn(listener.run(self.clients.clone(), self.accepting.clone(), serve));

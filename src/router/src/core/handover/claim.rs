@@ -103,7 +103,7 @@ impl Claimed {
                 && (wanted.port() == 0 || named.address.port() == wanted.port())
         };
         let at = self.sockets.iter().position(fits)?;
-        Some(self.sockets.swap_remove(at).1)
+        Some(self.sockets.remove(at).1)
     }
 
     /// Takes over. From the answer on the other one accepts nobody and talks to no supervisor; sockets that were not asked
