@@ -25,7 +25,11 @@ def folder(name, **answers):
 
 def tiers():
     everything = {"redis": {}, "seaweedfs": {"cached_buckets": ["models"]}}
-    return [OVERLAY, folder("native", **everything), folder("classic", sidecar="classic", secrets="cluster", **everything)]
+    several = {
+        "clusters": {}, "redis": [{"name": "cache", "policy": "cache"}, {"name": "sessions", "port": 6381, "durability": "replicated"}],
+        "seaweedfs": {"name": "models", "store_secret": "filers", "tls": False},
+    }
+    return [OVERLAY, folder("several", **several), folder("native", **everything), folder("classic", sidecar="classic", secrets="cluster", **everything)]
 
 
 def every_manifest_fits_the_api_server_and_the_schemas():
@@ -66,6 +70,6 @@ def helm_makes_the_same_objects_as_kubectl():
 
 def another_folder_cannot_replace_the_passwords():
     other = folder("other", applications=["default/*", "apps/*"])
-    assert "are not those of the tier that runs" in refusal("quorate", "upgrade", other)
+    assert "are not those of the running deployment" in refusal("quorate", "upgrade", other)
     assert 'Secret "quorate-mariadb" is invalid' in refusal("kubectl", "apply", "--dry-run=server", "-k", other)
-    assert "is not in the folder" in refusal("quorate", "upgrade", folder("fewer", secrets="cluster", routers=0))
+    assert "is not in the manifests" in refusal("quorate", "upgrade", folder("fewer", secrets="cluster", routers=0))

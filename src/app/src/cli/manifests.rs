@@ -29,7 +29,7 @@ pub(super) struct InjectOptions {
     /// The folder that `quorate manifests` has written
     #[arg(long, value_name = "DIR")]
     manifests: PathBuf,
-    /// The database cluster; needed where there are several
+    /// The MariaDB cluster or `tier` that the sidecar is for; needed where there are several
     #[arg(long, value_name = "NAME")]
     cluster: Option<String>,
 }

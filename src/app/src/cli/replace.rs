@@ -24,10 +24,10 @@ pub(super) struct ReplaceOptions {
     /// The namespace of the supervisors and databases
     #[arg(short, long, value_name = "NAME", default_value = "quorate")]
     namespace: String,
-    /// Only say what would be freed
+    /// Only show which pods and PVCs would be deleted
     #[arg(long)]
     dry_run: bool,
-    /// Return when everything is freed, instead of waiting until it runs elsewhere
+    /// Return after deleting them, without waiting for the new pods
     #[arg(long)]
     detach: bool,
 }
@@ -71,14 +71,14 @@ pub(super) async fn run(console: Console, options: ReplaceOptions) -> anyhow::Re
         return Ok(Exit::Ok);
     }
     let would = if options.dry_run {
-        "would be made anew"
+        "would be recreated"
     } else {
-        "is made anew"
+        "is being recreated"
     };
     for it in &freed {
         match it.machine {
             Some(machine) => console.line(format_args!("{} runs on {machine}", it.pod)),
-            None => console.line(format_args!("{} {would}, without what it had on {name}", it.pod)),
+            None => console.line(format_args!("{} {would}, without its data from {name}", it.pod)),
         }
     }
     let volumes: Vec<&str> = machine
@@ -89,7 +89,7 @@ pub(super) async fn run(console: Console, options: ReplaceOptions) -> anyhow::Re
         .collect();
     if !options.dry_run {
         console.remark(format_args!(
-            "what Kubernetes still knows of the machine: kubectl delete node {name}; kubectl delete pv {}",
+            "to remove the node from Kubernetes: kubectl delete node {name}; kubectl delete pv {}",
             volumes.join(" ")
         ));
     }
@@ -100,8 +100,8 @@ pub(super) async fn run(console: Console, options: ReplaceOptions) -> anyhow::Re
 fn refuse(name: &str, namespace: &str, machine: &Machine) -> Result<(), Problem> {
     let refused = |why: String, hint: &str| Err(Problem::new(why, hint).exiting(Exit::Refused));
     if machine.ready == Some(true) {
-        let hint = "this is for machines that never return. To empty one that works: `kubectl drain`";
-        return refused(format!("{name} is well: Kubernetes hears it"), hint);
+        let hint = "this command is for permanently lost nodes. To empty a working node, use `kubectl drain`";
+        return refused(format!("node {name} is Ready"), hint);
     }
     if machine.bound.is_empty() {
         let hint = "`kubectl get nodes` has the names; `--namespace` says where Quorate runs";
@@ -118,7 +118,7 @@ fn refuse(name: &str, namespace: &str, machine: &Machine) -> Result<(), Problem>
     match lonely {
         Some(bound) => refused(
             format!(
-                "too few others of {} are ready: what {} had may be nowhere else",
+                "too few other pods of {} are ready: {} may have the only copy of its data",
                 bound.set, bound.pod
             ),
             "bring them back first; `quorate status` and `kubectl get pods` say what is missing",
@@ -140,11 +140,11 @@ async fn wait(console: Console, kubernetes: &Kubernetes, all: &[Bound]) -> anyho
                     ready.insert(pod.clone(), machine);
                     continue;
                 }
-                Whereabouts::Gone => format!("{pod}: waits for its set to make it anew"),
+                Whereabouts::Gone => format!("{pod}: waiting for its StatefulSet to recreate it"),
                 Whereabouts::Starts(machine) => {
                     format!("{pod}: starts on {machine}, and gets its data from the others")
                 }
-                Whereabouts::Waits(why) => format!("{pod}: waits for a place: {why}"),
+                Whereabouts::Waits(why) => format!("{pod}: not scheduled: {why}"),
             };
             stage.get_or_insert(said);
         }
@@ -187,8 +187,12 @@ mod tests {
         };
         assert_eq!(why(&machine(Some(false), (2, 2))), None);
         assert_eq!(why(&machine(None, (1, 2))), None, "it was taken out of Kubernetes");
-        assert!(why(&machine(Some(true), (2, 2))).unwrap().contains("is well"));
-        assert!(why(&machine(Some(false), (0, 2))).unwrap().contains("too few others"));
+        assert!(why(&machine(Some(true), (2, 2))).unwrap().contains("is Ready"));
+        assert!(
+            why(&machine(Some(false), (0, 2)))
+                .unwrap()
+                .contains("too few other pods")
+        );
         let nothing = Machine::default();
         assert!(why(&nothing).unwrap().contains("nothing"));
     }

@@ -28,7 +28,7 @@ enum Verb {
         dir: PathBuf,
         /// The application's namespace
         namespace: String,
-        /// The database cluster; needed where there are several
+        /// The MariaDB cluster or `tier` that the sidecar is for; needed where there are several
         #[arg(long, value_name = "NAME")]
         cluster: Option<String>,
     },

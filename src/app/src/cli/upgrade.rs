@@ -25,10 +25,10 @@ pub(super) struct UpgradeOptions {
     /// The folder that `quorate manifests` has written
     #[arg(value_name = "DIR")]
     dir: PathBuf,
-    /// Only say what would be started anew, in which order and why
+    /// Only show which pods would be restarted, in which order and why
     #[arg(long)]
     dry_run: bool,
-    /// Minutes that one part may take to come back before the upgrade stops there
+    /// Minutes that one component may take to become ready before the upgrade stops
     #[arg(long, value_name = "N", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=1440))]
     patience: u64,
 }
@@ -50,16 +50,16 @@ struct Part {
 
 /// When a part's turn is. Supervisors first: they understand older agents and routers. Routers before databases, since they must understand
 /// the agents' doors. SeaweedFS's own order is masters, volumes, filers.
-fn turn(object: &Value) -> usize {
+fn turn(answers: &Answers, object: &Value) -> usize {
     let name = object["metadata"]["name"].as_str().unwrap_or_default();
     match (object["kind"].as_str(), name) {
         (_, "supervisor") => 0,
         (Some("Deployment"), _) => 1,
-        (_, "redis") => 3,
-        (_, "seaweedfs-master") => 4,
-        (_, "seaweedfs-volume") => 5,
-        (_, "seaweedfs-filer") => 6,
-        _ => 2,
+        _ if answers.clusters.contains_key(name) => 2,
+        _ if answers.redis.iter().any(|it| it.name == name) => 3,
+        _ if name.ends_with("-master") => 4,
+        _ if name.ends_with("-volume") => 5,
+        _ => 6,
     }
 }
 
@@ -68,7 +68,7 @@ pub(super) async fn run(console: Console, options: UpgradeOptions) -> anyhow::Re
     let kubectl = Kubectl::new(&answers.namespace);
     if !manifests::is_current(&options.dir, &answers) {
         let remedy = format!("run `quorate manifests {}` first", options.dir.display());
-        return Err(Problem::usage("the folder is not what its quorate.yaml says", remedy).into());
+        return Err(Problem::usage("the manifests are older than quorate.yaml", remedy).into());
     }
     let mut objects = kubectl.render(&options.dir).await?;
     preflight::prepare(&kubectl, &mut objects).await?;
@@ -76,7 +76,7 @@ pub(super) async fn run(console: Console, options: UpgradeOptions) -> anyhow::Re
     let (mut sets, others): (Vec<Value>, Vec<Value>) = objects
         .into_iter()
         .partition(|object| matches!(object["kind"].as_str(), Some("StatefulSet" | "Deployment")));
-    sets.sort_by_key(turn);
+    sets.sort_by_key(|set| turn(&answers, set));
     let mut parts = Vec::new();
     for object in sets {
         parts.push(part(&kubectl, &answers, object).await?);
@@ -263,7 +263,7 @@ async fn until_new(kubectl: &Kubectl, part: &Part, patience: Duration, progress:
         let stage = format!("{}: {new} of {all} pods are new, {ready} are ready", part.name);
         if begun.elapsed() > patience {
             let hint = format!(
-                "`kubectl get pods -n {}` says which one does not come back. Mend the cause, delete that pod, and repeat the command to go on",
+                "`kubectl get pods -n {}` shows the pod that is not ready. Fix the cause, delete that pod, and repeat the command",
                 kubectl.namespace()
             );
             return Err(Problem::new(format!("{stage} after {} minutes", patience.as_secs() / 60), hint).into());
@@ -314,15 +314,24 @@ mod tests {
         let mut all = [
             object("StatefulSet", "mariadb"),
             object("StatefulSet", "seaweedfs-filer"),
-            object("StatefulSet", "redis"),
+            object("StatefulSet", "models-master"),
+            object("StatefulSet", "cache"),
             object("Deployment", "mariadb-router"),
             object("StatefulSet", "supervisor"),
         ];
-        all.sort_by_key(turn);
+        let answers = serde_json::from_value(json!({"redis": {"name": "cache"}})).unwrap();
+        all.sort_by_key(|set| turn(&answers, set));
         let names = all.map(|it| it["metadata"]["name"].as_str().unwrap().to_owned());
         assert_eq!(
             names,
-            ["supervisor", "mariadb-router", "mariadb", "redis", "seaweedfs-filer"]
+            [
+                "supervisor",
+                "mariadb-router",
+                "mariadb",
+                "cache",
+                "models-master",
+                "seaweedfs-filer"
+            ]
         );
     }
 }

@@ -1,13 +1,17 @@
 //! The short file that says what is wanted.
 
 mod check;
+mod composition;
+mod engines;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use quorate_router::OneOrMany;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::engines::{Redis, Seaweedfs};
 use super::files::{ADMIN_TOKEN, PASSWORDS};
 use super::{redis, seaweedfs};
 use crate::config::{check_password_file, read_answers};
@@ -15,6 +19,8 @@ use crate::output::Problem;
 
 /// Name of the answer file in the folder.
 pub(super) const FILE: &str = "quorate.yaml";
+/// The default of `tier`.
+const TIER: &str = "main";
 /// Share of a database pod's memory that is its buffer pool, in percent.
 const POOL_PERCENT: u32 = 60;
 
@@ -28,14 +34,17 @@ pub(crate) struct Answers {
     pub(crate) image: String,
     /// The domain of the cluster's DNS names.
     pub(crate) cluster_domain: String,
-    /// The databases by name. Pods and Services are named after them.
+    /// The MariaDB clusters by name; `{}` for none. Pods and Services are named after them.
     pub(crate) clusters: BTreeMap<String, Database>,
-    /// A Redis Cluster, which every router serves too. None unless set.
+    /// The name of the routers and sidecars that serve Redis and S3 without MariaDB. Unless set: `main` if `clusters` is empty, else none.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) redis: Option<Redis>,
-    /// A SeaweedFS, whose S3 every router serves too. None unless set.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) seaweedfs: Option<Seaweedfs>,
+    pub(crate) tier: Option<String>,
+    /// One Redis Cluster or a list of them. Every router serves them all.
+    #[serde(skip_serializing_if = "OneOrMany::is_empty")]
+    pub(crate) redis: OneOrMany<Redis>,
+    /// One SeaweedFS cluster or a list of them. Every router serves their S3.
+    #[serde(skip_serializing_if = "OneOrMany::is_empty")]
+    pub(crate) seaweedfs: OneOrMany<Seaweedfs>,
     /// The disk of each supervisor.
     pub(crate) supervisor_disk: Disk,
     /// Routers behind the Services `NAME-rw` and `NAME-ro`, for applications without a sidecar. 0: none.
@@ -97,46 +106,6 @@ pub(crate) struct Database {
     pub(crate) disk: Disk,
 }
 
-/// A Redis Cluster.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct Redis {
-    /// Redis's official image, or Valkey's, or one with the same programs.
-    pub(crate) image: String,
-    /// Pods: half of them masters, the others their replicas.
-    pub(crate) nodes: u16,
-    /// Memory of a pod in MiB; 60 % of it is for keys.
-    pub(crate) memory_mib: u32,
-    /// What happens when a master and all its replicas are lost: `store` waits for their data, `cache` gives it up.
-    pub(crate) policy: quorate_supervisor::config::RedisPolicy,
-    /// What a server does that has no room for another key, in Redis's own words: `noeviction`, or for a cache `allkeys-lru`.
-    pub(crate) maxmemory_policy: String,
-    /// The disk of each pod.
-    pub(crate) disk: Disk,
-}
-
-/// A SeaweedFS with three masters and two filers. The filers keep their names in the first of the databases.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct Seaweedfs {
-    /// SeaweedFS's official image, or one with the same program.
-    pub(crate) image: String,
-    /// Volume servers, each on a node of its own. With three, one may be lost and everything still gets two copies.
-    pub(crate) volumes: u16,
-    /// Size of a volume in MiB. A bucket begins with several, each of which has two copies.
-    pub(crate) volume_mib: u32,
-    /// Memory of a pod in MiB.
-    pub(crate) memory_mib: u32,
-    /// Buckets of which sidecars keep copies (up to 10 GiB on their node), so that models stay loaded while the store is away.
-    pub(crate) cached_buckets: Vec<String>,
-    /// Mutual TLS for all calls to and between its servers. Servers with it and without cannot reach each other: after a change delete all their pods at once.
-    pub(crate) tls: bool,
-    /// The same for the content of objects; needs `tls`, and the same restart. With it SeaweedFS cannot read ranges of objects that have server-side encryption.
-    pub(crate) encrypt_content: bool,
-    /// The disk of each volume server.
-    pub(crate) disk: Disk,
-}
-
 /// A persistent volume.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -155,8 +124,9 @@ impl Default for Answers {
             image: format!("localhost/quorate:{}", env!("CARGO_PKG_VERSION")),
             cluster_domain: "cluster.local".to_owned(),
             clusters: BTreeMap::from([("mariadb".to_owned(), Database::default())]),
-            redis: None,
-            seaweedfs: None,
+            tier: None,
+            redis: OneOrMany::default(),
+            seaweedfs: OneOrMany::default(),
             renew_certificates: false,
             secrets: Custody::Folder,
             cert_manager: None,
@@ -176,40 +146,6 @@ impl Default for Database {
             memory_mib: 4096,
             disk: Disk {
                 size: "100Gi".to_owned(),
-                storage_class: None,
-            },
-        }
-    }
-}
-
-impl Default for Redis {
-    fn default() -> Self {
-        Self {
-            image: "redis:7.2".to_owned(),
-            policy: quorate_supervisor::config::RedisPolicy::Store,
-            nodes: 6,
-            memory_mib: 1024,
-            maxmemory_policy: "noeviction".to_owned(),
-            disk: Disk {
-                size: "10Gi".to_owned(),
-                storage_class: None,
-            },
-        }
-    }
-}
-
-impl Default for Seaweedfs {
-    fn default() -> Self {
-        Self {
-            image: "chrislusf/seaweedfs:4.18".to_owned(),
-            volumes: 3,
-            volume_mib: 1024,
-            cached_buckets: Vec::new(),
-            tls: true,
-            encrypt_content: false,
-            memory_mib: 1024,
-            disk: Disk {
-                size: "500Gi".to_owned(),
                 storage_class: None,
             },
         }
@@ -236,25 +172,43 @@ impl Answers {
     /// Every image that the pods run.
     pub(crate) fn images(&self) -> BTreeSet<&str> {
         let databases = self.clusters.values().map(|database| database.image.as_str());
-        let others = [
-            self.redis.as_ref().map(|redis| redis.image.as_str()),
-            self.seaweedfs.as_ref().map(|seaweedfs| seaweedfs.image.as_str()),
-        ];
         databases
-            .chain(others.into_iter().flatten())
+            .chain(self.redis.iter().map(|it| it.image.as_str()))
+            .chain(self.seaweedfs.iter().map(|it| it.image.as_str()))
             .chain([self.image.as_str()])
             .collect()
     }
 
-    /// The cluster that is meant. It may be left out while there is one.
+    /// The name of the routers without MariaDB, if there are any.
+    pub(super) fn tier(&self) -> Option<&str> {
+        self.tier
+            .as_deref()
+            .or_else(|| self.clusters.is_empty().then_some(TIER))
+    }
+
+    /// The ids under which routers link to the supervisors. Each has its own routers and sidecar component.
+    pub(super) fn router_groups(&self) -> impl Iterator<Item = &str> {
+        self.tier().into_iter().chain(self.clusters.keys().map(String::as_str))
+    }
+
+    /// The MariaDB cluster with the metadata of `store`, unless that is kept elsewhere.
+    pub(super) fn filer_database<'a>(&'a self, store: &'a Seaweedfs) -> Option<&'a str> {
+        let name = store.database.as_ref().or_else(|| self.clusters.keys().next());
+        name.filter(|_| store.store_secret.is_none()).map(String::as_str)
+    }
+
+    /// The router group that is meant. It may be left out while there is one.
     pub(crate) fn cluster(&self, wanted: Option<&str>) -> Result<&str, Problem> {
-        let names: Vec<&str> = self.clusters.keys().map(String::as_str).collect();
+        let names: Vec<&str> = self.router_groups().collect();
         let meant = names
             .iter()
             .find(|name| wanted.map_or(names.len() == 1, |wanted| wanted == **name));
         meant.copied().ok_or_else(|| {
             Problem::usage(
-                "which cluster is meant is not clear",
+                wanted.map_or_else(
+                    || format!("{FILE} has several kinds of sidecar"),
+                    |name| format!("{FILE} has no MariaDB cluster or tier `{name}`"),
+                ),
                 format!("use --cluster with one of: {}", names.join(", ")),
             )
         })
@@ -272,10 +226,13 @@ pub(crate) fn warnings(dir: &Path) -> anyhow::Result<Vec<String>> {
     let files = answers
         .clusters
         .keys()
-        .flat_map(|cluster| PASSWORDS.map(|account| format!("{cluster}/{account}")));
-    let files = files.chain([redis::PASSWORD, seaweedfs::PASSWORD, seaweedfs::KEY, ADMIN_TOKEN].map(str::to_owned));
+        .flat_map(|cluster| PASSWORDS.map(|account| format!("secrets/{cluster}/{account}")));
+    let of_store = |store: &Seaweedfs| [seaweedfs::PASSWORD, seaweedfs::KEY].map(|file| store.secret_file(file));
     let files = files
-        .map(|name| dir.join("secrets").join(name))
+        .chain(answers.redis.iter().map(|it| it.secret_file(redis::PASSWORD)))
+        .chain(answers.seaweedfs.iter().flat_map(of_store))
+        .chain([format!("secrets/{ADMIN_TOKEN}")])
+        .map(|name| dir.join(name))
         .filter(|path| path.exists());
     warnings.extend(files.filter_map(|path| check_password_file(&path).err()));
     Ok(warnings)
@@ -295,8 +252,8 @@ fn read(dir: &Path) -> anyhow::Result<(Answers, Vec<String>)> {
     let (mut answers, mut warnings) = (parsed.value, Vec::new());
     for key in bare_keys {
         match key.as_str() {
-            "redis" => answers.redis = Some(Redis::default()),
-            "seaweedfs" => answers.seaweedfs = Some(Seaweedfs::default()),
+            "redis" => answers.redis.push(Redis::default()),
+            "seaweedfs" => answers.seaweedfs.push(Seaweedfs::default()),
             _ => {
                 warnings.push(format!(
                     "{FILE}: {key} has no value and is ignored. Set it, or remove the line"

@@ -24,7 +24,7 @@ pub(super) fn holders(answers: &Answers) -> Vec<Holder> {
         role,
         name,
         hosts: Vec::new(),
-        clusters: answers.clusters.keys().cloned().collect(),
+        clusters: answers.router_groups().map(str::to_owned).collect(),
     };
     let mut all = Vec::new();
     all.extend(supervisors::names().map(|name| Holder {
@@ -36,9 +36,9 @@ pub(super) fn holders(answers: &Answers) -> Vec<Holder> {
     }));
     let servers = answers.redis.iter().flat_map(redis::names);
     all.extend(servers.map(|name| holder(Role::Redis, name)));
-    all.extend(seaweedfs::certificate(answers).map(|name| Holder {
-        hosts: vec![seaweedfs::volume_hosts(answers)],
-        ..holder(Role::Seaweedfs, name)
+    all.extend(answers.seaweedfs.iter().map(|store| Holder {
+        hosts: vec![seaweedfs::volume_hosts(answers, store)],
+        ..holder(Role::Seaweedfs, seaweedfs::certificate(store))
     }));
     for (cluster, database) in &answers.clusters {
         all.extend(databases::names(cluster, database).into_iter().map(|name| Holder {

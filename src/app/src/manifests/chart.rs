@@ -20,7 +20,7 @@ const KEEP: &str = "  annotations: {helm.sh/resource-policy: keep}\n";
 pub(super) fn description() -> Value {
     json!({
         "apiVersion": "v2", "name": "quorate", "type": "application",
-        "description": "A MariaDB tier that stays open for writes, with its supervisors and routers",
+        "description": "High availability for MariaDB, Redis Cluster and SeaweedFS",
         "version": env!("CARGO_PKG_VERSION"), "appVersion": env!("CARGO_PKG_VERSION"), "kubeVersion": ">=1.28.0-0",
     })
 }

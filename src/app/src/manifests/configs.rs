@@ -8,12 +8,12 @@ use quorate_api::pki::{ROUTERS_CERT, ROUTERS_KEY};
 use quorate_api::tls::TlsFiles;
 use quorate_supervisor::config::{
     ClusterConfig, Engine, KubernetesConfig, ListenConfig, NodeConfig, PeerConfig, PolicyConfig, RaftProfile,
-    RedisConfig, RedisGrace, RenewalConfig, RepairConfig, RouterCertificatesConfig, SeaweedfsConfig,
-    UPGRADE_PATIENCE_S,
+    RedisConfig, RedisGrace, RenewalConfig, RouterCertificatesConfig, SeaweedfsConfig, UPGRADE_PATIENCE_S,
 };
 
-use super::answers::{Answers, Database};
+use super::answers::{Answers, Database, Seaweedfs};
 use super::files::{ADMIN_TOKENS, CA, RENEWAL_KEY, ROUTER};
+use super::previous::Previous;
 use super::routers::ADMIN;
 use super::supervisors::{self, API, LINK, RAFT};
 use super::{databases, redis, routers, seaweedfs};
@@ -39,7 +39,7 @@ fn tls(name: &str) -> TlsFiles {
 }
 
 /// A supervisor's.
-pub(super) fn supervisor(answers: &Answers, name: &str) -> quorate_supervisor::Config {
+pub(super) fn supervisor(answers: &Answers, previous: &Previous, name: &str) -> quorate_supervisor::Config {
     let address = |name: &str, port| supervisors::address(answers, name, port);
     let peers = supervisors::names().map(|it| PeerConfig {
         raft: address(&it, RAFT),
@@ -53,30 +53,28 @@ pub(super) fn supervisor(answers: &Answers, name: &str) -> quorate_supervisor::C
         .map(|(name, database)| (name.clone(), cluster(answers, name, database)));
     let file = |name: &str| Path::new(SECRETS).join(name);
     let own = tls(name);
-    let redis = answers.redis.as_ref().map(|servers| {
+    let redis = answers.redis.iter().map(|servers| {
         let config = RedisConfig {
             nodes: redis::addresses(answers, servers),
             tls: Some(redis::tls(own.ca.clone(), &own.cert, &own.key)),
             user: None,
-            password_file: Some(file(redis::PASSWORD)),
-            repair: RepairConfig::Automatic,
+            password_file: Some(file(&servers.password_key())),
+            repair: servers.repair,
             policy: servers.policy,
             grace: RedisGrace::default(),
         };
-        (redis::SET.to_owned(), config)
+        (servers.name.clone(), config)
     });
-    let seaweedfs = answers.seaweedfs.as_ref().map(|store| {
-        let config = SeaweedfsConfig {
-            tls: store.tls.then(|| seaweedfs::tls(SECRETS, name)),
-            ..SeaweedfsConfig::usual(seaweedfs::masters(answers))
-        };
-        (seaweedfs::NAMED.to_owned(), config)
-    });
+    let seaweedfs = answers
+        .seaweedfs
+        .iter()
+        .map(|it| (it.name.clone(), store(answers, previous, it, name)));
     quorate_supervisor::Config {
         id: name.to_owned(),
+        tier: answers.tier().map(str::to_owned),
         clusters: clusters.collect(),
-        redis: redis.into_iter().collect(),
-        seaweedfs: seaweedfs.into_iter().collect(),
+        redis: redis.collect(),
+        seaweedfs: seaweedfs.collect(),
         peers: peers.collect(),
         listen: ListenConfig {
             raft: any(RAFT),
@@ -105,6 +103,18 @@ pub(super) fn supervisor(answers: &Answers, name: &str) -> quorate_supervisor::C
                 days: ROUTER_DAYS,
             }),
         }),
+    }
+}
+
+fn store(answers: &Answers, previous: &Previous, store: &Seaweedfs, supervisor: &str) -> SeaweedfsConfig {
+    SeaweedfsConfig {
+        tls: store.tls.then(|| seaweedfs::tls(SECRETS, supervisor)),
+        repair: store.repair,
+        default_policy: store
+            .default_policy
+            .or_else(|| previous.default_policy(&store.name))
+            .unwrap_or(true),
+        ..SeaweedfsConfig::usual(seaweedfs::masters(answers, store))
     }
 }
 
@@ -178,7 +188,28 @@ pub(super) fn router(answers: &Answers, cluster: &str, beside: bool) -> quorate_
         let address = supervisors::address(answers, &name, LINK);
         (name.as_str().into(), address)
     });
+    let redis = answers.redis.iter().map(|servers| quorate_router::RedisSide {
+        cache: Some(listen(servers.cache_port())),
+        durability: servers.durability,
+        password_file: Some(given(&servers.password_key())),
+        tls: Some(redis::tls(given(CA), &own("router.crt"), &own("router.key"))),
+        ..quorate_router::RedisSide::usual(redis::addresses(answers, servers), listen(servers.port))
+    });
+    let s3 = answers.seaweedfs.iter().map(|store| {
+        let [gateways, filers] = seaweedfs::gateways(answers, store);
+        quorate_router::S3Side {
+            filers,
+            filers_paired: true,
+            filers_tls: store.tls,
+            gateways_tls: store.encrypt_content,
+            cache: routers::cache(store, beside),
+            spool_dir: Some(PathBuf::from(routers::SPOOL)),
+            ..quorate_router::S3Side::usual(gateways, listen(store.port))
+        }
+    });
+    let mariadb = answers.clusters.contains_key(cluster);
     quorate_router::Config {
+        mariadb,
         router: "".into(),
         cluster: cluster.into(),
         supervisors: links.collect(),
@@ -199,28 +230,12 @@ pub(super) fn router(answers: &Answers, cluster: &str, beside: bool) -> quorate_
         limits: quorate_router::Limits::default(),
         reads: quorate_router::Reads::default(),
         pool: quorate_router::Pooling::default(),
-        service: Some(quorate_router::ServiceAccount::usual(given(ROUTER))),
+        service: mariadb.then(|| quorate_router::ServiceAccount::usual(given(ROUTER))),
         credentials_file: None,
         client_tls: None,
         server: quorate_router::ServerSide::default(),
         local_infile: true,
-        redis: answers.redis.as_ref().map(|servers| quorate_router::RedisSide {
-            cache: Some(listen(6380)),
-            password_file: Some(given(redis::PASSWORD)),
-            tls: Some(redis::tls(given(CA), &own("router.crt"), &own("router.key"))),
-            ..quorate_router::RedisSide::usual(redis::addresses(answers, servers), listen(6379))
-        }),
-        s3: answers.seaweedfs.as_ref().map(|store| {
-            let [gateways, filers] = seaweedfs::gateways(answers);
-            quorate_router::S3Side {
-                filers,
-                filers_paired: true,
-                filers_tls: store.tls,
-                gateways_tls: store.encrypt_content,
-                cache: routers::cache(answers, beside),
-                spool_dir: Some(PathBuf::from(routers::SPOOL)),
-                ..quorate_router::S3Side::usual(gateways, listen(8333))
-            }
-        }),
+        redis: redis.collect(),
+        s3: s3.collect(),
     }
 }

@@ -16,7 +16,7 @@ use super::answers::{Answers, Custody};
 use super::chart::{Generated, entry};
 use super::custodian::ROOT;
 use super::files::CA;
-use super::{folder, routers};
+use super::{contents, folder, routers};
 use crate::lab::inventory::replace_private;
 use crate::output::{Exit, Problem};
 
@@ -64,7 +64,7 @@ pub(crate) async fn make(kubernetes: &Kubernetes, dir: &Path, answers: &Answers)
         root.files.clone()
     };
     let mut wanted = Vec::new();
-    for secret in folder::secrets(answers) {
+    for secret in contents::secrets(answers) {
         let present = kubernetes.secret(&secret.name).await?;
         adopt(&mut known, &secret, &present.files)?;
         wanted.push((secret, present));
@@ -167,7 +167,8 @@ mod tests {
     #[test]
     fn secrets_that_went_through_the_cluster_stay_as_they_are() {
         let [first, second] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-        let answers: Answers = serde_saphyr::from_str("{secrets: cluster, redis: {}, seaweedfs: {}}").unwrap();
+        let answers: Answers =
+            serde_saphyr::from_str("{secrets: cluster, redis: [{}, {name: b}], seaweedfs: [{}, {name: c}]}").unwrap();
         folder::write_secrets(first.path(), &answers).unwrap();
         let root = pack(&first.path().join("secrets")).unwrap();
         assert!(root.contains_key("pki_ca.key") && root.contains_key("mariadb_app"));

@@ -5,18 +5,20 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
 use anyhow::Context as _;
-use quorate_api::pki::{CA_CERT, ROUTERS_CERT, ROUTERS_KEY};
+use quorate_api::pki::CA_CERT;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::answers::{Answers, Custody, FILE, answers};
+use super::answers::{Answers, Custody, Database, FILE, answers};
 use super::chart::Generated;
-use super::files::{ADMIN_TOKEN, ADMIN_TOKENS, CA, PASSWORDS, RENEWAL_KEY, ROUTER};
+use super::files::ROUTER;
 use super::objects::{PART_OF, digest, labels, started_with, yaml};
+use super::previous::Previous;
 use super::secrets::Secrets;
-use super::{certificates, chart, configs, custodian, databases, redis, routers, seaweedfs, sidecar, supervisors};
+use super::{
+    certificates, chart, configs, contents, custodian, databases, redis, routers, seaweedfs, sidecar, supervisors,
+};
 use crate::lab::inventory::replace_private;
-use crate::output::Problem;
 
 #[cfg(test)]
 #[path = "folder_test.rs"]
@@ -33,24 +35,9 @@ const ANSWERS_NOTE: &str =
 /// Writes everything into `dir`, which is made if it is missing. Secrets and answers that are there are kept.
 pub(crate) fn write(dir: &Path) -> anyhow::Result<Answers> {
     let answers = answers(dir)?;
-    keeps_clusters(dir, &answers)?;
+    Previous::read(dir).check(&answers)?;
     fill(dir, &answers)?;
     Ok(answers)
-}
-
-/// Whoever adds `clusters: {second: {}}` rarely means to drop the default one, and the supervisors would not start without it.
-fn keeps_clusters(dir: &Path, answers: &Answers) -> Result<(), Problem> {
-    let files = fs::read_dir(dir).into_iter().flatten().flatten();
-    let mut names = files.filter_map(|file| Some(file.file_name().to_str()?.strip_suffix(".yaml")?.to_owned()));
-    match names.find(|name| dir.join(sidecar::folder(name)).is_dir() && !answers.clusters.contains_key(name)) {
-        None => Ok(()),
-        Some(name) => Err(Problem::usage(
-            format!("{FILE}: `clusters` no longer has `{name}`"),
-            format!(
-                "name it there too. If it was never installed, or was ended with `quorate cluster remove`, delete {name}.yaml"
-            ),
-        )),
-    }
 }
 
 /// Whether the folder was written from these answers.
@@ -73,15 +60,6 @@ pub(super) fn write_secrets(dir: &Path, answers: &Answers) -> anyhow::Result<()>
     )
 }
 
-/// Which Secret has which of these files.
-pub(super) fn secrets(answers: &Answers) -> Vec<Generated> {
-    Folder {
-        dir: Path::new(""),
-        answers,
-    }
-    .secrets()
-}
-
 fn fill(dir: &Path, answers: &Answers) -> anyhow::Result<()> {
     let folder = Folder { dir, answers };
     folder.make("config")?;
@@ -97,22 +75,22 @@ fn fill(dir: &Path, answers: &Answers) -> anyhow::Result<()> {
         // The folder of a cluster that was removed may still have its passwords.
         folder.put(
             ".gitignore",
-            &format!("secrets/\nsidecar-*/{ROUTER}\nsidecar-*/{}\n", redis::PASSWORD),
+            &format!("secrets/\nsidecar-*/{ROUTER}\nsidecar-*/{}*\n", redis::PASSWORD),
         )?;
     }
     folder.supervisors()?;
-    for cluster in answers.clusters.keys() {
-        folder.database(cluster)?;
+    for cluster in answers.router_groups() {
+        folder.router_group(cluster)?;
         folder.sidecar(cluster)?;
     }
-    if let Some(redis) = &answers.redis {
+    for redis in answers.redis.iter() {
         let (settings, mut objects) = (redis::settings(redis), redis::objects(answers, redis));
         started_with(&mut objects, &settings);
-        folder.put("config/redis.conf", &settings)?;
-        folder.objects("redis", &objects)?;
+        folder.put(format!("config/{}.conf", redis.name), &settings)?;
+        folder.objects(&redis.name, &objects)?;
     }
-    if let Some(config) = &answers.seaweedfs {
-        folder.objects("seaweedfs", &seaweedfs::objects(answers, config))?;
+    for config in answers.seaweedfs.iter() {
+        folder.objects(&config.name, &seaweedfs::objects(answers, config))?;
     }
     folder.kustomization()?;
     folder.chart()
@@ -146,9 +124,9 @@ impl Folder<'_> {
     }
 
     fn supervisors(&self) -> anyhow::Result<()> {
-        let mut settings = String::new();
+        let (previous, mut settings) = (Previous::read(self.dir), String::new());
         for name in supervisors::names() {
-            let config = configs::supervisor(self.answers, &name);
+            let config = configs::supervisor(self.answers, &previous, &name);
             settings = self.config(format!("config/{name}.yaml"), &config)?;
         }
         let namespace = json!({
@@ -163,14 +141,13 @@ impl Folder<'_> {
         objects.push(routers::account());
         objects.extend(certificates::requests(self.answers));
         if self.answers.secrets == Custody::Cluster {
-            let names = self.secrets().into_iter().map(|secret| secret.name);
+            let names = contents::secrets(self.answers).into_iter().map(|secret| secret.name);
             objects.extend(custodian::objects(self.answers, names.collect()));
         }
         self.objects("supervisors", &objects)
     }
 
-    fn database(&self, cluster: &str) -> anyhow::Result<()> {
-        let database = &self.answers.clusters[cluster];
+    fn database(&self, cluster: &str, database: &Database) -> anyhow::Result<Vec<Value>> {
         // The first node's are enough: they differ in names only, and one more node must not start the others anew.
         let mut settings = None;
         for (nth, node) in (0..).zip(databases::names(cluster, database)) {
@@ -180,6 +157,15 @@ impl Folder<'_> {
         }
         let mut objects = databases::objects(self.answers, cluster, database);
         started_with(&mut objects, &settings.unwrap_or_default());
+        Ok(objects)
+    }
+
+    /// Writes a group's routers, with its MariaDB cluster if it has one.
+    fn router_group(&self, cluster: &str) -> anyhow::Result<()> {
+        let mut objects = match self.answers.clusters.get(cluster) {
+            Some(database) => self.database(cluster, database)?,
+            None => Vec::new(),
+        };
         if self.answers.routers > 0 {
             self.config(
                 format!("config/{cluster}-router.yaml"),
@@ -208,44 +194,13 @@ impl Folder<'_> {
             return Ok(());
         }
         self.config(dir.join("router.yaml"), &configs::router(self.answers, cluster, true))?;
-        let redis = self
-            .answers
-            .redis
-            .as_ref()
-            .map(|_| (redis::PASSWORD.to_owned(), redis::PASSWORD));
-        let given = [(CA.to_owned(), CA), (format!("{cluster}/{ROUTER}"), ROUTER)];
-        for (from, to) in given.into_iter().chain(redis) {
-            let path = self.dir.join("secrets").join(&from);
+        for file in sidecar::credentials(self.answers, cluster) {
+            let (to, from) = chart::entry(&file);
+            let path = self.dir.join(from);
             let text = fs::read_to_string(&path).with_context(|| format!("reading `{}`", path.display()))?;
             self.put(dir.join(to), &text)?;
         }
         Ok(())
-    }
-
-    /// The Secret of SeaweedFS's servers.
-    fn of_seaweedfs(&self) -> Option<Generated> {
-        self.answers.seaweedfs.as_ref()?;
-        let files = [
-            seaweedfs::STORE,
-            seaweedfs::DATABASE,
-            seaweedfs::IDENTITIES,
-            seaweedfs::PASSWORD,
-            seaweedfs::KEY,
-        ];
-        Some(Generated::new(
-            "quorate-seaweedfs",
-            files.map(|name| format!("secrets/{name}")),
-        ))
-    }
-
-    /// The Secret of a cluster's sidecars: for those beside the filers, and to be shared.
-    fn of_sidecars(&self, cluster: &str) -> Generated {
-        let dir = sidecar::folder(cluster);
-        let files = sidecar::files(self.answers).into_iter();
-        Generated::new(
-            routers::secret(cluster, true),
-            files.map(|name| dir.join(name).display().to_string()),
-        )
     }
 
     /// The Secrets that are installed with the folder. Their type names this folder's root, and Kubernetes lets nobody change a type: so
@@ -256,95 +211,23 @@ impl Folder<'_> {
         }
         let root =
             fs::read_to_string(self.dir.join("secrets/pki").join(CA_CERT)).context("reading the root certificate")?;
-        let of_sidecars = |name: &str| self.answers.clusters.keys().any(|it| routers::secret(it, true) == name);
-        let mut secrets = self.secrets();
+        let of_sidecars = |name: &str| self.answers.router_groups().any(|it| routers::secret(it, true) == name);
+        let mut secrets = contents::secrets(self.answers);
         for secret in secrets.iter_mut().filter(|secret| !of_sidecars(&secret.name)) {
             secret.seal = Some(format!("quorate.io/from-folder-{}", digest(&root)));
         }
         Ok(secrets)
     }
 
-    /// The ConfigMaps.
-    fn configs(&self) -> Vec<Generated> {
-        let of = |names: Vec<String>| names.into_iter().map(|name| format!("config/{name}.yaml"));
-        let mut configs = vec![Generated::new(
-            "quorate-supervisors",
-            of(supervisors::names().collect()),
-        )];
-        if self.answers.secrets == Custody::Cluster {
-            configs.push(Generated::new(custodian::ANSWERS, [FILE.to_owned()]));
-        }
-        if self.answers.redis.is_some() {
-            configs.push(Generated::new("quorate-redis", ["config/redis.conf".to_owned()]));
-        }
-        for (cluster, database) in &self.answers.clusters {
-            let nodes = databases::names(cluster, database);
-            configs.push(Generated::new(format!("quorate-{cluster}"), of(nodes)));
-        }
-        configs
-    }
-
-    /// The Secrets.
-    fn secrets(&self) -> Vec<Generated> {
-        let pair = |name: &str| {
-            let files = ["crt", "key"].map(|end| format!("secrets/pki/{name}.{end}"));
-            files.into_iter().filter(|_| self.answers.cert_manager.is_none())
-        };
-        let mut files: Vec<String> = supervisors::names().flat_map(|name| pair(&name)).collect();
-        files.extend([ROUTERS_CERT, ROUTERS_KEY].map(|name| format!("secrets/pki/{name}")));
-        files.extend(
-            self.answers
-                .renew_certificates
-                .then(|| format!("secrets/{RENEWAL_KEY}")),
-        );
-        files.extend([CA, ADMIN_TOKEN, ADMIN_TOKENS].map(|name| format!("secrets/{name}")));
-        let password = self
-            .answers
-            .redis
-            .as_ref()
-            .map(|_| format!("secrets/{}", redis::PASSWORD));
-        files.extend(password.clone());
-        let mut secrets = vec![Generated::new("quorate-supervisors", files)];
-        if let Some(servers) = &self.answers.redis {
-            let mut files: Vec<String> = redis::names(servers).iter().flat_map(|name| pair(name)).collect();
-            files.extend([CA, redis::PASSWORD, redis::LOGIN].map(|name| format!("secrets/{name}")));
-            secrets.push(Generated::new("quorate-redis", files));
-        }
-        secrets.extend(self.of_seaweedfs());
-        secrets.extend(seaweedfs::certificate(self.answers).map(|name| {
-            let files = [CA, seaweedfs::SECURITY].map(|name| format!("secrets/{name}"));
-            Generated::new(seaweedfs::TLS_SECRET, pair(&name).chain(files))
-        }));
-        for (cluster, database) in &self.answers.clusters {
-            let nodes = databases::names(cluster, database);
-            let mut files: Vec<String> = nodes.iter().flat_map(|node| pair(node)).collect();
-            files.extend(PASSWORDS.map(|account| format!("secrets/{cluster}/{account}")));
-            files.push(format!("secrets/{CA}"));
-            secrets.push(Generated::new(format!("quorate-{cluster}"), files));
-            secrets.push(self.of_sidecars(cluster));
-            if self.answers.routers > 0 {
-                let mut files = vec![
-                    format!("router.yaml=config/{cluster}-router.yaml"),
-                    format!("secrets/{CA}"),
-                    format!("secrets/{cluster}/{ROUTER}"),
-                ];
-                files.extend(password.clone());
-                secrets.push(Generated::new(routers::secret(cluster, false), files));
-            }
-        }
-        secrets
-    }
-
     /// The files with objects that are no ConfigMaps and no Secrets.
     fn resources(&self) -> Vec<String> {
-        let clusters = self.answers.clusters.keys().map(|cluster| format!("{cluster}.yaml"));
-        let redis = self.answers.redis.as_ref().map(|_| "redis.yaml".to_owned());
-        let seaweedfs = self.answers.seaweedfs.as_ref().map(|_| "seaweedfs.yaml".to_owned());
-        ["supervisors.yaml".to_owned()]
+        let has_objects = |group: &&str| self.answers.routers > 0 || self.answers.clusters.contains_key(*group);
+        ["supervisors"]
             .into_iter()
-            .chain(clusters)
-            .chain(redis)
-            .chain(seaweedfs)
+            .chain(self.answers.router_groups().filter(has_objects))
+            .chain(self.answers.redis.iter().map(|it| it.name.as_str()))
+            .chain(self.answers.seaweedfs.iter().map(|it| it.name.as_str()))
+            .map(|name| format!("{name}.yaml"))
             .collect()
     }
 
@@ -355,7 +238,7 @@ impl Folder<'_> {
             "apiVersion": "kustomize.config.k8s.io/v1beta1", "kind": "Kustomization",
             "namespace": self.answers.namespace,
             "resources": resources,
-            "configMapGenerator": self.configs(),
+            "configMapGenerator": contents::configs(self.answers),
             "secretGenerator": self.installed_secrets()?,
             // Certificates, tokens and router settings are taken up without a restart; a new name would force one.
             "generatorOptions": {"disableNameSuffixHash": true, "labels": labels("quorate")},
@@ -374,7 +257,7 @@ impl Folder<'_> {
         self.put("values.yaml", chart::VALUES)?;
         let objects = chart::objects(&self.answers.namespace, &self.resources());
         self.put("templates/objects.yaml", &objects)?;
-        let generated = chart::generated(&self.configs(), &self.installed_secrets()?);
+        let generated = chart::generated(&contents::configs(self.answers), &self.installed_secrets()?);
         self.put("templates/generated.yaml", &generated)
     }
 }

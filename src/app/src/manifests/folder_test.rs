@@ -5,6 +5,7 @@ use quorate_api::tls::{TlsFiles, inspect};
 
 use super::*;
 use crate::config::{RoleConfig, read_checked};
+use crate::manifests::files::CA;
 use crate::manifests::inject;
 
 /// Every file below a folder, with its content.
@@ -97,7 +98,7 @@ fn a_redis_cluster_comes_with_certificates_and_every_router_serves_it() {
     assert!(home.path().join("secrets/pki/redis-5.crt").exists());
     for name in ["config/mariadb-router.yaml", "sidecar-mariadb/router.yaml"] {
         let config: quorate_router::Config = read_checked(&home.path().join(name)).unwrap();
-        assert_eq!(config.redis.unwrap().nodes.len(), 6, "{name}");
+        assert_eq!(config.redis[0].nodes.len(), 6, "{name}");
     }
     assert!(text("sidecar-mariadb/kustomization.yaml").contains("redis"));
     let config: quorate_supervisor::Config = read_checked(&home.path().join("config/supervisor-0.yaml")).unwrap();
@@ -129,7 +130,7 @@ fn a_seaweedfs_keeps_its_names_in_the_first_database_and_every_router_serves_it(
     );
     assert!(text("secrets/s3.json").contains(text("secrets/s3").trim()));
     let config: quorate_router::Config = read_checked(&home.path().join("sidecar-mariadb/router.yaml")).unwrap();
-    assert_eq!(config.s3.unwrap().gateways.len(), 2);
+    assert_eq!(config.s3[0].gateways.len(), 2);
     assert!(config.listen.tunnel.is_some(), "the filers need the primary");
     let config: quorate_supervisor::Config = read_checked(&home.path().join("config/supervisor-0.yaml")).unwrap();
     assert_eq!(config.seaweedfs["seaweedfs"].masters.len(), 3);
@@ -154,11 +155,20 @@ fn of_a_seaweedfs_only_gateways_and_filers_are_open_to_other_pods() {
             open.extend(ports.map(|port| format!("{} {}", policy["metadata"]["name"], port["port"]).replace('"', "")));
         }
     }
-    assert_eq!(open, ["seaweedfs-filer http", "seaweedfs-filer s3"]);
+    assert_eq!(
+        open,
+        [
+            "seaweedfs-master metrics",
+            "seaweedfs-volume metrics",
+            "seaweedfs-filer http",
+            "seaweedfs-filer s3",
+            "seaweedfs-filer metrics"
+        ]
+    );
     let has_ping = |it: &Value| it["spec"]["ingress"][0]["ports"][1]["port"] == 18_334;
     assert!(objects.iter().any(has_ping), "supervisors cannot ping the gateways");
     let config: quorate_router::Config = read_checked(&home.path().join("sidecar-mariadb/router.yaml")).unwrap();
-    assert!(config.s3.unwrap().filers_tls);
+    assert!(config.s3[0].filers_tls);
 }
 
 /// Kubernetes refuses to change a Job, so the second version could not be installed. And whoever changed a server's settings had to start its
@@ -224,7 +234,7 @@ fn a_mistake_in_the_answers_is_named() {
         ("redis: {maxmemory_policy: 'a b'}", "maxmemory_policy"),
         ("clusters: {supervisor: {}}", "supervisor"),
         ("supervisor_disk: {size: 200GB}", "200GB"),
-        ("clusters: {quorate: {}}", "no usable name"),
+        ("clusters: {quorate: {}}", "not a valid name"),
         ("cert_manager: {issuer: site, ca: x}", "cert_manager.issuer"),
         ("cert_manager: {issuer: Issuer/site, ca: x}", "cert_manager.ca"),
         ("{sidecar: classic, seaweedfs: {}, routers: 0}", "routers"),

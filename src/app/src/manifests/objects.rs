@@ -164,13 +164,13 @@ pub(super) fn pod_name() -> Value {
 }
 
 /// The same with its address and its machine.
-pub(super) fn whereabouts() -> Value {
+pub(super) fn whereabouts() -> [Value; 3] {
     let field = |name: &str, path: &str| json!({"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}});
-    json!([
+    [
         pod_name(),
         field("POD_IP", "status.podIP"),
-        field("NODE_NAME", "spec.nodeName")
-    ])
+        field("NODE_NAME", "spec.nodeName"),
+    ]
 }
 
 /// The Secret in which cert-manager keeps a pod's certificate.
@@ -208,6 +208,3 @@ pub(super) fn pod_host(answers: &Answers, pod: &str, service: &str) -> String {
 pub(crate) fn yaml(objects: &[Value]) -> anyhow::Result<String> {
     super::kubectl_yaml::render(objects)
 }
-
-/// Service account of those who have a router beside them.
-pub(super) const FILERS_ACCOUNT: &str = "seaweedfs";

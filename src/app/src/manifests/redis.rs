@@ -7,17 +7,14 @@ use quorate_api::tls::Role;
 use quorate_supervisor::config::RedisPolicy;
 use serde_json::{Value, json};
 
+use super::agents::{self, Link};
 use super::answers::{Answers, Redis};
-use super::databases::{PROGRAM, program_container};
+use super::databases::{METRICS, PROGRAM, program_container};
 use super::objects::{
     MYSQL, container_security, disruption_budget, job, network_policy, pod_host, pod_security, secrets_volume,
-    selector, service, stateful_set, whereabouts,
+    selector, service, stateful_set,
 };
 
-/// Name of the StatefulSet; its pods are `redis-0` and so on.
-pub(super) const SET: &str = "redis";
-/// Service that gives each pod its DNS name. `redis` is that of the routers, for applications.
-const PEERS: &str = "redis-nodes";
 /// For clients and for each other.
 const PORT: u16 = 6379;
 const BUS: u16 = 16_379;
@@ -30,20 +27,31 @@ const KEYS_PERCENT: u32 = 60;
 /// Part of it that keeps the latest writes. With Redis's own 1 MiB a replica needs a full copy after every short break.
 const BACKLOG_PERCENT: u32 = 5;
 
-/// A bare connection would leave a line about a broken handshake in the server's log each time.
-const PING: &str = "cd /etc/quorate/secrets && \
-    exec redis-cli --tls --cacert ca.crt --cert \"$POD_NAME.crt\" --key \"$POD_NAME.key\" ping";
+/// The Service that gives each pod its DNS name. The one with the cluster's own name leads to the routers.
+fn peers(redis: &Redis) -> String {
+    format!("{}-nodes", redis.name)
+}
+
+/// The name of the pods' ConfigMap and Secret.
+pub(super) fn secret(redis: &Redis) -> String {
+    format!("quorate-{}", redis.name)
+}
+
+/// Its password as `KEY=PATH`, for the Secrets of supervisors and routers.
+pub(super) fn password_entry(redis: &Redis) -> String {
+    format!("{}={}", redis.password_key(), redis.secret_file(PASSWORD))
+}
 
 /// The pods' names.
 pub(super) fn names(redis: &Redis) -> Vec<String> {
-    (0..redis.nodes).map(|nth| format!("{SET}-{nth}")).collect()
+    (0..redis.nodes).map(|nth| format!("{}-{nth}", redis.name)).collect()
 }
 
 /// `host:port` of every pod.
 pub(super) fn addresses(answers: &Answers, redis: &Redis) -> Vec<String> {
     let names = names(redis).into_iter();
     names
-        .map(|name| format!("{}:{PORT}", pod_host(answers, &name, PEERS)))
+        .map(|name| format!("{}:{PORT}", pod_host(answers, &name, &peers(redis))))
         .collect()
 }
 
@@ -72,18 +80,24 @@ pub(super) fn settings(redis: &Redis) -> String {
 
 /// Its objects.
 pub(super) fn objects(answers: &Answers, redis: &Redis) -> Vec<Value> {
-    let mut set = stateful_set(SET, PEERS, redis.nodes, &redis.disk, pod(answers, redis));
+    let (name, peers) = (&redis.name, peers(redis));
+    let ports = [
+        ("redis", PORT, "redis"),
+        ("bus", BUS, "bus"),
+        ("metrics", METRICS, "metrics"),
+    ];
+    let mut set = stateful_set(name, &peers, redis.nodes, &redis.disk, pod(answers, redis));
     // More pods than machines: as even as can be, and never a master and its replica on one.
     let spec = &mut set["spec"]["template"]["spec"];
     spec["affinity"] = Value::Null;
     spec["topologySpreadConstraints"] = json!([{
         "maxSkew": 1, "topologyKey": "kubernetes.io/hostname", "whenUnsatisfiable": "DoNotSchedule",
-        "labelSelector": {"matchLabels": selector(SET)},
+        "labelSelector": {"matchLabels": selector(name)},
     }]);
     vec![
-        service(PEERS, SET, true, &[("redis", PORT, "redis"), ("bus", BUS, "bus")]),
-        disruption_budget(SET),
-        network_policy(SET, &["redis", "bus"]),
+        service(&peers, name, true, &ports),
+        disruption_budget(name),
+        network_policy(name, &["redis", "bus", "metrics"]),
         set,
         create(answers, redis),
     ]
@@ -107,8 +121,8 @@ fn volumes(answers: &Answers, redis: &Redis) -> Value {
     json!([
         {"name": "program", "emptyDir": {}},
         {"name": "tmp", "emptyDir": {}},
-        {"name": "config", "configMap": {"name": "quorate-redis"}},
-        secrets_volume(answers, "quorate-redis", names(redis)),
+        {"name": "config", "configMap": {"name": secret(redis)}},
+        secrets_volume(answers, &secret(redis), names(redis)),
     ])
 }
 
@@ -122,8 +136,10 @@ fn pod(answers: &Answers, redis: &Redis) -> Value {
         "--fence-writes".to_owned(),
         // The Service's name, not the pods': further servers then restart nobody.
         format!(
-            "--nodes={PEERS}.{}.svc.{}:{PORT}",
-            answers.namespace, answers.cluster_domain
+            "--nodes={}.{}.svc.{}:{PORT}",
+            peers(redis),
+            answers.namespace,
+            answers.cluster_domain
         ),
     ];
     if matches!(redis.policy, RedisPolicy::Cache) {
@@ -143,10 +159,7 @@ fn pod(answers: &Answers, redis: &Redis) -> Value {
     ] {
         command.extend([setting.to_owned(), value.to_owned()]);
     }
-    let answers_ping = json!({
-        "exec": {"command": ["sh", "-c", PING]}, "periodSeconds": 5, "failureThreshold": 3, "timeoutSeconds": 3,
-    });
-    json!({
+    let mut pod = json!({
         "automountServiceAccountToken": false,
         // A master hands over before it stops.
         "terminationGracePeriodSeconds": 30,
@@ -156,9 +169,7 @@ fn pod(answers: &Answers, redis: &Redis) -> Value {
             "name": "redis",
             "image": redis.image,
             "command": command,
-            "env": whereabouts(),
             "ports": [{"name": "redis", "containerPort": PORT}, {"name": "bus", "containerPort": BUS}],
-            "readinessProbe": answers_ping,
             "resources": {"requests": {"cpu": "100m", "memory": memory}, "limits": {"memory": memory}},
             "securityContext": container_security(),
             "volumeMounts": [
@@ -170,18 +181,26 @@ fn pod(answers: &Answers, redis: &Redis) -> Value {
             ],
         }],
         "volumes": volumes(answers, redis),
-    })
+    });
+    let link = Link {
+        cluster: &redis.name,
+        secrets: "/etc/quorate/secrets",
+        certificate: "$(POD_NAME)",
+        state: "/data",
+    };
+    agents::connect(&mut pod["containers"][0], answers, &link);
+    pod
 }
 
 /// Makes one cluster of the servers, once. Repeated it finds that there is one.
 fn create(answers: &Answers, redis: &Redis) -> Value {
     let mut command = vec!["redis".to_owned(), "create".to_owned(), "--wait".to_owned()];
-    command.extend(certificates(&format!("{SET}-0")));
+    command.extend(certificates(&format!("{}-0", redis.name)));
     let password = format!("/etc/quorate/secrets/{PASSWORD}");
     command.extend(["--tls-name", Role::Redis.dns_suffix(), "--password-file", &password].map(str::to_owned));
     command.extend(addresses(answers, redis));
     job(
-        "redis-create",
+        &format!("{}-create", redis.name),
         &json!({
             "restartPolicy": "OnFailure",
             "automountServiceAccountToken": false,
@@ -192,7 +211,7 @@ fn create(answers: &Answers, redis: &Redis) -> Value {
                 "securityContext": container_security(),
                 "volumeMounts": [{"name": "secrets", "mountPath": "/etc/quorate/secrets", "readOnly": true}],
             }],
-            "volumes": [secrets_volume(answers, "quorate-redis", names(redis))],
+            "volumes": [secrets_volume(answers, &secret(redis), names(redis))],
         }),
     )
 }

@@ -3,10 +3,9 @@
 use quorate_router::S3Cache;
 use serde_json::{Value, json};
 
-use super::answers::Answers;
+use super::answers::{Answers, Redis, Seaweedfs};
 use super::objects::{
-    FILERS_ACCOUNT, PRIORITY_CLASS, container_security, disruption_budget, labels, on_gpu_nodes, pod_security, probe,
-    selector, service,
+    PRIORITY_CLASS, container_security, disruption_budget, labels, on_gpu_nodes, pod_security, probe, selector, service,
 };
 
 /// The audience of the tokens by which routers get their certificates.
@@ -30,7 +29,11 @@ const USER: u32 = 65_532;
 /// The service accounts whose pods may have a router.
 pub(super) fn accounts(answers: &Answers) -> Vec<String> {
     let own = |account: &str| format!("{}/{account}", answers.namespace);
-    let filers = answers.seaweedfs.as_ref().map(|_| own(FILERS_ACCOUNT));
+    let filers = answers
+        .seaweedfs
+        .iter()
+        .filter(|it| it.store_secret.is_none())
+        .map(|it| own(&it.name));
     let applications = answers.applications.iter().cloned();
     applications.chain([own(ACCOUNT)]).chain(filers).collect()
 }
@@ -42,13 +45,28 @@ pub(super) fn secret(cluster: &str, beside: bool) -> String {
 }
 
 /// Copies of objects. Only sidecars keep any: nobody checks signatures while they are served.
-pub(super) fn cache(answers: &Answers, beside: bool) -> Option<S3Cache> {
-    let buckets = answers.seaweedfs.as_ref()?.cached_buckets.clone();
-    (beside && !buckets.is_empty()).then(|| S3Cache {
-        buckets,
-        dir: "/var/cache/quorate".into(),
+pub(super) fn cache(store: &Seaweedfs, beside: bool) -> Option<S3Cache> {
+    (beside && !store.cached_buckets.is_empty()).then(|| S3Cache {
+        buckets: store.cached_buckets.clone(),
+        dir: format!("/var/cache/quorate{}", suffix(store)).into(),
         size_mb: 10_240,
     })
+}
+
+fn suffix(store: &Seaweedfs) -> String {
+    if store.has_default_name() {
+        String::new()
+    } else {
+        format!("-{}", store.name)
+    }
+}
+
+/// Each cache with the name of its volume.
+fn caches(answers: &Answers, beside: bool) -> impl Iterator<Item = (String, S3Cache)> {
+    answers
+        .seaweedfs
+        .iter()
+        .filter_map(move |store| Some((format!("quorate-cache{}", suffix(store)), cache(store, beside)?)))
 }
 
 /// The router's container.
@@ -71,9 +89,9 @@ pub(super) fn container(answers: &Answers, beside: bool) -> Value {
             {"name": "quorate-token", "mountPath": "/var/run/secrets/quorate", "readOnly": true},
         ],
     });
-    if let (Some(_), Some(mounts)) = (&answers.seaweedfs, container["volumeMounts"].as_array_mut()) {
+    if let (Some(_), Some(mounts)) = (answers.seaweedfs.first(), container["volumeMounts"].as_array_mut()) {
         mounts.push(json!({"name": "quorate-spool", "mountPath": SPOOL}));
-        mounts.extend(cache(answers, beside).map(|cache| json!({"name": "quorate-cache", "mountPath": cache.dir})));
+        mounts.extend(caches(answers, beside).map(|(name, cache)| json!({"name": name, "mountPath": cache.dir})));
     }
     container
 }
@@ -86,31 +104,64 @@ pub(super) fn volumes(answers: &Answers, cluster: &str, beside: bool) -> Value {
         {"name": "quorate-run", "emptyDir": {"medium": "Memory", "sizeLimit": "8Mi"}},
         {"name": "quorate-token", "projected": {"sources": [{"serviceAccountToken": token}]}},
     ]);
-    if let (Some(_), Some(all)) = (&answers.seaweedfs, volumes.as_array_mut()) {
-        all.push(json!({"name": "quorate-spool", "emptyDir": {"sizeLimit": "2Gi"}}));
-        all.extend(cache(answers, beside).map(|_| json!({"name": "quorate-cache", "emptyDir": {}})));
+    if let (Some(_), Some(all)) = (answers.seaweedfs.first(), volumes.as_array_mut()) {
+        let limit = format!("{}Gi", 2 * answers.seaweedfs.len());
+        all.push(json!({"name": "quorate-spool", "emptyDir": {"sizeLimit": limit}}));
+        all.extend(caches(answers, beside).map(|(name, _)| json!({"name": name, "emptyDir": {}})));
     }
     volumes
 }
 
-/// The objects of a cluster's routers behind Services.
+/// The container ports of the routers `pods` for Redis and S3, and a Service for each cluster. Services have the standard ports.
+fn engine_services(answers: &Answers, pods: &str) -> (Vec<Value>, Vec<Value>) {
+    let (mut ports, mut services) = (Vec::new(), Vec::new());
+    // A port's name has at most 15 characters, too few for the cluster's.
+    let mut expose = |kind: &str, port: u16, standard: u16| {
+        let name = if port == standard {
+            kind.to_owned()
+        } else {
+            format!("{kind}-{port}")
+        };
+        ports.push(json!({"name": name, "containerPort": port}));
+        name
+    };
+    for redis in answers.redis.iter() {
+        let store = expose("redis", redis.port, Redis::PORT);
+        let cache = expose("cache", redis.cache_port(), Redis::PORT + 1);
+        services.push(service(
+            &redis.name,
+            pods,
+            false,
+            &[("redis", Redis::PORT, &store), ("cache", Redis::PORT + 1, &cache)],
+        ));
+    }
+    for store in answers.seaweedfs.iter() {
+        let name = if store.has_default_name() { "s3" } else { &store.name };
+        let target = expose("s3", store.port, Seaweedfs::PORT);
+        services.push(service(name, pods, false, &[("s3", Seaweedfs::PORT, &target)]));
+    }
+    (ports, services)
+}
+
+/// The objects of a group of routers behind Services.
 pub(super) fn objects(answers: &Answers, cluster: &str) -> Vec<Value> {
     let name = format!("{cluster}-router");
     let mut container = container(answers, false);
-    container["ports"] = json!([
-        {"name": "rw", "containerPort": 3306}, {"name": "ro", "containerPort": 3307},
-        {"name": "quorate-admin", "containerPort": ADMIN},
-    ]);
-    let ports = container["ports"].as_array_mut().into_iter();
-    if answers.redis.is_some() {
-        ports.for_each(|ports| {
-            ports.push(json!({"name": "redis", "containerPort": 6379}));
-            ports.push(json!({"name": "cache", "containerPort": 6380}));
-        });
+    let (mut ports, mut objects) = (Vec::new(), Vec::new());
+    if answers.clusters.contains_key(cluster) {
+        for (kind, port) in [("rw", 3306), ("ro", 3307)] {
+            ports.push(json!({"name": kind, "containerPort": port}));
+            objects.push(service(
+                &format!("{cluster}-{kind}"),
+                &name,
+                false,
+                &[("mysql", 3306, kind)],
+            ));
+        }
     }
-    if let (Some(_), Some(ports)) = (&answers.seaweedfs, container["ports"].as_array_mut()) {
-        ports.push(json!({"name": "s3", "containerPort": 8333}));
-    }
+    ports.push(json!({"name": "quorate-admin", "containerPort": ADMIN}));
+    let (engine_ports, services) = engine_services(answers, &name);
+    container["ports"] = [ports, engine_ports].concat().into();
     container["readinessProbe"] = probe("/readyz", "quorate-admin", "HTTP", (2, 2));
     container["securityContext"] = container_security();
     container["lifecycle"] = json!({"preStop": {"exec": {"command": ["/quorate", "sidecar", "await-service"]}}});
@@ -128,22 +179,7 @@ pub(super) fn objects(answers: &Answers, cluster: &str) -> Vec<Value> {
         "containers": [container],
         "volumes": volumes(answers, cluster, false),
     });
-    // Any cluster's routers serve it; the first ones do behind this name.
-    let first = answers.clusters.keys().next().is_some_and(|first| first == cluster);
-    let s3 = answers.seaweedfs.as_ref().filter(|_| first);
-    let s3 = s3.map(|_| service("s3", &name, false, &[("s3", 8333, "s3")]));
-    let redis = answers.redis.as_ref().filter(|_| first);
-    let redis = redis.map(|_| {
-        service(
-            "redis",
-            &name,
-            false,
-            &[("redis", 6379, "redis"), ("cache", 6380, "cache")],
-        )
-    });
-    let mut objects = vec![
-        service(&format!("{cluster}-rw"), &name, false, &[("mysql", 3306, "rw")]),
-        service(&format!("{cluster}-ro"), &name, false, &[("mysql", 3306, "ro")]),
+    objects.extend([
         disruption_budget(&name),
         json!({
             "apiVersion": "apps/v1", "kind": "Deployment",
@@ -154,9 +190,11 @@ pub(super) fn objects(answers: &Answers, cluster: &str) -> Vec<Value> {
                 "template": {"metadata": {"labels": labels(&name)}, "spec": pod},
             },
         }),
-    ];
-    objects.extend(redis);
-    objects.extend(s3);
+    ]);
+    // All routers serve Redis and S3; the Services lead to the first group.
+    if answers.router_groups().next() == Some(cluster) {
+        objects.extend(services);
+    }
     objects
 }
 

@@ -22,12 +22,15 @@ use crate::lab::{inventory::replace_private, random_secret};
 /// The folder `secrets`.
 #[derive(Debug)]
 pub(super) struct Secrets {
+    /// The tier's folder.
+    root: PathBuf,
     dir: PathBuf,
 }
 
 impl Secrets {
     pub(super) fn new(dir: &Path) -> Self {
         Self {
+            root: dir.to_owned(),
             dir: dir.join("secrets"),
         }
     }
@@ -61,34 +64,41 @@ impl Secrets {
                 ensure(&dir.join(account))?;
             }
         }
-        if answers.redis.is_some() {
-            let path = self.dir.join(redis::PASSWORD);
-            ensure(&path)?;
-            let password = fs::read_to_string(&path).context("reading Redis's password")?;
-            let login = format!("requirepass {0}\nmasterauth {0}\n", redis_argument(password.trim()));
-            replace_private(&self.dir.join(redis::LOGIN), login.as_bytes())?;
+        for servers in answers.redis.iter() {
+            let password = self.password(&servers.secret_file(redis::PASSWORD))?;
+            let login = format!("requirepass {0}\nmasterauth {0}\n", redis_argument(&password));
+            replace_private(&self.root.join(servers.secret_file(redis::LOGIN)), login.as_bytes())?;
         }
-        if let Some(config) = &answers.seaweedfs {
-            let secret = |name: &str| {
-                let path = self.dir.join(name);
-                ensure(&path)?;
-                let text = fs::read_to_string(&path).with_context(|| format!("reading `{name}`"))?;
-                anyhow::Ok(text.trim().to_owned())
-            };
+        for config in answers.seaweedfs.iter() {
+            let schema = seaweedfs::schema(config);
+            let secret = |name| self.password(&config.secret_file(name));
             let (password, key) = (secret(seaweedfs::PASSWORD)?, secret(seaweedfs::KEY)?);
             for (name, text) in [
-                (seaweedfs::STORE, store::settings("127.0.0.1", TUNNEL, &password)),
+                (
+                    seaweedfs::STORE,
+                    store::settings(&schema, "127.0.0.1", TUNNEL, &password),
+                ),
                 (seaweedfs::SECURITY, seaweedfs::security(config)),
-                (seaweedfs::DATABASE, store::database(&password)),
+                (seaweedfs::DATABASE, store::database(&schema, &password)),
                 (
                     seaweedfs::IDENTITIES,
                     serde_json::to_string_pretty(&seaweedfs::identities(&key))?,
                 ),
             ] {
-                replace_private(&self.dir.join(name), text.as_bytes())?;
+                replace_private(&self.root.join(config.secret_file(name)), text.as_bytes())?;
             }
         }
         self.token()
+    }
+
+    /// Reads a password, which is generated if it is missing.
+    fn password(&self, file: &str) -> anyhow::Result<String> {
+        let path = self.root.join(file);
+        fs::create_dir_all(path.parent().unwrap_or(&self.dir))
+            .with_context(|| format!("making the folder of `{file}`"))?;
+        ensure(&path)?;
+        let text = fs::read_to_string(&path).with_context(|| format!("reading `{file}`"))?;
+        Ok(text.trim().to_owned())
     }
 
     fn token(&self) -> anyhow::Result<()> {

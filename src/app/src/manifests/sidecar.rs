@@ -7,6 +7,7 @@ use anyhow::Context as _;
 use serde_json::{Value, json};
 
 use super::answers::{Answers, Custody, Sidecar, written};
+use super::chart::entry;
 use super::files::{CA, ROUTER};
 use super::objects::yaml;
 use super::routers::{container, secret, volumes};
@@ -15,11 +16,28 @@ use crate::output::Problem;
 
 /// Label by which the component finds the workloads that get a router; its value is the cluster.
 pub(super) const LABEL: &str = "quorate.io/sidecar";
-/// Files that a router is given.
-pub(super) fn files(answers: &Answers) -> Vec<&'static str> {
-    let redis = answers.redis.as_ref().map(|_| redis::PASSWORD);
-    ["router.yaml", CA, ROUTER].into_iter().chain(redis).collect()
+
+/// The secret files that a router needs, as `PATH` or `KEY=PATH`.
+pub(super) fn credentials(answers: &Answers, cluster: &str) -> Vec<String> {
+    let mut files = vec![format!("secrets/{CA}")];
+    files.extend(
+        answers
+            .clusters
+            .get(cluster)
+            .map(|_| format!("secrets/{cluster}/{ROUTER}")),
+    );
+    files.extend(answers.redis.iter().map(redis::password_entry));
+    files
 }
+
+/// The keys of a sidecar's Secret.
+pub(super) fn files(answers: &Answers, cluster: &str) -> Vec<String> {
+    let keys = credentials(answers, cluster)
+        .into_iter()
+        .map(|file| entry(&file).0.to_owned());
+    ["router.yaml".to_owned()].into_iter().chain(keys).collect()
+}
+
 /// Workloads, and where they have their pod template. The last two end, which a pod with a classic sidecar never does.
 const KINDS: [(&str, &str); 5] = [
     ("Deployment", TEMPLATE),
@@ -76,7 +94,7 @@ pub(super) fn component(answers: &Answers, cluster: &str) -> Value {
     let mut component =
         json!({"apiVersion": "kustomize.config.k8s.io/v1alpha1", "kind": "Component", "patches": patches});
     if answers.secrets == Custody::Folder {
-        component["secretGenerator"] = json!([{"name": secret(cluster, true), "files": files(answers), "options": {"disableNameSuffixHash": true}}]);
+        component["secretGenerator"] = json!([{"name": secret(cluster, true), "files": files(answers, cluster), "options": {"disableNameSuffixHash": true}}]);
     }
     component
 }
@@ -137,7 +155,7 @@ fn equip(object: &mut Value, answers: &Answers, cluster: &str) -> Result<bool, P
     let name = format!("the {kind} {}", object["metadata"]["name"]);
     if kinds(answers).all(|(fit, _)| fit != kind) {
         let remedy = format!(
-            "leave it out, and let it use the Service {cluster}-rw.{}",
+            "leave it out, and let it use the routers' Services in the namespace {}",
             answers.namespace
         );
         return Err(Problem::usage(
@@ -162,11 +180,11 @@ fn equip(object: &mut Value, answers: &Answers, cluster: &str) -> Result<bool, P
 
 fn given(answers: &Answers, dir: &Path, cluster: &str, namespace: &Value) -> anyhow::Result<Value> {
     let mut texts = serde_json::Map::new();
-    for name in files(answers) {
-        let path = dir.join(folder(cluster)).join(name);
+    for name in files(answers, cluster) {
+        let path = dir.join(folder(cluster)).join(&name);
         let text = fs::read_to_string(&path)
             .with_context(|| format!("reading `{}`; `quorate manifests` writes it", path.display()))?;
-        texts.insert(name.to_owned(), text.into());
+        texts.insert(name, text.into());
     }
     let mut metadata = json!({"name": secret(cluster, true)});
     if !namespace.is_null() {

@@ -5,7 +5,7 @@ use std::fmt::Display;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
-use super::{Answers, CertManager, FILE, Sidecar};
+use super::{Answers, CertManager, FILE};
 use crate::output::Problem;
 
 /// Servers need room beside the buffer pool: connections, the copy of a rebuild, the agent.
@@ -26,7 +26,7 @@ const EVICTION_POLICIES: [&str; 10] = [
     "volatile-lrm",
 ];
 /// Names of other files and objects, which a cluster's would overwrite.
-const TAKEN: [&str; 13] = [
+pub(super) const TAKEN: [&str; 13] = [
     "answers",
     "kustomization",
     "namespace",
@@ -45,6 +45,7 @@ const TAKEN: [&str; 13] = [
 impl Answers {
     /// Checks what the types cannot say.
     pub(in crate::manifests) fn check(&self) -> Result<(), Problem> {
+        self.check_composition()?;
         self.check_together()?;
         self.check_disks()?;
         self.check_pods()?;
@@ -52,13 +53,10 @@ impl Answers {
             let letters = text.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-'));
             letters && text.starts_with(|first: char| first.is_ascii_lowercase()) && text.len() <= 40
         };
-        if self.clusters.is_empty() {
-            return wrong("clusters is empty", "name at least one, for example `mariadb: {}`");
-        }
         for name in self.clusters.keys().chain([&self.namespace]) {
             if !label(name) || (self.clusters.contains_key(name) && TAKEN.contains(&name.as_str())) {
                 return wrong(
-                    format!("`{name}` is no usable name"),
+                    format!("`{name}` is not a valid name"),
                     &format!("use up to 40 of a-z, 0-9 and hyphens, and none of {}", TAKEN.join(", ")),
                 );
             }
@@ -77,26 +75,25 @@ impl Answers {
                 );
             }
         }
-        if let Some(redis) = &self.redis {
+        for (path, redis) in self.redis.with_paths("redis") {
             if !(6..=90).contains(&redis.nodes) || !redis.nodes.is_multiple_of(2) {
                 return wrong(
-                    format!("redis.nodes is {}", redis.nodes),
-                    "use an even number of 6 or more: three masters can replace one that is lost",
+                    format!("{path}.nodes is {}", redis.nodes),
+                    "use an even number from 6 to 90: at least three masters, each with a replica",
                 );
             }
             if !EVICTION_POLICIES.contains(&redis.maxmemory_policy.as_str()) {
                 return wrong(
-                    format!("redis.maxmemory_policy is `{}`", redis.maxmemory_policy),
+                    format!("{path}.maxmemory_policy is `{}`", redis.maxmemory_policy),
                     &format!("use one of {}", EVICTION_POLICIES.join(", ")),
                 );
             }
         }
-        if let Some(seaweedfs) = &self.seaweedfs
-            && !(3..=100).contains(&seaweedfs.volumes)
-        {
+        let mut stores = self.seaweedfs.with_paths("seaweedfs");
+        if let Some((path, seaweedfs)) = stores.find(|(_, it)| !(3..=100).contains(&it.volumes)) {
             return wrong(
-                format!("seaweedfs.volumes is {}", seaweedfs.volumes),
-                "use 3 or more: with two nothing can be written once one is lost",
+                format!("{path}.volumes is {}", seaweedfs.volumes),
+                "use 3 to 100: with two, writes stop when one is lost",
             );
         }
         match self.applications.iter().find(|it| !it.contains('/')) {
@@ -109,8 +106,12 @@ impl Answers {
     }
 
     fn check_pods(&self) -> Result<(), Problem> {
-        let redis = self.redis.iter().map(|it| ("redis", it.memory_mib));
-        let mut memory = redis.chain(self.seaweedfs.iter().map(|it| ("seaweedfs", it.memory_mib)));
+        let redis = self.redis.with_paths("redis").map(|(path, it)| (path, it.memory_mib));
+        let mut memory = redis.chain(
+            self.seaweedfs
+                .with_paths("seaweedfs")
+                .map(|(path, it)| (path, it.memory_mib)),
+        );
         if let Some((section, mib)) = memory.find(|(_, mib)| *mib < POD_MEMORY_MIN_MIB) {
             return wrong(
                 format!("{section}.memory_mib is {mib}, too little to start"),
@@ -134,8 +135,16 @@ impl Answers {
                 .iter()
                 .map(|(name, it)| (format!("clusters.{name}.disk"), &it.disk)),
         );
-        disks.extend(self.redis.iter().map(|it| ("redis.disk".to_owned(), &it.disk)));
-        disks.extend(self.seaweedfs.iter().map(|it| ("seaweedfs.disk".to_owned(), &it.disk)));
+        disks.extend(
+            self.redis
+                .with_paths("redis")
+                .map(|(path, it)| (format!("{path}.disk"), &it.disk)),
+        );
+        disks.extend(
+            self.seaweedfs
+                .with_paths("seaweedfs")
+                .map(|(path, it)| (format!("{path}.disk"), &it.disk)),
+        );
         let number = |size: &str| {
             size.trim_end_matches('i')
                 .strip_suffix(['M', 'G', 'T', 'P'])?
@@ -156,19 +165,10 @@ impl Answers {
 
     /// Checks answers that depend on each other.
     fn check_together(&self) -> Result<(), Problem> {
-        if self.sidecar == Sidecar::Classic && self.seaweedfs.is_some() && self.routers == 0 {
+        let mut stores = self.seaweedfs.with_paths("seaweedfs");
+        if let Some((path, _)) = stores.find(|(_, store)| store.encrypt_content && !store.tls) {
             return wrong(
-                "routers is 0",
-                "use 1 or more: with classic sidecars SeaweedFS prepares its database through them",
-            );
-        }
-        if self
-            .seaweedfs
-            .as_ref()
-            .is_some_and(|store| store.encrypt_content && !store.tls)
-        {
-            return wrong(
-                "seaweedfs.encrypt_content is set without seaweedfs.tls",
+                format!("{path}.encrypt_content is set without {path}.tls"),
                 "set `tls: true` as well",
             );
         }
@@ -197,6 +197,6 @@ impl Answers {
     }
 }
 
-fn wrong(field: impl Display, remedy: &str) -> Result<(), Problem> {
+pub(super) fn wrong(field: impl Display, remedy: &str) -> Result<(), Problem> {
     Err(Problem::usage(format!("{FILE}: {field}"), remedy))
 }

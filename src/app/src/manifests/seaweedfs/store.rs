@@ -1,0 +1,104 @@
+//! The filers' metadata store: a database in one of the tier's MariaDB clusters, or one that the operator provides.
+
+use quorate_seaweedfs::store::{SCHEMA, schema_of};
+use serde_json::{Value, json};
+
+use super::{DATABASE, PASSWORD, STORE, USER, secret};
+use crate::manifests::answers::{Answers, Seaweedfs, Sidecar};
+use crate::manifests::objects::{container_security, job, labels, pod_security};
+use crate::manifests::routers::TUNNEL;
+use crate::manifests::sidecar;
+
+/// The name of the database and of its account.
+pub(in crate::manifests) fn schema(config: &Seaweedfs) -> String {
+    if config.has_default_name() {
+        SCHEMA.to_owned()
+    } else {
+        schema_of(&config.name)
+    }
+}
+
+/// The volume `secrets`, which has `filer.toml`.
+pub(super) fn volume(config: &Seaweedfs) -> Value {
+    let Some(external) = &config.store_secret else {
+        return json!({"name": "secrets", "secret": {"secretName": secret(config), "defaultMode": 0o440}});
+    };
+    // With `items`, a Secret that lacks the key stops the pod; a filer would fall back to a store of its own.
+    json!({"name": "secrets", "projected": {"defaultMode": 0o440, "sources": [
+        {"secret": {"name": secret(config)}},
+        {"secret": {"name": external, "items": [{"key": STORE, "path": STORE}]}},
+    ]}})
+}
+
+/// Connects the filers' pod to MariaDB, and returns the further objects that this takes. An external store needs none.
+pub(super) fn connect(pod: &mut Value, answers: &Answers, config: &Seaweedfs) -> Vec<Value> {
+    let Some(cluster) = answers.filer_database(config) else {
+        return Vec::new();
+    };
+    if let Some(first) = pod["initContainers"].as_array_mut() {
+        first.push(waits(answers, config, cluster));
+    }
+    add_router(pod, answers, config, cluster);
+    let account = json!({
+        "apiVersion": "v1", "kind": "ServiceAccount", "automountServiceAccountToken": false,
+        "metadata": {"name": config.name, "labels": labels(&config.name)},
+    });
+    vec![account, prepare(answers, config, cluster)]
+}
+
+fn add_router(pod: &mut Value, answers: &Answers, config: &Seaweedfs, cluster: &str) {
+    pod["serviceAccountName"] = config.name.as_str().into();
+    sidecar::add(pod, answers, cluster);
+}
+
+/// A container that runs a client of the database through a router, until that succeeds.
+fn client(answers: &Answers, cluster: &str, name: &str, (user, secret, key): (&str, &str, &str), end: &str) -> Value {
+    let image = answers.clusters.get(cluster).map(|database| database.image.clone());
+    let server = match answers.sidecar {
+        Sidecar::Native => format!("-h 127.0.0.1 -P {TUNNEL}"),
+        Sidecar::Classic => format!("-h {cluster}-rw"),
+    };
+    let run = format!("until mariadb --no-defaults {server} -u {user} {end}; do sleep 1; done");
+    json!({
+        "name": name, "image": image, "command": ["sh", "-c", run],
+        "env": [{"name": "MYSQL_PWD", "valueFrom": {"secretKeyRef": {"name": secret, "key": key}}}],
+        "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}, "limits": {"memory": "128Mi"}},
+        "securityContext": container_security(),
+        "volumeMounts": [{"name": "secrets", "mountPath": "/etc/seaweedfs", "readOnly": true}],
+    })
+}
+
+/// Holds back a filer until its database is there: without it a filer ends, and Kubernetes starts it again ever more slowly.
+fn waits(answers: &Answers, config: &Seaweedfs, cluster: &str) -> Value {
+    let schema = schema(config);
+    client(
+        answers,
+        cluster,
+        "database",
+        (&schema, &secret(config), PASSWORD),
+        &format!("-e 'SELECT 1' {schema}"),
+    )
+}
+
+/// Makes the filers' database, once.
+fn prepare(answers: &Answers, config: &Seaweedfs, cluster: &str) -> Value {
+    let account = ("admin", format!("quorate-{cluster}"), "admin");
+    let create = client(
+        answers,
+        cluster,
+        "create",
+        (account.0, &account.1, account.2),
+        &format!("< /etc/seaweedfs/{DATABASE}"),
+    );
+    let mut pod = json!({
+        "restartPolicy": "OnFailure",
+        "automountServiceAccountToken": false,
+        "securityContext": pod_security(USER),
+        "containers": [create],
+        "volumes": [volume(config)],
+    });
+    if answers.sidecar == Sidecar::Native {
+        add_router(&mut pod, answers, config, cluster);
+    }
+    job(&format!("{}-database", config.name), &pod)
+}
