@@ -95,11 +95,14 @@ pub struct Router {
     pub cluster: Option<String>,
     /// Its process; none while it is down.
     pub pid: Option<i32>,
-    /// `host:port` for writes.
+    /// `host:port` for writes. This and the next two are empty without MariaDB.
+    #[serde(default)]
     pub rw: String,
     /// `host:port` for reads.
+    #[serde(default)]
     pub ro: String,
     /// `host:port` of the connection level.
+    #[serde(default)]
     pub tunnel: String,
     /// `host:port` for Redis clients.
     #[serde(default)]
@@ -110,6 +113,36 @@ pub struct Router {
     /// `host:port` for S3 clients.
     #[serde(default)]
     pub s3: Option<String>,
+    /// `host:port` for Redis clients with `durability: replicated`.
+    pub replicated: Option<String>,
+    /// URL of its metrics.
+    #[serde(default)]
+    pub metrics: String,
+    #[serde(default)]
+    listeners: Vec<Listener>,
+}
+
+#[derive(Debug, Clone, Deserialize)]
+struct Listener {
+    cluster: String,
+    kind: String,
+    address: String,
+}
+
+impl Router {
+    /// `host:port` of a cluster's listener; `kind` is `redis`, `cache`, `replicated` or `s3`.
+    ///
+    /// # Errors
+    /// If there is none.
+    pub fn listener(&self, cluster: &str, kind: &str) -> anyhow::Result<&str> {
+        let found = self
+            .listeners
+            .iter()
+            .find(|it| it.cluster == cluster && it.kind == kind);
+        found
+            .map(|it| it.address.as_str())
+            .ok_or_else(|| anyhow::anyhow!("no {kind} listener for `{cluster}`"))
+    }
 }
 
 /// A server of Redis or SeaweedFS.
@@ -124,6 +157,11 @@ pub struct Server {
     pub agent_pid: Option<i32>,
     /// `host:port` for clients.
     pub address: String,
+    /// Its cluster, where the lab has several of its engine.
+    pub cluster: Option<String>,
+    /// URL of its agent's metrics.
+    #[serde(default)]
+    pub metrics: String,
 }
 
 impl Info {

@@ -22,7 +22,7 @@ pub(super) struct LabOptions {
 
 #[derive(Debug, Clone, clap::Subcommand)]
 enum LabVerb {
-    /// Start a lab: three supervisors, MariaDB servers with their agents, a router
+    /// Start a lab: three supervisors, a router, and any combination of MariaDB, Redis and SeaweedFS
     Up {
         #[command(flatten)]
         options: UpOptions,
@@ -33,7 +33,7 @@ enum LabVerb {
         #[arg(long, requires = "detach")]
         tied: bool,
     },
-    /// Show who runs where
+    /// Show the lab's processes and addresses
     Status,
     /// Stop a lab
     Down(DownOptions),
@@ -41,10 +41,10 @@ enum LabVerb {
     Kill {
         /// Which
         id: String,
-        /// Of a MariaDB node: the agent instead of the server
+        /// Kill the server's agent instead of the server
         #[arg(long, conflicts_with = "all")]
         agent: bool,
-        /// Of a MariaDB node: agent and server together
+        /// Kill the agent and the server, as the loss of a machine would
         #[arg(long)]
         all: bool,
     },

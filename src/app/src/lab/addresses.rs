@@ -1,5 +1,7 @@
 //! Who listens where in a lab.
 
+use serde::{Deserialize, Serialize};
+
 /// What a process of SeaweedFS does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum WeedRole {
@@ -87,10 +89,49 @@ pub(crate) struct RouterPorts {
     pub(crate) tunnel: String,
     /// For probes and Prometheus.
     pub(crate) admin: String,
-    /// For Redis clients, and for those who use it as a cache.
-    pub(crate) redis: Option<[String; 2]>,
-    /// For S3 clients.
-    pub(crate) s3: Option<String>,
+    /// For clients of Redis and S3.
+    pub(crate) listeners: Vec<Listener>,
+}
+
+impl RouterPorts {
+    /// The listener of this kind for `cluster`, or for the first cluster that has one.
+    pub(crate) fn listener(&self, kind: ListenerKind, cluster: Option<&str>) -> Option<&str> {
+        let mut of_kind = self.listeners.iter().filter(|it| it.kind == kind);
+        Some(
+            &of_kind
+                .find(|it| cluster.is_none_or(|name| it.cluster == name))?
+                .address,
+        )
+    }
+}
+
+/// Where a router serves one Redis or SeaweedFS cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Listener {
+    pub(crate) cluster: String,
+    pub(crate) kind: ListenerKind,
+    pub(crate) address: String,
+}
+
+/// The protocol and guarantees of a [`Listener`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum ListenerKind {
+    Redis,
+    Cache,
+    Replicated,
+    S3,
+}
+
+impl ListenerKind {
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Redis => "redis",
+            Self::Cache => "cache",
+            Self::Replicated => "replicated",
+            Self::S3 => "s3",
+        }
+    }
 }
 
 /// A SeaweedFS process's ports.
@@ -104,6 +145,10 @@ pub(crate) struct WeedPorts {
     pub(crate) port: u16,
     /// For gRPC.
     pub(crate) grpc: u16,
+    /// The name of its cluster.
+    pub(crate) cluster: String,
+    /// The address of its agent's probes and metrics.
+    pub(crate) metrics: String,
 }
 
 impl WeedPorts {
@@ -127,6 +172,10 @@ pub(crate) struct RedisPorts {
     pub(crate) port: u16,
     /// Between the servers.
     pub(crate) bus: u16,
+    /// The name of its cluster.
+    pub(crate) cluster: String,
+    /// The address of its agent's probes and metrics.
+    pub(crate) metrics: String,
 }
 
 impl RedisPorts {

@@ -6,15 +6,16 @@ use anyhow::Context as _;
 use quorate_agent as agent;
 use quorate_api::pki::CA_KEY;
 use quorate_api::tls::TlsFiles;
+use quorate_router::{Durability, OneOrMany, RedisSide, S3Side};
 use quorate_supervisor::config::{
-    ClusterConfig, Engine, ListenConfig, NodeConfig, PeerConfig, PolicyConfig, RedisConfig, RedisGrace, RedisPolicy,
-    RenewalConfig, RepairConfig, UPGRADE_PATIENCE_S,
+    ClusterConfig, Engine, ListenConfig, NodeConfig, PeerConfig, PolicyConfig, RedisConfig, RedisGrace, RenewalConfig,
+    RepairConfig, UPGRADE_PATIENCE_S,
 };
 
 use super::dir::{LabDir, TOKENS};
 use super::redis;
 use super::seaweedfs;
-use super::spec::{LabSpec, RedisPorts, WeedPorts, WeedRole};
+use super::spec::{LabSpec, ListenerKind, RouterPorts, WeedPorts, WeedRole};
 
 /// `server_id` of m1; the others follow.
 const FIRST_SERVER_ID: u32 = 11;
@@ -63,27 +64,28 @@ impl<'a> Configs<'a> {
             };
             (cluster.name, config)
         });
-        let redis = self.spec.redis_ports();
-        let redis = (!redis.is_empty()).then(|| {
+        let redis = self.spec.redis_clusters().into_iter().map(|cluster| {
             let config = RedisConfig {
-                nodes: redis.iter().map(RedisPorts::address).collect(),
+                nodes: self.spec.redis_addresses(&cluster.name),
                 tls: self.spec.redis_tls.then(|| redis::tls(self.dir, id)),
                 user: None,
                 password_file: None,
                 repair: RepairConfig::Automatic,
-                policy: RedisPolicy::Store,
+                policy: cluster.policy,
                 grace: RedisGrace::default(),
             };
-            (redis::NAME.to_owned(), config)
+            (cluster.name, config)
+        });
+        let seaweedfs = self.spec.seaweedfs_clusters().into_iter().map(|name| {
+            let config = seaweedfs::config(self.dir, self.spec, &name, id);
+            (name, config)
         });
         Ok(quorate_supervisor::Config {
             id: id.to_owned(),
-            clusters: clusters.collect(),
-            redis: redis.into_iter().collect(),
-            seaweedfs: seaweedfs::config(self.dir, self.spec, id)
-                .map(|config| (seaweedfs::NAME.to_owned(), config))
-                .into_iter()
-                .collect(),
+            tier: nodes.is_empty().then(|| self.spec.cluster.clone()),
+            clusters: clusters.filter(|_| !nodes.is_empty()).collect(),
+            redis: redis.collect(),
+            seaweedfs: seaweedfs.collect(),
             peers: peers.collect(),
             listen,
             data_dir: self.dir.data(id),
@@ -147,7 +149,9 @@ impl<'a> Configs<'a> {
     pub(super) fn router(&self, id: &str, tls: &TlsFiles) -> anyhow::Result<quorate_router::Config> {
         let ports = self.spec.router_ports();
         let own = ports.iter().find(|it| it.id == id).context("an unknown router")?;
+        let mariadb = self.spec.mariadb > 0;
         Ok(quorate_router::Config {
+            mariadb,
             router: id.into(),
             cluster: own.cluster.id.as_str().into(),
             supervisors: self
@@ -171,7 +175,7 @@ impl<'a> Configs<'a> {
             },
             reads: quorate_router::Reads::default(),
             pool: quorate_router::Pooling::default(),
-            service: Some(quorate_router::ServiceAccount::usual(self.dir.secret("router"))),
+            service: mariadb.then(|| quorate_router::ServiceAccount::usual(self.dir.secret("router"))),
             credentials_file: None,
             client_tls: self.spec.redis_tls.then(|| quorate_router::ClientTls {
                 cert: tls.cert.clone(),
@@ -182,30 +186,56 @@ impl<'a> Configs<'a> {
             server: quorate_router::ServerSide::default(),
             local_infile: true,
             enrolment: None,
-            redis: own.redis.as_ref().map(|own| self.redis_side(id, own)).transpose()?,
-            s3: own.s3.as_ref().map(|own| self.s3_side(id, own)).transpose()?,
+            redis: self.redis_sides(own)?,
+            s3: self.s3_sides(own)?,
         })
     }
 
-    fn redis_side(&self, id: &str, [store, cache]: &[String; 2]) -> anyhow::Result<quorate_router::RedisSide> {
-        let nodes = self.spec.redis_ports().iter().map(RedisPorts::address).collect();
-        Ok(quorate_router::RedisSide {
-            cluster: Some(redis::NAME.to_owned()),
-            cache: Some(cache.parse()?),
-            // For machines that do other things as well. Redis by itself needs longer than this to replace a master.
-            wait_ms: 5000,
-            tls: self.spec.redis_tls.then(|| redis::tls(self.dir, id)),
-            ..quorate_router::RedisSide::usual(nodes, store.parse()?)
-        })
+    fn redis_sides(&self, router: &RouterPorts) -> anyhow::Result<OneOrMany<RedisSide>> {
+        let mut sides = OneOrMany::default();
+        for listener in &router.listeners {
+            let cluster = listener.cluster.as_str();
+            let (durability, cache) = match listener.kind {
+                ListenerKind::Redis => (
+                    Durability::default(),
+                    router.listener(ListenerKind::Cache, Some(cluster)),
+                ),
+                ListenerKind::Replicated => (Durability::Replicated, None),
+                ListenerKind::Cache | ListenerKind::S3 => continue,
+            };
+            sides.push(RedisSide {
+                cluster: Some(cluster.to_owned()),
+                cache: cache.map(str::parse).transpose()?,
+                durability,
+                // For machines that do other things as well. Redis by itself needs longer than this to replace a master.
+                wait_ms: 5000,
+                tls: self.spec.redis_tls.then(|| redis::tls(self.dir, &router.id)),
+                ..RedisSide::usual(self.spec.redis_addresses(cluster), listener.address.parse()?)
+            });
+        }
+        Ok(sides)
     }
 
-    fn s3_side(&self, id: &str, listen: &str) -> anyhow::Result<quorate_router::S3Side> {
-        let all = self.spec.weed_ports();
+    fn s3_sides(&self, router: &RouterPorts) -> anyhow::Result<OneOrMany<S3Side>> {
+        let listeners = router.listeners.iter().filter(|it| it.kind == ListenerKind::S3);
+        listeners
+            .map(|it| self.s3_side(&router.id, &it.cluster, &it.address))
+            .collect()
+    }
+
+    fn s3_side(&self, id: &str, cluster: &str, listen: &str) -> anyhow::Result<S3Side> {
         let of = |role| {
-            let servers = all.iter().filter(|server| server.role == role);
-            servers.map(WeedPorts::address).collect()
+            self.spec
+                .weed_servers(cluster, role)
+                .iter()
+                .map(WeedPorts::address)
+                .collect()
         };
-        Ok(quorate_router::S3Side {
+        let cache = match self.spec.seaweedfs_clusters().len() {
+            1 => "s3".to_owned(),
+            _ => format!("s3-{cluster}"),
+        };
+        Ok(S3Side {
             filers: of(WeedRole::Filer),
             filers_paired: true,
             filers_tls: self.spec.seaweedfs_tls,
@@ -214,10 +244,10 @@ impl<'a> Configs<'a> {
             wait_ms: 60_000,
             cache: Some(quorate_router::S3Cache {
                 buckets: vec![seaweedfs::KEPT.to_owned()],
-                dir: self.dir.data(id).join("s3"),
+                dir: self.dir.data(id).join(cache),
                 size_mb: 1024,
             }),
-            ..quorate_router::S3Side::usual(of(WeedRole::Gateway), listen.parse()?)
+            ..S3Side::usual(of(WeedRole::Gateway), listen.parse()?)
         })
     }
 

@@ -1,7 +1,6 @@
 //! Prepares a lab's folder: certificates, secrets and one configuration per process. Done anew on every `lab up`
 //! except for what must last: the root certificate, the secrets and the data.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 
@@ -16,6 +15,7 @@ use quorate_mariadb::secrets::Secrets;
 use serde::Serialize;
 
 use super::accounts;
+use super::check;
 use super::configs::Configs;
 use super::dir::{LabDir, TOKEN, TOKENS};
 use super::inventory::replace_private;
@@ -26,11 +26,6 @@ use super::seaweedfs;
 use super::spec::{Kind, LabSpec};
 use crate::output::Problem;
 use crate::output::Progress;
-
-/// Longest name of a cluster: its id must fit into a certificate.
-const CLUSTER_NAME_MAX: usize = 32;
-/// MariaDB nodes of all clusters: more would not fit into the memory of a machine for play.
-const NODES_MAX: u16 = 12;
 
 /// Initialising takes seconds; a machine that needs longer than this is stuck.
 const INSTALL_MAX: Duration = Duration::from_secs(120);
@@ -43,12 +38,15 @@ const LESSER_TOKENS: [(&str, AccessRole); 2] = [
 
 /// Prepares `dir`; says how the lab is laid out.
 pub(crate) async fn create(dir: &LabDir, options: &UpOptions, progress: &mut Progress) -> anyhow::Result<LabSpec> {
-    progress.stage("checking the MariaDB programs and the ports");
+    progress.stage("checking the programs and the ports");
     refuse_foreign(dir)?;
-    let binaries = check_programs().await?;
+    let spec = layout(dir, options)?;
+    let binaries = match spec.mariadb {
+        0 => None,
+        _ => Some(check_programs().await?),
+    };
     redis::check(options.redis)?;
     seaweedfs::check(options.seaweedfs)?;
-    let spec = layout(dir, options)?;
     progress.stage("making certificates, secrets and configurations");
     dir.create()?;
     replace_private(&dir.spec(), &serde_json::to_vec_pretty(&spec)?)?;
@@ -63,15 +61,16 @@ pub(crate) async fn create(dir: &LabDir, options: &UpOptions, progress: &mut Pro
             Kind::Supervisor => write(dir, &id, &configs.supervisor(&id, tls(Role::Supervisor)?)?)?,
             Kind::Agent => write(dir, &id, &configs.agent(&id, tls(Role::Agent)?)?)?,
             Kind::Router => write(dir, &id, &configs.router(&id, &tls(Role::Router)?)?)?,
-            Kind::Redis if spec.redis_tls => drop(tls(Role::Redis)?),
-            Kind::Weed(_) if spec.seaweedfs_tls => drop(tls(Role::Seaweedfs)?),
-            Kind::Redis | Kind::Weed(_) => {}
+            Kind::Redis => drop(tls(Role::Redis)?),
+            Kind::Weed(_) => drop(tls(Role::Seaweedfs)?),
         }
     }
     redis::configure(dir, &spec)?;
     seaweedfs::configure(dir, &spec)?;
-    progress.stage("initialising MariaDB once; the nodes copy the result");
-    make_template(dir, &spec, &binaries).await?;
+    if let Some(binaries) = binaries {
+        progress.stage("initialising MariaDB once; the nodes copy the result");
+        make_template(dir, &spec, &binaries).await?;
+    }
     Ok(spec)
 }
 
@@ -127,82 +126,13 @@ async fn make_template(dir: &LabDir, spec: &LabSpec, binaries: &Binaries) -> any
     Ok(())
 }
 
-fn check_clusters(options: &UpOptions) -> Result<(), Problem> {
-    let names = &options.cluster;
-    let usable = |name: &String| {
-        let letters = name
-            .bytes()
-            .all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-');
-        letters && name.starts_with(|first: char| first.is_ascii_lowercase()) && name.len() <= CLUSTER_NAME_MAX
-    };
-    if let Some(name) = names.iter().find(|name| !usable(name)) {
-        return Err(Problem::usage(
-            format!("`{name}` is no usable name of a cluster"),
-            format!("use up to {CLUSTER_NAME_MAX} of a-z, 0-9 and hyphens, for example --cluster main"),
-        ));
-    }
-    let distinct: BTreeSet<&String> = names.iter().collect();
-    let nodes = usize::from(options.mariadb) * names.len();
-    if distinct.len() < names.len() || nodes > usize::from(NODES_MAX) {
-        return Err(Problem::usage(
-            format!("a lab takes clusters of different names, with {NODES_MAX} MariaDB nodes together at most"),
-            "name fewer clusters, or give each fewer nodes with --mariadb",
-        ));
-    }
-    Ok(())
-}
-
 /// A lab that exists keeps its id, nodes and, if they are free, ports.
 fn layout(dir: &LabDir, options: &UpOptions) -> anyhow::Result<LabSpec> {
     let before = LabSpec::load(dir)?;
-    if let Some(before) = &before
-        && (
-            before.mariadb,
-            before.routers,
-            before.redis,
-            before.seaweedfs,
-            &before.clusters,
-        ) != (
-            options.mariadb,
-            options.routers,
-            options.redis,
-            options.seaweedfs,
-            &options.cluster,
-        )
-    {
-        return Err(Problem::usage(
-            format!(
-                "the lab in `{}` has {} MariaDB nodes, {} routers and {} Redis servers{}",
-                dir.path().display(),
-                before.mariadb,
-                before.routers,
-                before.redis,
-                match before.clusters.as_slice() {
-                    [] => String::new(),
-                    names => format!(" in each of the clusters {}", names.join(", ")),
-                }
-            ),
-            "give the same numbers, delete it with `quorate lab down --purge`, or use another folder: --dir DIR",
-        )
-        .into());
-    }
-    check_clusters(options)?;
-    let clusters = u16::try_from(options.cluster.len().max(1)).unwrap_or(1);
-    let count = LabSpec::port_count(
-        options.mariadb * clusters,
-        options.routers * clusters,
-        options.redis,
-        options.seaweedfs,
-    );
-    let base_port = match (options.base_port, &before) {
-        (Some(base), _) => base,
-        (None, Some(before)) if before.check_ports().is_ok() => before.base_port,
-        (None, _) => ports::free_block(count)?,
-    };
-    let spec = LabSpec {
-        cluster: before.map_or_else(|| format!("lab-{}", accounts::random_id()), |before| before.cluster),
+    let mut spec = LabSpec {
+        cluster: format!("lab-{}", accounts::random_id()),
         clusters: options.cluster.clone(),
-        base_port,
+        base_port: 0,
         mariadb: options.mariadb,
         routers: options.routers,
         redis: options.redis,
@@ -210,8 +140,19 @@ fn layout(dir: &LabDir, options: &UpOptions) -> anyhow::Result<LabSpec> {
         seaweedfs: options.seaweedfs,
         seaweedfs_tls: options.seaweedfs_tls,
         encrypt_content: options.encrypt_content,
+        engines: options.engines.clone(),
         restart: options.restart_delay,
         raft_profile: options.raft_profile,
+    };
+    check::composition(&spec)?;
+    if let Some(before) = before {
+        check::resumes(dir, &before, &spec)?;
+        (spec.cluster, spec.base_port) = (before.cluster, before.base_port);
+    }
+    spec.base_port = match options.base_port {
+        Some(base) => base,
+        None if spec.check_ports().is_ok() => spec.base_port,
+        None => ports::free_block(spec.port_count())?,
     };
     spec.check_ports()?;
     Ok(spec)

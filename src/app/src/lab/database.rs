@@ -36,16 +36,15 @@ pub(crate) fn writing(inventory: &Inventory) -> Result<Opts, Problem> {
         .ok_or_else(|| Problem::new("the lab has no router", "start it anew with `quorate lab up`"))
 }
 
-/// Whether a writable server answers through every router within `limit`.
-pub(crate) async fn are_writable(inventory: &Inventory, limit: Duration) -> Result<bool, Problem> {
-    writing(inventory)?;
+/// Whether a writable server answers through every router that serves MariaDB within `limit`.
+pub(crate) async fn are_writable(inventory: &Inventory, limit: Duration) -> bool {
     let routers = inventory.routers.iter();
     for opts in routers.filter_map(|router| options(&router.rw, &inventory.accounts.app)) {
         if !is_writable(&opts, limit).await {
-            return Ok(false);
+            return false;
         }
     }
-    Ok(true)
+    true
 }
 
 /// Whether a writable server answers through the router within `limit`.

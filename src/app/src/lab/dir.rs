@@ -71,9 +71,13 @@ impl LabDir {
         &self.0
     }
 
-    /// Another build of `quorate` for one process, from its next start on: for trying an upgrade. Usually there is none.
-    pub(crate) fn program(&self, id: &str) -> PathBuf {
-        self.0.join("programs").join(id)
+    /// The `quorate` that runs one process: `programs/ID` if it exists, for trying an upgrade, or else this one.
+    pub(crate) fn program(&self, id: &str) -> anyhow::Result<PathBuf> {
+        let other = self.0.join("programs").join(id);
+        if other.exists() {
+            return Ok(other);
+        }
+        std::env::current_exe().context("finding this program's own file")
     }
 
     /// Who runs where.

@@ -10,9 +10,8 @@ use super::redis::{MASTERS, tls};
 use super::spec::LabSpec;
 use crate::cli::redis::form as form_redis;
 
-/// Makes a cluster of the servers, unless they are one from an earlier start.
+/// Forms each cluster, unless it exists from an earlier start.
 pub(super) async fn form(dir: &LabDir, inventory: &Inventory) -> anyhow::Result<()> {
-    let addresses: Vec<String> = inventory.redis.iter().map(|server| server.address.clone()).collect();
     let spec = LabSpec::load(dir)?.context("the lab has no layout")?;
     let tls = match spec.redis_tls {
         false => None,
@@ -22,5 +21,8 @@ pub(super) async fn form(dir: &LabDir, inventory: &Inventory) -> anyhow::Result<
         }
     };
     let client = Client::new(Account::default()).encrypted(tls);
-    form_redis(&client, &addresses, usize::from(MASTERS)).await
+    for cluster in spec.redis_clusters() {
+        form_redis(&client, &spec.redis_addresses(&cluster.name), usize::from(MASTERS)).await?;
+    }
+    Ok(())
 }

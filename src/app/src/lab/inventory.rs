@@ -1,13 +1,12 @@
 //! `lab.json`: who runs where, under which pid. Written by the runner only, read by everything else.
 
 use std::fs;
-use std::io::Write as _;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use serde::{Deserialize, Serialize};
 
+use super::addresses::Listener;
 use super::dir::LabDir;
 use super::process;
 use crate::output::Problem;
@@ -138,11 +137,14 @@ pub(crate) struct RouterEntry {
     pub(crate) cluster: Option<String>,
     /// Its process, while it runs.
     pub(crate) pid: Option<u32>,
-    /// Address for writes.
+    /// Address for writes. This and the next two are empty without MariaDB.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) rw: String,
     /// Address for reads.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) ro: String,
     /// Address of the connection level, for reads and writes.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) tunnel: String,
     /// URL of its metrics.
     #[serde(default)]
@@ -156,6 +158,12 @@ pub(crate) struct RouterEntry {
     /// Address for S3 clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) s3: Option<String>,
+    /// Address for Redis clients with `durability: replicated`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) replicated: Option<String>,
+    /// The listeners of all Redis and SeaweedFS clusters; the fields above have those of the first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) listeners: Vec<Listener>,
 }
 
 /// A server of Redis or SeaweedFS.
@@ -170,6 +178,12 @@ pub(crate) struct ServerEntry {
     pub(crate) agent_pid: Option<u32>,
     /// For clients.
     pub(crate) address: String,
+    /// Its cluster, where the lab has several of its engine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) cluster: Option<String>,
+    /// URL of its agent's metrics.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(crate) metrics: String,
 }
 
 impl Inventory {
@@ -257,18 +271,7 @@ impl Inventory {
 
 /// Writes a file that only this user may read, by writing a draft and renaming it.
 pub(crate) fn replace_private(path: &Path, content: &[u8]) -> anyhow::Result<()> {
-    let draft = path.with_extension("new");
-    let write = || {
-        let mut file = fs::OpenOptions::new()
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .mode(0o600)
-            .open(&draft)?;
-        file.write_all(content)?;
-        fs::rename(&draft, path)
-    };
-    write().map_err(|error| {
+    quorate_fs::replace(path, content, quorate_fs::Options::PRIVATE.unsynced()).map_err(|error| {
         Problem::new(
             format!("cannot write `{}`", path.display()),
             "check the free space and the permissions of the lab's folder",

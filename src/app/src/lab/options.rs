@@ -5,7 +5,7 @@ use quorate_supervisor::config::RaftProfile;
 
 use super::redis::REDIS_MAX;
 use super::seaweedfs::VOLUMES_MAX;
-use super::spec::{MARIADB_MAX, RestartDelay};
+use super::spec::{EngineOptions, MARIADB_MAX, RestartDelay};
 
 /// The lab to start.
 #[derive(Debug, Clone, clap::Args)]
@@ -13,22 +13,22 @@ pub(crate) struct UpOptions {
     /// First of the ports to use on 127.0.0.1 [default: a free block is found]
     #[arg(long, value_name = "N")]
     pub(crate) base_port: Option<u16>,
-    /// A cluster of this name under the lab's supervisors; give several, each has its own servers and routers
+    /// A MariaDB cluster with its own servers and routers; repeat it for several
     #[arg(long, value_name = "NAME")]
     pub(crate) cluster: Vec<String>,
-    /// How many MariaDB servers each cluster has
-    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(2..=i64::from(MARIADB_MAX)))]
+    /// How many MariaDB servers each cluster has: 0, or 2 to 9
+    #[arg(long, value_name = "N", default_value_t = 3, value_parser = mariadb_count)]
     pub(crate) mariadb: u16,
     /// How many routers each cluster has
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=4))]
     pub(crate) routers: u16,
-    /// How many Redis servers, as one cluster that the supervisors keep whole: none, or 6 to 12
+    /// How many servers each Redis Cluster has: 0, or 6 to 12
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u16).range(0..=i64::from(REDIS_MAX)))]
     pub(crate) redis: u16,
     /// Encrypt all connections to and between the Redis servers
     #[arg(long, requires = "redis")]
     pub(crate) redis_tls: bool,
-    /// How many volume servers of SeaweedFS, with masters, filers and S3 gateways: none, or 3 to 9
+    /// How many volume servers each SeaweedFS cluster has, besides masters, filers and S3 gateways: 0, or 3 to 9
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u16).range(0..=i64::from(VOLUMES_MAX)))]
     pub(crate) seaweedfs: u16,
     /// Mutual TLS for all calls to and between the servers of SeaweedFS
@@ -37,6 +37,8 @@ pub(crate) struct UpOptions {
     /// The same for the content of objects, at gateways and volume servers
     #[arg(long, requires = "seaweedfs_tls")]
     pub(crate) encrypt_content: bool,
+    #[command(flatten)]
+    pub(crate) engines: EngineOptions,
     /// When a process that died is started again: a delay such as 1s or 250ms, or never
     #[arg(long, value_name = "DELAY", default_value = "1s")]
     pub(crate) restart_delay: RestartDelay,
@@ -47,6 +49,13 @@ pub(crate) struct UpOptions {
     /// How long to wait for the tier to open, in seconds
     #[arg(long, value_name = "SECONDS", default_value_t = 120)]
     pub(crate) timeout: u64,
+}
+
+fn mariadb_count(text: &str) -> Result<u16, String> {
+    match text.parse() {
+        Ok(count @ (0 | 2..=MARIADB_MAX)) => Ok(count),
+        _ => Err(format!("use 2 to {MARIADB_MAX}, or 0 for a lab without MariaDB")),
+    }
 }
 
 fn raft_profile() -> impl TypedValueParser<Value = RaftProfile> {

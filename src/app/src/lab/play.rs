@@ -26,11 +26,11 @@ pub(crate) enum Deed {
     Restart,
 }
 
-/// What of a MariaDB node is killed.
+/// What of a node is killed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum KillScope {
-    /// `mariadbd`: a crash of the server.
+    /// A crash of the server.
     #[default]
     Server,
     /// The agent alone.
@@ -110,12 +110,18 @@ fn pids(inventory: &Inventory, deed: Deed, id: &str) -> Result<Vec<u32>, Problem
         };
         return Ok(wanted.into_iter().flatten().collect());
     }
+    if let Some(server) = inventory.servers().find(|server| server.id == id) {
+        let wanted = match deed {
+            Deed::Kill(KillScope::Agent) => [server.agent_pid, None],
+            Deed::Kill(KillScope::All) => [server.agent_pid, server.pid],
+            Deed::Kill(KillScope::Server) | Deed::Freeze | Deed::Thaw | Deed::Restart => [None, server.pid],
+        };
+        return Ok(wanted.into_iter().flatten().collect());
+    }
     let supervisors = inventory.supervisors.iter().map(|it| (&it.id, it.pid));
     let routers = inventory.routers.iter().map(|it| (&it.id, it.pid));
-    let servers = inventory.servers().map(|it| (&it.id, it.pid));
     supervisors
         .chain(routers)
-        .chain(servers)
         .find(|(name, _)| *name == id)
         .map(|(_, pid)| pid.into_iter().collect())
         .ok_or_else(|| Problem::usage(format!("there is no process `{id}` in this lab"), names(inventory)))

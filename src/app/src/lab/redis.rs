@@ -8,18 +8,20 @@ use anyhow::Context as _;
 use quorate_api::pki::CA_CERT;
 use quorate_api::redis::RedisTls;
 use quorate_api::tls::Role;
+use quorate_supervisor::config::RedisPolicy;
 use tokio::process::Command;
 
+use super::agents;
 use super::dir::LabDir;
 use super::inventory::replace_private;
 use super::spec::LabSpec;
 use crate::output::Problem;
 
-/// The cluster's name for the supervisors.
-pub(super) const NAME: &str = "cache";
+/// For a cluster with the policy `cache`.
+const EVICTION: &str = "maxmemory 64mb\nmaxmemory-policy allkeys-lru\n";
 /// Masters; every other server is a replica.
 pub(super) const MASTERS: u16 = 3;
-/// Most Redis servers in a lab.
+/// Most servers in one cluster.
 pub(super) const REDIS_MAX: u16 = 12;
 /// Either will do.
 const PROGRAMS: [&str; 2] = ["redis-server", "valkey-server"];
@@ -31,7 +33,7 @@ pub(super) fn check(servers: u16) -> Result<(), Problem> {
     }
     if servers < 2 * MASTERS {
         return Err(Problem::usage(
-            format!("{servers} Redis servers are no cluster that could lose one"),
+            format!("--redis is {servers}, too few servers for a failover"),
             format!(
                 "{MASTERS} masters with a replica each are {}: --redis {}",
                 2 * MASTERS,
@@ -69,11 +71,12 @@ pub(super) fn configure(dir: &LabDir, spec: &LabSpec) -> anyhow::Result<()> {
         } else {
             format!("port {port}")
         };
+        let eviction = if is_cache(spec, &server.cluster) { EVICTION } else { "" };
         // Coverage: one shard that is away does not take the others' clients with it.
         let text = format!(
             "{listen}\ncluster-port {bus}\nbind 127.0.0.1\ndir \"{data}\"\nsave \"\"\nappendonly yes\n\
              cluster-enabled yes\ncluster-require-full-coverage no\ncluster-node-timeout 5000\nrepl-diskless-sync-delay 0\n\
-             enable-debug-command local\n\
+             enable-debug-command local\n{eviction}\
              proc-title-template \"{{title}} {{config-file}} {{listen-addr}} {{server-mode}}\"\n"
         );
         replace_private(&file(dir, &server.id), text.as_bytes())?;
@@ -92,17 +95,29 @@ pub(super) fn tls(dir: &LabDir, id: &str) -> RedisTls {
     }
 }
 
+fn is_cache(spec: &LabSpec, cluster: &str) -> bool {
+    spec.redis_clusters()
+        .iter()
+        .any(|it| it.name == cluster && it.policy == RedisPolicy::Cache)
+}
+
 fn file(dir: &LabDir, id: &str) -> PathBuf {
     dir.data(id).join("redis.conf")
 }
 
-/// Starts a server's parent, which ends with this process, however that ends.
+/// Starts a server under its agent.
 pub(super) fn command(dir: &LabDir, id: &str) -> anyhow::Result<Command> {
-    let mut command = Command::new("setpriv");
-    let own = env::current_exe().context("finding this program's own file")?;
-    command.args(["--pdeathsig", "KILL"]).arg(own);
-    command.args(["redis", "serve", "--fence-writes"]);
     let spec = LabSpec::load(dir)?.context("the lab has no layout")?;
+    let own = spec
+        .redis_ports()
+        .into_iter()
+        .find(|it| it.id == id)
+        .context("an unknown server")?;
+    let mut command = agents::command(dir, &spec, id, &own.cluster, &own.metrics)?;
+    command.args(["redis", "serve", "--fence-writes"]);
+    if is_cache(&spec, &own.cluster) {
+        command.args(["--restart-timeout=0", "--quarantine-mib=0"]);
+    }
     if spec.redis_tls {
         let RedisTls { ca, cert, key, name } = tls(dir, id);
         command

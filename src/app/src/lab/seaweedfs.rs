@@ -17,25 +17,22 @@ use quorate_supervisor::config::{SeaweedfsConfig, SeaweedfsTls};
 use serde_json::json;
 use tokio::net::TcpStream;
 use tokio::process::Command;
+use tokio::time::Instant;
 
-use super::accounts;
 use super::database::options;
 use super::dir::LabDir;
 use super::inventory::{Inventory, replace_private};
 use super::spec::{LabSpec, WeedPorts, WeedRole};
+use super::{accounts, agents, check};
 use crate::output::Problem;
 
 /// Least volume servers: with a copy on another one, one may be lost, and there is still room for both.
 pub(super) const VOLUMES_MIN: u16 = 3;
 /// Most volume servers in a lab.
 pub(super) const VOLUMES_MAX: u16 = 9;
-/// The filers' account.
-pub(super) const STORE: &str = store::SCHEMA;
-/// The cluster's name for the supervisors.
-pub(super) const NAME: &str = "store";
 /// A bucket of which the routers keep copies.
 pub(super) const KEPT: &str = "models";
-/// One copy on another rack; each volume server of the lab is a rack.
+/// The default: one copy on another rack.
 const REPLICATION: &str = "010";
 /// Size of a volume, in MiB. Small ones leave room for many buckets.
 const VOLUME_MB: u32 = 64;
@@ -43,6 +40,8 @@ const VOLUME_MB: u32 = 64;
 const VOLUMES_EACH: u32 = 100;
 /// Looks for a filer that starts: a minute.
 const START_LOOKS: u32 = 1200;
+/// How long the creation of the filers' database is retried.
+const CREATE_MAX: Duration = Duration::from_secs(60);
 /// Between looks whether a filer, or its store, is there.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
@@ -53,8 +52,8 @@ pub(super) fn check(volumes: u16) -> Result<(), Problem> {
     }
     if volumes < VOLUMES_MIN {
         return Err(Problem::usage(
-            format!("with {volumes} volume servers nothing can be written once one is lost"),
-            format!("have {VOLUMES_MIN} or more: --seaweedfs {VOLUMES_MIN}"),
+            format!("--seaweedfs is {volumes}; writes would stop when one volume server is lost"),
+            format!("use {VOLUMES_MIN} or more: --seaweedfs {VOLUMES_MIN}"),
         ));
     }
     program().map(drop)
@@ -79,7 +78,6 @@ pub(super) fn configure(dir: &LabDir, spec: &LabSpec) -> anyhow::Result<()> {
     if servers.is_empty() {
         return Ok(());
     }
-    accounts::ensure(dir, STORE)?;
     let mut callers: Vec<String> = servers.iter().map(|it| Role::Seaweedfs.dns_name(&it.id)).collect();
     callers.extend(
         spec.supervisor_ports()
@@ -107,16 +105,16 @@ pub(super) fn configure(dir: &LabDir, spec: &LabSpec) -> anyhow::Result<()> {
     replace_private(&identities(dir), &text)
 }
 
-/// What a supervisor knows of it; none if the lab has no SeaweedFS.
-pub(super) fn config(dir: &LabDir, spec: &LabSpec, supervisor: &str) -> Option<SeaweedfsConfig> {
-    let all = spec.weed_ports();
-    let masters = all.iter().filter(|server| server.role == WeedRole::Master);
-    (!all.is_empty()).then(|| SeaweedfsConfig {
+/// A supervisor's settings for one cluster.
+pub(super) fn config(dir: &LabDir, spec: &LabSpec, cluster: &str, supervisor: &str) -> SeaweedfsConfig {
+    let masters = spec.weed_servers(cluster, WeedRole::Master);
+    SeaweedfsConfig {
         // Long enough for a restart; nobody wants to wait for a minute here.
         grace_s: 10,
         tls: spec.seaweedfs_tls.then(|| tls(dir, supervisor)),
-        ..SeaweedfsConfig::usual(masters.map(WeedPorts::both).collect())
-    })
+        default_policy: !spec.engines.no_default_policy,
+        ..SeaweedfsConfig::usual(masters.iter().map(WeedPorts::both).collect())
+    }
 }
 
 fn tls(dir: &LabDir, id: &str) -> SeaweedfsTls {
@@ -137,45 +135,65 @@ fn store_file(dir: &LabDir, id: &str) -> PathBuf {
     dir.data(id).join("filer.toml")
 }
 
-/// Makes the database in which the filers keep their names, and tells them of it.
+/// Gives the filers of each cluster their store, which lets them start.
 pub(super) async fn prepare(dir: &LabDir, inventory: &Inventory) -> anyhow::Result<()> {
-    let Some(seaweedfs) = &inventory.seaweedfs else {
-        return Ok(());
-    };
-    let router = inventory.routers.first().context("the lab has no router")?;
-    let account = accounts::read(dir, STORE)?;
-    let opts = options(&router.rw, &inventory.accounts.admin).context("the router has no address")?;
-    let mut admin = Conn::new(opts).await.context("logging in as `admin`")?;
-    for sql in store::database(&account.password).lines() {
-        admin
-            .query_drop(sql)
-            .await
-            .context("making the database of the filers")?;
-    }
-    admin.disconnect().await?;
-    // Not through `rw`: one filer must see at once what another one has written.
-    let (host, port) = router.tunnel.rsplit_once(':').context("the router has no port")?;
-    let port = port.parse().context("the router's port is no number")?;
-    let text = store::settings(host, port, &account.password);
-    for filer in &seaweedfs.filers {
-        replace_private(&store_file(dir, &filer.id), text.as_bytes())?;
-        // One after the other: filers that find an empty store at the same time give it two names, take each other's for another
-        // store, and carry out each other's changes once more, late. Objects then vanish for moments, or get old content.
-        listens(&filer.address).await?;
+    let spec = LabSpec::load(dir)?.context("the lab has no layout")?;
+    for (index, cluster) in spec.seaweedfs_clusters().iter().enumerate() {
+        let text = match &spec.engines.filer_store {
+            Some(file) => check::filer_store(file)?,
+            None if index == 0 => create_store(dir, inventory, store::SCHEMA).await?,
+            None => create_store(dir, inventory, &store::schema_of(cluster)).await?,
+        };
+        for filer in spec.weed_servers(cluster, WeedRole::Filer) {
+            replace_private(&store_file(dir, &filer.id), text.as_bytes())?;
+            // One after the other: filers that find an empty store at the same time give it two names, take each other's for another
+            // store, and carry out each other's changes once more, late. Objects then vanish for moments, or get old content.
+            listens(&filer).await?;
+        }
     }
     Ok(())
 }
 
-async fn listens(address: &str) -> anyhow::Result<()> {
+/// Creates a database and its account in the first MariaDB cluster, and returns the `filer.toml` for it.
+async fn create_store(dir: &LabDir, inventory: &Inventory, schema: &str) -> anyhow::Result<String> {
+    accounts::ensure(dir, schema)?;
+    let router = inventory.routers.first().context("the lab has no router")?;
+    let account = accounts::read(dir, schema)?;
+    let opts = options(&router.rw, &inventory.accounts.admin).context("the router has no address")?;
+    let create = async || {
+        let mut admin = Conn::new(opts.clone()).await?;
+        for sql in store::database(schema, &account.password).lines() {
+            admin.query_drop(sql).await?;
+        }
+        admin.disconnect().await
+    };
+    // On a busy machine the primary may close for a moment. The statements are idempotent.
+    let deadline = Instant::now() + CREATE_MAX;
+    while let Err(error) = create().await {
+        if Instant::now() >= deadline {
+            return Err(error).context("creating the filers' database");
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+    // Not through `rw`: one filer must see at once what another one has written.
+    let (host, port) = router.tunnel.rsplit_once(':').context("the router has no port")?;
+    let port = port.parse().context("the router's port is no number")?;
+    Ok(store::settings(schema, host, port, &account.password))
+}
+
+async fn listens(filer: &WeedPorts) -> anyhow::Result<()> {
     for _ in 0..START_LOOKS {
-        if TcpStream::connect(address).await.is_ok() {
+        if TcpStream::connect(filer.address()).await.is_ok() {
             return Ok(());
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }
     Err(Problem::new(
-        format!("no filer listens on {address}"),
-        "see the logs of f1 and f2 in the lab's folder",
+        format!("filer {} did not start within a minute", filer.id),
+        format!(
+            "check that its store is reachable; see log/{}.log in the lab's folder",
+            filer.id
+        ),
     )
     .into())
 }
@@ -187,23 +205,27 @@ pub(super) async fn ready(dir: &LabDir, role: WeedRole, id: &str) {
     }
 }
 
-/// Starts a server's parent, which ends with this process, however that ends.
+/// Starts a server under its agent.
 pub(super) fn command(dir: &LabDir, role: WeedRole, id: &str) -> anyhow::Result<Command> {
     let spec = LabSpec::load(dir)?.context("the lab has no layout")?;
     let all = spec.weed_ports();
     let own = all.iter().find(|server| server.id == id).context("an unknown server")?;
-    let others = |role| {
-        let of_role = all.iter().filter(|server| server.role == role);
-        of_role.map(WeedPorts::both).collect::<Vec<_>>().join(",")
-    };
-    let masters = others(WeedRole::Master);
+    let masters = Vec::from_iter(
+        spec.weed_servers(&own.cluster, WeedRole::Master)
+            .iter()
+            .map(WeedPorts::both),
+    )
+    .join(",");
+    let replication = spec.engines.seaweedfs_replication.as_deref().unwrap_or(REPLICATION);
+    // 001 and 002 place all copies in one rack.
+    let rack = if replication.ends_with('0') { id } else { "lab" };
     let data = dir.data(id).display().to_string();
     let further = match role {
         WeedRole::Master => vec![
             "-ip=127.0.0.1".to_owned(),
             format!("-mdir={data}"),
             format!("-peers={masters}"),
-            format!("-defaultReplication={REPLICATION}"),
+            format!("-defaultReplication={replication}"),
             format!("-volumeSizeLimitMB={VOLUME_MB}"),
             // Another leader after 4 s instead of 17 s. Shorter ones elect anew when the machine is busy, and each time nothing can be
             // written for 15 s.
@@ -217,7 +239,7 @@ pub(super) fn command(dir: &LabDir, role: WeedRole, id: &str) -> anyhow::Result<
             "-ip=127.0.0.1".to_owned(),
             format!("-dir={data}"),
             format!("-mserver={masters}"),
-            format!("-rack={id}"),
+            format!("-rack={rack}"),
             format!("-max={VOLUMES_EACH}"),
         ],
         WeedRole::Filer => vec!["-ip=127.0.0.1".to_owned(), format!("-master={masters}")],
@@ -232,10 +254,8 @@ pub(super) fn command(dir: &LabDir, role: WeedRole, id: &str) -> anyhow::Result<
         .clone()
         .filter(|_| spec.encrypt_content && role != WeedRole::Master);
     let gateway = tls.iter().filter(|_| role == WeedRole::Gateway);
-    let mut command = Command::new("setpriv");
+    let mut command = agents::command(dir, &spec, id, &own.cluster, &own.metrics)?;
     command
-        .args(["--pdeathsig", "KILL"])
-        .arg(env::current_exe().context("finding this program's own file")?)
         .args(["storage", "serve", "--master", &masters])
         .args(own_files.iter().flat_map(Tls::client_flags))
         .args(tls.iter().flat_map(Tls::restart_flags))
@@ -257,7 +277,10 @@ pub(super) fn command(dir: &LabDir, role: WeedRole, id: &str) -> anyhow::Result<
 
 /// Each gateway begins with another filer. It asks the first one for every lock, even when that one is lost.
 fn filers_of(all: &[WeedPorts], gateway: &WeedPorts) -> String {
-    let of = |role| all.iter().filter(move |server| server.role == role);
+    let of = |role| {
+        all.iter()
+            .filter(move |server| server.role == role && server.cluster == gateway.cluster)
+    };
     let nth = of(WeedRole::Gateway).position(|server| server.id == gateway.id);
     let mut filers: Vec<String> = of(WeedRole::Filer).map(WeedPorts::both).collect();
     let first = nth.unwrap_or_default() % filers.len().max(1);

@@ -1,12 +1,10 @@
 //! `lab status`: who runs where, and what the supervisors say.
 
-use std::fmt::Write as _;
-
 use quorate_api::client::Client;
 use quorate_api::rest::{PhaseView, StatusView};
 
 use super::dir::LabDir;
-use super::inventory::Inventory;
+use super::inventory::{Inventory, RouterEntry};
 use crate::cli::connect::problem;
 use crate::cli::status::print as print_status;
 use crate::output::{Console, Exit, Tone, table};
@@ -71,10 +69,13 @@ pub(crate) fn print_addresses(console: Console, dir: &LabDir, inventory: &Invent
         console.line(format_args!("look:    {api}/ in a browser, with the token in {token}"));
     }
     console.line(format_args!("ask:     quorate --lab {} status", dir.path().display()));
-    console.line(format_args!(
-        "play:    quorate --lab {} lab kill m1",
-        dir.path().display()
-    ));
+    let nodes = inventory.mariadb.iter().map(|it| &it.id);
+    if let Some(id) = nodes.chain(inventory.servers().map(|it| &it.id)).next() {
+        console.line(format_args!(
+            "play:    quorate --lab {} lab kill {id}",
+            dir.path().display()
+        ));
+    }
 }
 
 /// What the supervisors wait for, in words; none while they do not answer.
@@ -129,15 +130,39 @@ fn rows(inventory: &Inventory) -> Vec<Vec<(String, Tone)>> {
             row(&format!("{} agent", it.id), it.agent_pid, it.door.clone()),
         ]
     });
-    let routers = inventory.routers.iter().map(|it| {
-        let mut addresses = format!("rw {}  ro {}  tunnel {}", it.rw, it.ro, it.tunnel);
-        for (name, address) in [("redis", &it.redis), ("cache", &it.cache), ("s3", &it.s3)] {
-            if let Some(address) = address {
-                let _ = write!(addresses, "  {name} {address}");
-            }
-        }
-        row(&it.id, it.pid, addresses)
+    let routers = inventory
+        .routers
+        .iter()
+        .map(|it| row(&it.id, it.pid, router_addresses(it)));
+    let servers = inventory.servers().map(|it| match &it.cluster {
+        Some(cluster) => row(&it.id, it.pid, format!("{} ({cluster})", it.address)),
+        None => row(&it.id, it.pid, it.address.clone()),
     });
-    let servers = inventory.servers().map(|it| row(&it.id, it.pid, it.address.clone()));
     supervisors.chain(nodes).chain(routers).chain(servers).collect()
+}
+
+fn router_addresses(router: &RouterEntry) -> String {
+    let mut all = Vec::new();
+    if !router.rw.is_empty() {
+        all.push(format!("rw {}  ro {}  tunnel {}", router.rw, router.ro, router.tunnel));
+    }
+    // The runner of an earlier release writes no `listeners`.
+    if router.listeners.is_empty() {
+        let first = [("redis", &router.redis), ("cache", &router.cache), ("s3", &router.s3)];
+        all.extend(
+            first
+                .iter()
+                .filter_map(|(name, address)| Some(format!("{name} {}", address.as_ref()?))),
+        );
+    }
+    for listener in &router.listeners {
+        let (kind, address) = (listener.kind.name(), &listener.address);
+        all.push(
+            match router.listeners.iter().filter(|it| it.kind == listener.kind).count() {
+                1 => format!("{kind} {address}"),
+                _ => format!("{kind} {address} ({})", listener.cluster),
+            },
+        );
+    }
+    all.join("  ")
 }

@@ -5,14 +5,17 @@ use std::path::{Path, PathBuf};
 use quorate_api::redis::RedisTls;
 use quorate_supervisor::config::SeaweedfsConfig;
 
-use super::spec::{LabSpec, RedisPorts, WeedRole};
+use super::spec::{LabSpec, WeedRole};
 use super::{LabDir, redis, seaweedfs};
 use crate::output::Problem;
 
-/// All Redis servers of a lab; none without a lab.
-pub(crate) fn redis_servers(lab: Option<&Path>) -> anyhow::Result<Vec<String>> {
-    let servers = |spec: LabSpec| spec.redis_ports().iter().map(RedisPorts::address).collect();
-    Ok(load(lab)?.map(servers).unwrap_or_default())
+/// The servers of one of a lab's Redis Clusters; none without a lab.
+pub(crate) fn redis_servers(lab: Option<&Path>, cluster: Option<&str>) -> anyhow::Result<Vec<String>> {
+    let Some(spec) = load(lab)? else { return Ok(Vec::new()) };
+    let names = Vec::from_iter(spec.redis_clusters().into_iter().map(|it| it.name));
+    Ok(choose("redis", &names, cluster)?
+        .map(|name| spec.redis_addresses(&name))
+        .unwrap_or_default())
 }
 
 /// How the Redis servers of a lab are spoken to, if they encrypt.
@@ -27,22 +30,41 @@ pub(crate) fn redis_tls(lab: Option<&Path>) -> anyhow::Result<Option<RedisTls>> 
 }
 
 /// How the SeaweedFS of a lab is reached: as its first supervisor does it. None without a lab.
-pub(crate) fn seaweedfs_access(lab: Option<&Path>) -> anyhow::Result<Option<SeaweedfsConfig>> {
+pub(crate) fn seaweedfs_access(lab: Option<&Path>, cluster: Option<&str>) -> anyhow::Result<Option<SeaweedfsConfig>> {
     let (Some(dir), Some(spec)) = (lab, load(lab)?) else {
         return Ok(None);
     };
     let (dir, first) = (LabDir::at(dir)?, spec.supervisor_ports().into_iter().next());
-    Ok(first.and_then(|first| seaweedfs::config(&dir, &spec, &first.id)))
+    let name = choose("seaweedfs", &spec.seaweedfs_clusters(), cluster)?;
+    Ok(first
+        .zip(name)
+        .map(|(first, name)| seaweedfs::config(&dir, &spec, &name, &first.id)))
 }
 
 /// The working directory of a lab's first filer, if there is one.
-pub(crate) fn filer_dir(lab: Option<&Path>) -> anyhow::Result<Option<PathBuf>> {
+pub(crate) fn filer_dir(lab: Option<&Path>, cluster: Option<&str>) -> anyhow::Result<Option<PathBuf>> {
     let (Some(dir), Some(spec)) = (lab, load(lab)?) else {
         return Ok(None);
     };
     let dir = LabDir::at(dir)?;
-    let filer = spec.weed_ports().into_iter().find(|it| it.role == WeedRole::Filer);
+    let name = choose("seaweedfs", &spec.seaweedfs_clusters(), cluster)?;
+    let filer = name.and_then(|name| spec.weed_servers(&name, WeedRole::Filer).into_iter().next());
     Ok(filer.map(|filer| dir.data(&filer.id)))
+}
+
+/// The cluster that `wanted` (`NAME` or `ENGINE/NAME`) selects; none if the lab lacks the engine.
+fn choose(engine: &str, names: &[String], wanted: Option<&str>) -> Result<Option<String>, Problem> {
+    let what = match wanted.map(|it| it.strip_prefix(&format!("{engine}/")).unwrap_or(it)) {
+        _ if names.is_empty() => return Ok(None),
+        None if names.len() == 1 => return Ok(names.first().cloned()),
+        Some(name) if names.iter().any(|it| it == name) => return Ok(Some(name.to_owned())),
+        Some(name) => format!("the lab has no {engine} cluster `{name}`"),
+        None => format!("the lab has {} {engine} clusters", names.len()),
+    };
+    Err(Problem::usage(
+        what,
+        format!("use --cluster with one of: {}", names.join(", ")),
+    ))
 }
 
 fn load(lab: Option<&Path>) -> anyhow::Result<Option<LabSpec>> {

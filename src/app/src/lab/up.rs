@@ -4,6 +4,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 use tokio::time::Instant;
 
@@ -148,7 +149,10 @@ async fn open(dir: &LabDir, runner: &mut Child, limit: Duration, progress: &mut 
         }
         if let Some(inventory) = Inventory::load(dir)? {
             progress.stage(stage(&inventory).await);
-            if database::are_writable(&inventory, LOOK_MAX).await? && all_vote(&inventory).await {
+            if database::are_writable(&inventory, LOOK_MAX).await
+                && all_vote(&inventory).await
+                && routers_listen(&inventory).await
+            {
                 if !inventory.redis.is_empty() {
                     progress.stage("forming the Redis Cluster");
                     form::form(dir, &inventory).await?;
@@ -177,9 +181,18 @@ async fn open(dir: &LabDir, runner: &mut Child, limit: Duration, progress: &mut 
 /// Two supervisors open the tier. Until the third has joined, the loss of one of them ends the quorum.
 async fn all_vote(inventory: &Inventory) -> bool {
     show::status(inventory).await.is_ok_and(|view| {
-        let mut supervisors = view.clusters.iter().flat_map(|cluster| &cluster.supervisors);
-        supervisors.all(|supervisor| supervisor.role.votes())
+        let voters = view.supervisors().iter().filter(|supervisor| supervisor.role.votes());
+        view.has_quorum() && voters.count() == inventory.supervisors.len()
     })
+}
+
+async fn routers_listen(inventory: &Inventory) -> bool {
+    for listener in inventory.routers.iter().flat_map(|router| &router.listeners) {
+        if TcpStream::connect(&listener.address).await.is_err() {
+            return false;
+        }
+    }
+    true
 }
 
 async fn stage(inventory: &Inventory) -> String {

@@ -24,7 +24,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::UpOptions;
 use super::dir::LabDir;
 use super::inventory::Inventory;
-use super::spec::RestartDelay;
+use super::spec::{EngineOptions, RestartDelay};
 use super::up::{self, Until};
 use super::{accounts, database, down, process, redis as lab_redis, show};
 use crate::cli::status::print as print_status;
@@ -93,6 +93,7 @@ async fn perform(console: Console, dir: &LabDir, options: DemoOptions) -> anyhow
         seaweedfs: volume_servers,
         seaweedfs_tls: false,
         encrypt_content: false,
+        engines: EngineOptions::default(),
         routers: 1,
         restart_delay: RestartDelay::After(Duration::from_secs(1)),
         raft_profile: quorate_supervisor::config::RaftProfile::default(),

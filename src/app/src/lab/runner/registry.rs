@@ -8,7 +8,7 @@ use crate::lab::dir::LabDir;
 use crate::lab::dir::TOKEN;
 use crate::lab::inventory::{Accounts, Inventory, NodeEntry, RouterEntry, SeaweedEntry, ServerEntry, SupervisorEntry};
 use crate::lab::process;
-use crate::lab::spec::{LabSpec, WeedPorts, WeedRole};
+use crate::lab::spec::{LabSpec, ListenerKind, RouterPorts, WeedPorts, WeedRole};
 
 /// Owns `lab.json`.
 #[derive(Debug)]
@@ -39,20 +39,11 @@ impl Registry {
             metrics: format!("http://{}/metrics", it.metrics),
             id: it.id,
         });
-        let routers = spec.router_ports().into_iter().map(|it| RouterEntry {
-            cluster: several.then_some(it.cluster.name),
-            id: it.id,
-            pid: None,
-            rw: it.rw,
-            ro: it.ro,
-            tunnel: it.tunnel,
-            metrics: format!("http://{}/metrics", it.admin),
-            redis: it.redis.as_ref().map(|[store, _]| store.clone()),
-            cache: it.redis.map(|[_, cache]| cache),
-            s3: it.s3,
-        });
+        let routers = spec.router_ports().into_iter().map(|it| router(spec, &it));
         let redis = spec.redis_ports().into_iter().map(|it| ServerEntry {
             address: it.address(),
+            cluster: (spec.redis_clusters().len() > 1).then_some(it.cluster),
+            metrics: format!("http://{}/metrics", it.metrics),
             id: it.id,
             pid: None,
             agent_pid: None,
@@ -140,6 +131,25 @@ impl Registry {
     }
 }
 
+fn router(spec: &LabSpec, ports: &RouterPorts) -> RouterEntry {
+    let mysql = |address: &str| if spec.mariadb > 0 { address } else { "" }.to_owned();
+    let first = |kind| ports.listener(kind, None).map(str::to_owned);
+    RouterEntry {
+        id: ports.id.clone(),
+        cluster: (spec.clusters().len() > 1).then(|| ports.cluster.name.clone()),
+        pid: None,
+        rw: mysql(&ports.rw),
+        ro: mysql(&ports.ro),
+        tunnel: mysql(&ports.tunnel),
+        metrics: format!("http://{}/metrics", ports.admin),
+        redis: first(ListenerKind::Redis),
+        cache: first(ListenerKind::Cache),
+        replicated: first(ListenerKind::Replicated),
+        s3: first(ListenerKind::S3),
+        listeners: ports.listeners.clone(),
+    }
+}
+
 fn seaweedfs(spec: &LabSpec) -> Option<SeaweedEntry> {
     let all = spec.weed_ports();
     let of = |role| {
@@ -149,6 +159,8 @@ fn seaweedfs(spec: &LabSpec) -> Option<SeaweedEntry> {
             pid: None,
             agent_pid: None,
             address: server.address(),
+            cluster: (spec.seaweedfs_clusters().len() > 1).then(|| server.cluster.clone()),
+            metrics: format!("http://{}/metrics", server.metrics),
         };
         servers.map(entry).collect()
     };

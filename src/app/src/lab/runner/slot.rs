@@ -173,13 +173,7 @@ impl Slot {
 
     /// This program, or another build of it, in one of its roles.
     fn own(&self, verb: &str) -> anyhow::Result<Command> {
-        let other = self.dir.program(&self.id);
-        let program = if other.exists() {
-            other
-        } else {
-            std::env::current_exe().context("finding this program's own file")?
-        };
-        let mut command = Command::new(program);
+        let mut command = Command::new(self.dir.program(&self.id)?);
         command
             .arg(verb)
             .arg("--config")
