@@ -11,8 +11,8 @@ use quorate_model::Moment;
 use super::say;
 use crate::checkers::{lost_writes, stored_ids, write_gap};
 use crate::lab::Lab;
-use crate::sim::Rng;
 use crate::workloads::SetWorkload;
+use quorate_testkit::Rng;
 
 /// From the beginning of one disturbance to that of the next.
 pub(super) const PERIOD: Duration = Duration::from_secs(15);

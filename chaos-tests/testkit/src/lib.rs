@@ -5,6 +5,7 @@
 //!   scratch        temporary directories, on tmpfs where possible
 //!   template       directories that are built once and cached between runs
 //!   mariadb        a plain `mariadbd` that ends with its test
+//!   rng            seeded random numbers that are the same in every build
 //!   prerequisite   failures that name a missing program or privilege
 //! ```
 //!
@@ -13,10 +14,12 @@
 mod mariadb;
 mod ports;
 mod prerequisite;
+mod rng;
 mod scratch;
 mod template;
 
 pub use mariadb::{Mariadb, mariadb_template};
 pub use ports::{free_address, free_port, free_port_at, free_port_block};
 pub use prerequisite::{program, require_root};
+pub use rng::Rng;
 pub use scratch::scratch;

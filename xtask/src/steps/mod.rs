@@ -98,7 +98,8 @@ pub(crate) const ALL: &[Step] = &[
     check("clippy", "no warning in any target", clippy::run),
     check("generated", "docs/reference is what the code generates", generated::run),
     check("doctests", "the examples in the documentation run", doctests::run).at(Level::Verify, &[]),
-    check("simulation", "seeded faults in virtual time", simulation::run).at(Level::Test, &["mariadb"]),
+    check("simulation", "seeded faults in virtual time", simulation::run)
+        .at(Level::Test, &["mariadb", "redis", "seaweedfs"]),
     check("rustdoc", "the documentation builds without a warning", rustdoc::run).at(Level::Verify, &[STATIC]),
     check("clippy-variants", "no warning behind a feature", clippy::run_variants).at(Level::Verify, &[STATIC]),
     check("fuzz", "a minute of generated input for the Redis parsers", fuzz::run).at(Level::Verify, &["redis"]),

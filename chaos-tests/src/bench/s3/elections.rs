@@ -10,7 +10,7 @@ use quorate_api::clock::Clock;
 use crate::bench::stalls::{Busy, PERIOD};
 use crate::bench::{Figure, Unit};
 use crate::seaweedfs::{Layout, Store};
-use crate::sim::Rng;
+use quorate_testkit::Rng;
 
 /// In milliseconds; the heartbeat is a tenth. The last is that of the lab and the manifests.
 const TIMEOUTS: [u32; 3] = [500, 1000, 3000];

@@ -1,0 +1,227 @@
+//! What every host is: its clock, its disk, and the process on it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_agent::machine::{self as agent, Binlog, Door, Durable, Target};
+use quorate_model::{
+    AgentReport, DoorState, Incarnation, NodeId, OperationId, RouteTable, RouterId, RouterReport, SupervisorId,
+};
+use quorate_router::machine as router;
+use quorate_supervisor::machine as supervisor;
+
+use super::event::What;
+use super::nodes::database::{Disk, Server};
+use crate::kernel::Rng;
+use crate::kernel::clock::{Clock, Micros};
+
+/// One node: its disk, its server, its agent.
+#[derive(Debug)]
+pub(crate) struct Node {
+    pub(crate) id: NodeId,
+    pub(crate) server_id: u32,
+    /// Which data directory.
+    pub(crate) incarnation: Incarnation,
+    pub(crate) clock: Clock,
+    pub(crate) disk: Disk,
+    pub(crate) server: Option<Server>,
+    /// The server's process stands still, and what came to it meanwhile.
+    pub(crate) frozen: bool,
+    pub(crate) freezes: u64,
+    pub(crate) icebox: Vec<What>,
+    /// The disk takes nothing until then.
+    pub(crate) stalled_until: Micros,
+    /// How long the applier takes for one transaction.
+    pub(crate) apply: Micros,
+    /// The last stop was a power cut.
+    pub(crate) power_cut: bool,
+    /// What its server starts with.
+    pub(crate) binlog: Binlog,
+    pub(crate) agent: AgentBox,
+    /// What this node receives, as a replica.
+    pub(crate) stream: Stream,
+    /// Tunnels that this node's door has let in, as a primary.
+    pub(crate) tunnels: BTreeMap<usize, u64>,
+}
+
+/// The agent process and its file.
+#[derive(Debug)]
+pub(crate) struct AgentBox {
+    pub(crate) machine: Option<agent::Machine>,
+    pub(crate) life: u32,
+    pub(crate) durable: Durable,
+    /// On its way to the disk.
+    pub(crate) writing: Vec<Durable>,
+    pub(crate) door: Door,
+    pub(crate) relay: Option<Target>,
+    pub(crate) last_report: Option<Box<AgentReport>>,
+    /// The copy of another node's data that is being made.
+    pub(crate) rebuild: Option<agent::Job>,
+    pub(crate) wake_at: Micros,
+    pub(crate) cancelled: BTreeSet<u64>,
+    /// A planned stop: it comes back by itself.
+    pub(crate) comes_back: bool,
+}
+
+impl Node {
+    pub(crate) fn new(at: usize, clock: Clock, rng: &mut Rng) -> Self {
+        Self {
+            id: NodeId::new(format!("m{}", at + 1)),
+            server_id: 11 + u32::try_from(at).unwrap_or(0),
+            incarnation: Incarnation::new(format!("i{}", at + 1)),
+            clock,
+            disk: Disk::default(),
+            server: None,
+            frozen: false,
+            freezes: 0,
+            icebox: Vec::new(),
+            stalled_until: 0,
+            apply: rng.range(100, 2_000),
+            power_cut: false,
+            binlog: Binlog::Truncated,
+            agent: AgentBox {
+                machine: None,
+                life: 0,
+                durable: Durable::default(),
+                writing: Vec::new(),
+                door: Door::closed(),
+                relay: None,
+                last_report: None,
+                rebuild: None,
+                wake_at: Micros::MAX,
+                cancelled: BTreeSet::new(),
+                comes_back: true,
+            },
+            stream: Stream::default(),
+            tunnels: BTreeMap::new(),
+        }
+    }
+
+    /// The epoch under which the door lets replicas in.
+    pub(crate) const fn door_epoch(&self) -> Option<u64> {
+        match self.agent.door.state {
+            DoorState::Replicas { epoch } | DoorState::Open { epoch } => Some(epoch.0),
+            DoorState::Closed | DoorState::ReadOnly { .. } => None,
+        }
+    }
+}
+
+/// What a replica receives.
+#[derive(Debug, Default)]
+pub(crate) struct Stream {
+    /// Which stream; grows.
+    pub(crate) number: u64,
+    pub(crate) source: Option<usize>,
+    pub(crate) epoch: Option<u64>,
+    /// True time of the last byte, while a stream stands.
+    pub(crate) last_byte: Option<Micros>,
+    pub(crate) stalled: Option<Micros>,
+    /// No look at a stream that does not flow before then.
+    pub(crate) next_look: Micros,
+    /// An attempt to connect is under way.
+    pub(crate) trying: bool,
+}
+
+/// One supervisor.
+#[derive(Debug)]
+pub(crate) struct SupervisorBox {
+    pub(crate) id: SupervisorId,
+    pub(crate) clock: Clock,
+    pub(crate) machine: Option<supervisor::Machine>,
+    pub(crate) life: u32,
+    /// How much of the log it has applied; on disk.
+    pub(crate) applied: usize,
+    /// The term in which it believes that it leads.
+    pub(crate) leads: Option<u64>,
+    /// Proposals whose outcome it was not told.
+    pub(crate) limbo: Vec<OperationId>,
+    pub(crate) ticking: bool,
+}
+
+impl SupervisorBox {
+    pub(crate) const fn new(id: SupervisorId, clock: Clock) -> Self {
+        Self {
+            id,
+            clock,
+            machine: None,
+            life: 0,
+            applied: 0,
+            leads: None,
+            limbo: Vec::new(),
+            ticking: false,
+        }
+    }
+}
+
+/// One router.
+#[derive(Debug)]
+pub(crate) struct RouterBox {
+    pub(crate) id: RouterId,
+    pub(crate) clock: Clock,
+    pub(crate) machine: Option<router::Machine>,
+    pub(crate) life: u32,
+    pub(crate) disk: Option<RouteTable>,
+    /// The table that connections read.
+    pub(crate) table: Option<RouteTable>,
+    /// No connection below this epoch may be opened.
+    pub(crate) floor: u64,
+    pub(crate) last_report: Option<RouterReport>,
+    pub(crate) ticking: bool,
+}
+
+impl RouterBox {
+    pub(crate) const fn new(id: RouterId, clock: Clock) -> Self {
+        Self {
+            id,
+            clock,
+            machine: None,
+            life: 0,
+            disk: None,
+            table: None,
+            floor: 0,
+            last_report: None,
+            ticking: false,
+        }
+    }
+}
+
+/// One client.
+#[derive(Debug)]
+pub(crate) struct Client {
+    pub(crate) router: usize,
+    pub(crate) reader: bool,
+    pub(crate) session: Option<Session>,
+    /// Tells a present timer from an old one.
+    pub(crate) turn: u64,
+    pub(crate) asked: Option<Asked>,
+    /// Successful answers so far, for the progress check.
+    pub(crate) answers: u64,
+}
+
+/// A connection through the router and a door.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Session {
+    pub(crate) number: u64,
+    pub(crate) node: usize,
+    pub(crate) epoch: u64,
+    pub(crate) boot: u64,
+}
+
+/// A question under way.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Asked {
+    pub(crate) at: Micros,
+    pub(crate) write: Option<u64>,
+}
+
+impl Client {
+    pub(crate) const fn new(router: usize, reader: bool) -> Self {
+        Self {
+            router,
+            reader,
+            session: None,
+            turn: 0,
+            asked: None,
+            answers: 0,
+        }
+    }
+}

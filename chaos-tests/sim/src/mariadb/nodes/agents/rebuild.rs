@@ -1,0 +1,78 @@
+//! A node's data directory is replaced by a copy of another node's.
+
+use quorate_agent::machine::{Event, Identity, Job};
+
+use crate::mariadb::event::What;
+use crate::mariadb::world::World;
+
+/// A new server id is none that was ever in use.
+const NEXT_SERVER: u32 = 100;
+
+impl World {
+    pub(super) fn rebuild(&mut self, at: usize, job: Option<Job>) {
+        self.trace.say(self.now, || format!("m{}: rebuild {job:?}", at + 1));
+        let life = self.nodes[at].agent.life;
+        self.nodes[at].agent.rebuild.clone_from(&job);
+        let wait = self.rng.range(1_000, 3_000_000);
+        if let Some(job) = job {
+            self.after(wait, What::Rebuilt { node: at, life, job });
+        } else {
+            let event = Box::new(Event::RebuildEnded { placed: None });
+            self.after(wait / 1_000, What::Agent { node: at, life, event });
+        }
+    }
+
+    /// The copy takes the place of the old directory, unless the source cannot be copied: then it is tried again.
+    pub(crate) fn rebuilt(&mut self, at: usize, life: u32, job: Job) {
+        if self.nodes[at].agent.life != life || self.nodes[at].agent.rebuild.as_ref() != Some(&job) {
+            return;
+        }
+        let source = self.node_of(&job.source).filter(|source| {
+            let server = self.nodes[*source].server.as_ref();
+            server.is_some_and(|server| server.answering)
+                && !self.nodes[*source].frozen
+                && self.agent_works(*source)
+                && self.network.both(at, *source)
+        });
+        let Some(source) = source else {
+            self.after(500_000, What::Rebuilt { node: at, life, job });
+            return;
+        };
+        if self.nodes[at].server.is_some() {
+            self.breach(
+                "shell",
+                format!("the data directory of m{} is replaced under its server", at + 1),
+            );
+            return;
+        }
+        self.judge_giving_up(at);
+        let disk = self.nodes[source].disk.copy();
+        let node = &mut self.nodes[at];
+        node.agent.rebuild = None;
+        node.disk = disk;
+        node.server_id += NEXT_SERVER;
+        node.incarnation = job.incarnation(&node.id);
+        let placed = Some(Identity {
+            node: node.id.clone(),
+            incarnation: node.incarnation.clone(),
+            server_id: node.server_id,
+        });
+        self.agent_hears(at, life, Event::RebuildEnded { placed });
+    }
+
+    /// I12: a directory that is given up holds no acknowledged write that nobody else has.
+    fn judge_giving_up(&mut self, at: usize) {
+        let held = |node: usize, seq, uid| self.nodes[node].disk.find(seq).is_some_and(|txn| txn.uid == uid);
+        let only = self.oracle.promised.iter().find(|promise| {
+            let elsewhere = (0..self.nodes.len()).any(|other| other != at && held(other, promise.seq, promise.uid));
+            held(at, promise.seq, promise.uid) && !elsewhere
+        });
+        if let Some(seq) = only.map(|promise| promise.seq) {
+            let what = format!(
+                "m{} gives up its directory with the only copy of the acknowledged write {seq}",
+                at + 1
+            );
+            self.breach("I12", what);
+        }
+    }
+}

@@ -1,0 +1,23 @@
+//! The Redis simulation. The controller, the agents' decisions and the router's acknowledgement rule are the real ones.
+//!
+//! ```text
+//!   driver ─┐                 polls, repairs and jobs of the supervisors
+//!   agent ──┼─► servers       the model, and the oracle that judges every change of it
+//!   router ─┘                 asynchronous and replicated writes
+//! ```
+
+mod agent;
+mod cluster;
+mod driver;
+mod faults;
+pub mod model;
+mod oracle;
+mod router;
+mod sabotage;
+mod servers;
+
+pub use cluster::{Redis, Setup, run};
+pub use faults::Fault;
+pub use sabotage::Sabotage;
+
+type Tier = crate::tier::Supervisors<quorate_supervisor::redis::RedisController>;

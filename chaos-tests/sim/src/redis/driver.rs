@@ -1,0 +1,201 @@
+//! The supervisors' IO: polls the model, and executes the controller's actions one step at a time.
+
+use quorate_model::redis::{Sights, Step, Task, Trouble};
+use quorate_planner::redis::{Offsets, switchover_target};
+use quorate_supervisor::redis::operation::{ErrorKind, OperationError};
+use quorate_supervisor::redis::{Action, Failure, Observation, Outcome, RedisController, Repaired};
+
+use super::Tier;
+use super::model::{Model, node, piece};
+use super::oracle::Actor;
+use super::servers::{Servers, latency};
+use crate::kernel::clock::Micros;
+use crate::tier::{Execution, MS, Progress, SECOND, Started, VOTERS};
+
+/// Between the commands of a job.
+const JOB_PACE: Micros = 400 * MS;
+/// The time to migrate the keys of a slot that was left open.
+const FINISH_TIME: Micros = 4 * SECOND;
+
+#[derive(Debug)]
+struct Running {
+    started: Started<RedisController>,
+    /// When its last step ended.
+    since: Micros,
+    results: Vec<Repaired>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Driver {
+    /// When each supervisor's last poll ends.
+    polled: [Micros; VOTERS],
+    running: Vec<Running>,
+    /// The attempt that holds the migration lock.
+    mover: Option<Execution>,
+    /// Attempts at jobs that are to stop.
+    stopping: Vec<Execution>,
+}
+
+fn error(kind: ErrorKind) -> OperationError {
+    OperationError {
+        kind,
+        what: format!("{kind:?}"),
+        remedy: String::new(),
+    }
+}
+
+impl Driver {
+    pub(super) fn is_repairing(&self) -> bool {
+        self.running
+            .iter()
+            .any(|it| matches!(it.started.action, Action::Repair { .. }))
+    }
+
+    pub(super) fn step(&mut self, tier: &mut Tier, servers: &mut Servers) {
+        for started in std::mem::take(&mut tier.started) {
+            if matches!(started.action, Action::StopJob(_)) {
+                let all = self.running.iter().map(|it| it.started.execution);
+                self.stopping
+                    .extend(all.filter(|it| it.supervisor == started.execution.supervisor));
+            }
+            self.running.push(Running {
+                started,
+                since: tier.now,
+                results: Vec::new(),
+            });
+        }
+        for mut running in std::mem::take(&mut self.running) {
+            let outcome = match tier.progress(running.started.execution) {
+                Progress::Gone => continue,
+                Progress::Suspended => None,
+                Progress::Running | Progress::Cancelled => self.advance(tier, servers, &mut running),
+            };
+            match outcome {
+                Some(outcome) => tier.finish(running.started.execution, outcome),
+                None => self.running.push(running),
+            }
+        }
+        if self.mover.take_if(|it| tier.progress(*it) == Progress::Gone).is_some() {
+            servers.model.interrupt_migration();
+        }
+        for (at, polled) in self.polled.iter_mut().enumerate() {
+            let due = tier
+                .poll(at)
+                .filter(|poll| u128::from(tier.now.saturating_sub(*polled)) >= poll.interval().as_micros());
+            if let Some(generation) = due.map(|poll| poll.generation) {
+                let sights = servers.poll(tier, at);
+                *polled = tier.now + latency(&sights);
+                tier.observe(at, latency(&sights), Observation::Polled { sights, generation });
+            }
+        }
+    }
+
+    fn advance(&mut self, tier: &mut Tier, servers: &mut Servers, running: &mut Running) -> Option<Outcome> {
+        let execution = running.started.execution;
+        match &running.started.action {
+            Action::Repair { findings, sights } => {
+                if let Some(finding) = findings.get(running.results.len()) {
+                    let result = running.repair(tier, servers, finding, sights)?;
+                    running.results.push(result);
+                    running.since = tier.now;
+                }
+                let has_ended =
+                    running.results.len() == findings.len() || tier.progress(execution) == Progress::Cancelled;
+                has_ended.then(|| Outcome::Repaired(running.results.clone()))
+            }
+            Action::Bar { nodes, sights } => {
+                let steps = nodes.iter().map(|node| Step::Bar {
+                    node: node.clone(),
+                    barred: true,
+                });
+                let barred =
+                    steps.filter(|step| servers.execute(tier, Actor::Supervisor, execution.supervisor, step, sights));
+                Some(Outcome::Done(barred.count() == nodes.len()))
+            }
+            Action::Job { .. } if tier.now < running.since + JOB_PACE => None,
+            Action::Job { task, eligibility, .. } => {
+                running.since = tier.now;
+                let result = match task {
+                    _ if !tier.confirm_leadership(execution) => Err(error(ErrorKind::NoQuorum)),
+                    _ if self.stopping.contains(&execution) && !servers.model.is_migrating() => {
+                        Err(OperationError::cancelled())
+                    }
+                    Task::Switchover { to, .. } if servers.model.leads(node(to)) => Ok(()),
+                    Task::Switchover { from, to } => {
+                        let mut sights = servers.poll(tier, execution.supervisor);
+                        Offsets::default().exclude(&mut sights, eligibility);
+                        let step = switchover_target(&sights, from, Some(to)).map(|node| Step::HandOver {
+                            node,
+                            from: from.clone(),
+                        });
+                        let is_done = step.is_ok_and(|step| {
+                            servers.execute(tier, Actor::Operator, execution.supervisor, &step, &sights)
+                        });
+                        is_done.then_some(()).ok_or_else(|| error(ErrorKind::Refused))
+                    }
+                    Task::Reshard { shifts, anchor } => {
+                        let slot = shifts.first()?.slots.iter().next()?;
+                        self.migrate(&mut servers.model, execution, piece(slot), piece((*anchor)?))
+                            .then_some(Ok(()))?
+                    }
+                    _ => Err(error(ErrorKind::Invalid)),
+                };
+                Some(Outcome::Job {
+                    result,
+                    output: Vec::new(),
+                })
+            }
+            Action::Search { .. } | Action::StopJob(_) | Action::CountTakeovers(_) => Some(Outcome::Done(true)),
+        }
+    }
+
+    /// Migrates `piece` to the owner of `anchor` by one command, and returns whether it has arrived.
+    fn migrate(&mut self, model: &mut Model, execution: Execution, piece: usize, anchor: usize) -> bool {
+        if self.mover.replace(execution) != Some(execution) {
+            model.interrupt_migration();
+        }
+        let [to] = model.claimants(anchor)[..] else {
+            return false;
+        };
+        model.begin_migration(piece, to);
+        model.continue_migration();
+        model.claimants(piece) == [to] && !model.is_migrating()
+    }
+}
+
+impl Running {
+    /// Repairs one finding; none while that is in progress.
+    fn repair(&self, tier: &mut Tier, servers: &mut Servers, finding: &Trouble, sights: &Sights) -> Option<Repaired> {
+        let execution = self.started.execution;
+        let is_cancelled = tier.progress(execution) == Progress::Cancelled;
+        let moves_keys = finding
+            .next_steps()
+            .iter()
+            .any(|step| matches!(step, Step::Finish { .. }));
+        if moves_keys && !is_cancelled && tier.now < self.since + FINISH_TIME {
+            return None;
+        }
+        let mut result = Repaired::default();
+        for step in finding.next_steps() {
+            let failure = if is_cancelled {
+                Failure::Interrupted
+            } else if !tier.confirm_leadership(execution) {
+                Failure::NoQuorum
+            } else if servers.execute(tier, Actor::Supervisor, execution.supervisor, step, sights) {
+                if step.loses_data() && !self.started.committed.state.approved.contains(step) {
+                    tier.fail(
+                        "commit-first",
+                        format!("started before its approval was committed: {step}"),
+                    );
+                }
+                result.done.push(step.clone());
+                continue;
+            } else {
+                Failure::Server("refused or unreachable".to_owned())
+            };
+            result.failed = Some((step.clone(), failure));
+            break;
+        }
+        Some(result)
+    }
+}

@@ -1,0 +1,220 @@
+//! Faults of Redis servers, and operators' requests.
+
+use quorate_model::redis::{Policy, Shift, Task};
+use quorate_supervisor::redis::Request;
+use quorate_supervisor::redis::operation::Preview;
+use quorate_supervisor::runner::Operation;
+
+use super::Redis;
+use super::model::{Life, PIECES, SHARDS, first_slot, id};
+use crate::tier::{CLIENT, Cluster, SECOND, VOTERS, World, host};
+
+/// What happens to one node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fault {
+    /// The server is killed, and its agent reacts.
+    Crash,
+    /// The agent gets SIGTERM and is restarted.
+    Terminate,
+    /// Server and agent are killed, and stay down.
+    Kill,
+    /// The machine loses power, and the AOF its last second.
+    PowerCut,
+    /// Server and agent restart without the AOF.
+    LoseData,
+    /// The server is frozen, and its agent reacts.
+    Freeze,
+    /// Server and agent are frozen.
+    FreezeMachine,
+    /// The server cannot replicate.
+    BreakReplication,
+    /// A client leaves a slot half migrated to this master.
+    AbandonMigration,
+    /// The node's faults end.
+    Restore,
+}
+
+impl Redis {
+    pub(super) fn restore_node(&mut self, node: usize) {
+        self.servers.model.thaw(node);
+        self.servers.model.cut(node, false);
+        self.agents[node].restore();
+    }
+}
+
+impl World<Redis> {
+    /// Injects a fault.
+    pub fn inject(&mut self, node: usize, fault: Fault) {
+        let Self { tier, cluster } = self;
+        tier.log(|| format!("FAULT {}: {fault:?}", id(node)));
+        let (model, agent) = (&mut cluster.servers.model, &mut cluster.agents[node]);
+        match fault {
+            Fault::Crash => model.stop(node, Life::Down),
+            Fault::Terminate => agent.terminate(tier, &mut cluster.servers),
+            Fault::Kill => {
+                model.stop(node, Life::Down);
+                agent.kill(tier);
+            }
+            Fault::PowerCut => {
+                model.stop(node, Life::Off);
+                model.truncate(node, 1000);
+                agent.kill(tier);
+            }
+            Fault::LoseData => {
+                model.stop(node, Life::Down);
+                model.servers[node].keys = Default::default();
+                agent.kill(tier);
+                agent.restore();
+            }
+            Fault::Freeze | Fault::FreezeMachine => {
+                model.stop(node, Life::Frozen);
+                agent.is_frozen |= fault == Fault::FreezeMachine;
+            }
+            Fault::BreakReplication => model.cut(node, true),
+            Fault::AbandonMigration => {
+                model.begin_migration((node + 1) % SHARDS * 2, node);
+                (0..3).for_each(|_| model.continue_migration());
+                model.interrupt_migration();
+            }
+            Fault::Restore => cluster.restore_node(node),
+        }
+    }
+
+    /// Requests the migration of a single-slot piece to the master `to`.
+    pub fn reshard(&mut self, piece: usize, to: usize) -> u64 {
+        let owners = self.cluster.model().servers[to].owners;
+        let shift = Shift {
+            from: id(owners[piece].unwrap_or(to)),
+            to: id(to),
+            slots: [first_slot(piece)].into_iter().collect(),
+        };
+        let anchor = owners.iter().rposition(|owner| *owner == Some(to)).map(first_slot);
+        self.start_job(Task::Reshard {
+            shifts: vec![shift],
+            anchor,
+        })
+    }
+
+    fn start_job(&mut self, task: Task) -> u64 {
+        let preview = Preview {
+            lines: vec![task.to_string()],
+            task,
+            details: serde_json::Value::Null,
+            slots: 1,
+            refusal: None,
+        };
+        self.tier.submit(Operation::Engine(Request {
+            preview: Ok(preview),
+            dry_run: false,
+        }))
+    }
+
+    pub(super) fn random_fault(&mut self) {
+        let Self { tier, cluster } = self;
+        let is_calm =
+            tier.record().active_jobs().next().is_none() && tier.network.blocked.iter().all(|cuts| *cuts == 0);
+        let is_healthy = is_calm && cluster.unhealthy(tier).is_none();
+        cluster.is_exposed &= !is_healthy;
+        let (model, piece) = (cluster.model(), tier.rng.index(PIECES.len()));
+        let any = tier.rng.index(model.nodes().len());
+        let master = model.claimants(piece).first().copied().unwrap_or(any);
+        let replica = model
+            .servers
+            .iter()
+            .position(|it| it.master == Some(master))
+            .unwrap_or(any);
+        let (node, span) = (if tier.rng.chance(650) { master } else { replica }, tier.span());
+        match tier.rng.below(if is_healthy { 22 } else { 16 }) {
+            _ if cluster.is_exposed => {}
+            0..6 => self.inject_any(
+                node,
+                &[
+                    Fault::Crash,
+                    Fault::Crash,
+                    Fault::Terminate,
+                    Fault::Kill,
+                    Fault::Freeze,
+                    Fault::FreezeMachine,
+                ],
+            ),
+            6 if any < SHARDS => tier.isolate(&[host(master), host(replica), CLIENT], 2 * span),
+            6 => tier.isolate(&[host(node)], span),
+            7 => tier.isolate(&[host(master), CLIENT, any % VOTERS], 2 * span),
+            8 => tier.partition(&[host(master)], &[host(replica)], span),
+            9 => tier.partition(&[host(node)], &Vec::from_iter(0..=any % VOTERS), span),
+            10 => {
+                _ = tier.submit(Operation::Maintenance {
+                    node: id(node).to_string(),
+                    on: true,
+                    lasts: None,
+                })
+            }
+            11 => {
+                _ = self.start_job(Task::Switchover {
+                    from: id(master),
+                    to: id(replica),
+                })
+            }
+            12 | 13 if tier.record().spec.policy == Policy::Cache => {
+                self.inject(master, Fault::Kill);
+                self.inject(replica, Fault::Kill);
+                self.run_for(5 * SECOND);
+            }
+            12 if is_healthy => {
+                cluster.is_exposed = true;
+                self.lose_master_of_lagging(master, replica, &[Fault::PowerCut]);
+            }
+            12..16 => self.lose_master_of_lagging(
+                master,
+                replica,
+                &[Fault::Kill, Fault::Kill, Fault::Crash, Fault::FreezeMachine],
+            ),
+            16 | 17 => {
+                cluster.is_exposed = true;
+                self.reshard(any % SHARDS * 2, master);
+            }
+            _ => {
+                cluster.is_exposed = true;
+                self.inject_any(
+                    node,
+                    &[
+                        Fault::PowerCut,
+                        Fault::PowerCut,
+                        Fault::LoseData,
+                        Fault::LoseData,
+                        Fault::AbandonMigration,
+                    ],
+                );
+            }
+        }
+    }
+
+    fn inject_any(&mut self, node: usize, faults: &[Fault]) {
+        let fault = faults[self.tier.rng.index(faults.len())];
+        self.inject(node, fault);
+    }
+
+    /// Independent faults would rarely line up like this.
+    fn lose_master_of_lagging(&mut self, master: usize, replica: usize, ends: &[Fault]) {
+        self.inject_any(
+            replica,
+            &[
+                Fault::FreezeMachine,
+                Fault::FreezeMachine,
+                Fault::Freeze,
+                Fault::BreakReplication,
+            ],
+        );
+        let lag = if self.tier.rng.chance(700) {
+            6 * SECOND
+        } else {
+            self.tier.span()
+        };
+        self.run_for(lag);
+        self.inject_any(master, ends);
+        self.disturb_supervisors();
+        self.disturb_supervisors();
+        self.inject(replica, Fault::Restore);
+        self.run_for(3 * SECOND);
+    }
+}

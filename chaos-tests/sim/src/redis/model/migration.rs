@@ -1,0 +1,143 @@
+//! Slot migrations, one command at a time.
+
+use quorate_model::redis::Winner;
+
+use super::{Model, Server, WRITE_BYTES};
+
+/// A client that migrates a piece.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Mover {
+    piece: usize,
+    from: usize,
+    to: usize,
+    stage: Stage,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Stage {
+    Import,
+    Migrate,
+    Key,
+    Own,
+    Tell,
+}
+
+impl Server {
+    pub(super) fn has_open_slot(&self) -> bool {
+        !self.migrating.is_empty() || !self.importing.is_empty()
+    }
+}
+
+impl Model {
+    /// Whether a migration is running, or has left a slot open.
+    #[must_use]
+    pub fn is_migrating(&self) -> bool {
+        self.mover.is_some() || self.servers.iter().any(Server::has_open_slot)
+    }
+
+    /// Starts or resumes the migration of a piece, unless one is running.
+    pub fn begin_migration(&mut self, piece: usize, to: usize) {
+        if let Some(from) =
+            self.servers[to].owners[piece].filter(|from| *from != to && self.leads(*from) && self.leads(to))
+        {
+            self.mover.get_or_insert(Mover {
+                piece,
+                from,
+                to,
+                stage: Stage::Import,
+            });
+        }
+    }
+
+    /// Disconnects the migrating client.
+    pub const fn interrupt_migration(&mut self) {
+        self.mover = None;
+    }
+
+    /// Executes the next command of the running migration. A failure ends it.
+    pub fn continue_migration(&mut self) {
+        let Some(Mover { piece, from, to, stage }) = self.mover else {
+            return;
+        };
+        let next = match stage {
+            Stage::Import => self.set_importing(to, piece, from).then_some(Stage::Migrate),
+            Stage::Migrate => self.set_migrating(from, piece, to).then_some(Stage::Key),
+            Stage::Key => (self.leads(from) && self.leads(to)).then(|| {
+                self.move_key(piece, from, to, Winner::Sender);
+                Stage::Own
+            }),
+            Stage::Own => self.leads(to).then(|| {
+                self.own(piece, to);
+                Stage::Tell
+            }),
+            Stage::Tell => {
+                self.tell(piece, to);
+                None
+            }
+        };
+        self.mover = next.map(|stage| Mover { piece, from, to, stage });
+    }
+
+    /// `SETSLOT NODE` and `SETSLOT IMPORTING`.
+    pub(super) fn set_importing(&mut self, node: usize, piece: usize, owner: usize) -> bool {
+        let leads = self.leads(node);
+        let server = &mut self.servers[node];
+        let has_keys = !server.keys[piece].is_empty() && server.owners[piece] == Some(node);
+        if !leads || server.nodes[owner].master.is_some() || has_keys {
+            return false;
+        }
+        server.owners[piece] = Some(owner);
+        server.importing.insert(piece, owner);
+        true
+    }
+
+    pub(super) fn set_migrating(&mut self, node: usize, piece: usize, to: usize) -> bool {
+        let owns = self.claimants(piece).contains(&node);
+        self.servers[node].migrating.extend(owns.then_some((piece, to)));
+        owns
+    }
+
+    /// `MIGRATE`. Connected replicas of both masters follow at once.
+    pub(super) fn move_key(&mut self, piece: usize, from: usize, to: usize, winner: Winner) {
+        let key = std::mem::take(&mut self.servers[from].keys[piece]);
+        if key.is_empty() {
+            return;
+        }
+        self.servers[from].offset += WRITE_BYTES;
+        let target = &mut self.servers[to];
+        target.offset += WRITE_BYTES;
+        if winner == Winner::Sender || target.keys[piece].is_empty() {
+            target.keys[piece] = key;
+        }
+        self.flush(from);
+        if !self.flush(to) {
+            // The key has no second copy any more.
+            self.confirmed[piece].clear();
+        }
+    }
+
+    /// `SETSLOT NODE` at the target. A replica may hear of it only after its master has died.
+    pub(super) fn own(&mut self, piece: usize, to: usize) {
+        let server = &mut self.servers[to];
+        server.importing.remove(&piece);
+        server.owners[piece] = Some(to);
+        server.bump_epoch();
+        for other in self.nodes() {
+            if self.leads(other) && self.connected(other, to) {
+                self.hear(other, to);
+            }
+        }
+    }
+
+    /// `SETSLOT NODE` at the other masters.
+    pub(super) fn tell(&mut self, piece: usize, to: usize) {
+        for node in self.nodes() {
+            let leads = self.leads(node);
+            let server = &mut self.servers[node];
+            if node != to && leads && (server.owners[piece] != Some(node) || server.keys[piece].is_empty()) {
+                server.owners[piece] = Some(to);
+                server.migrating.remove(&piece);
+            }
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! The effect of each repair step, with the checks that `quorate-redis` makes at the servers.
+
+use quorate_model::redis::{Nodes, Sights, SlotSet, Step, Winner, inherit};
+use quorate_planner::redis::replicas_of;
+
+use super::{Life, Model, PIECES, first_slot, id, node as index, piece};
+
+fn pieces(slots: &SlotSet) -> impl Iterator<Item = usize> {
+    (0..PIECES.len()).filter(|piece| slots.contains(first_slot(*piece)))
+}
+
+impl Model {
+    /// Executes a step that was `planned` on a poll, for a client that `reaches` some nodes. Returns whether it succeeded, or none for a
+    /// step that no fault of this model should make necessary.
+    pub fn execute(&mut self, step: &Step, planned: &Sights, reaches: impl Fn(usize) -> bool) -> Option<bool> {
+        let answering: Vec<usize> = self
+            .nodes()
+            .filter(|node| self.life(*node) == Life::Up && reaches(*node))
+            .collect();
+        let (node, other) = match step {
+            Step::TakeOver { node, .. }
+            | Step::TakeOverLossy { node, .. }
+            | Step::Reassign { node, .. }
+            | Step::Bar { node, .. }
+            | Step::Replicate { node, .. }
+            | Step::Settle { node, .. }
+            | Step::Claim { node, .. }
+            | Step::Forget { on: node, .. }
+            | Step::Meet { on: node, .. } => (index(node), index(node)),
+            Step::HandOver { node: to, from }
+            | Step::Reopen { from, to, .. }
+            | Step::Finish { from, to, .. }
+            | Step::Return { from, to, .. } => (index(to), index(from)),
+            Step::Withdraw { .. } | Step::Reset { .. } | Step::Functions { .. } => return None,
+        };
+        if !answering.contains(&node) || !answering.contains(&other) {
+            return Some(false);
+        }
+        match step {
+            Step::TakeOver { from, .. } | Step::TakeOverLossy { from, .. } => {
+                let is_fit = self.servers[node].has_copy() || step.loses_data();
+                let is_unchanged = self.is_unchanged(node, index(from), planned, &answering);
+                return Some(is_fit && is_unchanged && self.promote(node, index(from), &answering));
+            }
+            Step::HandOver { .. } => return Some(self.replicate(node) && self.promote(node, other, &answering)),
+            Step::Reopen { .. } | Step::Finish { .. } | Step::Return { .. } => {
+                return Some(self.repair_migration(step, other, node));
+            }
+            Step::Reassign { slots, .. } | Step::Claim { slots, .. } if self.leads(node) => {
+                self.servers[node].bump_epoch();
+                pieces(slots).for_each(|piece| self.servers[node].owners[piece] = Some(node));
+            }
+            Step::Bar { barred, .. } => self.servers[node].bar = barred.then_some(0),
+            Step::Replicate { master, .. } if self.servers[node].pieces_of(node).is_empty() => {
+                self.servers[node].follow(index(master), self.now_ms);
+            }
+            Step::Settle { slot, .. } => {
+                self.servers[node].importing.remove(&piece(*slot));
+                self.servers[node].migrating.remove(&piece(*slot));
+            }
+            // Membership is fixed, and the next ping clears a `fail` flag.
+            Step::Forget { .. } | Step::Meet { .. } => {}
+            _ => return Some(false),
+        }
+        Some(true)
+    }
+
+    /// Since the poll, the master has not returned, no sibling was promoted, and the candidate was not barred for a gap.
+    fn is_unchanged(&self, node: usize, from: usize, planned: &Sights, answering: &[usize]) -> bool {
+        let server = &self.servers[node];
+        replicas_of(&id(from), planned).all(|view| match index(&view.id) {
+            same if same == node => {
+                (view.replication.link_up || !server.link_up)
+                    && (view.replication.barred || server.bar <= Some(server.offset))
+            }
+            sibling => !answering.contains(&sibling) || !self.leads(sibling),
+        })
+    }
+
+    /// A takeover that first stops migrations, and learns the epoch and the slots that it inherits from the masters.
+    fn promote(&mut self, node: usize, from: usize, answering: &[usize]) -> bool {
+        if self.servers[node].master != Some(from) {
+            return false;
+        }
+        self.mover = None;
+        let masters: Vec<Nodes> = answering
+            .iter()
+            .filter(|it| self.leads(**it))
+            .map(|it| self.view(*it).nodes)
+            .collect();
+        let inheritance = inherit(&self.view(node).nodes, &masters, &id(from));
+        let server = &mut self.servers[node];
+        let epochs = masters.iter().flat_map(Nodes::values).map(|line| line.config_epoch);
+        server.current_epoch = epochs.fold(server.current_epoch, u64::max);
+        for (owner, slots) in &inheritance.elsewhere {
+            pieces(slots).for_each(|piece| server.owners[piece] = Some(index(owner)));
+        }
+        self.take_over(node, from);
+        let server = &mut self.servers[node];
+        pieces(&inheritance.slots).for_each(|piece| server.owners[piece] = Some(node));
+        server.migrating = inheritance
+            .open
+            .iter()
+            .map(|(slot, to)| (piece(*slot), index(to)))
+            .collect();
+        true
+    }
+
+    fn repair_migration(&mut self, step: &Step, from: usize, to: usize) -> bool {
+        let both_lead = self.leads(from) && self.leads(to);
+        match *step {
+            Step::Reopen { slot, .. } => {
+                return self.set_importing(to, piece(slot), from) && self.set_migrating(from, piece(slot), to);
+            }
+            Step::Finish { slot, winner, .. }
+                if self.mover.is_none() && both_lead && self.set_importing(to, piece(slot), from) =>
+            {
+                self.move_key(piece(slot), from, to, winner);
+                self.own(piece(slot), to);
+                self.tell(piece(slot), to);
+            }
+            Step::Return { slot, .. } if both_lead && self.set_importing(from, piece(slot), to) => {
+                self.move_key(piece(slot), from, to, Winner::Receiver);
+                self.servers[from].importing.remove(&piece(slot));
+            }
+            _ => return false,
+        }
+        true
+    }
+}

@@ -1,0 +1,119 @@
+//! The servers' replies to `CLUSTER NODES` and `INFO`.
+
+use std::collections::BTreeMap;
+
+use quorate_model::redis::{NodeLine, Replication, Role, Sight, Sights, SlotSet, View};
+
+use super::{Known, Life, Model, PIECES, address, first_slot, id};
+
+impl Model {
+    /// Polls all nodes, for a client that `reaches` some of them.
+    pub fn poll(&self, reaches: impl Fn(usize) -> bool) -> Sights {
+        let sight = |node: usize| match self.life(node) {
+            Life::Up if reaches(node) => Sight::Answers(Box::new(self.view(node))),
+            Life::Frozen if reaches(node) => Sight::Silent,
+            Life::Down if reaches(node) => Sight::Refuses,
+            _ => Sight::Unreachable {
+                why: "timed out".to_owned(),
+            },
+        };
+        self.nodes().map(|node| (address(node), sight(node))).collect()
+    }
+
+    /// The nodes that `master` lists as its replicas.
+    pub(in crate::redis) fn listed_replicas(&self, master: usize) -> impl Iterator<Item = usize> {
+        self.nodes()
+            .filter(move |node| *node != master && self.servers[master].nodes[*node].master == Some(master))
+    }
+
+    pub(in crate::redis) fn line(&self, speaker: usize, node: usize) -> NodeLine {
+        let (server, myself) = (&self.servers[speaker], speaker == node);
+        let own = Known {
+            master: server.master,
+            epoch: server.epoch,
+            heard_ms: 0,
+        };
+        let known = if myself { own } else { server.nodes[node] };
+        let mut slots = SlotSet::default();
+        server
+            .pieces_of(node)
+            .into_iter()
+            .for_each(|piece| slots.insert(PIECES[piece].clone()));
+        let open = |flags: &BTreeMap<usize, usize>| {
+            if !myself {
+                return BTreeMap::new();
+            }
+            flags
+                .iter()
+                .map(|(piece, other)| (first_slot(*piece), id(*other)))
+                .collect()
+        };
+        NodeLine {
+            id: id(node),
+            address: Some(address(node)),
+            host: None,
+            bus_port: 1,
+            myself,
+            role: known.master.map_or(Role::Master, |of| Role::Replica { of: id(of) }),
+            failing: self.failing(speaker, node),
+            handshake: false,
+            pinged_unix_ms: 0,
+            heard_unix_ms: known.heard_ms,
+            config_epoch: known.epoch,
+            connected: myself || self.life(node) != Life::Down,
+            slots,
+            migrating: open(&server.migrating),
+            importing: open(&server.importing),
+        }
+    }
+
+    pub(in crate::redis) fn replication(&self, node: usize) -> Replication {
+        let server = &self.servers[node];
+        let online = self
+            .servers
+            .iter()
+            .enumerate()
+            .filter(|(_, it)| it.master == Some(node) && it.link_up && it.life != Life::Down);
+        let bar = server.bar.filter(|_| server.master.is_some());
+        Replication {
+            source: server.master.map(address),
+            link_up: server.link_up,
+            down_ms: server.link_broke_ms.map(|broke| self.now_ms - broke),
+            offset: server.offset,
+            history: server.history.to_string(),
+            unacknowledged_s: online
+                .map(|(replica, it)| (address(replica), (self.now_ms - it.acked_ms) / 1000))
+                .collect(),
+            barred: bar.is_some(),
+            awaited_bytes: bar.map_or(0, |until| until.saturating_sub(server.offset)),
+            inherited: server.inherited.map(|(history, end)| (history.to_string(), end)),
+            ..Replication::default()
+        }
+    }
+
+    pub(in crate::redis) fn view(&self, node: usize) -> View {
+        let server = &self.servers[node];
+        View {
+            id: id(node),
+            run: node.to_string(),
+            nodes: self.nodes().map(|other| (id(other), self.line(node, other))).collect(),
+            ok: true,
+            current_epoch: server.current_epoch,
+            replication: self.replication(node),
+            keys: server.keys.iter().filter(|key| !key.is_empty()).count() as u64,
+            commands: 0,
+            version: "7.0.15".to_owned(),
+            valkey: false,
+            moving: self.mover.is_some() && server.has_open_slot(),
+            refuses: None,
+            brief: false,
+            disk_fails: false,
+            unattended: false,
+            requires_coverage: false,
+            users: None,
+            disk_percent: None,
+            orphans: SlotSet::default(),
+            at_unix_ms: self.now_ms,
+        }
+    }
+}

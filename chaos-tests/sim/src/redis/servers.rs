@@ -1,0 +1,120 @@
+//! The model on the simulated network. Every step and election passes the oracle here.
+
+use quorate_model::redis::{Sight, Sights, Step};
+
+use super::model::{GOSSIP_MS, Model, id};
+use super::oracle::{Actor, Oracle};
+use super::{Sabotage, Tier};
+use crate::kernel::clock::Micros;
+use crate::tier::{MS, SECOND, host};
+
+#[derive(Debug)]
+pub(super) struct Servers {
+    pub(super) model: Model,
+    pub(super) oracle: Oracle,
+    pub(super) sabotage: Option<Sabotage>,
+    gossip_at: Micros,
+    /// When each replica holds its election.
+    elections: Vec<Option<Micros>>,
+}
+
+/// How long a poll took: it waits for nodes that do not answer.
+pub(super) fn latency(sights: &Sights) -> Micros {
+    let times_out = sights
+        .values()
+        .any(|sight| matches!(sight, Sight::Silent | Sight::Unreachable { .. }));
+    if times_out { 600 * MS } else { 2 * MS }
+}
+
+impl Servers {
+    pub(super) fn new(model: Model, sabotage: Option<Sabotage>) -> Self {
+        let nodes = model.nodes().len();
+        Self {
+            model,
+            oracle: Oracle::new(nodes),
+            sabotage,
+            gossip_at: 0,
+            elections: vec![None; nodes],
+        }
+    }
+
+    /// What Redis does by itself.
+    pub(super) fn step(&mut self, tier: &mut Tier) {
+        self.model.set_time(tier.now / MS);
+        for node in self.model.nodes() {
+            let hidden = self
+                .model
+                .nodes()
+                .filter(|other| !tier.network.both(host(node), host(*other)));
+            self.model.servers[node].hidden = hidden.map(|other| 1_u32 << other).sum();
+            if self.sabotage == Some(Sabotage::BarsNotSet) {
+                self.model.servers[node].bar = None;
+            }
+        }
+        if tier.now >= self.gossip_at {
+            self.gossip_at = tier.now + GOSSIP_MS * MS;
+            self.model.gossip(|_| tier.rng.chance(900));
+        }
+        for node in self.model.nodes() {
+            self.model.check_link(node);
+            if tier
+                .rng
+                .chance(if self.model.servers[node].link_up { 800 } else { 100 })
+            {
+                self.model.replicate(node);
+            }
+            self.hold_election(tier, node);
+        }
+        self.oracle.watch(tier, &self.model);
+    }
+
+    /// A replica waits for 0.5 to 1 s, and one more for each sibling with a higher offset.
+    fn hold_election(&mut self, tier: &mut Tier, node: usize) {
+        let server = &self.model.servers[node];
+        let Some(from) = self.model.electable(node).filter(|_| server.has_copy()) else {
+            self.elections[node] = None;
+            return;
+        };
+        let ahead = self
+            .model
+            .servers
+            .iter()
+            .filter(|it| it.master == Some(from) && it.bar.is_none() && it.offset > server.offset);
+        let delay = tier.rng.range(500 * MS, SECOND) + ahead.count() as u64 * SECOND;
+        if *self.elections[node].get_or_insert(tier.now + delay) <= tier.now {
+            self.model.take_over(node, from);
+            self.oracle.judge(
+                tier,
+                Actor::Redis,
+                &Step::TakeOver {
+                    node: id(node),
+                    from: id(from),
+                },
+            );
+        }
+    }
+
+    pub(super) fn poll(&self, tier: &Tier, from: usize) -> Sights {
+        self.model.poll(|node| tier.network.both(from, host(node)))
+    }
+
+    /// Executes a step from the host `from`, and returns whether it succeeded.
+    pub(super) fn execute(
+        &mut self,
+        tier: &mut Tier,
+        actor: Actor,
+        from: usize,
+        step: &Step,
+        planned: &Sights,
+    ) -> bool {
+        let result = self
+            .model
+            .execute(step, planned, |node| tier.network.both(from, host(node)));
+        match result {
+            Some(true) => self.oracle.judge(tier, actor, step),
+            Some(false) => tier.log(|| format!("{actor:?} failed: {step}")),
+            None => tier.fail("unexpected-step", step.to_string()),
+        }
+        result == Some(true)
+    }
+}

@@ -1,0 +1,43 @@
+//! Planted bugs. Each breaks one rule in the simulated IO around the real decisions, and an oracle must notice.
+
+use crate::tier::Defect;
+
+/// A planted bug.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Sabotage {
+    /// Controllers know write fences only from their own memory.
+    FencesInMemory,
+    /// The same for the volume inventory.
+    InventoryInMemory,
+    /// Controllers do not see a pause.
+    PauseIgnored,
+    /// A copy is unmounted before its approval is committed.
+    RemovalBeforeCommit,
+    /// Repairs continue, and keep the lock, after the leadership has ended.
+    CancelIgnored,
+    /// Agents discard their orders.
+    OrdersIgnored,
+}
+
+impl Sabotage {
+    pub(super) fn defect(self) -> Option<Defect> {
+        Some(match self {
+            Self::FencesInMemory => Defect::Omits(|tier| {
+                tier.seaweedfs_records
+                    .values_mut()
+                    .for_each(|it| it.state.fences.clear())
+            }),
+            Self::InventoryInMemory => Defect::Omits(|tier| {
+                tier.seaweedfs_records
+                    .values_mut()
+                    .for_each(|it| it.state.volumes.clear())
+            }),
+            Self::PauseIgnored => {
+                Defect::Omits(|tier| tier.seaweedfs_records.values_mut().for_each(|it| it.paused = None))
+            }
+            Self::RemovalBeforeCommit => Defect::AppliesEarly,
+            Self::CancelIgnored => Defect::IgnoresCancel,
+            Self::OrdersIgnored => return None,
+        })
+    }
+}

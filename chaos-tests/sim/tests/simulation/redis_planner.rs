@@ -1,0 +1,235 @@
+//! Random schedules of deaths, freezes, gossip, elections, moves and repairs.
+//!
+//! What a client was told by `WAIT` is never lost, and once everybody is back the cluster heals without a person.
+
+use proptest::collection::vec;
+use proptest::prelude::{Strategy, any, prop_oneof, proptest};
+use proptest::test_runner::TestCaseError;
+use proptest::{prop_assert, prop_assert_eq};
+use quorate_model::redis::{Due, Policy, SLOTS, Sights, Step};
+use quorate_model::{Moment, Severity};
+use quorate_planner::redis::{Grace, Offsets, due, examine_declared};
+use quorate_sim::redis::model::{self, GOSSIP_MS, Life, Model, PIECES};
+
+use crate::cases::share_of;
+
+/// Events number the nodes from 1.
+const NODES: usize = 6;
+/// The most that a takeover may lose: the longest tolerated lag, and what no poll can observe.
+const LOST_MAX_MS: u64 = 3000 + 2 * GOSSIP_MS;
+/// Polls after which everything must be repaired.
+const POLLS_MAX: usize = 200;
+const POLL_MS: u64 = 200;
+/// Some repairs have a grace period of ten minutes.
+const LATE_POLL_MS: u64 = 10_000;
+const CASES: u32 = 2000;
+/// Each takes longer.
+const MOVED_CASES: u32 = 1000;
+
+#[derive(Debug, Clone)]
+enum Event {
+    Kill(usize),
+    /// With its data and its `nodes.conf`.
+    Start(usize),
+    Freeze(usize),
+    Thaw(usize),
+    /// A replica receives nothing for a while: a wrong password, say.
+    Cut(usize),
+    Mend(usize),
+    /// Some nodes hear from some others.
+    Gossip {
+        who: u64,
+    },
+    /// Time passes, and everybody hears from everybody who lives.
+    Pass {
+        ms: u64,
+    },
+    /// To whoever takes itself for the owner. `wait`: the client asks for a second copy.
+    Write {
+        slot: u16,
+        wait: bool,
+        nth: usize,
+    },
+    /// Redis's own failover, where it is possible.
+    Elect(usize),
+    /// Somebody begins to move a slot.
+    Move {
+        piece: usize,
+        to: usize,
+    },
+    /// And goes on with it.
+    GoOn,
+    /// A supervisor looks and mends.
+    Look,
+}
+
+fn common() -> impl Strategy<Value = Event> {
+    let node = || 1..=NODES;
+    prop_oneof![
+        2 => node().prop_map(Event::Kill),
+        3 => node().prop_map(Event::Start),
+        1 => node().prop_map(Event::Freeze),
+        2 => node().prop_map(Event::Thaw),
+        1 => node().prop_map(Event::Cut),
+        1 => node().prop_map(Event::Mend),
+        3 => any::<u64>().prop_map(|who| Event::Gossip { who }),
+        3 => (1..4000_u64).prop_map(|ms| Event::Pass { ms }),
+        6 => (0..SLOTS, any::<bool>(), 0..2_usize).prop_map(|(slot, wait, nth)| Event::Write { slot, wait, nth }),
+        8 => proptest::strategy::Just(Event::Look),
+    ]
+}
+
+/// Elections too: their winner knows nothing of moves, so there are none.
+fn elected() -> impl Strategy<Value = Event> {
+    prop_oneof![35 => common(), 1 => (1..=NODES).prop_map(Event::Elect)]
+}
+
+/// Every other piece is a single slot.
+fn moved() -> impl Strategy<Value = Event> {
+    prop_oneof![
+        20 => common(),
+        6 => (0..PIECES.len() / 2, 1..=NODES).prop_map(|(nth, to)| Event::Move { piece: 2 * nth, to }),
+        12 => proptest::strategy::Just(Event::GoOn),
+        8 => (0..PIECES.len() / 2, any::<bool>()).prop_map(|(nth, wait)| Event::Write { slot: *PIECES[2 * nth].start(), wait, nth: 0 }),
+    ]
+}
+
+/// The model under one planner, without agents or a quorum.
+struct Cluster {
+    model: Model,
+    now_ms: u64,
+    due: Due,
+    offsets: Offsets,
+}
+
+impl Cluster {
+    fn happen(&mut self, event: &Event) -> Result<(), TestCaseError> {
+        let model = &mut self.model;
+        // If both masters of a migration are lost, no node knows where the keys went.
+        let is_fragile = model.is_migrating() && model.nodes().any(|node| model.life(node) != Life::Up);
+        match *event {
+            Event::Kill(nth) if !is_fragile => model.stop(nth - 1, Life::Down),
+            Event::Freeze(nth) if !is_fragile => model.stop(nth - 1, Life::Frozen),
+            Event::Move { piece, to } if !model.is_migrating() => model.begin_migration(piece, to - 1),
+            Event::Kill(_) | Event::Freeze(_) | Event::Move { .. } => {}
+            Event::Start(nth) => model.start(nth - 1),
+            Event::Thaw(nth) => model.thaw(nth - 1),
+            Event::Cut(nth) => model.cut(nth - 1, true),
+            Event::Mend(nth) => model.cut(nth - 1, false),
+            Event::Gossip { who } => model.gossip(|nth| who >> nth & 1 == 1),
+            Event::Pass { ms } => self.pass(ms),
+            Event::Write { slot, wait, nth } => {
+                let piece = model::piece(slot);
+                let asked = model.claimants(piece).into_iter().take(nth + 1).next_back();
+                if let Some(master) = asked.and_then(|master| model.route(master, piece)) {
+                    model.write(master, piece, wait);
+                }
+            }
+            Event::Elect(nth) => {
+                if let Some(from) = model.electable(nth - 1) {
+                    model.take_over(nth - 1, from);
+                }
+            }
+            Event::GoOn => model.continue_migration(),
+            Event::Look => self.repair()?,
+        }
+        Ok(())
+    }
+
+    fn pass(&mut self, ms: u64) {
+        let end = self.now_ms + ms;
+        while self.now_ms < end {
+            self.now_ms = end.min(self.now_ms + GOSSIP_MS);
+            self.model.set_time(self.now_ms);
+            self.model.gossip(|_| true);
+            for node in self.model.nodes() {
+                self.model.replicate(node);
+            }
+            self.poll();
+        }
+    }
+
+    fn poll(&mut self) -> (Sights, Moment) {
+        let (mut sights, now) = (self.model.poll(|_| true), Moment::from_micros(self.now_ms * 1000));
+        self.offsets.compare(&mut sights, now);
+        (sights, now)
+    }
+
+    fn repair(&mut self) -> Result<(), TestCaseError> {
+        self.pass(POLL_MS);
+        let (sights, now) = self.poll();
+        let found = examine_declared(&sights, NODES, Policy::Store);
+        self.due.note(&found, now);
+        let steps = due(&found, &self.due, Grace::default(), now).flat_map(|it| it.steps());
+        // Without bars, any replica can win an election.
+        for step in steps.filter(|step| !matches!(step, Step::Bar { .. })) {
+            if let Step::TakeOver { node, from } = step {
+                let age = self.model.lag_ms(model::node(node), model::node(from));
+                prop_assert!(age <= Some(LOST_MAX_MS), "{step} loses what is {age:?} ms old");
+            }
+            prop_assert!(
+                !step.loses_data() && self.model.execute(step, &sights, |_| true).is_some(),
+                "{step}"
+            );
+        }
+        Ok(())
+    }
+
+    /// All servers return.
+    fn end(&mut self) -> Result<(), TestCaseError> {
+        self.model.interrupt_migration();
+        for node in self.model.nodes() {
+            self.model.thaw(node);
+            self.model.cut(node, false);
+            self.model.start(node);
+        }
+        for poll in 1.. {
+            self.repair()?;
+            let found = examine_declared(&self.model.poll(|_| true), NODES, Policy::Store);
+            if found.troubles.iter().all(|it| it.severity < Severity::Warning) {
+                prop_assert_eq!((found.served, found.shards.len()), (usize::from(SLOTS), 3));
+                break;
+            }
+            prop_assert!(poll < POLLS_MAX, "{:#?}", found.troubles);
+            if poll > POLLS_MAX / 2 {
+                self.pass(LATE_POLL_MS);
+            }
+        }
+        for (piece, slots) in PIECES.iter().enumerate() {
+            let lost = self.model.missing(piece, &self.model.claimants(piece)[..1]);
+            prop_assert!(lost.is_none(), "the owner of slots {slots:?} lacks {lost:?}");
+        }
+        Ok(())
+    }
+}
+
+fn play(events: &[Event]) -> Result<(), TestCaseError> {
+    let mut cluster = Cluster {
+        model: Model::new(1),
+        now_ms: 0,
+        due: Due::default(),
+        offsets: Offsets::default(),
+    };
+    events.iter().try_for_each(|event| cluster.happen(event))?;
+    cluster.end()
+}
+
+proptest! {
+    #![proptest_config(share_of(CASES))]
+
+    /// Scenario: Redis servers die, hang and come back in any order while clients write, Redis elects and supervisors mend: no write that `WAIT` confirmed is lost.
+    #[test]
+    fn no_confirmed_write_is_lost_and_the_cluster_heals(events in vec(elected(), 1..60)) {
+        play(&events)?;
+    }
+}
+
+proptest! {
+    #![proptest_config(share_of(MOVED_CASES))]
+
+    /// Scenario: The same while slots move from master to master.
+    #[test]
+    fn no_confirmed_write_is_lost_while_slots_move(events in vec(moved(), 1..80)) {
+        play(&events)?;
+    }
+}

@@ -1,0 +1,256 @@
+//! Random schedules of writes, losses and repairs: no confirmed object is lost, and in the end every copy has all of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use proptest::collection::vec;
+use proptest::prelude::{Just, Strategy, any, prop_oneof, proptest};
+use proptest::test_runner::TestCaseError;
+use proptest::{prop_assert, prop_assert_eq};
+use quorate_model::Moment;
+use quorate_model::seaweedfs::{Busy, Placement, Policies, Step, VolumeId};
+use quorate_planner::seaweedfs::{Compared, examine};
+use quorate_sim::seaweedfs::model::{Model, Server};
+
+const VOLUMES: u32 = 3;
+/// Looks after which whatever is wrong must be mended.
+const LOOKS_MAX: usize = 200;
+
+/// What happens. Numbers choose one of the volumes or servers.
+#[derive(Debug, Clone)]
+enum Event {
+    /// A client writes; it is told so if `reaches` says that every server has it.
+    Write {
+        volume: usize,
+        reaches: u8,
+    },
+    /// One server writes, and another one, which had the volume before, says that it did so too. Nothing else happens for two minutes.
+    Falsely {
+        volume: usize,
+        nth: usize,
+    },
+    Delete {
+        volume: usize,
+    },
+    /// A server ends, with its data.
+    Down {
+        server: usize,
+    },
+    /// Takes all volumes in its folder into use, those that were put aside too.
+    Up {
+        server: usize,
+    },
+    /// A server ends during a write: that copy can be read, and never written to again.
+    Tear {
+        volume: usize,
+        server: usize,
+    },
+    /// Forgets what was deleted.
+    Compact {
+        volume: usize,
+        server: usize,
+    },
+    /// A disk is replaced by an empty one, if everything was well before.
+    Disk {
+        server: usize,
+    },
+    /// A supervisor looks and mends. Steps whose bit is set fail half way.
+    Look {
+        patient: bool,
+        fail: u8,
+    },
+    /// Another supervisor leads, which knows nothing.
+    Forget,
+}
+
+fn event() -> impl Strategy<Value = Event> {
+    let some = || any::<usize>();
+    prop_oneof![
+        6 => (some(), prop_oneof![3 => Just(u8::MAX), 1 => any::<u8>()]).prop_map(|(volume, reaches)| Event::Write { volume, reaches }),
+        1 => (some(), some()).prop_map(|(volume, nth)| Event::Falsely { volume, nth }),
+        2 => some().prop_map(|volume| Event::Delete { volume }),
+        3 => some().prop_map(|server| Event::Down { server }),
+        4 => some().prop_map(|server| Event::Up { server }),
+        1 => (some(), some()).prop_map(|(volume, server)| Event::Compact { volume, server }),
+        2 => (some(), some()).prop_map(|(volume, server)| Event::Tear { volume, server }),
+        2 => some().prop_map(|server| Event::Disk { server }),
+        8 => (any::<bool>(), prop_oneof![2 => Just(0), 1 => any::<u8>()]).prop_map(|(patient, fail)| Event::Look { patient, fail }),
+        1 => Just(Event::Forget),
+    ]
+}
+
+/// The model under one planner, without a quorum.
+#[derive(Debug)]
+struct Cluster {
+    model: Model,
+    wanted: Placement,
+    compared: Compared,
+    seconds: u64,
+    /// When copies of each volume were last made or unmounted.
+    moved: BTreeMap<VolumeId, u64>,
+}
+
+const fn id(number: usize) -> VolumeId {
+    (number % VOLUMES as usize) as VolumeId + 1
+}
+
+impl Cluster {
+    fn new(servers: usize, wanted: Placement) -> Self {
+        let mut model = Model::new(servers);
+        model.populate(VOLUMES, "b", wanted);
+        Self {
+            model,
+            wanted,
+            compared: Compared::default(),
+            seconds: 0,
+            moved: BTreeMap::new(),
+        }
+    }
+
+    fn server(&mut self, number: usize) -> &mut Server {
+        let count = self.model.servers.len();
+        &mut self.model.servers[number % count]
+    }
+
+    /// The holders of a volume that takes writes.
+    fn writable(&self, id: VolumeId) -> Option<Vec<usize>> {
+        let holders = self.model.holders(id);
+        let is_torn = holders.iter().any(|at| self.model.servers[*at].copies[&id].is_torn());
+        (holders.len() == self.wanted.copies() && !is_torn).then_some(holders)
+    }
+
+    fn write(&mut self, id: VolumeId, reaches: u8) {
+        let Some(holders) = self.writable(id) else { return };
+        let reached = (0..holders.len()).filter(|nth| reaches >> nth & 1 == 1);
+        let reached: Vec<usize> = reached.map(|nth| holders[nth]).collect();
+        self.model.write(id, &reached, reached == holders);
+    }
+
+    fn write_falsely(&mut self, id: VolumeId, nth: usize) {
+        // Servers cache locations for ten minutes.
+        let is_recent = self.moved.get(&id).is_some_and(|moved| self.seconds - moved < 400);
+        let Some(holders) = self.writable(id).filter(|_| is_recent) else {
+            return;
+        };
+        self.model.write(id, &[holders[nth % holders.len()]], true);
+        for _ in 0..10 {
+            self.look(true, 0);
+            self.seconds += 10;
+        }
+    }
+
+    fn delete(&mut self, id: VolumeId) {
+        let Some(object) = self.model.confirmed.get_mut(&id).and_then(BTreeSet::pop_first) else {
+            return;
+        };
+        for copy in self
+            .model
+            .servers
+            .iter_mut()
+            .filter_map(|server| server.mounted_mut(id))
+        {
+            if !copy.is_torn() && copy.objects.live.remove(&object).is_some() {
+                copy.objects.deleted.insert(object);
+            }
+        }
+    }
+
+    /// All servers are up, and no repair is left.
+    fn is_well(&mut self) -> bool {
+        let mended = self.steps(true).is_empty();
+        // Numbers must have been different for a while.
+        self.seconds += 20;
+        mended && self.model.servers.iter().all(|server| server.is_up) && self.steps(true).is_empty()
+    }
+
+    fn now(&self) -> Moment {
+        Moment::from_micros(self.seconds * 1_000_000)
+    }
+
+    /// The steps that start together, with their rates.
+    fn steps(&mut self, patient: bool) -> Vec<(Step, u64)> {
+        let topology = self.model.topology(true, |_| true);
+        let compare = self.compared.due(&topology, self.now());
+        let found = examine(&topology, &Policies::new(), &self.compared);
+        let mend = found.troubles.iter().flat_map(|trouble| &trouble.steps);
+        let due = mend.filter(|step| patient || !matches!(step, Step::Copy { .. } | Step::Replace { .. }));
+        let doubtful = self.compared.doubtful(&topology, self.now());
+        let steps = compare.iter().chain(due).chain(&doubtful);
+        Busy::default().begin_all(&mut steps.map(|step| (step.clone(), 0)).collect())
+    }
+
+    fn look(&mut self, patient: bool, fail: u8) {
+        let topology = self.model.topology(true, |_| true);
+        self.seconds += 1;
+        for (nth, (step, _)) in self.steps(patient).iter().enumerate() {
+            let fails = fail >> (nth % 8) & 1 == 1;
+            assert!(
+                self.model.execute(&mut step.clone(), fails).is_some(),
+                "a server refuses to {step}"
+            );
+            if !matches!(step, Step::Reconcile { .. }) {
+                self.moved.insert(step.volume(), self.seconds);
+            }
+            if !fails {
+                self.compared.note(step, &topology, self.now());
+            }
+        }
+    }
+
+    fn happen(&mut self, event: &Event) {
+        match *event {
+            Event::Write { volume, reaches } => self.write(id(volume), reaches),
+            Event::Falsely { volume, nth } => self.write_falsely(id(volume), nth),
+            Event::Delete { volume } => self.delete(id(volume)),
+            Event::Down { server } => self.server(server).is_up = false,
+            Event::Up { server } => self.server(server).start(),
+            Event::Tear { volume, server } => self.server(server).tear(id(volume)),
+            Event::Compact { volume, server } => {
+                if let Some(copy) = self.server(server).mounted_mut(id(volume)) {
+                    copy.objects.deleted.clear();
+                    copy.objects.revision += 1;
+                }
+            }
+            Event::Disk { server } => {
+                let mut all = self.model.servers.iter().flat_map(|server| server.copies.values());
+                if !all.any(|copy| copy.is_mounted && copy.is_torn()) && self.is_well() {
+                    self.server(server).copies.clear();
+                }
+            }
+            Event::Look { patient, fail } => self.look(patient, fail),
+            Event::Forget => self.compared = Compared::default(),
+        }
+    }
+
+    /// All servers are back, and the supervisors have done what they can.
+    fn end(&mut self) -> Result<(), TestCaseError> {
+        self.model.servers.iter_mut().for_each(Server::start);
+        for look in 0.. {
+            prop_assert!(look < LOOKS_MAX, "no end: {:?}", self.steps(true));
+            if self.is_well() {
+                break;
+            }
+            self.look(true, 0);
+        }
+        for id in 1..=VOLUMES {
+            prop_assert_eq!(self.model.defect(id), None, "volume {}", id);
+        }
+        Ok(())
+    }
+}
+
+proptest! {
+    #![proptest_config(crate::cases::share_of(10_000))]
+
+    /// Scenario: SeaweedFS volume servers come and go with old copies while disks die, repairs break off and clients write: nothing that was confirmed is lost.
+    #[test]
+    fn no_confirmed_object_is_lost_whoever_comes_back_with_what(
+        servers in 3..6_usize, copies in 1..3_u32, events in vec(event(), 1..80)
+    ) {
+        let mut cluster = Cluster::new(servers, Placement::from_number(copies));
+        for event in &events {
+            cluster.happen(event);
+            prop_assert_eq!(cluster.model.lost(), None);
+        }
+        cluster.end()?;
+    }
+}

@@ -1,7 +1,0 @@
-//! Virtual time: what any simulation needs, whatever its machines are.
-
-pub(crate) mod clock;
-pub(crate) mod network;
-pub(crate) mod queue;
-pub(crate) mod rng;
-pub(crate) mod trace;
