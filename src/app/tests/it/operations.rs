@@ -19,7 +19,9 @@ pub(crate) fn full_lab() -> Lab {
         &lab,
         "lab up --detach --timeout 180 --redis 6 --seaweedfs 3 --restart-delay never",
     );
-    until("a healthy tier", || cli(&lab, "status").0 == 0);
+    until("a healthy tier with both filers and gateways", || {
+        cli(&lab, "status").0 == 0 && parsed::<StatusView>(&lab, "status").seaweedfs[0].members.len() == 10
+    });
     lab
 }
 
@@ -86,8 +88,6 @@ pub(crate) fn break_redis_and_s3(lab: &Lab) {
 fn every_engine_is_operated_audited_and_summarized_through_the_api() {
     let lab = full_lab();
     each_cluster_has_its_own_pause(&lab);
-    a_refused_command_does_not_go_direct(&lab);
-    a_retry_on_the_next_leader_starts_no_second_job(&lab);
     must(&lab, "storage policy models --copies 3 --minimum 2 --why ticket-7");
     until("the policy's event", || {
         events(&lab, "store")
@@ -96,6 +96,15 @@ fn every_engine_is_operated_audited_and_summarized_through_the_api() {
     });
     maintenance_returns_after_the_handover(&lab);
     outages_come_first_and_are_events(&lab);
+}
+
+#[test]
+fn jobs_are_authorized_idempotent_and_cancellable_without_mariadb() {
+    let lab = Lab::new();
+    must(&lab, "lab up --detach --timeout 180 --mariadb 0 --redis 6");
+    until("a healthy tier", || cli(&lab, "status").0 == 0);
+    a_refused_command_does_not_go_direct(&lab);
+    a_retry_on_the_next_leader_starts_no_second_job(&lab);
 }
 
 /// `pause --cluster cache` failed with "there is no cluster `cache`".

@@ -95,7 +95,7 @@ fn the_page_operates_every_engine_and_shows_the_worst_state_first() {
     let token = fs::read_to_string(inventory["token_file"].as_str().unwrap()).unwrap();
     browser.fill("#token", token.trim());
     browser.click("Log in");
-    browser.until("Healthy");
+    assert!(!browser.until("Healthy").contains("Resume…"));
     let members = browser.texts(".member").len();
     for role in ["primary", "replica", "master", "volume", "filer", "gateway"] {
         assert!(!browser.texts(&format!("[data-role={role}]")).is_empty(), "no {role}");

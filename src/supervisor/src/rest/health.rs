@@ -42,7 +42,13 @@ pub(super) async fn metrics(State(api): State<Arc<Api>>) -> impl IntoResponse {
         let clusters = api.clusters.load();
         crate::metric::of_present(
             &metrics.render(),
-            &clusters.values().map(|listed| &listed.name).chain(api.engines.redis.keys()).chain(api.engines.seaweedfs.keys()).map(String::as_str).collect(),
+            &clusters
+                .values()
+                .map(|listed| &listed.name)
+                .chain(api.engines.redis.keys())
+                .chain(api.engines.seaweedfs.keys())
+                .map(String::as_str)
+                .collect(),
         )
     });
     ([(CONTENT_TYPE, "text/plain; version=0.0.4")], text)

@@ -87,6 +87,11 @@ fn print_troubles(console: Console, troubles: &[TroubleView], repairs: &[RepairV
 
 fn print_members(console: Console, members: &[ServerView]) {
     let rows = members.iter().map(|member| {
+        let name = if member.name == member.address {
+            member.name.clone()
+        } else {
+            format!("{} ({})", member.name, member.address)
+        };
         let role = match member.role {
             ServerRole::Master => "master",
             ServerRole::Replica => "replica",
@@ -95,19 +100,14 @@ fn print_members(console: Console, members: &[ServerView]) {
             ServerRole::Gateway => "S3 gateway",
         };
         vec![
-            (member.name.clone(), Tone::Strong),
+            (name, Tone::Strong),
             (role.to_owned(), Tone::Plain),
             state(member.state),
-            (member.address.clone(), Tone::Plain),
             (member.detail.clone(), Tone::Plain),
         ]
     });
     // Supervisors older than 0.2.0 list none.
     if !members.is_empty() {
-        console.line(table(
-            console,
-            &["node", "role", "state", "address", "note"],
-            rows.collect(),
-        ));
+        console.line(table(console, &["node", "role", "state", "note"], rows.collect()));
     }
 }

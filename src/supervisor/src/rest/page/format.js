@@ -10,6 +10,7 @@ export function time(millis) {
 export function span(millis) {
   if (millis === null || millis === undefined) return "–";
   if (millis < 1000) return millis + " ms";
+  if (millis < 10000) return (millis / 1000).toFixed(1) + " s";
   const seconds = Math.round(millis / 1000);
   if (seconds < 120) return seconds + " s";
   if (seconds < 7200) return Math.round(seconds / 60) + " min";

@@ -63,7 +63,8 @@ async function refresh() {
     ]);
     if (supervisors.token !== token) return;
     sessionStorage.setItem("token", token);
-    data = { status, caller, doctor, history, jobs: list?.jobs ?? data?.jobs ?? [], epochs: new Map(epochs), at: Date.now() };
+    const kept = { history: history ?? data?.history, jobs: list?.jobs ?? data?.jobs ?? [] };
+    data = { status, caller, doctor, ...kept, epochs: new Map(epochs), at: Date.now() };
     if (!stream) followEvents();
     draw();
   } catch (error) {

@@ -164,6 +164,6 @@ export const button = (id, cluster, job) =>
 
 /** A button for each operation that the caller may run on this cluster. */
 export function buttons(cluster, caller) {
-  const applies = ([id, it]) => it.engines.includes(cluster.engine) && mayRun(id, caller) && (it.when?.(cluster) ?? true);
+  const applies = ([id, it]) => it.engines.includes(cluster.engine) && mayRun(id, caller) && (!it.when || it.when(cluster));
   return el("div", { class: "actions" }, Object.entries(OPERATIONS).filter(applies).map(([id]) => button(id, cluster.name)));
 }

@@ -6,6 +6,8 @@ import { span } from "./format.js";
 const ROLES = { primary: "primary", master: "master", replica: "replica", volume: "volume server", filer: "filer", gateway: "S3 gateway" };
 // Each group starts a new row within its host.
 const ROWS = [["primary", "master", "replica", "none"], ["volume"], ["filer", "gateway"]];
+// Hosts are columns, unless one has more members than this.
+const COLUMN_MAX = 4;
 // An older reading may no longer be true.
 const STALE_MS = 2000;
 
@@ -38,9 +40,9 @@ function rebuild(it) {
 
 function member(it) {
   return el("div", { class: "member is-" + tone(it.state), "data-role": it.role },
-    el("div", {}, el("span", {}, el("b", {}, it.name), " ", ROLES[it.role]), state(it.state)),
+    el("div", {}, el("b", {}, it.name), state(it.state)),
+    el("div", {}, el("span", { class: "role" }, ROLES[it.role]), " ", it.address !== it.name && dim(it.address)),
     it.maintenance && el("div", { class: "warn" }, "in maintenance"),
-    it.address !== it.name && el("div", {}, dim(it.address)),
     it.position && el("div", {}, dim("GTID " + it.position)),
     it.detail && el("div", {}, dim(it.detail)),
     it.rebuild && rebuild(it.rebuild));
@@ -50,7 +52,8 @@ export function topology(members) {
   const compare = (one, other) => one.localeCompare(other, "en", { numeric: true });
   const sorted = [...members].sort((one, other) => compare(one.name, other.name));
   const hosts = [...new Set(members.map(it => it.host))].sort(compare);
-  return el("div", { class: "hosts" }, hosts.map(host => {
+  const isCrowded = hosts.some(host => members.filter(it => it.host === host).length > COLUMN_MAX);
+  return el("div", { class: isCrowded ? "hosts stacked" : "hosts" }, hosts.map(host => {
     const rows = ROWS.map(roles => sorted.filter(it => it.host === host && roles.includes(it.role)));
     return el("div", { class: "host" }, el("h3", {}, "Host " + host),
       rows.filter(row => row.length).map(row => el("div", { class: "members" }, row.map(member))));

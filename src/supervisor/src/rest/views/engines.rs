@@ -128,7 +128,10 @@ fn seaweedfs_findings(cluster: &SeaweedfsStatus) -> Vec<FindingView> {
     } else {
         "availability: the next failure may lose objects or stop writes"
     };
-    let advisories = with_impact(&cluster.advisories, "none at present");
+    let advisories = with_impact(
+        &cluster.advisories,
+        "limited to the requests or failures that the problem names",
+    );
     with_impact(&cluster.troubles, impact).chain(advisories).collect()
 }
 
