@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption, Guard};
 use quorate_redis::{AskError, PAUSE_MAX, Peer, Tls};
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::access::Access;
@@ -43,6 +43,8 @@ pub(crate) struct Cluster {
     commands: ArcSwapOption<Commands>,
     /// What new connections have learnt; it counts from the end of the look.
     learnt: ArcSwapOption<Commands>,
+    /// Lets one connection at a time fetch them, or a start would parse the list of every node.
+    learning: Semaphore,
     /// Looks are numbered: the last one that somebody wants, and the last one that is done.
     wanted: watch::Sender<u64>,
     done: watch::Sender<u64>,
@@ -75,6 +77,7 @@ impl Cluster {
             map: ArcSwap::default(),
             commands: ArcSwapOption::empty(),
             learnt: ArcSwapOption::empty(),
+            learning: Semaphore::new(1),
             wanted: watch::Sender::new(1),
             done: watch::Sender::new(0),
             witnessed: AtomicU64::new(0),

@@ -311,7 +311,17 @@ async fn tend(hub: Weak<Hub>, news: Arc<Notify>) {
     loop {
         news.notified().await;
         while let Some(hub) = hub.upgrade() {
-            hub.cluster.look_again().await;
+            // A replica may be missing for hours. Its master's monitor requests a new map when that changes.
+            let awaits_replica = |ticket: &Ticket| ticket.guard != Guard::Off && ticket.cause == Cause::NoReplica;
+            let is_monitored = {
+                let parked = locked(&hub.parked);
+                !parked.is_empty() && parked.iter().all(awaits_replica)
+            };
+            if is_monitored {
+                tokio::time::sleep(RETRY).await;
+            } else {
+                hub.cluster.look_again().await;
+            }
             if !hub.try_again() {
                 break;
             }

@@ -136,8 +136,13 @@ impl Map {
             return self.clone();
         }
         let mut best: Vec<Option<Claim<'_>>> = vec![None; usize::from(SLOTS)];
+        let mut applied = BTreeMap::new();
         for line in said.iter().flat_map(|said| said.nodes.values()) {
             if line.role != Role::Master || line.address.is_none() {
+                continue;
+            }
+            // Most nodes repeat the same claim.
+            if applied.insert((&line.id, line.config_epoch), &line.slots) == Some(&line.slots) {
                 continue;
             }
             let claim = Claim {
@@ -156,9 +161,9 @@ impl Map {
         let known = self.everybody().count();
         let most = speakers(said) * 2 > known;
         let mut masters: BTreeMap<&NodeId, Node> = BTreeMap::new();
-        for (slot, place) in best.iter_mut().enumerate() {
+        for (slot, place) in best.iter_mut().enumerate().take_while(|_| !most) {
             let before = u16::try_from(slot).ok().and_then(|slot| self.owner(slot));
-            if let Some(before) = before.filter(|before| !most && place.is_none_or(|now| now.epoch < before.epoch)) {
+            if let Some(before) = before.filter(|before| place.is_none_or(|now| now.epoch < before.epoch)) {
                 *place = Some(Claim {
                     epoch: before.epoch,
                     of: &before.id,
@@ -166,15 +171,22 @@ impl Map {
                 masters.entry(&before.id).or_insert_with(|| Node::clone(before));
             }
         }
-        for claim in best.iter().flatten() {
+        let runs = ranges(best.iter().map(|claim| claim.map(|claim| claim.of)));
+        for claim in runs
+            .iter()
+            .filter_map(|(slots, _)| best.get(usize::from(slots.start))?.as_ref())
+        {
             masters.entry(claim.of).or_insert_with(|| self.described(claim, said));
         }
         // In the order of their slots, which stays when a master is replaced: walks over all keys rely on it.
-        let mut order: Vec<&NodeId> = best.iter().flatten().map(|claim| claim.of).collect();
+        let mut order: Vec<&NodeId> = runs.iter().map(|(_, owner)| *owner).collect();
         let mut seen = BTreeSet::new();
         order.retain(|master| seen.insert(*master));
         let places: BTreeMap<&NodeId, u16> = order.iter().copied().zip(0..).collect();
-        let owners = ranges(best.iter().map(|claim| places.get(claim.as_ref()?.of).copied()));
+        let owners = runs
+            .iter()
+            .filter_map(|(slots, owner)| Some((slots.clone(), *places.get(owner)?)))
+            .collect();
         let replicas = self.replicas_of(said, &masters);
         Self {
             owners,
@@ -272,8 +284,8 @@ impl Map {
 }
 
 /// Joins neighbouring slots of one owner. `owners` has that of each slot, from 0 on.
-fn ranges(owners: impl Iterator<Item = Option<u16>>) -> Vec<(Range<u16>, u16)> {
-    let mut ranges: Vec<(Range<u16>, u16)> = Vec::new();
+fn ranges<T: PartialEq>(owners: impl Iterator<Item = Option<T>>) -> Vec<(Range<u16>, T)> {
+    let mut ranges: Vec<(Range<u16>, T)> = Vec::new();
     for (slot, owner) in (0..SLOTS).zip(owners) {
         match (ranges.last_mut(), owner) {
             (Some((slots, last)), Some(owner)) if slots.end == slot && *last == owner => slots.end += 1,

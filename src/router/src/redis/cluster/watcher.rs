@@ -283,8 +283,9 @@ async fn connect(address: &str, cluster: &Cluster) -> Result<Known, AskError> {
         known.as_ref().is_none_or(is_outdated)
     };
     if is_news() {
-        let commands = Commands::new(peer.commands().await?, about.version.clone());
+        let _turn = cluster.learning.acquire().await;
         if is_news() {
+            let commands = Commands::new(peer.commands().await?, about.version.clone());
             cluster.learnt.store(Some(Arc::new(commands)));
         }
     }

@@ -52,7 +52,6 @@ impl Session {
             if admitted.is_ok() || self.hub.clock.now() >= until || !self.hub.cluster.map().has_master(node) {
                 return admitted;
             }
-            self.hub.cluster.hint();
             sleep(RETRY).await;
         }
     }
