@@ -35,5 +35,5 @@ pub use error::{AskError, ParseError, StepError, TlsError};
 pub use home::{Checkpoint, Checkpoints, Divergence, Home, LogEnd};
 pub use mover::{Footprint, Memory, Mover};
 pub use peer::{About, Acknowledgements, Peer, Protection, WritePosition};
-pub use probe::Parent;
+pub use probe::{Parent, WriteRefusal};
 pub use tls::Tls;

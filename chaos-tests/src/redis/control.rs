@@ -35,6 +35,14 @@ impl Control {
         Ok(Self { router, group })
     }
 
+    /// Kills all supervisors, and starts them again.
+    ///
+    /// # Errors
+    /// If one cannot be started.
+    pub fn restart_supervisors(&mut self) -> Result<()> {
+        self.group.restart()
+    }
+
     /// Which supervisor leads, from 0, and how it sees the cluster.
     ///
     /// # Errors

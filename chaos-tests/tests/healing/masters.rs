@@ -32,7 +32,10 @@ fn s01_a_killed_master_is_replaced_before_redis_notices() -> Result<()> {
     })?;
     let said = cluster.control.says("--json events")?;
     ensure!(said.contains("offset gap: 0 bytes"), "{said}");
-    ensure!(said.matches("offset gap: ").count() == 1, "{said}");
+    let page: serde_json::Value = serde_json::from_str(&said)?;
+    for list in ["events", "repairs"] {
+        ensure!(page[list].to_string().matches("offset gap: ").count() == 1, "{said}");
+    }
     let said = cluster.control.says("events --limit 1")?;
     ensure!(said.lines().count() == 1, "{said}");
     let said = cluster.finds("node.unattended")?;

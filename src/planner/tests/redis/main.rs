@@ -4,13 +4,10 @@
 
 mod acl;
 mod addresses;
-#[path = "../shared/cases.rs"]
-mod cases;
-mod disorder;
+mod audit;
 mod layout;
 mod loss;
 mod map;
-mod miniature;
 mod moves;
 mod recovery;
 mod scene;
@@ -27,7 +24,7 @@ use scene::{Scene, id};
 /// The codes of everything that is found.
 fn codes(scene: &Scene) -> Vec<String> {
     let found = quorate_planner::redis::examine(&scene.sights);
-    found.troubles.into_iter().map(|trouble| trouble.code).collect()
+    found.troubles.into_iter().map(|trouble| trouble.finding.code).collect()
 }
 
 fn steps(scene: &Scene) -> Vec<String> {

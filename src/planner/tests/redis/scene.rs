@@ -77,6 +77,7 @@ impl Scene {
             requires_coverage: false,
             users: None,
             disk_percent: None,
+            commands: 0,
             orphans: SlotSet::default(),
             at_unix_ms: NOW_MS,
         };

@@ -12,7 +12,7 @@ use quorate_model::redis::{
 use quorate_planner::redis::{PollHistory, assess, find, switchover_target};
 
 use super::jobs::{self, Jobs};
-use super::journal::Journal;
+use super::journal::{Journal, has_room, report_outage};
 use super::repairs::Repairs;
 use super::status::{Availability, status};
 use super::{Action, Observation, Outcome, Poll, Request};
@@ -31,6 +31,8 @@ pub struct RedisController {
     jobs: Jobs,
     journal: Journal,
     availability: Availability,
+    /// The last order, and the term in which it was made.
+    order: Option<(Option<u64>, AgentOrder)>,
     out: Effects,
 }
 
@@ -97,6 +99,7 @@ impl Controller for RedisController {
     type Status = RedisStatus;
 
     fn handle(&mut self, cx: &Cx<'_>, input: Input<Self>) -> Vec<Effect<Self>> {
+        self.jobs.expire_consent(cx, &mut self.out);
         match input {
             Input::Tick => {}
             Input::Observed(Observation::Polled { sights, generation }) => self.observe(cx, sights, generation),
@@ -117,7 +120,8 @@ impl Controller for RedisController {
     }
 
     fn request(&self, cx: &Cx<'_>, request: &Request) -> Result<Prepared<Redis>, Denied> {
-        jobs::admit(cx.record, request)
+        let members = self.latest.as_ref().map(|it| it.members.clone()).unwrap_or_default();
+        jobs::admit(cx.record, request, &members)
     }
 
     fn maintenance_node(&self, cx: &Cx<'_>, node: &str, entering: bool) -> Result<String, Denied> {
@@ -191,7 +195,7 @@ impl RedisController {
         if !self.repairs.is_promoting() {
             self.journal.observe(cx, &polled, &self.polls.offsets, &mut self.out);
         }
-        super::journal::report_outage(cx, &polled, &self.availability, &mut self.out);
+        report_outage(cx, &polled, &self.availability, &mut self.out);
         self.latest = Some(polled);
         self.act(cx);
         self.steer(cx);
@@ -244,8 +248,11 @@ impl RedisController {
                     names(&self.unrecorded)
                 ),
             );
-            self.out
-                .record(cx, Change::Lagging(self.unrecorded.clone()), Some(event));
+            self.out.record(
+                cx,
+                Change::Lagging(self.unrecorded.clone()),
+                has_room(cx).then_some(event),
+            );
         }
         let mut readmitted = recorded - &lagging;
         if !readmitted.is_empty() {
@@ -255,7 +262,8 @@ impl RedisController {
                 "replica_caught_up",
                 format!("replica {} has caught up", names(&readmitted)),
             );
-            self.out.record(cx, change, (!readmitted.is_empty()).then_some(event));
+            self.out
+                .record(cx, change, (!readmitted.is_empty() && has_room(cx)).then_some(event));
         }
     }
 
@@ -305,6 +313,16 @@ impl RedisController {
                 .collect(),
             ineligible: &record.state.lagging | &self.unrecorded,
         };
+        // Agents sync each new order to disk, so within a term the index moves only with the content.
+        self.order.take_if(|(term, last)| {
+            *term != cx.term
+                || *last
+                    != AgentOrder {
+                        index: last.index,
+                        ..order.clone()
+                    }
+        });
+        let order = self.order.get_or_insert((cx.term, order)).1.clone();
         self.out.push(Effect::Order {
             node: agent.to_owned(),
             order,

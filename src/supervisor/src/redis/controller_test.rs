@@ -442,3 +442,17 @@ fn the_next_leader_resumes_a_job_and_can_cancel_it() {
     });
     assert_eq!(it.record.jobs[&job].state, JobState::Cancelled);
 }
+
+#[test]
+fn consent_to_a_loss_does_not_pass_to_the_next_leader() {
+    let mut it = Supervisor::new(Policy::Store);
+    let job = it.start_job(Task::Fix { policy: Policy::Cache });
+    it.run(1);
+    assert_eq!(it.record.jobs[&job].state, JobState::Running);
+    it.restart();
+    it.term = Some(2);
+    it.scene.dies(4);
+    it.scene.dies(1);
+    it.run(10);
+    assert_eq!((it.record.jobs[&job].state, it.actions.len()), (JobState::Failed, 0));
+}

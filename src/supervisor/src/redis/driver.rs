@@ -62,6 +62,9 @@ pub(crate) fn build(name: &str, cluster: &RedisConfig, config: &Config) -> (Spec
 }
 
 impl Driver<RedisController> for RedisDriver {
+    /// The repair of a torn slot and a job's open slots must be completed, which can take minutes.
+    const CANCEL_TIMEOUT: Duration = Duration::from_mins(10);
+
     async fn observe(&self, poll: watch::Receiver<Poll>, observations: mpsc::Sender<Observation>) -> Infallible {
         let (targets, probes) = (watch::Sender::new(None), watch::Sender::default());
         tokio::select! {

@@ -29,7 +29,12 @@ pub(super) async fn repair(
             if result.failed.is_some() && !is_owed {
                 continue;
             }
-            if let Err(why) = execute(client, finding, step, sights, execution).await {
+            let executed = if is_owed || execution.confirm_leadership().await {
+                execute(client, finding, step, sights, execution).await
+            } else {
+                Err(Failure::NoQuorum)
+            };
+            if let Err(why) = executed {
                 warn!(cluster, code = finding.code, %step, %why, "a step of a repair failed");
                 result.failed.get_or_insert_with(|| (step.clone(), why));
                 continue;
@@ -56,9 +61,6 @@ async fn execute(
     sights: &Sights,
     execution: &Execution<RedisController>,
 ) -> Result<(), Failure> {
-    if !execution.confirm_leadership().await {
-        return Err(Failure::NoQuorum);
-    }
     // Dropping the step closes its connections, which releases the migration lock.
     tokio::select! {
         biased;

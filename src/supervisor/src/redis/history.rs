@@ -147,12 +147,18 @@ impl History {
                     .iter()
                     .any(|slot| members[*new].slots.contains(slot))
             };
-            let Some(former) = led.difference(&lead).find(shares) else {
+            // The former master may still be shown with slots that it received just before it failed.
+            let followed = |old: &&&NodeId| {
+                before
+                    .get(*new)
+                    .is_some_and(|it| it.role == Role::Replica { of: (***old).clone() })
+            };
+            let Some(former) = led.difference(&lead).chain(led.iter().filter(followed)).find(shares) else {
                 continue;
             };
             let gap = gap(former, new);
             lost.push(gap.map_or(0, Gap::bytes));
-            let was_replica = before.get(*new).map(|it| &it.role) == Some(&Role::Replica { of: (*former).clone() });
+            let was_replica = followed(&former);
             let cost = gap.map_or_else(|| unknown_gap(was_replica), |gap| gap.to_string());
             let (slots, taken) = (&before[*former].slots, &members[*new]);
             let slot = slots

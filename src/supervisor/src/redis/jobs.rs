@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use quorate_model::Moment;
 use quorate_model::cluster::{Job, JobId, JobState, Note, Record, RecordChange};
-use quorate_model::redis::{NodeId, Redis, Sight, Task};
+use quorate_model::redis::{Members, NodeId, Policy, Redis, Sight, Task};
 
 use super::controller::{Cx, Effects, Polled};
-use super::operation::{ErrorKind, OperationError};
+use super::operation::{ErrorKind, OperationError, with_addresses};
 use super::{Action, Outcome, Request};
 use crate::runner::{ActionId, Denied, Effect, Prepared};
 
@@ -39,6 +39,28 @@ struct Attempt {
 impl Jobs {
     pub(super) const fn progress(&mut self, done: u64, left: u64) {
         self.progress = Some((done, left));
+    }
+
+    /// An interrupted `fix --policy cache` fails: its consent does not cover shards that were lost since. This must be proposed before
+    /// any loss.
+    pub(super) fn expire_consent(&mut self, cx: &Cx<'_>, out: &mut Effects) {
+        let is_current = self.idle_in == cx.term || self.attempt.as_ref().is_some_and(|it| it.term == cx.term);
+        let mut lossy = cx
+            .record
+            .active_jobs()
+            .filter(|job| job.task == Task::Fix { policy: Policy::Cache });
+        if cx.leads
+            && !is_current
+            && let Some(job) = lossy.next()
+        {
+            self.ended.take_if(|(id, ..)| *id != job.id);
+            let why = "interrupted, and not resumed because it gives up data; check its dry run and repeat the command";
+            let (id, state, detail) = self
+                .ended
+                .get_or_insert_with(|| (job.id, JobState::Failed, why.to_owned()))
+                .clone();
+            out.push(Effect::Propose(RecordChange::JobEnded { id, state, detail }));
+        }
     }
 
     pub(super) fn drive(&mut self, cx: &Cx<'_>, latest: Option<&Polled>, out: &mut Effects) {
@@ -138,7 +160,7 @@ fn describe(error: &OperationError) -> String {
 }
 
 /// Turns a planned operation into the start of a job.
-pub(super) fn admit(record: &Record<Redis>, request: &Request) -> Result<Prepared<Redis>, Denied> {
+pub(super) fn admit(record: &Record<Redis>, request: &Request, members: &Members) -> Result<Prepared<Redis>, Denied> {
     if let Some(job) = record.active_jobs().next().filter(|_| !request.dry_run) {
         return Err(Denied::Unfit {
             why: format!(
@@ -165,7 +187,7 @@ pub(super) fn admit(record: &Record<Redis>, request: &Request) -> Result<Prepare
             hint: refusal.remedy,
         });
     }
-    let note = Note::new(preview.task.kind(), preview.task.to_string());
+    let note = Note::new(preview.task.kind(), with_addresses(&preview.task, members));
     Ok(Prepared {
         plan: preview.lines,
         details: preview.details,

@@ -24,6 +24,11 @@ const REPEAT_AFTER: Duration = Duration::from_secs(600);
 /// Repairs that are remembered for this.
 const RECENT_MAX: usize = 64;
 
+/// At most so many events of these kinds are added in this period. The log and the status still have every repair.
+const ROUTINE_MAX: usize = 60;
+const ROUTINE_KINDS: [&str; 4] = ["repaired", "repair_failed", "replica_lagging", "replica_caught_up"];
+const ROUTINE_PERIOD_MS: u64 = 3_600_000;
+
 #[derive(Debug, Default)]
 pub(super) struct Journal {
     pub(super) history: History,
@@ -117,7 +122,8 @@ impl Journal {
             .failed
             .as_ref()
             .is_some_and(|(step, _)| self.has_failed_before(step, cx.now));
-        if cx.is_replicated && cx.may_record && (!is_repeated || result.conflicts.is_some()) {
+        let is_notable = result.conflicts.is_some() || result.done.iter().any(|step| step.promoted().is_some());
+        if cx.is_replicated && cx.may_record && (is_notable || (!is_repeated && has_room(cx))) {
             let kind = if incident.failed.is_some() {
                 "repair_failed"
             } else {
@@ -141,6 +147,17 @@ impl Journal {
         }
         is_known
     }
+}
+
+/// Whether a routine event may be added. A flapping node must not displace the audit trail.
+pub(super) fn has_room(cx: &Cx<'_>) -> bool {
+    let recent = cx
+        .record
+        .events
+        .iter()
+        .rev()
+        .take_while(|it| cx.unix.0.abs_diff(it.at.0) < ROUTINE_PERIOD_MS);
+    recent.filter(|it| ROUTINE_KINDS.contains(&it.kind.as_str())).count() < ROUTINE_MAX
 }
 
 /// Reports the oldest promotion of each agent that has no event yet.

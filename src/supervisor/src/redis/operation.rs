@@ -15,6 +15,7 @@ mod run;
 mod session;
 
 pub use error::{ErrorKind, OperationError};
+pub(super) use prepare::with_addresses;
 pub use prepare::{Operation, Preview, prepare};
 pub use repair::{not_converging, repair};
 pub use run::run;

@@ -104,7 +104,9 @@ async fn round(
             }
         }
     }
-    session.host.note(format!("{done} slots with {keys} keys moved"));
+    session
+        .host
+        .note(format!("{done} slots with {keys} keys moved in this round"));
     Ok(())
 }
 

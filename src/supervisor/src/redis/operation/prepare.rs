@@ -8,7 +8,9 @@ use quorate_api::rest::{
     RedisRollbackRequest, RedisSwitchoverRequest,
 };
 use quorate_dns::Freshness;
-use quorate_model::redis::{Admission, Examination, NodeId, Policy, Shift, Sights, SlotSet, Step, Task};
+use quorate_model::redis::{
+    Admission, Examination, Members, NodeId, Policy, Shift, Sights, SlotSet, Step, Task, name_of,
+};
 use quorate_planner::redis::{self as planner, Wanted, answers};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -111,6 +113,13 @@ pub async fn prepare(session: &mut Session<'_>, operation: &Operation) -> Result
         Operation::Remove(request) => Box::pin(cluster.remove(request)).await,
         Operation::Rollback(request) => Box::pin(cluster.rollback(request)).await,
     }
+}
+
+/// Shows a task or migration with its nodes named as in the status.
+pub(crate) fn with_addresses(shown: &impl ToString, members: &Members) -> String {
+    members.keys().fold(shown.to_string(), |text, id| {
+        text.replace(&format!(" {id}"), &format!(" {}", name_of(members, id)))
+    })
 }
 
 /// The poll that a request is planned on.
@@ -313,6 +322,12 @@ impl Snapshot<'_> {
                 "the keys were not measured within {MEASURE_MAX:?}; the job checks the capacity first, and so does `--dry-run --direct`"
             )),
         }
+        let members = self.found.members.clone().unwrap_or_default();
+        preview.lines = preview
+            .lines
+            .iter()
+            .map(|line| with_addresses(line, &members))
+            .collect();
         if shifts.is_empty() {
             preview.lines.push("nothing would move".to_owned());
         }
