@@ -110,7 +110,9 @@ fn collect_cli_json(files: &[File], surface: &mut Surface) -> Result<()> {
     let fields = Regex::new(r"(?m)^((?: +#\[.*\n)*) +(?:pub(?:\(\w+\))? )?([a-z_0-9]+): ")?;
     let (renamed, keys) = (Regex::new(r#"rename = "(\w+)""#)?, Regex::new(r#""(\w+)": "#)?);
     for file in files {
-        let Some(command) = groups(&paths, &file.path).next() else {
+        // The findings of `redis check` are flattened from the shared type.
+        let shared = (file.path == "src/model/src/tier/finding.rs").then_some("redis");
+        let Some(command) = groups(&paths, &file.path).next().or(shared) else {
             continue;
         };
         let mut names: Vec<&str> = groups(&keys, &file.code).collect();
