@@ -77,7 +77,12 @@ impl ApiOptions {
             .collect();
         let all_observed = names.iter().all(|name| !members(&status, engine, name).is_empty());
         if !addresses.is_empty() {
-            names.retain(|name| has_any(members(&status, engine, name), addresses));
+            names.retain(|name| {
+                let members = members(&status, engine, name);
+                // A Redis command examines every given node, and a job would ignore one that is not a member.
+                let has_each = || addresses.chunks(1).all(|one| has_any(members, one));
+                has_any(members, addresses) && (engine != EngineView::Redis || has_each())
+            });
         }
         if names.is_empty() && !addresses.is_empty() && self.cluster.is_none() && all_observed {
             // The servers may belong to a cluster that a restricted token cannot see.
