@@ -175,6 +175,8 @@ fn a_large_cluster_is_sampled_and_mended() -> Result<()> {
         cluster.announce(replica)?;
     }
     cluster.heals()?;
+    // A takeover is logged only after the search for stranded keys that follows it.
+    until("its log line", || Ok(takeovers(&cluster)? > 0))?;
     let steps = cluster.control.steps()?;
     ensure!(steps.len() == 1, "{steps:#?}");
     Ok(())
