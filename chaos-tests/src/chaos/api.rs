@@ -14,7 +14,7 @@ use tokio::runtime::{Builder, Runtime};
 
 use crate::lab::{ClusterStatus, Lab};
 
-const POLL: Duration = Duration::from_millis(250);
+const POLL: Duration = Duration::from_millis(400);
 
 /// A blocking client. It must not be used or dropped inside a runtime.
 #[derive(Debug)]

@@ -1,6 +1,6 @@
 //! The faults and the ledger of Redis or SeaweedFS, in a thread beside the rounds.
 //!
-//! An engine gets a round's fault as soon as it has recovered from its last one. No round waits for that, so recoveries overlap later
+//! An engine gets a round's fault as soon as it has recovered from its last one. Rounds seldom wait for that, so recoveries overlap later
 //! faults of the other engines, and an engine that recovers slowly skips rounds.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -20,8 +20,10 @@ use crate::workloads::{LedgerWorkload, Sink};
 use quorate_testkit::Rng;
 
 /// Pauses of each writer.
-const REDIS_PACE: Duration = Duration::from_millis(30);
-const S3_PACE: Duration = Duration::from_millis(500);
+const REDIS_PACE: Duration = Duration::from_millis(50);
+const S3_PACE: Duration = Duration::from_secs(1);
+/// For so long a recovery runs beside further rounds. Then they wait, and `--heal` begins to count.
+const OVERLAP: Duration = Duration::from_secs(90);
 const POLL: Duration = Duration::from_millis(50);
 
 type Disturb = fn(&Api, &mut Rng, Duration, &mut dyn FnMut(String)) -> Result<()>;
@@ -35,7 +37,8 @@ pub(super) struct Injector {
 struct Mailbox {
     /// Of the latest round, until it is begun here.
     seed: Option<u64>,
-    is_busy: bool,
+    /// When the present fault began.
+    busy_since: Option<Moment>,
     is_closing: bool,
     faults: Vec<String>,
     findings: Vec<Finding>,
@@ -94,7 +97,7 @@ impl Injector {
             disturb,
             api: api.clone(),
             timeline: timeline.clone(),
-            heal,
+            heal: heal.saturating_add(OVERLAP),
             workload,
             mailbox: mailbox.clone(),
         };
@@ -108,9 +111,13 @@ impl Injector {
         locked(&self.mailbox).seed = Some(seed);
     }
 
+    pub(super) fn is_overdue(&self) -> bool {
+        locked(&self.mailbox).busy_since.is_some_and(|since| Clock.now().since(since) > OVERLAP)
+    }
+
     /// Waits until the engine has had the latest round's fault and has recovered, or has failed.
     pub(super) fn await_idle(&self) {
-        let is_working = |mailbox: &Mailbox| mailbox.findings.is_empty() && (mailbox.is_busy || mailbox.seed.is_some());
+        let is_working = |mailbox: &Mailbox| mailbox.findings.is_empty() && (mailbox.busy_since.is_some() || mailbox.seed.is_some());
         while !self.thread.is_finished() && is_working(&locked(&self.mailbox)) {
             sleep(POLL);
         }
@@ -146,7 +153,7 @@ impl Mailbox {
 
 impl Worker {
     fn run(mut self) {
-        let (mut checked, mut is_sound) = (Moment::ZERO, true);
+        let mut is_sound = true;
         // The injector is dropped without `stop` if another part of the set-up fails.
         while Arc::strong_count(&self.mailbox) > 1 {
             let mut mailbox = locked(&self.mailbox);
@@ -154,10 +161,11 @@ impl Worker {
                 break;
             }
             let seed = mailbox.seed.take().filter(|_| is_sound);
-            mailbox.is_busy = seed.is_some();
+            mailbox.busy_since = seed.map(|_| Clock.now());
             drop(mailbox);
             if let Some(seed) = seed {
-                is_sound = self.fault(seed) && self.check(std::mem::replace(&mut checked, Clock.now())) == Some(0);
+                // A list takes one request. Reading every object twice would cost SeaweedFS half of its faults.
+                is_sound = self.fault(seed) && (self.target != Target::Redis || self.check() == Some(0));
             }
             sleep(POLL);
         }
@@ -165,7 +173,7 @@ impl Worker {
         let history = self.workload.history();
         self.timeline.clients(self.target, &summarize(&history.writes));
         self.timeline
-            .ledger(self.target, history.acknowledged().count(), self.check(Moment::ZERO));
+            .ledger(self.target, history.acknowledged().count(), self.check());
     }
 
     /// Returns whether the engine has recovered.
@@ -175,7 +183,7 @@ impl Worker {
             locked(&self.mailbox).faults.push(format!("{target} {fault}"));
             announced = Some((Clock.now(), fault));
         });
-        let recovered = disturbed.and_then(|()| self.workload.wait_for(2, self.heal));
+        let recovered = disturbed.and_then(|()| self.workload.wait_for(1, self.heal));
         if let Some((began, fault)) = announced {
             self.timeline.fault(target, began, format!("{fault} (seed {seed})"));
         }
@@ -185,8 +193,8 @@ impl Worker {
     }
 
     /// The number of lost writes, unless they cannot be read.
-    fn check(&self, since: Moment) -> Option<usize> {
-        match self.workload.lost(since, self.heal) {
+    fn check(&self) -> Option<usize> {
+        match self.workload.lost(self.heal) {
             Ok(lost) => {
                 let count = lost.len();
                 if count > 0 {

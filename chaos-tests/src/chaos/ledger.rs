@@ -23,9 +23,9 @@ use crate::workloads::{EchoWorkload, History, Outcome, SetWorkload};
 /// Clients that write.
 const WRITERS: u64 = 4;
 /// Between two writes of one.
-const PACE: Duration = Duration::from_millis(40);
+const PACE: Duration = Duration::from_millis(100);
 /// Writes that must flow before faults begin, and how long that may take.
-const WARM: u64 = 20;
+const WARM: u64 = 8;
 const WARM_MAX: Duration = Duration::from_secs(30);
 /// How long reading everything back may take.
 const READ_MAX: Duration = Duration::from_secs(60);
@@ -100,8 +100,10 @@ impl Ledger {
     }
 
     async fn begin(&mut self, number: u64) -> Result<Account> {
-        SetWorkload::prepare(&self.options).await?;
-        EchoWorkload::prepare(&self.options).await?;
+        if self.told.is_empty() {
+            SetWorkload::prepare(&self.options).await?;
+            EchoWorkload::prepare(&self.options).await?;
+        }
         let writers = SetWorkload::paced(&self.options, WRITERS, number, PACE);
         let echo = EchoWorkload::start(&self.options, number);
         writers.wait_for(WARM, WARM_MAX).await?;

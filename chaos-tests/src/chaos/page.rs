@@ -62,6 +62,8 @@ impl Page<'_> {
         let has_failed = self.error.is_some() || self.rounds.iter().any(Round::failed);
         let (class, verdict) = if has_failed {
             ("problem", "failed")
+        } else if (self.rounds.len() as u64) < self.planned {
+            ("stopped", "interrupted")
         } else {
             ("passed", "passed")
         };
@@ -155,6 +157,10 @@ impl Page<'_> {
             f.write_str("</div>")?;
         }
         marks.retain(|it| it.class != Class::Acknowledged && it.from >= from);
+        Self::list(f, marks)
+    }
+
+    fn list(f: &mut Formatter<'_>, mut marks: Vec<&Mark>) -> fmt::Result {
         marks.sort_by_key(|it| it.from);
         write!(
             f,

@@ -168,7 +168,7 @@ fn rounds(
     tally: &mut Tally,
     tell: &mut dyn FnMut(&Round),
 ) -> Result<()> {
-    let mut kept = None;
+    let (mut kept, mut is_notable) = (None, false);
     for number in 1..=options.rounds {
         let mut stage = match kept.take() {
             Some(stage) => stage,
@@ -183,7 +183,9 @@ fn rounds(
             tally.lost_later += stage.close(&mut round);
         }
         tell(&round);
-        if !round.findings.is_empty() || round.healed_ms > Some(millis(SLOW)) {
+        is_notable |= !round.findings.is_empty() || round.healed_ms > Some(millis(SLOW));
+        // A lab's logs cover all its rounds.
+        if is_last && std::mem::take(&mut is_notable) {
             keep_evidence(&stage.lab, &evidence(options, &round));
         }
         tally.rounds.push(round);
@@ -206,7 +208,7 @@ fn round(stage: &mut Stage, options: &Options, number: u64) -> Result<Round> {
         acknowledged: 0,
         findings: Vec::new(),
     };
-    if let Err(error) = strike::prepare(&stage.lab).and_then(|()| stage.clerk.begin(number)) {
+    if let Err(error) = strike::prepare(&stage.lab, kind).and_then(|()| stage.clerk.begin(number)) {
         round.findings.push(Finding::Failed(format!("{error:#}")));
         return Ok(round);
     }
@@ -238,8 +240,8 @@ fn disturb(stage: &Stage, options: &Options, steps: &[Step], round: &mut Round) 
     let (seed, leader) = (round.seed, supervisors::await_voters(api, options.heal)?);
     stage.injectors.iter().for_each(|injector| injector.begin(seed));
     let (began, strikes) = (Clock.now(), options.targets.contains(&Target::Mariadb));
-    let struck = strike::strike(lab, if strikes { steps } else { &[] }, &mut |fault| {
-        round.faults.push(fault)
+    let struck = strike::strike(lab, api, if strikes { steps } else { &[] }, &mut |fault| {
+        round.faults.push(fault);
     });
     let over = Clock.now();
     let of_supervisors = if options.targets.contains(&Target::Supervisors) {
@@ -268,9 +270,9 @@ fn disturb(stage: &Stage, options: &Options, steps: &[Step], round: &mut Round) 
         round.other_faults.push(format!("supervisors, {fault}"));
         formed?;
     }
-    if !strikes {
-        stage.injectors.iter().for_each(Injector::await_idle);
-    }
+    // Further faults could interrupt a long repair again and again.
+    let awaited = stage.injectors.iter().filter(|it| !strikes || it.is_overdue());
+    awaited.for_each(Injector::await_idle);
     // Ctrl-C also ends the clients that inject faults.
     if options.stop.load(Ordering::Relaxed) {
         Ok(())

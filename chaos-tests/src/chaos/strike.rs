@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 
-use super::api::Api;
-use super::draw::{Fault, Place, Step};
+use super::api::{Api, within};
+use super::draw::{Fault, Kind, Place, Step};
 use super::sql::{self, Client, Way};
-use super::watch::wait_whole;
+use super::watch::{wait, wait_whole};
 use crate::lab::{self, ClusterStatus, Lab};
 use crate::nemesis;
 
@@ -35,11 +35,11 @@ struct Frozen {
 ///
 /// # Errors
 /// If a fault cannot be made; one that meets a part that is down already is none.
-pub(super) fn strike(lab: &Lab, steps: &[Step], tell: &mut dyn FnMut(String)) -> Result<()> {
+pub(super) fn strike(lab: &Lab, api: &Api, steps: &[Step], tell: &mut dyn FnMut(String)) -> Result<()> {
     let mut frozen: Vec<Frozen> = Vec::new();
     for step in steps {
         pass(lab, &mut frozen, step.after)?;
-        let aim = Aim::take(lab)?;
+        let aim = Aim::take(api)?;
         tell(format!("{} ({aim})", step.fault));
         if let Fault::Freeze(place, span) = &step.fault {
             let node = aim.node(*place)?.to_owned();
@@ -83,13 +83,10 @@ struct Aim {
 }
 
 impl Aim {
-    fn take(lab: &Lab) -> Result<Self> {
-        let led = |status: &ClusterStatus| status.primary.is_some();
-        let status = lab.wait("a primary to aim at", AIM_MAX, led).or_else(|_| lab.status());
-        let nodes = lab.info()?.mariadb;
-        let primary = status
+    fn take(api: &Api) -> Result<Self> {
+        let nodes = api.lab.info()?.mariadb;
+        let primary = within(AIM_MAX, || api.mariadb()?.primary.context("no primary"))
             .ok()
-            .and_then(|status| status.primary)
             .or_else(|| nodes.first().map(|node| node.id.clone()))
             .context("a lab without nodes")?;
         let replicas = nodes
@@ -213,7 +210,7 @@ fn cancel_commits(lab: &Lab, aim: &Aim, times: u64) -> Result<()> {
     }
     let replaced = |status: &ClusterStatus| status.phase == "open" && status.primary.as_ref() != Some(&aim.primary);
     // A failover that blocks for lack of proof is correct too.
-    let _ = lab.wait("another primary", PROMOTION_MAX, replaced);
+    let _ = wait(&Api::of(lab)?, PROMOTION_MAX, replaced);
     nemesis::kill_agent(lab, &aim.primary)?;
     cancelled.unwrap_or(Ok(()))
 }
@@ -249,21 +246,22 @@ fn kill(lab: &Lab, node: &str) {
 const REPORT: &str = "CREATE TEMPORARY TABLE app.report (id INT PRIMARY KEY, n INT); \
      INSERT INTO app.report SELECT seq, seq FROM app.seq_1_to_100; ANALYZE TABLE app.report; SELECT COUNT(*) FROM app.report";
 
-/// Tables that faults need; they are made anew for each round, before the first fault.
-pub(super) fn prepare(lab: &Lab) -> Result<()> {
-    sql::must(
-        lab,
-        Way::Rw,
-        "CREATE DATABASE IF NOT EXISTS app; \
-         CREATE OR REPLACE TABLE app.chaos_slow (s INT); \
-         CREATE OR REPLACE TABLE app.chaos_rows (a INT, b INT); \
-         CREATE OR REPLACE TABLE app.chaos_memory (id INT PRIMARY KEY) ENGINE=MEMORY; \
-         DROP TABLE IF EXISTS app.chaos_child; \
-         CREATE OR REPLACE TABLE app.chaos_parent (id INT PRIMARY KEY, n INT); \
-         CREATE TABLE app.chaos_child (id INT PRIMARY KEY, parent INT, KEY (parent)); \
-         INSERT INTO app.chaos_parent SELECT seq, seq FROM app.seq_1_to_2000; \
-         INSERT INTO app.chaos_child SELECT seq, seq FROM app.seq_1_to_2000",
-    )
+/// Recreates the tables that a round of this kind needs.
+pub(super) fn prepare(lab: &Lab, kind: Kind) -> Result<()> {
+    let tables = match kind {
+        Kind::Lock => "CREATE OR REPLACE TABLE app.chaos_slow (s INT)",
+        Kind::LongTransaction | Kind::Update | Kind::Dns => "CREATE OR REPLACE TABLE app.chaos_rows (a INT, b INT)",
+        Kind::Memory => "CREATE OR REPLACE TABLE app.chaos_memory (id INT PRIMARY KEY) ENGINE=MEMORY",
+        Kind::Ddl => {
+            "DROP TABLE IF EXISTS app.chaos_child; \
+             CREATE OR REPLACE TABLE app.chaos_parent (id INT PRIMARY KEY, n INT); \
+             CREATE TABLE app.chaos_child (id INT PRIMARY KEY, parent INT, KEY (parent)); \
+             INSERT INTO app.chaos_parent SELECT seq, seq FROM app.seq_1_to_2000; \
+             INSERT INTO app.chaos_child SELECT seq, seq FROM app.seq_1_to_2000"
+        }
+        _ => return Ok(()),
+    };
+    sql::must(lab, Way::Rw, &format!("CREATE DATABASE IF NOT EXISTS app; {tables}"))
 }
 
 /// More definitions than a server can carry out before it is killed.

@@ -14,7 +14,7 @@ use super::judge::{Look, Says};
 use crate::lab::{ClusterStatus, Lab};
 
 /// Between two looks.
-const EVERY: Duration = Duration::from_millis(250);
+const EVERY: Duration = Duration::from_millis(400);
 
 /// Longer than a silence that is taken for a death.
 const SETTLED: Duration = Duration::from_secs(1);
@@ -60,7 +60,7 @@ pub(super) fn wait_caught_up(api: &Api) -> Result<()> {
     wait(api, APPLYING_MAX, done)
 }
 
-fn wait(api: &Api, limit: Duration, wanted: impl Fn(&ClusterStatus) -> bool) -> Result<()> {
+pub(super) fn wait(api: &Api, limit: Duration, wanted: impl Fn(&ClusterStatus) -> bool) -> Result<()> {
     within(limit, || {
         let status = api.mariadb()?;
         ensure!(wanted(&status), "MariaDB is not healthy: {status:?}");

@@ -7,6 +7,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use futures_util::future::try_join_all;
 use quorate_api::clock::Clock;
 use quorate_model::Moment;
 use reqwest::{Method, StatusCode};
@@ -25,6 +26,7 @@ const BUCKET: &str = "ledger";
 const OBJECT_BYTES: usize = 4096;
 /// After this an S3 request counts as failed.
 const REQUEST_MAX: Duration = Duration::from_secs(30);
+const READS_AT_ONCE: usize = 16;
 const POLL: Duration = Duration::from_millis(100);
 
 /// Where one writer stores its ids.
@@ -120,23 +122,27 @@ impl Session {
                 Ok(())
             }
             Self::Bucket(client, runtime) => runtime.block_on(async {
-                while let Some(&id) = unchecked.last() {
-                    let request = client.request(Method::GET, &id.to_string()).timeout(REQUEST_MAX);
-                    let reply = request.send().await.map_err(reqwest::Error::without_url)?;
-                    let status = reply.status();
-                    ensure!(
-                        status.is_success() || status == StatusCode::NOT_FOUND,
-                        "GET {id}: {status}"
-                    );
-                    if reply.bytes().await? != content(id, OBJECT_BYTES) {
-                        lost.push(id);
-                    }
-                    unchecked.pop();
+                while let Some(batch) = unchecked.rchunks(READS_AT_ONCE).next() {
+                    let missing = try_join_all(batch.iter().map(|id| lost_object(client, *id))).await?;
+                    unchecked.truncate(unchecked.len() - missing.len());
+                    lost.extend(missing.into_iter().flatten());
                 }
                 Ok(())
             }),
         }
     }
+}
+
+/// The id, if its object is missing or corrupt.
+async fn lost_object(client: &s3::Client, id: u64) -> Result<Option<u64>> {
+    let request = client.request(Method::GET, &id.to_string()).timeout(REQUEST_MAX);
+    let reply = request.send().await.map_err(reqwest::Error::without_url)?;
+    let status = reply.status();
+    ensure!(
+        status.is_success() || status == StatusCode::NOT_FOUND,
+        "GET {id}: {status}"
+    );
+    Ok((reply.bytes().await? != content(id, OBJECT_BYTES)).then_some(id))
 }
 
 /// One writer for each sink, until it is stopped or dropped.
@@ -239,14 +245,14 @@ impl LedgerWorkload {
         }
     }
 
-    /// The writes acknowledged from `since` on that are missing or corrupt now.
+    /// The acknowledged writes that are missing or corrupt now.
     ///
     /// # Errors
     /// If reading makes no progress for `limit`.
-    pub fn lost(&self, since: Moment, limit: Duration) -> Result<Vec<u64>> {
+    pub fn lost(&self, limit: Duration) -> Result<Vec<u64>> {
         let mut lost = Vec::new();
         for writer in &self.writers {
-            let mut unchecked = writer.acknowledged_since(since);
+            let mut unchecked = writer.acknowledged_since(Moment::ZERO);
             let (mut left, mut progressed) = (unchecked.len(), Clock.now());
             while let Err(error) = writer
                 .sink

@@ -221,8 +221,8 @@ fn has_fields(new: &Value, old: &Value, path: &str) -> Result<()> {
 
 /// The release and this build.
 fn binaries() -> (PathBuf, PathBuf) {
-    let release = std::env::var_os("QUORATE_RELEASE").expect("QUORATE_RELEASE is not set; run `make test-upgrade`");
-    let release = fs::canonicalize(release).unwrap();
+    let release = std::env::var_os("QUORATE_RELEASE").context("QUORATE_RELEASE is not set; run `make test-upgrade`");
+    let release = fs::canonicalize(release.unwrap()).unwrap();
     let current = fs::canonicalize(binary().unwrap()).unwrap();
     assert_ne!(release, current);
     (release, current)
@@ -259,6 +259,13 @@ async fn upgrade_and_rollback_lose_no_acknowledged_write() {
     tier.fail_over_every_engine().await;
 
     assert_eq!(policies(&old_cli), json!([[BUCKET, 3, 2, 300], ["videos", 2, 1, null]]));
+    // The new CLI works with the supervisors of the release.
+    for command in REPORTS {
+        report(&new_cli, command).unwrap();
+    }
+    for command in [&["pause"][..], &["resume"], &["cluster", "list"], &policy] {
+        new_cli.must(command).unwrap();
+    }
     tier.load.assert_nothing_lost().await;
 }
 

@@ -9,7 +9,6 @@ use quorate_chaos::redis::ask;
 use quorate_chaos::signals::send_signal;
 use quorate_chaos::standalone::{Connection, Masters, Router, until};
 use quorate_chaos::workloads::{LedgerWorkload, Sink};
-use quorate_model::Moment;
 use quorate_router::Durability;
 use rustix::process::{Pid, Signal};
 
@@ -179,12 +178,12 @@ fn deposed_master() -> Result<()> {
     await_reply(&router, "SET a 1", "-NOREPLICAS")?;
     send_signal(frozen, Signal::KILL)?;
     workload.wait_for(20, WAIT_MAX)?;
-    let lost = workload.lost(Moment::ZERO, WAIT_MAX)?;
+    let lost = workload.lost(WAIT_MAX)?;
     ensure!(lost.is_empty(), "{} acknowledged writes are lost", lost.len());
 
     // The ledger does notice a loss.
     ask(&lagging.address, "LPOP ledger{a} 100000")?;
-    ensure!(!workload.lost(Moment::ZERO, WAIT_MAX)?.is_empty());
+    ensure!(!workload.lost(WAIT_MAX)?.is_empty());
     Ok(())
 }
 

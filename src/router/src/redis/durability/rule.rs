@@ -62,8 +62,8 @@ pub fn replicated_offset(history: &str, replicas: &[Replica]) -> Verdict {
             ReplicaState::Answers(stream) if stream.is_in_sync() && stream.history == history => {
                 // A barred replica is waited for too, because it may be readmitted at any moment.
                 offset = offset.min(stream.offset);
-                if !stream.barred {
-                    blocker = blocker.and(replica.shares_host.then_some(Blocker::SameHost));
+                if !stream.barred && blocker.is_some() {
+                    blocker = replica.shares_host.then_some(Blocker::SameHost);
                 }
             }
             ReplicaState::Answers(stream) if must_sync_first(stream) => {}
