@@ -90,7 +90,9 @@ impl Rules {
             (None, true) => {
                 let saved = self.replication(SAVED_ROOT);
                 self.set(ROOT, saved);
-                self.set(SAVED_ROOT, None);
+                if let Some(all) = self.0.get_mut("locations").and_then(Value::as_array_mut) {
+                    all.retain(|rule| rule[PREFIX] != SAVED_ROOT);
+                }
             }
             (replication, true) => self.set(ROOT, replication),
             (replication, false) => {
@@ -188,9 +190,9 @@ impl Rules {
     }
 }
 
-/// What SeaweedFS writes for fields that nobody set.
+/// What SeaweedFS writes for fields that nobody set. It writes 64-bit numbers as strings.
 fn is_nothing(value: &Value) -> bool {
-    matches!(value, Value::Null | Value::Bool(false)) || value == "" || value == 0
+    matches!(value, Value::Null | Value::Bool(false)) || value == "" || value == 0 || value == "0"
 }
 
 #[cfg(test)]
@@ -230,6 +232,12 @@ mod tests {
             rules.set_root(Some(lowered.to_string()));
             assert_eq!(rules.root(fallback), (configured, Some(lowered)));
             assert!(rules.paths().is_empty());
+            // A gateway that rewrites the file spells out unset fields.
+            for rule in rules.0["locations"].as_array_mut().unwrap() {
+                if original.is_none() || rule[PREFIX] == SAVED_ROOT {
+                    rule["wormGracePeriodSeconds"] = "0".into();
+                }
+            }
             rules.set_root(None);
             assert_eq!((rules.root(fallback), rules), ((configured, None), before));
         }
