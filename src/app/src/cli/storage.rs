@@ -37,7 +37,7 @@ enum StorageVerb {
     /// Print a server's security.toml: mutual TLS with certificates from `quorate pki`
     Security(security::SecurityOptions),
     /// Run a server: when it freezes, it is killed and started again
-    Serve(serve::ServeOptions),
+    Serve(Box<serve::ServeOptions>),
 }
 
 /// Runs the verb.
@@ -50,6 +50,6 @@ pub(crate) async fn run(console: Console, global: &Global, options: StorageOptio
         StorageVerb::Drain(options) => Box::pin(repair::drain(console, global, options)).await,
         StorageVerb::Policy(options) => Box::pin(policy::policy(console, global, options)).await,
         StorageVerb::Migrate(options) => migrate::migrate(console, global, options).await,
-        StorageVerb::Serve(options) => serve::serve(options).await,
+        StorageVerb::Serve(options) => serve::serve(*options).await,
     }
 }

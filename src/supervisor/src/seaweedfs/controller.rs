@@ -144,7 +144,7 @@ impl SeaweedfsController {
                 restrictions: &view.restrictions,
                 running: &running,
                 unverified: &self.scrubber.unverified,
-                is_stable: self.policies.is_stable(&view.policies, cx.now),
+                is_stable: self.policies.is_stable(&view.policies, cx.now) && self.policies.is_in_sync(cx),
                 is_forced: view.is_forced,
                 now: cx.now,
             };
@@ -352,11 +352,7 @@ impl Controller for SeaweedfsController {
             Input::RecordChanged => {
                 self.policies.record_changed(cx);
                 self.repairs.wake();
-                if self
-                    .view
-                    .as_ref()
-                    .is_some_and(|view| view.restrictions != jobs::restrictions(cx))
-                {
+                if self.view.as_ref().is_some_and(|view| view.is_superseded(cx)) {
                     self.wants_survey = true;
                     self.expire_view();
                 }

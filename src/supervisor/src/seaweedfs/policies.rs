@@ -95,6 +95,11 @@ impl PolicySync {
         self.is_due |= self.failures == 0 && !cx.record.state.pending.is_empty();
     }
 
+    /// Whether record and file agree. Until they do, a bucket's own policy may be missing from the record.
+    pub(super) fn is_in_sync(&self, cx: &Context<'_>) -> bool {
+        self.config().is_none_or(|it| it.file.is_none()) || self.file(cx).buckets == self.file.buckets
+    }
+
     /// Whether copies may be added. A policy that cannot be read may have been removed.
     pub(super) fn is_stable(&self, policies: &Policies, now: Moment) -> bool {
         now.since(self.servers_changed) >= STABLE_AFTER && (self.failures == 0 || policies.own.is_empty())

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_model::seaweedfs::{Disk, Policies, Topology, Trouble};
+use quorate_model::cluster::Shared;
+use quorate_model::seaweedfs::{Disk, Policies, PolicyFile, Topology, Trouble};
 use quorate_model::{Finding, Moment, Severity};
 use quorate_planner::seaweedfs::{History, Plan, Restrictions, Scrub, Situation, audit, disks, hangs, plan, unheard};
 
@@ -21,6 +22,7 @@ pub(super) struct ClusterView {
     /// Without hung servers, and with damage and full disks marked.
     pub(super) living: Arc<Topology>,
     pub(super) policies: Policies,
+    committed_policies: Shared<PolicyFile>,
     pub(super) restrictions: Restrictions,
     pub(super) plan: Plan,
     /// The findings that are not part of the plan.
@@ -49,10 +51,16 @@ impl ClusterView {
             started: survey.started,
             all: survey.topology.clone(),
             living: Arc::new(living),
+            committed_policies: cx.record.state.policies.clone(),
             restrictions: jobs::restrictions(cx),
             findings: hangs(hung).into_iter().chain(full).collect(),
             ..Self::default()
         }
+    }
+
+    /// Whether operators' intent has changed since it was planned.
+    pub(super) fn is_superseded(&self, cx: &Context<'_>) -> bool {
+        self.restrictions != jobs::restrictions(cx) || self.committed_policies != cx.record.state.policies
     }
 
     /// Whether actions may be started on it.

@@ -141,6 +141,7 @@ fn known_corruption_is_repaired_before_the_next_leader_unmounts_a_copy() {
 fn committed_and_foreign_edits_are_merged_and_a_deleted_file_is_restored() {
     let mut it = manual();
     it.request(&Request::Policy(edit("ours", 2)));
+    it.run(1);
     it.cluster.filer.file.get_or_insert_default().apply(&edit("theirs", 2));
     it.run(1);
     it.request(&Request::Policy(edit("ours", 3)));

@@ -75,7 +75,7 @@ impl Cluster {
                 self.fenced = (&self.fenced - &released)
                     .into_iter()
                     .chain(withheld.into_keys())
-                    .collect()
+                    .collect();
             }
             Action::SkipIds(used, ..) => self.skipped_past = Some(used),
             _ => {}
