@@ -39,7 +39,7 @@ pub fn version_is(version: &str) -> Result<bool> {
 
 impl Server {
     /// It does not run yet.
-    pub(super) fn new(verb: &str, dir: PathBuf) -> Result<Self> {
+    pub fn new(verb: &str, dir: PathBuf) -> Result<Self> {
         fs::create_dir_all(&dir)?;
         let (http, grpc) = (port(HOST)?, port(HOST)?);
         let arguments = format!("{verb} -ip={HOST} -port={http} -port.grpc={grpc}");

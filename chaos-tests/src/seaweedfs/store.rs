@@ -103,7 +103,7 @@ impl Store {
         store.heard()?;
         (0..store.servers.len()).try_for_each(|nth| store.serves(nth))?;
         if layout.filer {
-            until("the filer", || Ok(store.run(client.wishes()).map(|_| true)?))?;
+            until("the filer", || Ok(store.run(client.filer_config()).map(|_| true)?))?;
         }
         Ok(store)
     }
@@ -243,6 +243,11 @@ impl Store {
     /// Kills all supervisors, and starts them again.
     pub fn restart_supervisors(&mut self) -> Result<()> {
         self.group.as_mut().context("no supervisors were started")?.restart()
+    }
+
+    /// Its supervisors, to restart one.
+    pub fn group_mut(&mut self) -> Result<&mut Group> {
+        self.group.as_mut().context("no supervisors were started")
     }
 
     /// Its supervisors.

@@ -11,14 +11,14 @@ use rustix::process::{Pid, Signal};
 use super::*;
 
 /// Objects of 1 MiB each: with `rate_mib: 1` a copy takes so many seconds.
-fn large(store: &Store, volume: u32, count: u64, at: &[usize]) -> Result<Vec<u64>> {
+pub(super) fn large(store: &Store, volume: u32, count: u64, at: &[usize]) -> Result<Vec<u64>> {
     let objects: Vec<u64> = (10..10 + count).collect();
     store.put(volume, &objects, 1 << 20, at)?;
     Ok(objects)
 }
 
 /// Waits until a copy is under way; which server gets it.
-fn receiver(store: &Store, volume: u32) -> Result<usize> {
+pub(super) fn receiver(store: &Store, volume: u32) -> Result<usize> {
     let mut found = None;
     until("a copy under way", || {
         found = store
@@ -235,7 +235,7 @@ fn s20_a_repair_that_has_lost_its_lock_stops() -> Result<()> {
     let said = String::from_utf8(repair.wait_with_output()?.stderr)?;
     paused?;
     ensure!(
-        said.contains("lock cannot be had") && store.holders(volume)?.len() == 3,
+        said.contains("cannot hold SeaweedFS's lock") && store.holders(volume)?.len() == 3,
         "{said}"
     );
     Ok(())

@@ -195,7 +195,7 @@ fn a_policy_has_its_own_grace_period() -> Result<()> {
 fn a_folder_has_a_policy_of_its_own() -> Result<()> {
     let mut store = with_policy(&[1, 2], "--copies 2 --minimum 2")?;
     store.shell("fs.configure -locationPrefix /taken/ -collection theirs -apply")?;
-    for (path, why) in [("/buckets/data/a", "uploads in parts"), ("/taken", "`theirs`")] {
+    for (path, why) in [("/buckets/data/a", "multipart uploads"), ("/taken", "`theirs`")] {
         let refused = store.command(&format!("storage policy {path} --copies 2")).output()?;
         let said = String::from_utf8(refused.stderr)?;
         ensure!(refused.status.code() == Some(2) && said.contains(why), "{said}");
