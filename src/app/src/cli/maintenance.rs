@@ -56,7 +56,16 @@ pub(super) async fn run(console: Console, global: &Global, options: MaintenanceO
     if on && !dry_run {
         wait_for_handover(client, &reply, &request.node).await?;
     }
-    operation::print(console, &reply)
+    let exit = operation::print(console, &reply)?;
+    if reply.committed && !console.json {
+        let node = &request.node;
+        console.line(if on {
+            format!("{node} is now in maintenance mode; run `quorate maintenance end {node}` when the work is done")
+        } else {
+            format!("{node} has left maintenance mode")
+        });
+    }
+    Ok(exit)
 }
 
 async fn wait_for_handover(client: Client, reply: &OperationReply, node: &str) -> Result<(), Problem> {

@@ -179,10 +179,10 @@ fn maintenance_returns_after_the_handover(lab: &Lab) {
     for leader in leaders {
         until("a healthy tier", || cli(lab, "status").0 == 0);
         let node = leader();
-        must(lab, &format!("maintenance start {node}"));
+        assert!(must(lab, &format!("maintenance start {node}")).contains("is now in maintenance mode"));
         assert_ne!(leader(), node);
         assert!(cli(lab, "status").1.contains(&format!("{node} in MAINTENANCE")));
-        must(lab, &format!("maintenance end {node}"));
+        assert!(must(lab, &format!("maintenance end {node}")).contains("has left maintenance mode"));
     }
 }
 

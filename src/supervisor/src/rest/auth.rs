@@ -7,12 +7,13 @@ use axum::extract::FromRequestParts;
 use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
 use axum::http::request::Parts;
-use quorate_api::rest::{AccessRole, ErrorCode, IDEMPOTENCY_KEY, token_hash};
+use quorate_api::rest::{AccessRole, ErrorCode};
 use quorate_model::OperationId;
 
 use super::acceptor::Visit;
 use super::api::Api;
 use super::error::ApiError;
+use super::idempotency::operation_key;
 use super::keys::Access;
 
 /// An authenticated caller who may do at least what the type says.
@@ -91,22 +92,6 @@ impl<const ROLE: u8> Caller<ROLE> {
             "use a token with that role",
         ))
     }
-}
-
-/// Derives the log entry's key from the idempotency key. Different callers and routes never share one.
-fn operation_key(parts: &Parts, caller: &str) -> Result<Option<OperationId>, ApiError> {
-    let Some(header) = parts.headers.get(IDEMPOTENCY_KEY) else {
-        return Ok(None);
-    };
-    let key = header.to_str().ok().filter(|key| !key.is_empty()).ok_or_else(|| {
-        ApiError::new(
-            ErrorCode::Malformed,
-            "the Idempotency-Key header is empty or not ASCII",
-            "use a random UUID",
-        )
-    })?;
-    let hash = token_hash(&format!("{key}\n{}\n{caller}", parts.uri.path()));
-    Ok(Some(OperationId::new(format!("api-{hash:.32}"))))
 }
 
 /// The token in the Authorization header.

@@ -19,13 +19,13 @@ use tokio::time::{Instant, timeout};
 use super::acceptor::LimitedAcceptor;
 use super::api::Api;
 use super::error::ApiError;
-use super::{document, history, page};
+use super::{document, history, idempotency, page};
 use crate::error::Error;
 use crate::group::SILENT_AFTER;
 use crate::metric;
 
 /// Largest body. The largest honest one holds a reason of 500 bytes.
-const BODY_BYTES_MAX: usize = 64 * 1024;
+pub(super) const BODY_BYTES_MAX: usize = 64 * 1024;
 /// From the end of the handshake to the first whole request.
 const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// For one answer; streams are answered at once and then go on.
@@ -54,6 +54,7 @@ fn router(api: Arc<Api>) -> Router {
             ApiError::new(ErrorCode::MethodNotAllowed, message, "see /openapi.json")
         })
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
+        .layer(middleware::from_fn(idempotency::hash_body))
         .layer(middleware::from_fn(within_limits))
         .layer(middleware::map_response_with_state(api.clone(), mark_leaderless))
         .layer(pages)

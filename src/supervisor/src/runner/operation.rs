@@ -40,12 +40,32 @@ pub(super) fn plan<C: Controller>(
         let reply = reply.committed(cx.record, first.key.clone(), first.index);
         return Ok(Planned { reply, change: None });
     }
+    if let Some(used) = key.and_then(client_key)
+        && let Some(first) = cx
+            .record
+            .events
+            .iter()
+            .find(|event| client_key(&event.key) == Some(used))
+    {
+        return Err(Denied::Invalid {
+            why: format!(
+                "the idempotency key was already used for a different request, in event {}",
+                first.index
+            ),
+            hint: "use a new key for each request, and repeat a key only with the same route and body".to_owned(),
+        });
+    }
     let prepared = prepare(controller, cx, &submission.operation)?;
     (reply.plan, reply.details) = (prepared.plan, prepared.details);
     Ok(Planned {
         reply,
         change: prepared.change.filter(|_| !submission.dry_run),
     })
+}
+
+/// The API's keys are `KEY~REQUEST`: the client's idempotency key, and a hash of its request.
+fn client_key(key: &OperationId) -> Option<&str> {
+    key.as_str().split_once('~').map(|(client, _)| client)
 }
 
 fn prepare<C: Controller>(

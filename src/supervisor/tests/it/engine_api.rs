@@ -95,6 +95,12 @@ async fn events_and_idempotency_keys_survive_a_restart_and_removal_is_audited() 
         .until("the pause", |it| it.summarize().clusters[0].paused.is_some())
         .await;
     assert_eq!(keyed(&group).pause(&pause(Some("store"))).await.unwrap().index, first);
+    let different = PauseRequest {
+        for_ms: Some(60_000),
+        ..pause(Some("store"))
+    };
+    let reused = keyed(&group).pause(&different).await.unwrap_err();
+    assert_eq!(reused.code(), Some(ErrorCode::Invalid), "{reused}");
     let admin = group.client("admin");
     assert!(!admin.remove_cluster(&remove(true)).await.unwrap().committed);
     let removed = admin.remove_cluster(&remove(false)).await.unwrap().index;

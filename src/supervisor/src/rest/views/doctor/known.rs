@@ -338,8 +338,8 @@ fn of_held_back(held: &HeldBackView, phase: PhaseView, paused: bool) -> FindingV
         until_ms,
     } = held;
     let lost = match (paused, phase) {
-        (true, _) => "whatever it is for: nothing is done in a pause",
-        (false, PhaseView::Open) => "whatever it is for; it is done as soon as it can be",
+        (true, _) => "this action does not run until the pause ends",
+        (false, PhaseView::Open) => "this action is delayed; writes continue",
         (false, _) => "availability: clients that write wait meanwhile",
     };
     let remedy = match (paused, until_ms) {
