@@ -60,7 +60,7 @@ fn wait_for_agents(lab: &Lab) -> Result<()> {
             ensure!(
                 members
                     .iter()
-                    .any(|it| it.address.starts_with(&server.address) && it.host != "127.0.0.1"),
+                    .any(|it| (it.name == server.id || it.address == server.address) && it.host != "127.0.0.1"),
                 "no {} in {members:?}",
                 server.id
             );

@@ -1,6 +1,7 @@
 //! Makes a Redis Cluster of the lab's servers.
 
 use anyhow::Context as _;
+use futures_util::future::try_join_all;
 use quorate_api::redis::RedisTls;
 use quorate_redis::{Account, Client, Tls};
 
@@ -21,8 +22,7 @@ pub(super) async fn form(dir: &LabDir, inventory: &Inventory) -> anyhow::Result<
         }
     };
     let client = Client::new(Account::default()).encrypted(tls);
-    for cluster in spec.redis_clusters() {
-        form_redis(&client, &spec.redis_addresses(&cluster.name), usize::from(MASTERS)).await?;
-    }
-    Ok(())
+    let clusters = Vec::from_iter(spec.redis_clusters().iter().map(|it| spec.redis_addresses(&it.name)));
+    let forming = clusters.iter().map(|nodes| form_redis(&client, nodes, MASTERS.into()));
+    try_join_all(forming).await.map(drop)
 }
