@@ -160,6 +160,7 @@ fn maintenance_and_switchover_lose_no_write() -> Result<()> {
     until("a barred replica", || {
         Ok(first.follows(second)? && own_line(first)?.contains("nofailover"))
     })?;
+    cluster.finds("shard.unprotected")?;
     let back = format!("redis switchover {} --to {}", second.address(), first.address());
     let said = cluster.control.says(&back)?;
     ensure!(said.contains("is in maintenance mode"), "{said}");

@@ -71,6 +71,10 @@ impl<'a> JobHost<'a> {
         if let Err(error) = &mut result {
             error.what.truncate(error.what.floor_char_boundary(LINE_BYTES_MAX));
         }
+        // Findings that were repaired on the way are no part of another operation's result.
+        if result.is_ok() && !matches!(task, Task::Fix { .. }) {
+            self.steps.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        }
         let output = [self.warnings, self.steps]
             .into_iter()
             .flat_map(|it| it.into_inner().unwrap_or_else(PoisonError::into_inner));

@@ -61,6 +61,23 @@ pub(super) fn status(
         .collect();
     members.sort_by(|one, other| one.name.cmp(&other.name));
     let findings = found.troubles.iter().map(|it| shown(it, &polled.members));
+    let unprotected = found
+        .shards
+        .iter()
+        .filter_map(|it| unprotected(cx, it, &polled.members));
+    let mut troubles: Vec<TroubleView> = repairs
+        .held
+        .iter()
+        .filter_map(refused)
+        .chain(findings)
+        .chain(unprotected)
+        .collect();
+    troubles.sort_by_key(|it| {
+        (
+            it.severity != SeverityView::Critical,
+            it.severity != SeverityView::Warning,
+        )
+    });
     RedisStatus {
         name: cx.name.to_owned(),
         served: u32::try_from(found.served).unwrap_or(u32::MAX),
@@ -71,7 +88,7 @@ pub(super) fn status(
             write_gap_ms: u64::try_from(gap.as_millis()).unwrap_or(u64::MAX),
             lag: views.values().filter_map(|view| lag_bytes(view, &views)).max(),
         },
-        troubles: repairs.held.iter().filter_map(refused).chain(findings).collect(),
+        troubles,
         automatic: cx.record.spec.automatic,
         cache: cx.record.spec.policy == Policy::Cache,
         held_back: repairs.held.iter().map(|held| held_back(held, cx.now)).collect(),
@@ -82,6 +99,25 @@ pub(super) fn status(
         repairs: history.incidents(map.as_deref()).iter().map(repair).collect(),
         at_unix_ms: polled.unix_ms,
     }
+}
+
+/// A shard whose reachable replicas are all in maintenance mode.
+fn unprotected(cx: &Cx<'_>, shard: &Shard, members: &Members) -> Option<TroubleView> {
+    let (_, replica) = shard.replicas.first()?;
+    let is_withheld = shard
+        .replicas
+        .iter()
+        .all(|(id, _)| cx.record.maintenance.contains_key(id.as_str()));
+    is_withheld.then(|| TroubleView {
+        code: "shard.unprotected".to_owned(),
+        severity: SeverityView::Warning,
+        problem: format!(
+            "all replicas of {} are in maintenance mode: slots {} cannot fail over, and writes with `durability: replicated` fail",
+            name_of(members, &shard.master),
+            shard.slots
+        ),
+        repair: format!("run `quorate maintenance end {replica}`, or add a replica with `quorate redis add`"),
+    })
 }
 
 fn lag_bytes(replica: &View, views: &Views<'_>) -> Option<u64> {
