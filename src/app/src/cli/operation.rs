@@ -37,7 +37,7 @@ pub(super) struct Supervised {
     /// `ENGINE/NAME`.
     cluster: String,
     console: Console,
-    wait: bool,
+    pub(super) wait: bool,
 }
 
 impl ApiOptions {
