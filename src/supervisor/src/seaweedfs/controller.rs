@@ -120,7 +120,7 @@ impl SeaweedfsController {
             &mut self.scrubber.scrub,
         );
         self.fencing.measured(&disks);
-        self.policies.track_servers(&view.living, cx.now);
+        self.policies.track_servers(&view.living, cx.now, &mut self.effects);
         view.policies = in_force(
             self.policies.file(cx),
             cx.record.spec.default_policy,
@@ -239,7 +239,7 @@ impl SeaweedfsController {
                 self.wants_survey |= !self.repairs.is_running();
             }
             (Purpose::Configure, outcome) => {
-                self.wants_survey |= matches!(outcome, Outcome::Configured(Ok(_), _));
+                self.wants_survey |= !matches!(outcome, Outcome::Configured(Err(_), _));
                 let report = self.policies.finish(cx, outcome, &mut self.effects);
                 self.journal.record(cx, report, &mut self.effects);
             }

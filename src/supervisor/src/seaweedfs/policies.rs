@@ -81,7 +81,11 @@ impl PolicySync {
         lasting.or_else(|| self.config()?.file_error.clone().map(Unread::Rules))
     }
 
-    pub(super) fn track_servers(&mut self, living: &Topology, now: Moment) {
+    pub(super) fn track_servers(&mut self, living: &Topology, now: Moment, effects: &mut Effects) {
+        // An update that counts on a lost server would delay the lowering.
+        if self.servers.iter().any(|server| !living.servers.contains_key(server)) {
+            effects.cancel(Purpose::Configure);
+        }
         if !living.servers.keys().eq(&self.servers) {
             (self.servers, self.servers_changed) = (living.servers.keys().cloned().collect(), now);
         }

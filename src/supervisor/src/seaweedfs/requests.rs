@@ -141,7 +141,7 @@ fn job(cx: &Context<'_>, task: Task, view: &ClusterView) -> Result<Prepared<Seaw
         Goal::Scrub => ("scrub", Vec::new()),
         Goal::Drain(server) => (
             "drain",
-            drain_steps(&view.living, server, &jobs::restrictions(cx)).map_err(invalid)?,
+            drain_steps(&view.living, server, &jobs::restrictions(cx)).map_err(|it| unfit(it.why, it.hint))?,
         ),
         Goal::Repair => {
             let waiting = view

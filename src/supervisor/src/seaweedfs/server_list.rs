@@ -100,6 +100,12 @@ fn server(roster: &Roster, role: ServerRole, address: &str, state: NodeStateView
     let host = agent
         .map(|(_, agent)| agent.host.as_str())
         .filter(|host| !host.is_empty());
+    // Clients know a gateway by its HTTP address. The agent of an embedded one reports its filer's or volume server's instead.
+    let is_separate = |it: &&str| !roster.filers.contains_key(*it) && !roster.volume_servers.contains_key(*it);
+    let address = agent
+        .map(|(_, agent)| agent.address.as_str())
+        .filter(is_separate)
+        .unwrap_or(address);
     ServerView {
         name: agent.map_or(address, |(name, _)| name).to_owned(),
         address: address.to_owned(),

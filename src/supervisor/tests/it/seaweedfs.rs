@@ -6,9 +6,11 @@ use std::collections::BTreeMap;
 
 use quorate_api::rest::NodeStateView;
 use quorate_model::cluster::{JobState, RecordChange};
-use quorate_model::seaweedfs::{AgentReport, Apart, DataDisk, Goal, LastSeen, Policy, PolicyEdit, Spec, Step, Task};
+use quorate_model::seaweedfs::{
+    AgentReport, Apart, DataDisk, Goal, LastSeen, Policy, PolicyEdit, ServerRole, Spec, Step, Task,
+};
 use quorate_model::{DiskSpace, Moment};
-use quorate_supervisor::runner::{Agent, Controller as _};
+use quorate_supervisor::runner::{Agent, Controller as _, Denied};
 use quorate_supervisor::seaweedfs::{LocalState, Request, SeaweedfsController};
 
 use harness::Harness;
@@ -279,4 +281,54 @@ fn dead_gateways_stay_listed_and_get_an_event_from_the_next_leader() {
     assert_eq!(down.map(|it| &it.host).collect::<Vec<_>>(), ["g1", "g2"]);
     assert!(it.finds("gateways.none") && status.vitals.writes_blocked);
     assert_eq!(it.events("incident"), 1);
+}
+
+#[test]
+fn a_slow_update_is_replaced_when_a_server_is_lost() {
+    let mut it = automatic();
+    it.is_slow = true;
+    it.request(&Request::Policy(edit("wide", 4)));
+    it.run(1);
+    let listed = it.controller.status(&it.quorum.context()).unwrap().policies;
+    assert_eq!(
+        listed[0].bucket, "wide",
+        "a committed policy is listed before the filers have it"
+    );
+    it.cluster.topology.servers.remove("d");
+    it.run(2);
+    it.is_slow = false;
+    it.run(1);
+    assert_eq!(it.cluster.filer.rule("wide").unwrap().copies(), 3);
+    let refusal = it
+        .controller
+        .request(&it.quorum.context(), &job(Goal::Drain("d".to_owned())));
+    assert!(matches!(refusal, Err(Denied::Unfit { .. })));
+}
+
+#[test]
+fn a_gateway_is_shown_with_its_agents_name_and_address() {
+    let mut it = automatic();
+    let report = AgentReport {
+        address: "localhost:8333".to_owned(),
+        roles: [ServerRole::Gateway].into(),
+        ..AgentReport::default()
+    };
+    it.quorum.agents.insert(
+        "g1".to_owned(),
+        Agent {
+            report,
+            at: Moment::ZERO,
+            connected: true,
+        },
+    );
+    it.cluster.frontends.gateways = Some([("machine:18333".to_owned(), true)].into());
+    it.run(2);
+    let gateway = it
+        .controller
+        .status(&it.quorum.context())
+        .unwrap()
+        .members
+        .pop()
+        .unwrap();
+    assert_eq!([gateway.name, gateway.address], ["g1", "localhost:8333"]);
 }

@@ -90,10 +90,13 @@ pub(super) async fn policy(console: Console, global: &Global, mut options: Polic
     show(console, &read(&options.target, false).await?, body.default)
 }
 
-/// Reads the filers if the masters are known, so that it works without a quorum.
+/// Lists the committed policies. Without a quorum or a replicated record, it reads the filers.
 async fn list(console: Console, global: &Global, mut options: PolicyOptions) -> anyhow::Result<Vec<PolicyView>> {
     let reported = match options.target.connect(console, global, &options.api).await {
-        Ok(Some(supervised)) => Some(status(&supervised).await.map(|it| it.policies)),
+        Ok(Some(supervised)) => match status(&supervised).await {
+            Ok(status) if status.policy_index > 0 => return Ok(status.policies),
+            other => Some(other.map(|it| it.policies)),
+        },
         Ok(None) => None,
         Err(error) => Some(Err(error)),
     };
@@ -147,6 +150,15 @@ async fn follow(
         None if console.json => return console.document(&reply.details).map(|()| Exit::Ok),
         None => return operation::print(console, reply),
     };
+    console.remark(format_args!("the policy is committed as event #{index}"));
+    if !supervised.wait {
+        return if console.json {
+            operation::print(console, reply)
+        } else {
+            Ok(Exit::Ok)
+        };
+    }
+    console.remark("waiting until the filers apply it; --no-wait skips this");
     let applied = async {
         loop {
             match status(supervised).await {

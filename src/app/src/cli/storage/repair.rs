@@ -3,7 +3,7 @@
 use clap::Args;
 use quorate_api::rest::{OperationReply, SeverityView, StorageDrainRequest, StorageRepairRequest, StorageScrubRequest};
 use quorate_planner::seaweedfs::{Restrictions, drain_steps};
-use quorate_supervisor::seaweedfs::{DirectError, DirectOptions};
+use quorate_supervisor::seaweedfs::DirectOptions;
 use serde::Serialize;
 
 use super::survey::{LimitOptions, inspect, report};
@@ -161,7 +161,8 @@ pub(super) async fn drain(console: Console, global: &Global, options: DrainOptio
         },
     );
     let seen = Box::pin(direct.check()).await.map_err(failure)?;
-    drain_steps(&seen.topology, &server, &Restrictions::default()).map_err(|it| failure(DirectError::Rejected(it)))?;
+    drain_steps(&seen.topology, &server, &Restrictions::default())
+        .map_err(|it| Problem::new(it.why, it.hint).exiting(Exit::Refused))?;
     if job.dry_run {
         return report(console, &seen).map(|_| Exit::Ok);
     }

@@ -109,6 +109,8 @@ pub(super) struct Harness {
     pub(super) quorum: Quorum,
     /// Actions end in the next second.
     running: Vec<(ActionId, Action)>,
+    /// While set, only cancelled actions end.
+    pub(super) is_slow: bool,
     poll: Poll,
 }
 
@@ -167,6 +169,7 @@ impl Harness {
             controller: SeaweedfsController::default(),
             quorum,
             running: Vec::new(),
+            is_slow: false,
             poll: Poll::default(),
         };
         harness.run(3);
@@ -185,6 +188,10 @@ impl Harness {
         for effect in self.controller.handle(&self.quorum.context(), input) {
             match effect {
                 Effect::Propose(change) => self.quorum.pending.push(change),
+                Effect::Cancel(id) => {
+                    self.running.retain(|(running, _)| *running != id);
+                    self.handle(Input::Aborted { id });
+                }
                 Effect::Poll(poll) => self.poll = poll,
                 Effect::Execute { id, action } | Effect::ExecuteLocal { id, action } => {
                     if let Action::Repair(step, ..) = &action {
@@ -225,7 +232,12 @@ impl Harness {
 
     pub(super) fn run(&mut self, seconds: u32) {
         for _ in 0..seconds {
-            for (id, action) in std::mem::take(&mut self.running) {
+            let ending = if self.is_slow {
+                Vec::new()
+            } else {
+                std::mem::take(&mut self.running)
+            };
+            for (id, action) in ending {
                 let outcome = self.cluster.run(action);
                 self.handle(Input::Finished { id, outcome });
             }
