@@ -303,7 +303,7 @@ impl Agent {
                 }
                 Start::AfterTakeover(_) | Start::Held(_) | Start::Blocked { .. } => return,
                 Start::Now { .. } | Start::Restart(_) => {
-                    tier.log(|| format!("agent {} at the start gate: {decision:?}", own.id))
+                    tier.log(|| format!("agent {} at the start gate: {decision:?}", own.id));
                 }
             }
             if let Some(successor) = successor_of(&own, &sights) {

@@ -34,6 +34,24 @@ pub enum Fault {
     Restore,
 }
 
+/// Random faults that keep all data. One that is listed twice is twice as likely.
+const OUTAGES: [Fault; 6] = [
+    Fault::Crash,
+    Fault::Crash,
+    Fault::Terminate,
+    Fault::Kill,
+    Fault::Freeze,
+    Fault::FreezeMachine,
+];
+/// Those after which a further fault could lose data.
+const EXPOSING: [Fault; 5] = [
+    Fault::PowerCut,
+    Fault::PowerCut,
+    Fault::LoseData,
+    Fault::LoseData,
+    Fault::AbandonMigration,
+];
+
 impl Redis {
     pub(super) fn restore_node(&mut self, node: usize) {
         self.servers.model.thaw(node);
@@ -126,17 +144,7 @@ impl World<Redis> {
         let (node, span) = (if tier.rng.chance(650) { master } else { replica }, tier.span());
         match tier.rng.below(if is_healthy { 22 } else { 16 }) {
             _ if cluster.is_exposed => {}
-            0..6 => self.inject_any(
-                node,
-                &[
-                    Fault::Crash,
-                    Fault::Crash,
-                    Fault::Terminate,
-                    Fault::Kill,
-                    Fault::Freeze,
-                    Fault::FreezeMachine,
-                ],
-            ),
+            0..6 => self.inject_any(node, &OUTAGES),
             6 if any < SHARDS => tier.isolate(&[host(master), host(replica), CLIENT], 2 * span),
             6 => tier.isolate(&[host(node)], span),
             7 => tier.isolate(&[host(master), CLIENT, any % VOTERS], 2 * span),
@@ -147,13 +155,13 @@ impl World<Redis> {
                     node: id(node).to_string(),
                     on: true,
                     lasts: None,
-                })
+                });
             }
             11 => {
                 _ = self.start_job(Task::Switchover {
                     from: id(master),
                     to: id(replica),
-                })
+                });
             }
             12 | 13 if tier.record().spec.policy == Policy::Cache => {
                 self.inject(master, Fault::Kill);
@@ -175,16 +183,7 @@ impl World<Redis> {
             }
             _ => {
                 cluster.is_exposed = true;
-                self.inject_any(
-                    node,
-                    &[
-                        Fault::PowerCut,
-                        Fault::PowerCut,
-                        Fault::LoseData,
-                        Fault::LoseData,
-                        Fault::AbandonMigration,
-                    ],
-                );
+                self.inject_any(node, &EXPOSING);
             }
         }
     }

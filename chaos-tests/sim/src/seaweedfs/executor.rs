@@ -110,33 +110,7 @@ impl Executor {
                 ));
             }
             _ if !may_act => return Some(Outcome::Incomplete),
-            Action::Repair(step, rate, _) => {
-                if servers
-                    .master
-                    .lock
-                    .get_or_insert((execution.life, tier.now + LOCK_TTL))
-                    .0
-                    != execution.life
-                {
-                    return Some(Outcome::Repaired(
-                        step.clone(),
-                        Err(RepairError::LockHeld("already locked".to_owned())),
-                    ));
-                }
-                tier.log(|| format!("s{} begins: {step}", at + 1));
-                let ends_at = tier.now
-                    + (step.bytes() * SECOND)
-                        .checked_div(*rate)
-                        .unwrap_or(0)
-                        .clamp(100 * MS, COPY_TIME_MAX);
-                self.repairs.push(Repair {
-                    execution,
-                    step: step.clone(),
-                    ends_at,
-                    deposed: Stopwatch::default(),
-                });
-                return None;
-            }
+            Action::Repair(step, rate, _) => return self.begin_repair(tier, servers, execution, step, *rate),
             Action::Configure(update) => {
                 let is_applied = configure(&mut servers.filer, update);
                 return Some(Outcome::Configured(
@@ -166,6 +140,41 @@ impl Executor {
             }
         }
         Some(Outcome::Done(reports))
+    }
+
+    fn begin_repair(
+        &mut self,
+        tier: &mut Tier,
+        servers: &mut Servers,
+        execution: Execution,
+        step: &Step,
+        rate: u64,
+    ) -> Option<Outcome> {
+        if servers
+            .master
+            .lock
+            .get_or_insert((execution.life, tier.now + LOCK_TTL))
+            .0
+            != execution.life
+        {
+            return Some(Outcome::Repaired(
+                step.clone(),
+                Err(RepairError::LockHeld("already locked".to_owned())),
+            ));
+        }
+        tier.log(|| format!("s{} begins: {step}", execution.supervisor + 1));
+        let ends_at = tier.now
+            + (step.bytes() * SECOND)
+                .checked_div(rate)
+                .unwrap_or(0)
+                .clamp(100 * MS, COPY_TIME_MAX);
+        self.repairs.push(Repair {
+            execution,
+            step: step.clone(),
+            ends_at,
+            deposed: Stopwatch::default(),
+        });
+        None
     }
 }
 

@@ -99,7 +99,7 @@ impl World<Seaweedfs> {
                     node: address(at),
                     on: true,
                     lasts: None,
-                })
+                });
             }
             8 if may_drain => _ = self.start_job(Goal::Drain(address(at))),
             8 | 9 => {
@@ -107,7 +107,7 @@ impl World<Seaweedfs> {
                     Goal::Repair
                 } else {
                     Goal::Scrub
-                })
+                });
             }
             kind @ 10..14 => {
                 self.inject(at, Fault::Kill);

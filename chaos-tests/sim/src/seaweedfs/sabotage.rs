@@ -25,12 +25,12 @@ impl Sabotage {
             Self::FencesInMemory => Defect::Omits(|tier| {
                 tier.seaweedfs_records
                     .values_mut()
-                    .for_each(|it| it.state.fences.clear())
+                    .for_each(|it| it.state.fences.clear());
             }),
             Self::InventoryInMemory => Defect::Omits(|tier| {
                 tier.seaweedfs_records
                     .values_mut()
-                    .for_each(|it| it.state.volumes.clear())
+                    .for_each(|it| it.state.volumes.clear());
             }),
             Self::PauseIgnored => {
                 Defect::Omits(|tier| tier.seaweedfs_records.values_mut().for_each(|it| it.paused = None))

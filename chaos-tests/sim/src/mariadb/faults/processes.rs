@@ -84,7 +84,7 @@ impl World {
                 self.cut_tunnels(node, false);
             }
             Fault::Switchover | Fault::Pause | Fault::Resume | Fault::Maintenance | Fault::EndMaintenance(_) => {
-                self.fault_operator(fault)
+                self.fault_operator(fault);
             }
             Fault::Mend(pairs) => {
                 for (from, to) in pairs {
