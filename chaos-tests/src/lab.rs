@@ -317,6 +317,10 @@ impl Lab {
         let mut last = String::new();
         for _ in 0..=steps {
             last = String::from_utf8_lossy(&self.run(arguments)?.stdout).into_owned();
+            if arguments.contains(&"doctor") {
+                // It wraps its lines.
+                last = last.split_whitespace().collect::<Vec<_>>().join(" ");
+            }
             if last.contains(text) {
                 return Ok(last);
             }

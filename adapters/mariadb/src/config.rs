@@ -117,8 +117,16 @@ impl ServerConfig {
     }
 
     fn write_files(&self, text: &str) -> io::Result<()> {
-        quorate_fs::replace(&self.layout.init_file(), self.at_start.as_bytes(), quorate_fs::Options::PRIVATE)?;
-        quorate_fs::replace(&self.layout.config_file(), text.as_bytes(), quorate_fs::Options::mode(0o640))
+        quorate_fs::replace(
+            &self.layout.init_file(),
+            self.at_start.as_bytes(),
+            quorate_fs::Options::PRIVATE,
+        )?;
+        quorate_fs::replace(
+            &self.layout.config_file(),
+            text.as_bytes(),
+            quorate_fs::Options::mode(0o640),
+        )
     }
 
     /// Options other than sizes that the included file may replace.

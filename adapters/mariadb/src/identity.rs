@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 use quorate_model::{ClusterId, Incarnation, NodeId};
 use serde::{Deserialize, Serialize};
 
-
 /// The marker's name inside the data directory.
 pub const IDENTITY_FILE: &str = "quorate-identity.json";
 

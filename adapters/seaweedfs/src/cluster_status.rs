@@ -78,13 +78,13 @@ impl StatusClient {
 /// The masters that a command line of `weed` names, in any of the spellings that Go's flags allow. The last option counts.
 #[must_use]
 pub fn named_masters(command: &[String]) -> Vec<String> {
-    named(command, &["master", "mserver"])
+    named_values(command, &["master", "mserver"])
 }
 
 /// The same for the command line of a master.
 #[must_use]
 pub fn named_peers(command: &[String]) -> Vec<String> {
-    named(command, &["peers", "master.peers"])
+    named_values(command, &["peers", "master.peers"])
         .into_iter()
         .filter(|peer| peer != "none")
         .collect()
@@ -93,16 +93,22 @@ pub fn named_peers(command: &[String]) -> Vec<String> {
 /// The folders with data and indexes in the command line of a volume server.
 #[must_use]
 pub fn named_folders(command: &[String]) -> Vec<String> {
-    [named(command, &["dir"]), named(command, &["dir.idx", "volume.dir.idx"])].concat()
+    [
+        named_values(command, &["dir"]),
+        named_values(command, &["dir.idx", "volume.dir.idx"]),
+    ]
+    .concat()
 }
 
 /// The first data directory in the command line of a master or volume server.
 #[must_use]
 pub fn named_home(command: &[String]) -> Option<String> {
-    named(command, &["dir", "mdir"]).into_iter().next()
+    named_values(command, &["dir", "mdir"]).into_iter().next()
 }
 
-fn named(command: &[String], options: &[&str]) -> Vec<String> {
+/// The comma-separated values of the last of these options in a command line of `weed`.
+#[must_use]
+pub fn named_values(command: &[String], options: &[&str]) -> Vec<String> {
     let value = |(nth, argument): (usize, &String)| {
         let option = argument.strip_prefix('-')?.trim_start_matches('-');
         let (name, value) = match option.split_once('=') {

@@ -5,13 +5,19 @@ pub const SCHEMA: &str = "seaweedfs";
 /// The collation of object keys. `utf8mb4_bin` ignores trailing spaces, so `"a "` would overwrite `"a"`.
 pub const COLLATION: &str = "utf8mb4_nopad_bin";
 
+/// The database and account of a further SeaweedFS cluster in the same server. `cluster` consists of letters, digits and hyphens.
+#[must_use]
+pub fn schema_of(cluster: &str) -> String {
+    format!("{SCHEMA}_{}", cluster.replace('-', "_"))
+}
+
 /// SQL that makes the database and its account, a statement a line. It can be repeated.
 #[must_use]
-pub fn database(password: &str) -> String {
+pub fn database(schema: &str, password: &str) -> String {
     format!(
-        "CREATE DATABASE IF NOT EXISTS {SCHEMA};\n\
-         CREATE USER IF NOT EXISTS '{SCHEMA}'@'%' IDENTIFIED BY '{password}';\n\
-         GRANT ALL ON {SCHEMA}.* TO '{SCHEMA}'@'%';\n"
+        "CREATE DATABASE IF NOT EXISTS {schema};\n\
+         CREATE USER IF NOT EXISTS '{schema}'@'%' IDENTIFIED BY '{password}';\n\
+         GRANT ALL ON {schema}.* TO '{schema}'@'%';\n"
     )
 }
 
@@ -19,10 +25,10 @@ pub fn database(password: &str) -> String {
 ///
 /// A filer closes each connection beyond `connection_max_idle` after one query, and the next costs a TLS handshake and a login.
 #[must_use]
-pub fn settings(host: &str, port: u16, password: &str) -> String {
+pub fn settings(schema: &str, host: &str, port: u16, password: &str) -> String {
     format!(
-        "[mysql2]\nenabled = true\nhostname = \"{host}\"\nport = {port}\nusername = \"{SCHEMA}\"\npassword = \"{password}\"\n\
-         database = \"{SCHEMA}\"\nconnection_max_idle = 20\nconnection_max_open = 50\nconnection_max_lifetime_seconds = 0\n\
+        "[mysql2]\nenabled = true\nhostname = \"{host}\"\nport = {port}\nusername = \"{schema}\"\npassword = \"{password}\"\n\
+         database = \"{schema}\"\nconnection_max_idle = 20\nconnection_max_open = 50\nconnection_max_lifetime_seconds = 0\n\
          interpolateParams = true\nenableUpsert = true\n\
          upsertQuery = \"\"\"INSERT INTO `%s` (`dirhash`,`name`,`directory`,`meta`) VALUES (?,?,?,?) \
          ON DUPLICATE KEY UPDATE `meta` = VALUES(`meta`)\"\"\"\n\

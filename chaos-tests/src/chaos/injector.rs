@@ -112,12 +112,15 @@ impl Injector {
     }
 
     pub(super) fn is_overdue(&self) -> bool {
-        locked(&self.mailbox).busy_since.is_some_and(|since| Clock.now().since(since) > OVERLAP)
+        locked(&self.mailbox)
+            .busy_since
+            .is_some_and(|since| Clock.now().since(since) > OVERLAP)
     }
 
     /// Waits until the engine has had the latest round's fault and has recovered, or has failed.
     pub(super) fn await_idle(&self) {
-        let is_working = |mailbox: &Mailbox| mailbox.findings.is_empty() && (mailbox.busy_since.is_some() || mailbox.seed.is_some());
+        let is_working =
+            |mailbox: &Mailbox| mailbox.findings.is_empty() && (mailbox.busy_since.is_some() || mailbox.seed.is_some());
         while !self.thread.is_finished() && is_working(&locked(&self.mailbox)) {
             sleep(POLL);
         }

@@ -9,6 +9,7 @@ mod candidate;
 mod certificates;
 mod chaos;
 mod clusters;
+mod composition;
 mod disks;
 mod dns;
 mod doors;

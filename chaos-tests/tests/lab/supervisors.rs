@@ -132,7 +132,7 @@ async fn a_supervisor_whose_log_is_behind_says_that_it_does_not_know() {
     let says = |text: &str| {
         let status = lab.must_say(&["--api", &late_api, "status"], text, RECOVERY).unwrap();
         assert!(status.contains("UNKNOWN"), "{status}");
-        let doctor = lab.run(&["--api", &late_api, "doctor"]).unwrap().stdout;
+        let doctor = lab.run(&["--api", &late_api, "--json", "doctor"]).unwrap().stdout;
         let said = status + &String::from_utf8_lossy(&doctor);
         for wrong in [
             "no write is acknowledged",

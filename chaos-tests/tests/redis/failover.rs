@@ -241,7 +241,9 @@ fn full(world: &World) -> Result<()> {
     let (master, other) = (world.master("a")?, another(world, "a")?);
     let mut wire = Wire::open(&master.address)?;
     wire.must("CONFIG SET maxmemory 1mb", &Value::Okay)?;
-    world.until("a word of it", || Ok(world.says("doctor")?.contains("refuses writes")))?;
+    world.until("a word of it", || {
+        Ok(world.says("--json doctor")?.contains("refuses writes"))
+    })?;
     let slots = ["--slots", "5", "--to", &master.address, "--from", &other.address];
     let moved = world.must(&[&["redis", "reshard"], &slots[..], &[master.address.as_str()]].concat());
     let refusal = moved.err().map(|error| format!("{error:#}")).unwrap_or_default();

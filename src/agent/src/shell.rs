@@ -111,7 +111,7 @@ impl Shell {
                 }
                 let taken = self.boot.as_mut().is_some_and(|boot| boot.step(id, step));
                 if !taken {
-                    let result = StepResult::Failed("the server is gone".to_owned());
+                    let result = StepResult::Failed("the server is gone".into());
                     self.own.push(Event::StepDone { id, result });
                 }
             }

@@ -10,13 +10,18 @@ mod epoch;
 mod error;
 mod event;
 mod explain;
+mod operation;
+mod overview;
 mod raft;
 mod redis;
+mod redis_operation;
 mod route;
 mod router;
 mod seaweedfs;
+mod server;
 mod severity;
 mod status;
+mod summary;
 mod token;
 
 pub use action::{
@@ -28,11 +33,21 @@ pub use epoch::{EpochList, EpochView, EvidenceView};
 pub use error::{ErrorBody, ErrorCode};
 pub use event::{EventPage, EventQuery, EventView};
 pub use explain::{ExplainView, ReasonView, ViolationView};
+pub use operation::{IDEMPOTENCY_KEY, JobList, JobStateView, JobView, MaintenanceRequest, OperationReply};
+pub use overview::{ClusterSummary, Health, HistoryView, Overview, SampleView, SeriesView};
 pub use raft::{LEADERLESS, MemberRole, MemberView, RaftView};
 pub use redis::{RedisShardView, RedisStatus, RepairView, TroubleView};
+pub use redis_operation::{
+    RedisAddRequest, RedisFixRequest, RedisRebalanceRequest, RedisRemoveRequest, RedisReshardRequest,
+    RedisRollbackRequest, RedisSwitchoverRequest,
+};
 pub use route::{EndpointView, RouteView};
 pub use router::{RouterCertificate, RouterCertificateRequest};
-pub use seaweedfs::{RunningView, SeaweedfsStatus, VolumeServerView};
+pub use seaweedfs::{
+    PolicyView, RunningView, SeaweedfsStatus, StorageDrainRequest, StoragePolicyRequest, StorageRepairRequest,
+    StorageScrubRequest, VolumeServerView,
+};
+pub use server::{EngineView, ServerRole, ServerView, VitalsView};
 pub use severity::SeverityView;
 pub use status::{
     ClusterQuery, ClusterStatus, ForecastView, HeldBackView, NodeRoleView, NodeStateView, NodeStatus, PauseView,

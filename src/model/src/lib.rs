@@ -47,7 +47,8 @@ pub use mariadb::report::{
 pub use mariadb::route::{Endpoint, RouteTable, RouterReport};
 pub use mariadb::spec::{ClusterSpec, EmptyAckSet, NodeSpec, Policy, ReadFence, RebuildPolicy};
 pub use mariadb::state::{
-    EpochRecord, EventDetail, HISTORY_MAX, JOURNAL_MAX, JournalEntry, NodeRecord, Operation, PLANNER, Pause, Phase, State,
+    EpochRecord, EventDetail, HISTORY_MAX, JOURNAL_MAX, JournalEntry, NodeRecord, Operation, PLANNER, Pause, Phase,
+    State,
 };
 pub use mariadb::timeline::{Term, Timeline};
 pub use mariadb::version::{Series, ServerVersion};

@@ -25,6 +25,7 @@ mod given_up;
 mod ground;
 mod handover;
 mod loss;
+mod maintenance;
 mod needs;
 mod open;
 mod plan;
@@ -53,6 +54,7 @@ mod way_out;
 
 pub use audit::{Violation, audit};
 pub use loss::{Loss, loss_precheck};
+pub use maintenance::maintenance_precheck;
 pub use plan::plan;
 pub use rebuild::rebuild_precheck;
 pub use refused::Refused;

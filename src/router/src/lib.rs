@@ -26,9 +26,10 @@ mod s3;
 mod sockets;
 
 pub use self::config::{
-    CausalLevel, ClientTls, Config, Limits, Listen, Pooling, ProxyProtocol, ReadPrimary, Reads, RedisSide,
-    ReplicaReads, S3Cache, S3Side, S3Verify, ServerSide, ServiceAccount,
+    CausalLevel, ClientTls, Config, Durability, Limits, Listen, OneOrMany, Pooling, ProxyProtocol, ReadPrimary, Reads,
+    RedisSide, ReplicaReads, S3Cache, S3Side, S3Verify, ServerSide, ServiceAccount,
 };
 pub use self::core::machine;
 pub use self::error::Error;
+pub use self::redis::durability::rule as durability;
 pub use self::run::Router;

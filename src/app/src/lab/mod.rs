@@ -13,6 +13,8 @@
 
 mod accounts;
 mod addresses;
+mod agents;
+mod check;
 mod configs;
 mod create;
 mod database;

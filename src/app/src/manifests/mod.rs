@@ -11,10 +11,12 @@
 //!
 //! Start reading at [`mod@answers`]; [`folder`] writes the files.
 
+mod agents;
 mod answers;
 mod certificates;
 mod chart;
 mod configs;
+mod contents;
 mod custodian;
 pub(crate) mod custody;
 mod databases;
@@ -22,6 +24,7 @@ mod files;
 mod folder;
 pub(crate) mod kubectl_yaml;
 mod objects;
+mod previous;
 mod redis;
 mod routers;
 mod seaweedfs;

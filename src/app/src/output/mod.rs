@@ -12,4 +12,4 @@ pub(crate) use escape::{escape, escape_json};
 pub(crate) use exit::{EXIT_CODES, Exit};
 pub(crate) use problem::{Problem, exit_of};
 pub(crate) use progress::Progress;
-pub(crate) use table::{Tone, table};
+pub(crate) use table::{Tone, fields, table};

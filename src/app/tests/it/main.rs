@@ -5,12 +5,14 @@
 mod bad_start;
 mod browser;
 mod command_line;
+mod composition;
 mod configuration;
 mod demo;
 mod generated;
 mod guides;
 mod lab;
 mod metrics;
+mod operations;
 mod operator;
 mod page;
 mod redis;

@@ -17,6 +17,8 @@ mod forming;
 #[cfg(test)]
 mod loss;
 #[cfg(test)]
+mod maintenance;
+#[cfg(test)]
 mod opening;
 #[cfg(test)]
 mod pause;
@@ -26,6 +28,8 @@ mod power_loss;
 mod reach;
 #[cfg(test)]
 mod readiness;
+#[cfg(test)]
+mod reasons;
 #[cfg(test)]
 mod rebuild;
 #[cfg(test)]

@@ -10,6 +10,7 @@ pub(crate) mod driver;
 pub(crate) mod fleet_metrics;
 pub(crate) mod handover;
 pub(crate) mod hold;
+mod labelled;
 pub(crate) mod links;
 pub(crate) mod listener;
 pub(crate) mod metrics;

@@ -72,7 +72,7 @@ pub(crate) enum DoorError {
     Connect(io::Error),
     #[error("cannot be named in a certificate ({0})")]
     Name(TlsError),
-    #[error("made no TLS session ({0})")]
+    #[error("failed the TLS handshake ({0})")]
     Tls(io::Error),
     #[error("did not answer ({0})")]
     Talk(LinkError),
@@ -248,7 +248,11 @@ impl Visitor {
             | DoorWelcome::Searches { epoch: theirs }
             | DoorWelcome::Accounts { epoch: theirs }
             | DoorWelcome::Positions { epoch: theirs } => Err(DoorError::OtherEpoch(theirs)),
-            DoorWelcome::Refused { code, epoch, why } => Err(DoorError::Refused { code, epoch, why }),
+            DoorWelcome::Refused { code, epoch, why } => Err(DoorError::Refused {
+                code: code.decode(&why),
+                epoch,
+                why,
+            }),
         }
     }
 }

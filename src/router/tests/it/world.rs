@@ -112,8 +112,9 @@ impl World {
             client_tls: None,
             server: ServerSide::default(),
             local_infile: true,
-            redis: None,
-            s3: None,
+            mariadb: true,
+            redis: quorate_router::OneOrMany::default(),
+            s3: quorate_router::OneOrMany::default(),
             enrolment: None,
         }
     }

@@ -236,4 +236,3 @@ async fn prove(node: Node, term: u64, back: mpsc::Sender<Input>) {
         sleep(PROOF_PAUSE).await;
     }
 }
-

@@ -74,4 +74,3 @@ pub enum Denied {
     /// The audit found a defect in the plan; nothing is done until it is gone.
     Defect,
 }
-

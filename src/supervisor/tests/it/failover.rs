@@ -114,8 +114,10 @@ async fn a_switchover_hands_over_and_a_pause_stops_it() {
     let why = ReasonRequest {
         cluster: None,
         why: "maintenance".to_owned(),
+        dry_run: false,
     };
     let pause = PauseRequest {
+        dry_run: false,
         cluster: None,
         why: why.why.clone(),
         for_ms: None,

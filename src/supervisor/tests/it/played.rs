@@ -161,7 +161,9 @@ impl Agent {
                             FromSupervisor::Routes(_)
                             | FromSupervisor::Certificate(_)
                             | FromSupervisor::Doors(_)
-                            | FromSupervisor::Redis(_) | FromSupervisor::RedisOrder(_) | FromSupervisor::SeaweedfsOrder(_) => {}
+                            | FromSupervisor::Redis(_)
+                            | FromSupervisor::RedisOrder(_)
+                            | FromSupervisor::SeaweedfsOrder(_) => {}
                         }
                     }
                 };

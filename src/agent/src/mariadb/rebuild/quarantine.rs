@@ -162,8 +162,9 @@ pub(crate) fn unclaimed(home: &Path) -> Option<Finding> {
         code: "quarantine.lost".to_owned(),
         severity: Severity::Notice,
         problem: format!("the data directory that was replaced at {} {what}{more}", note.when),
-        lost_guarantee: "none, unless `--accept-loss` or a write that bypassed Quorate left data here that is still needed"
-            .to_owned(),
+        lost_guarantee:
+            "none, unless `--accept-loss` or a write that bypassed Quorate left data here that is still needed"
+                .to_owned(),
         remedy: format!(
             "{look}. Then move or delete {}, which is kept until you do",
             path.display()

@@ -85,7 +85,7 @@ async fn make_room(site: &Site, inside: &mut Session) {
             "max_connections blocked all logins and was restored"
         ),
         Err(error) => {
-            tracing::warn!(error = %chain(&error), "max_connections blocks all logins and cannot be restored")
+            tracing::warn!(error = %chain(&error), "max_connections blocks all logins and cannot be restored");
         }
     }
 }

@@ -83,7 +83,7 @@ pub(crate) enum ServiceError {
     #[error("the router's own query failed")]
     Query(#[from] QueryError),
     /// An earlier query was given up.
-    #[error("the router's own connection was given up earlier")]
+    #[error("the router's own connection was closed earlier")]
     Broken,
     /// It took too long.
     #[error("no answer to the router's own {what} within {limit:?}")]
@@ -105,9 +105,9 @@ impl ServiceError {
     pub(crate) fn is_silence(&self) -> bool {
         match self {
             Self::Door {
-                source: DoorError::Refused { why, .. },
+                source: DoorError::Refused { code, .. },
                 ..
-            } => why == quorate_api::link::STUCK,
+            } => *code == quorate_api::link::RefusalCode::Stalled,
             other => matches!(
                 other,
                 Self::TooSlow { .. }

@@ -140,7 +140,7 @@ impl Session {
                     *trouble = Some(format!(
                         "{} is the primary of epoch {epoch}, but {error}",
                         primary.node()
-                    ))
+                    ));
                 }
             }
             sleep(RETRY).await;
