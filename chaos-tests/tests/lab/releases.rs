@@ -62,6 +62,8 @@ impl Tier {
         let alone = Alone::start(|_| Lab::up_where(release, &engines, &[("PATH", &path)]));
         fs::create_dir(alone.lab.dir().join("programs")).unwrap();
 
+        // The release's lab has no option for this. Under `balanced`, a busy machine leaves no leader to accept commands.
+        alone.configure_supervisors("raft_profile: balanced", "raft_profile: tolerant");
         // Like a tier that has run for a while, this one writes the release's newest log format.
         alone.raise_the_format_soon();
         for id in SUPERVISORS {
