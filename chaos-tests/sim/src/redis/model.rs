@@ -223,7 +223,8 @@ impl Model {
             inherited,
             ..
         } = self.servers[of];
-        if !server.link_up || server.offset != offset {
+        // Equal offsets do not imply equal data: a restarted master counts from 0 again.
+        if server.keys != self.servers[of].keys {
             self.servers[node].keys = self.servers[of].keys.clone();
         }
         let server = &mut self.servers[node];

@@ -214,6 +214,14 @@ fn play(events: &[Event]) -> Result<(), TestCaseError> {
     cluster.end()
 }
 
+/// The model confirmed this write without copying it, because the offsets happened to be equal.
+#[test]
+fn a_write_to_a_restarted_master_reaches_its_replica() -> Result<(), TestCaseError> {
+    use Event::{Kill, Look, Start, Write};
+    let (slot, wait, nth) = (10_923, true, 0);
+    play(&[Kill(3), Start(3), Write { slot, wait, nth }, Kill(3), Look, Look])
+}
+
 proptest! {
     #![proptest_config(share_of(CASES))]
 
