@@ -178,10 +178,13 @@ mod tests {
 
     #[test]
     fn a_topic_selects_its_stages_and_an_unknown_word_is_an_error() {
-        assert_eq!(chosen(Level::Test, &["redis", "fmt"]).unwrap(), ["fmt", "redis-chaos"]);
+        assert_eq!(
+            chosen(Level::Test, &["redis", "fmt"]).unwrap(),
+            ["fmt", "simulation", "redis-chaos"]
+        );
         assert_eq!(
             chosen(Level::Verify, &["redis"]).unwrap(),
-            ["redis-chaos", "fuzz", "healing"]
+            ["simulation", "redis-chaos", "fuzz", "healing"]
         );
         assert!(chosen(Level::Verify, &["reddis"]).is_err() && chosen(Level::Test, &["healing"]).is_err());
     }
