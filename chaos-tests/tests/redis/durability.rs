@@ -164,6 +164,17 @@ fn deposed_master() -> Result<()> {
     await_reply(&router, "INCR unconfirmed", "-UNCERTAIN")?;
     ask(&lagging.address, "CLUSTER FAILOVER TAKEOVER")?;
     ask(&lagging.address, "CLIENT UNPAUSE")?;
+    // In Redis 7.0, a replica that learns of the demotion before the promotion keeps following the old master.
+    let id = ask(&lagging.address, "CLUSTER MYID")?;
+    until("a known new master", || {
+        Ok(ask(&other.address, &format!("CLUSTER REPLICATE {id}"))? == "OK")
+    })?;
+    until("two known replicas", || {
+        Ok(ask(&lagging.address, &format!("CLUSTER REPLICAS {id}"))?
+            .matches(id.as_str())
+            .count()
+            == 2)
+    })?;
     let follows = format!("slave {} connected", lagging.address.replace(':', " "));
     for server in [master, &other.address] {
         until("a replica of the new master", || {
