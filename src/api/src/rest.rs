@@ -35,7 +35,7 @@ pub use event::{EventPage, EventQuery, EventView};
 pub use explain::{ExplainView, ReasonView, ViolationView};
 pub use operation::{IDEMPOTENCY_KEY, JobList, JobStateView, JobView, MaintenanceRequest, OperationReply};
 pub use overview::{ClusterSummary, Health, HistoryView, Overview, SampleView, SeriesView};
-pub use raft::{LEADERLESS, MemberRole, MemberView, RaftView};
+pub use raft::{FROM_FOLLOWER, LEADERLESS, MemberRole, MemberView, RaftView};
 pub use redis::{RedisShardView, RedisStatus, RepairView, TroubleView};
 pub use redis_operation::{
     RedisAddRequest, RedisFixRequest, RedisRebalanceRequest, RedisRemoveRequest, RedisReshardRequest,

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use reqwest::{Method, Response, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{CONNECT_TIMEOUT, Client, ClientError, error};
-use crate::rest::{ErrorBody, ErrorCode, IDEMPOTENCY_KEY, LEADERLESS};
+use crate::rest::{ErrorBody, ErrorCode, FROM_FOLLOWER, IDEMPOTENCY_KEY, LEADERLESS};
 
 /// How long an answer may take.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -19,6 +19,26 @@ const OPERATION_TIMEOUT: Duration = Duration::from_secs(30);
 const ELECTION_PATIENCE: Duration = Duration::from_secs(10);
 /// Pause between two rounds over all supervisors.
 const ROUND_PAUSE: Duration = Duration::from_millis(100);
+
+/// The state behind a reply, from least to most current.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Source {
+    Leaderless,
+    Follower,
+    Current,
+}
+
+impl Source {
+    fn of(answer: &Response) -> Self {
+        if answer.headers().contains_key(LEADERLESS) {
+            Self::Leaderless
+        } else if answer.headers().contains_key(FROM_FOLLOWER) {
+            Self::Follower
+        } else {
+            Self::Current
+        }
+    }
+}
 
 impl Client {
     /// Reads any route of the API.
@@ -79,7 +99,7 @@ impl Client {
         decode(base, self.send(base, method, path, body).await?).await
     }
 
-    /// As [`Client::once`], but what a supervisor without a leader knows may be old: it counts only if no other one has a leader.
+    /// As [`Client::once`], but a reply that may be stale counts only if no supervisor has a more current one.
     async fn informed<T: DeserializeOwned>(
         &self,
         base: &str,
@@ -87,24 +107,31 @@ impl Client {
         path: &str,
         body: Option<&impl Serialize>,
     ) -> Result<T, ClientError> {
-        let is_leaderless = |answer: &Response| answer.headers().contains_key(LEADERLESS);
-        let answer = self.send(base, method, path, body).await?;
-        if *method == Method::GET && is_leaderless(&answer) {
-            let others: Vec<&String> = self.bases.iter().filter(|other| *other != base).collect();
-            let asked: Vec<_> = others
-                .iter()
-                .map(|other| timeout(CONNECT_TIMEOUT, self.send(other, method, path, body)))
-                .collect();
-            for (other, better) in others.into_iter().zip(join_all(asked).await) {
-                if let Ok(Ok(better)) = better
-                    && !is_leaderless(&better)
-                    && better.status().is_success()
+        let mut best = (base, self.send(base, method, path, body).await?);
+        if *method == Method::GET && Source::of(&best.1) != Source::Current {
+            let mut asked = FuturesUnordered::new();
+            for other in &self.bases {
+                if other != base {
+                    asked.push(async move {
+                        (
+                            other,
+                            timeout(CONNECT_TIMEOUT, self.send(other, method, path, body)).await,
+                        )
+                    });
+                }
+            }
+            while Source::of(&best.1) != Source::Current
+                && let Some((other, answer)) = asked.next().await
+            {
+                if let Ok(Ok(answer)) = answer
+                    && answer.status().is_success()
+                    && Source::of(&answer) > Source::of(&best.1)
                 {
-                    return decode(other, better).await;
+                    best = (other.as_str(), answer);
                 }
             }
         }
-        decode(base, answer).await
+        decode(best.0, best.1).await
     }
 
     async fn send(

@@ -65,3 +65,6 @@ impl MemberRole {
 
 /// Header of every answer of a supervisor that is not in touch with a majority: another one may know more.
 pub const LEADERLESS: &str = "quorate-leaderless";
+
+/// Header of a reply that a follower read from its own copy of the log, which may lag behind the leader's.
+pub const FROM_FOLLOWER: &str = "quorate-follower";

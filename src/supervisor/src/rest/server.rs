@@ -12,7 +12,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum_server::tls_rustls::RustlsConfig;
 use axum_server::{Handle, from_tcp};
-use quorate_api::rest::{ErrorCode, LEADERLESS};
+use quorate_api::rest::{ErrorCode, FROM_FOLLOWER, LEADERLESS};
 use quorate_api::tls::Tls;
 use tokio::time::{Instant, timeout};
 
@@ -56,17 +56,22 @@ fn router(api: Arc<Api>) -> Router {
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
         .layer(middleware::from_fn(idempotency::hash_body))
         .layer(middleware::from_fn(within_limits))
-        .layer(middleware::map_response_with_state(api.clone(), mark_leaderless))
+        .layer(middleware::map_response_with_state(api.clone(), mark_stale))
         .layer(pages)
         .with_state(api)
 }
 
-async fn mark_leaderless(State(api): State<Arc<Api>>, mut response: Response) -> Response {
-    let has_none = api.node.leadership().borrow().leader.is_none();
-    if has_none || api.node.quorum_acked_age().is_some_and(|age| age > SILENT_AFTER) {
-        response
-            .headers_mut()
-            .insert(LEADERLESS, HeaderValue::from_static("true"));
+/// Marks replies that another supervisor could give from newer state.
+async fn mark_stale(State(api): State<Arc<Api>>, uri: Uri, mut response: Response) -> Response {
+    let leadership = *api.node.leadership().borrow();
+    let leads = leadership.role == quorate_raft::Role::Leader;
+    // A restarted leader resumes its old term, which no quorum has acknowledged yet.
+    let lacks_quorum = leads && api.node.quorum_acked_age().is_none_or(|age| age > SILENT_AFTER);
+    let (headers, yes) = (response.headers_mut(), HeaderValue::from_static("true"));
+    if leadership.leader.is_none() || lacks_quorum {
+        headers.insert(LEADERLESS, yes);
+    } else if !leads && matches!(uri.path(), "/v1/epochs" | "/v1/events") {
+        headers.insert(FROM_FOLLOWER, yes);
     }
     response
 }

@@ -414,3 +414,42 @@ async fn without_a_supervisor_the_client_says_whom_it_tried() {
     assert!(matches!(error, ClientError::Unreachable { .. }));
     assert!(error.to_string().contains(&group.configs["s1"].peers[0].api), "{error}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restarted_supervisor_does_not_hide_newer_events() {
+    let mut group = Group::new(3);
+    group.start();
+    let operator = group.client("operator");
+    for round in 0..3 {
+        group
+            .until("three voters", |status| {
+                status.supervisors().iter().all(|it| it.role.votes())
+            })
+            .await;
+        // The client asks s1 first.
+        group.stop_one("s1").await;
+        let why = format!("round {round}");
+        let pause = PauseRequest {
+            cluster: None,
+            why: why.clone(),
+            for_ms: None,
+            dry_run: false,
+        };
+        group.until("a leader", quorate_api::rest::StatusView::has_quorum).await;
+        operator.pause(&pause).await.unwrap();
+        group.start_one("s1");
+        for _ in 0..30 {
+            let events = format!("{:?}", operator.events(None, None).await.unwrap());
+            assert!(events.contains(&why), "{events}");
+        }
+        operator
+            .resume(&ReasonRequest {
+                cluster: None,
+                why,
+                dry_run: false,
+            })
+            .await
+            .unwrap();
+    }
+    group.stop().await;
+}
