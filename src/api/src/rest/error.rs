@@ -57,6 +57,8 @@ pub enum ErrorCode {
     Refused,
     /// 409: the operation needs a log format that the supervisors do not write yet. Nothing was changed.
     FormatPending,
+    /// 502: a server that the plan depends on did not answer, or returned an error. Nothing was changed.
+    ServerFailed,
     /// 413: the body is too large.
     TooLarge,
     /// 415: the body is not `application/json`.
@@ -88,6 +90,7 @@ impl ErrorCode {
             Self::NotFound | Self::Unknown => 404,
             Self::MethodNotAllowed => 405,
             Self::Timeout => 408,
+            Self::ServerFailed => 502,
             Self::StaleEpoch | Self::WrongPhase | Self::Paused | Self::Unfit | Self::Refused | Self::FormatPending => {
                 409
             }
@@ -120,6 +123,7 @@ impl ErrorCode {
             | Self::Paused
             | Self::Refused
             | Self::FormatPending
+            | Self::ServerFailed
             | Self::TooLarge
             | Self::UnsupportedMedia
             | Self::Invalid

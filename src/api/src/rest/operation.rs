@@ -75,6 +75,8 @@ pub enum JobStateView {
     Succeeded,
     /// Stopped by the error in `detail`.
     Failed,
+    /// Stopped because continuing would be unsafe; `detail` says why.
+    Refused,
     /// Stopped by an operator. Completed steps are not undone.
     Cancelled,
 }
@@ -85,6 +87,12 @@ impl JobStateView {
     pub const fn has_ended(self) -> bool {
         !matches!(self, Self::Running | Self::Cancelling)
     }
+
+    /// Whether the job ended without completing its task.
+    #[must_use]
+    pub const fn is_unsuccessful(self) -> bool {
+        matches!(self, Self::Failed | Self::Refused | Self::Cancelled)
+    }
 }
 
 impl fmt::Display for JobStateView {
@@ -94,6 +102,7 @@ impl fmt::Display for JobStateView {
             Self::Cancelling => "cancelling",
             Self::Succeeded => "succeeded",
             Self::Failed => "failed",
+            Self::Refused => "refused",
             Self::Cancelled => "cancelled",
         })
     }

@@ -92,7 +92,7 @@ const fn exit(code: ErrorCode) -> Exit {
         ErrorCode::NoQuorum => Exit::NoQuorum,
         ErrorCode::Timeout => Exit::Unreachable,
         ErrorCode::Malformed | ErrorCode::Invalid | ErrorCode::Unauthenticated => Exit::Usage,
-        ErrorCode::Internal | ErrorCode::Uncertain => Exit::Failure,
+        ErrorCode::Internal | ErrorCode::ServerFailed | ErrorCode::Uncertain => Exit::Failure,
         _ => Exit::Refused,
     }
 }

@@ -33,7 +33,7 @@ enum JobVerb {
         /// The job's id
         id: u64,
     },
-    /// Follow a job until it ends; exits with 1 unless it succeeds
+    /// Follow a job until it ends; exits with 0 only if it succeeds
     Wait {
         /// The job's id
         id: u64,
@@ -96,11 +96,16 @@ pub(super) async fn follow(console: Console, client: &Client, mut job: JobView) 
     Ok(job)
 }
 
-/// Fails if the job failed or was cancelled.
+/// Fails if the job ended without success.
 pub(super) fn succeeded(job: &JobView) -> anyhow::Result<()> {
-    if matches!(job.state, JobStateView::Failed | JobStateView::Cancelled) {
+    if job.state.is_unsuccessful() {
         let hint = "completed steps were not undone; check `quorate doctor` before you repeat the command";
-        return Err(Problem::new(describe(job), hint).into());
+        let exit = if job.state == JobStateView::Refused {
+            Exit::Refused
+        } else {
+            Exit::Failure
+        };
+        return Err(Problem::new(describe(job), hint).exiting(exit).into());
     }
     Ok(())
 }
@@ -128,7 +133,7 @@ const fn tone(state: JobStateView) -> Tone {
         JobStateView::Running => Tone::Strong,
         JobStateView::Cancelling | JobStateView::Cancelled => Tone::Middling,
         JobStateView::Succeeded => Tone::Good,
-        JobStateView::Failed => Tone::Bad,
+        JobStateView::Failed | JobStateView::Refused => Tone::Bad,
     }
 }
 

@@ -3,7 +3,7 @@
 use std::net::{SocketAddr, ToSocketAddrs as _};
 
 use quorate_api::client::{Client, ClientError};
-use quorate_api::rest::{CallerView, EngineView, ErrorCode, JobStateView, OperationReply, ServerView, StatusView};
+use quorate_api::rest::{CallerView, EngineView, ErrorCode, OperationReply, ServerView, StatusView};
 use serde::Serialize;
 
 use super::connect::{client, problem};
@@ -152,7 +152,7 @@ pub(super) fn print(console: Console, reply: &OperationReply) -> anyhow::Result<
         reply.plan.iter().for_each(|step| console.line(step));
         match &reply.job {
             _ if !reply.committed => console.line("nothing was changed"),
-            Some(job) if !matches!(job.state, JobStateView::Failed | JobStateView::Cancelled) => {
+            Some(job) if !job.state.is_unsuccessful() => {
                 console.line(job::describe(job));
             }
             _ => {}

@@ -48,6 +48,8 @@ pub enum JobState {
     Succeeded,
     /// Stopped by an error.
     Failed,
+    /// Stopped because continuing would be unsafe.
+    Refused,
     /// Stopped on request.
     Cancelled,
 }

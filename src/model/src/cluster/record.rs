@@ -225,6 +225,7 @@ impl<E: Engine> Record<E> {
         let (kind, verb) = match state {
             JobState::Succeeded => ("job_succeeded", "succeeded"),
             JobState::Failed => ("job_failed", "failed"),
+            JobState::Refused => ("job_failed", "was refused"),
             JobState::Cancelled => ("job_cancelled", "was cancelled"),
             JobState::Running | JobState::Cancelling => return Err(Refusal::NoChange),
         };

@@ -444,6 +444,27 @@ fn the_next_leader_resumes_a_job_and_can_cancel_it() {
 }
 
 #[test]
+fn a_refusal_after_the_start_differs_from_a_failure() {
+    for (error, state) in [
+        (
+            OperationError::new(crate::redis::operation::ErrorKind::Refused, "unsafe", "wait"),
+            JobState::Refused,
+        ),
+        (OperationError::failed("timeout", "retry"), JobState::Failed),
+    ] {
+        let mut it = Supervisor::new(Policy::Store);
+        let job = it.start_job(Task::Fix { policy: Policy::Store });
+        let id = it.actions[0].0;
+        let outcome = Outcome::Job {
+            result: Err(error),
+            output: Vec::new(),
+        };
+        it.handle(Input::Finished { id, outcome });
+        assert_eq!(it.record.jobs[&job].state, state);
+    }
+}
+
+#[test]
 fn consent_to_a_loss_does_not_pass_to_the_next_leader() {
     let mut it = Supervisor::new(Policy::Store);
     let job = it.start_job(Task::Fix { policy: Policy::Cache });

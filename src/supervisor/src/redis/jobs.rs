@@ -142,7 +142,8 @@ impl Jobs {
             Ok(()) => JobState::Succeeded,
             Err(ErrorKind::Cancelled) if is_cancelled => JobState::Cancelled,
             Err(ErrorKind::Cancelled | ErrorKind::NoQuorum) => return,
-            Err(ErrorKind::Invalid | ErrorKind::Refused | ErrorKind::Failed) => JobState::Failed,
+            Err(ErrorKind::Refused) => JobState::Refused,
+            Err(ErrorKind::Invalid | ErrorKind::Failed) => JobState::Failed,
         };
         let lines: Vec<String> = result
             .as_ref()
@@ -178,7 +179,8 @@ pub(super) fn admit(record: &Record<Redis>, request: &Request, members: &Members
          }| match kind {
             ErrorKind::Invalid => Denied::Invalid { why, hint },
             ErrorKind::NoQuorum => Denied::NoQuorum,
-            _ => Denied::Unfit { why, hint },
+            ErrorKind::Refused => Denied::Unfit { why, hint },
+            ErrorKind::Failed | ErrorKind::Cancelled => Denied::ServerFailed { why, hint },
         },
     )?;
     if let Some(refusal) = preview.refusal {

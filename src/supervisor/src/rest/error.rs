@@ -86,6 +86,7 @@ impl ApiError {
                 "upgrade all supervisors and wait for the rollback window (`upgrade_patience_s`) to end",
             ),
             Denied::Unfit { why, hint } => Self::new(ErrorCode::Unfit, why, hint),
+            Denied::ServerFailed { why, hint } => Self::new(ErrorCode::ServerFailed, why, hint),
             Denied::Refused { why } => Self::new(ErrorCode::Refused, why, "see `quorate status`"),
             Denied::NotCommitted { why } => Self::new(ErrorCode::NoQuorum, why, "try again"),
             Denied::Busy => Self::new(ErrorCode::Busy, "too many requests wait", "try again"),

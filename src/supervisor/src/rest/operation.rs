@@ -39,7 +39,7 @@ impl IntoResponses for OperationResponses {
     fn responses() -> BTreeMap<String, RefOr<Response>> {
         let results = [(200, "A dry run, or nothing to do"), (202, "Committed")];
         let results = results.map(|(status, description)| (status, description, "OperationReply"));
-        let errors = [400, 401, 403, 404, 408, 409, 413, 415, 421, 422, 429, 503, 504];
+        let errors = [400, 401, 403, 404, 408, 409, 413, 415, 421, 422, 429, 502, 503, 504];
         let all = results
             .into_iter()
             .chain(errors.map(|status| (status, "", "ErrorBody")));

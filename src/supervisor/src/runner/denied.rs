@@ -43,6 +43,13 @@ pub enum Denied {
         /// What to do.
         hint: String,
     },
+    /// A server that the plan depends on did not answer, or returned an error.
+    ServerFailed {
+        /// The error.
+        why: String,
+        /// What to do.
+        hint: String,
+    },
     /// The state machine refused it.
     Refused {
         /// Why.

@@ -33,7 +33,7 @@ function morph(old, fresh) {
 const TONES = {
   good: ["healthy", "leader", "follower", "succeeded"],
   warn: ["degraded", "joining", "lagging", "rebuilding", "learner", "unknown", "warning", "cancelling", "cancelled"],
-  bad: ["unavailable", "critical", "down", "silent", "stuck", "diverged", "unreachable", "absent", "failed"],
+  bad: ["unavailable", "critical", "down", "silent", "stuck", "diverged", "unreachable", "absent", "failed", "refused"],
 };
 export const tone = word => Object.keys(TONES).find(it => TONES[it].includes(word)) ?? "dim";
 export const state = word => el("span", { class: "state " + tone(word) }, word);

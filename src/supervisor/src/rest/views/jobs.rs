@@ -37,6 +37,7 @@ fn of_engine<E: Engine>(records: &Records<E>, cluster: &ClusterRef, ids: impl Ra
             JobState::Cancelling => JobStateView::Cancelling,
             JobState::Succeeded => JobStateView::Succeeded,
             JobState::Failed => JobStateView::Failed,
+            JobState::Refused => JobStateView::Refused,
             JobState::Cancelled => JobStateView::Cancelled,
         },
         done: job.done,
