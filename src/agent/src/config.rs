@@ -21,9 +21,9 @@ pub struct Config {
     pub cluster: String,
     /// Every supervisor.
     pub supervisors: Vec<Supervisor>,
-    /// Where routers, other agents and (if allowed) plain clients come in.
+    /// The proxy port, for routers, other agents and (if allowed) plain clients.
     pub door: Door,
-    /// Where this node's own receiving thread is served: a loopback address.
+    /// The loopback relay to which this node's replica I/O thread connects.
     pub relay: Relay,
     /// The server and its files.
     pub server: Server,
@@ -51,14 +51,13 @@ pub struct Supervisor {
     pub address: String,
 }
 
-/// The door.
+/// The agent's proxy port.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Door {
     /// Address to listen on.
     pub listen: SocketAddr,
-    /// Admit MySQL clients that speak no TLS and name no router. For laboratories: such a client is part of no promise
-    /// about reads.
+    /// Admit MySQL clients directly, without TLS or a router. For labs: read guarantees do not cover these clients.
     #[serde(default)]
     pub direct_clients: bool,
     /// Let clients set `sql_log_bin=0`. Their writes reach no replica and are lost at the next change of primary; `doctor` reports
@@ -68,7 +67,7 @@ pub struct Door {
     /// The routers that may connect; unless set, every one with a certificate for this cluster. The supervisors have the same setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routers: Option<BTreeSet<String>>,
-    /// Most connections at once, of all kinds.
+    /// Maximum number of connections of all kinds.
     #[serde(default = "default_connections")]
     pub connections_max: u32,
 }
@@ -89,8 +88,8 @@ pub struct Relay {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Server {
-    /// Folder below which everything of this node is kept: `data/`, the configuration, logs and the agent's memory.
-    /// On the volume that holds the data, and not the mount point's own `data`.
+    /// Directory for this node's `data/`, configuration, logs and agent state.
+    /// Put it on the data volume; do not use the mount point's own `data`.
     pub home: PathBuf,
     /// The server's unix socket; `mariadbd.sock` in `home` unless set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -134,7 +133,7 @@ pub struct Sizes {
     /// `max_binlog_size` in MiB. Default: 64.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub binlog_mib: Option<u32>,
-    /// Days that binlogs are kept for replicas that are away. Default: 7.
+    /// Binlog retention in days, for disconnected replicas. Default: 7.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub binlog_days: Option<u32>,
 }
@@ -143,10 +142,9 @@ pub struct Sizes {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Rebuild {
-    /// Most MiB a second that this node sends while another one copies its data, after compression. 0: no limit.
+    /// Rate limit as the source of a rebuild, in MiB/s after compression. 0: no limit.
     pub bandwidth_mib: u32,
-    /// Days that a replaced data directory is kept in `quarantine` below `home`. One that holds transactions nobody else has is
-    /// never deleted.
+    /// Days that a replaced data directory is kept in `quarantine` below `home`. One with errant transactions is never deleted.
     pub quarantine_days: u32,
     /// GiB that replaced data directories may take together; the oldest are deleted first, with the same exception.
     pub quarantine_gib: u32,
@@ -182,7 +180,7 @@ pub struct Timing {
     pub failsafe_after_ms: u64,
     /// How long a planned stop waits for another node to take over.
     pub handover_wait_ms: u64,
-    /// A dead server is started again after this if nobody ordered anything.
+    /// Delay before the agent restarts a crashed server without an order from the supervisors.
     pub restart_after_ms: u64,
 }
 

@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RedisTls {
-    /// PEM of who signs the nodes' certificates.
+    /// PEM of the CA that signs the nodes' certificates.
     pub ca: PathBuf,
-    /// PEM of the certificate chain to show them; they want one unless their `tls-auth-clients` is `no`.
+    /// PEM of the client certificate chain; required unless the nodes' `tls-auth-clients` is `no`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cert: Option<PathBuf>,
     /// PEM of its key.

@@ -53,7 +53,7 @@ pub struct TlsFiles {
     /// ends in `.crl`, once there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub crl: Option<PathBuf>,
-    /// Refuse peers whose certificate names no cluster. For when every certificate of the authority was issued since they name one.
+    /// Refuse peers whose certificate names no cluster. Enable it once all certificates name one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub require_cluster: bool,
 }

@@ -63,8 +63,7 @@ pub struct Config {
     pub enrolment: Option<Enrolment>,
     /// File that keeps the last route table, to serve from while no supervisor can be reached.
     pub state_file: PathBuf,
-    /// Threads that carry clients' bytes, each on a core of its own. One carries some tens of thousands of queries a
-    /// second, which is what a sidecar should take from its application.
+    /// Worker threads, one per core. One handles tens of thousands of queries a second, enough for a sidecar.
     #[serde(default = "one")]
     #[schemars(range(min = 1, max = 64))]
     pub threads: usize,
@@ -80,14 +79,13 @@ pub struct Config {
     /// The router's own account at servers; without it `rw` carries connections to the primary, as `tunnel` does.
     #[serde(default)]
     pub service: Option<ServiceAccount>,
-    /// JSON file `{"user": "password"}` for users of the plugin `ed25519`, closed to others on the machine. Looked at again
-    /// whenever it changed.
+    /// JSON file `{"user": "password"}` for `ed25519` accounts. Other users must not have access. Reloaded when it changes.
     #[serde(default)]
     pub credentials_file: Option<PathBuf>,
     /// TLS towards clients; none unless set.
     #[serde(default)]
     pub client_tls: Option<ClientTls>,
-    /// How servers are spoken to.
+    /// Settings for connections to servers.
     #[serde(default)]
     pub server: ServerSide,
     /// Whether clients are offered `LOAD DATA LOCAL INFILE`; the servers must allow it, too.
@@ -119,8 +117,8 @@ const fn one() -> usize {
 pub struct Listen {
     /// For reading and writing: statement by statement, reads to replicas and everything else to the primary.
     pub rw: SocketAddr,
-    /// For reading only, connection by connection: a replica, or the primary if none lets the client in and
-    /// `reads.primary` allows it. It is not asked what is sent: the servers refuse writes, and the primary does not.
+    /// Read-only listener. Each connection goes to a replica, or to the primary if none accepts it and `reads.primary` allows it.
+    /// Statements are not inspected: replicas refuse writes, but the primary does not.
     pub ro: SocketAddr,
     /// For reading and writing at connection level: every byte goes to the primary untouched, and the connection ends with
     /// its epoch. None unless set.
@@ -147,22 +145,22 @@ impl Default for Listen {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Limits {
-    /// Most client connections at a time, held ones included.
+    /// Maximum number of client connections, waiting ones included.
     #[schemars(range(min = 1, max = 1_000_000))]
     pub max_connections: usize,
-    /// Most client connections that wait for a primary at a time.
+    /// Maximum number of client connections that wait for a primary.
     #[schemars(range(min = 1, max = 1_000_000))]
     pub hold_max: usize,
     /// Longest wait of a new connection for a primary.
     pub hold_wait_ms: u64,
-    /// Longest attempt to reach one door.
+    /// Timeout for connecting to an agent's proxy port.
     #[schemars(range(min = 1))]
     pub dial_timeout_ms: u64,
-    /// How long open connections may go on after the router was told to stop.
+    /// Drain timeout for open connections at shutdown.
     pub drain_ms: u64,
-    /// How long clients may go on in this process after another one took over. Then it stops as if it was told to.
+    /// How long this process keeps its clients after another one took over. Then it shuts down normally.
     pub hand_over_ms: u64,
-    /// Longest time that a client may take until it is known.
+    /// Timeout for a client's handshake and authentication.
     #[schemars(range(min = 1))]
     pub handshake_ms: u64,
     /// Statements that take longer are listed by `SHOW QUORATE SLOW`, without their values.

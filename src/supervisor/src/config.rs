@@ -40,10 +40,10 @@ pub struct Config {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("deprecated" = true))]
     pub cluster: Option<SingleClusterConfig>,
-    /// Redis Clusters that are kept whole, by name. All supervisors should have the same ones.
+    /// Supervised Redis Clusters, by name. All supervisors should have the same ones.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub redis: BTreeMap<String, RedisConfig>,
-    /// SeaweedFS clusters whose volumes are kept complete, by name. All supervisors should have the same ones.
+    /// Supervised SeaweedFS clusters, by name. All supervisors should have the same ones.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub seaweedfs: BTreeMap<String, SeaweedfsConfig>,
     /// All supervisors, this one included.
@@ -101,7 +101,7 @@ impl Config {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ClusterConfig {
-    /// What runs there.
+    /// The cluster's engine.
     #[serde(default)]
     pub engine: Engine,
     /// The cluster's id in the certificates and configurations of its agents and routers; unless set, its name. It never changes.
@@ -109,10 +109,10 @@ pub struct ClusterConfig {
     pub id: Option<String>,
     /// The MariaDB nodes by id.
     pub nodes: BTreeMap<String, NodeConfig>,
-    /// The routers that may connect; unless set, every one with a certificate for this cluster. The agents' doors have the same setting.
+    /// The routers that may connect; unless set, every one with a certificate for this cluster. Agents have the same setting, `door.routers`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routers: Option<BTreeSet<String>>,
-    /// How to decide.
+    /// Failover policy.
     #[serde(default)]
     pub policy: PolicyConfig,
 }
@@ -127,7 +127,7 @@ pub struct SingleClusterConfig {
     pub name: String,
     /// The MariaDB nodes by id.
     pub nodes: BTreeMap<String, NodeConfig>,
-    /// How to decide.
+    /// Failover policy.
     #[serde(default)]
     pub policy: PolicyConfig,
 }
@@ -157,7 +157,7 @@ pub enum Engine {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NodeConfig {
-    /// `host:port` of its agent's door.
+    /// `host:port` of its agent's proxy port.
     pub door: String,
     /// Higher is preferred among equally advanced candidates; 0 never leads.
     #[serde(default = "default_priority")]
@@ -168,7 +168,7 @@ const fn default_priority() -> u32 {
     100
 }
 
-/// How fast the loss of the leading supervisor is noticed, against how long a stall is forgiven.
+/// Raft timing: faster detection of a lost leader tolerates shorter stalls.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum RaftProfile {

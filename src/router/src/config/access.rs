@@ -7,8 +7,8 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The account that the router itself uses at servers: to check its clients' passwords, to measure how far replicas are,
-/// and to find out what became of a statement whose answer was lost.
+/// The router's service account, used to check clients' passwords, measure replication lag
+/// and determine the outcome of a statement whose reply was lost.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ServiceAccount {
@@ -23,7 +23,7 @@ pub struct ServiceAccount {
     pub refresh_ms: u64,
 }
 
-/// The certificate that clients see, and whether they must ask for it.
+/// The certificate presented to clients, and whether TLS is required.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ClientTls {
@@ -34,12 +34,12 @@ pub struct ClientTls {
     /// PEM of the roots that must have signed the clients' certificates. Clients need none unless this is set.
     #[serde(default)]
     pub ca: Option<PathBuf>,
-    /// Whether clients without TLS are sent away.
+    /// Whether clients without TLS are refused.
     #[serde(default)]
     pub required: bool,
 }
 
-/// How servers are spoken to.
+/// Settings for connections to servers.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ServerSide {
@@ -55,9 +55,9 @@ pub enum ProxyProtocol {
     /// None.
     #[default]
     None,
-    /// A line of text.
+    /// Version 1 (text).
     V1,
-    /// A binary block.
+    /// Version 2 (binary).
     V2,
 }
 

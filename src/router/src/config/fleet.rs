@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Reads {
-    /// Oldest state that a read may see, unless it is the session's own writing that it must see. A replica further behind
-    /// is not read. What is measured has the coarseness of two readings of `monitor_ms`, so a bound below that may leave no replica.
+    /// Maximum replication lag of a replica that serves reads; read consistency still applies.
+    /// Lag is measured to within twice `monitor_ms`, so a lower limit may exclude every replica.
     #[schemars(range(min = 1, max = 3_600_000))]
     pub max_lag_ms: u64,
     /// Whether the primary takes reads.
@@ -18,7 +18,7 @@ pub struct Reads {
     /// How often each server's position is read.
     #[schemars(range(min = 10, max = 60_000))]
     pub monitor_ms: u64,
-    /// What reads are sure to see unless the session says otherwise (`SET @quorate_causal_reads`). The default is `cluster`.
+    /// Read consistency level; a session overrides it with `SET @quorate_causal_reads`. The default is `cluster`.
     #[serde(skip_serializing_if = "is_default_level")]
     pub causal: CausalLevel,
     /// Longest wait of a read for a replica to catch up with the session; then it goes to the primary. Also how long a read
@@ -42,15 +42,15 @@ const fn is_default_light(light_ms: &u64) -> bool {
     *light_ms == LIGHT_MS
 }
 
-/// What reads are sure to see.
+/// Read consistency level.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum CausalLevel {
-    /// Whatever a replica has.
+    /// No guarantee: reads may be stale.
     None,
-    /// Everything that their session was told is committed, or has already read.
+    /// Reads see the session's acknowledged writes and everything it has already read.
     Session,
-    /// Everything that any session of this router was told is committed.
+    /// Reads see every write acknowledged through this router.
     Global,
     /// Every write acknowledged before the read began, through any router. Falls back to `session` while there is no primary.
     #[default]
@@ -66,7 +66,7 @@ pub enum ReadPrimary {
     /// Only when no replica is in the route table at all. Otherwise a read is held until a replica is fit, as long as
     /// `limits.hold_wait_ms`.
     Never,
-    /// When no replica is fit.
+    /// When no replica is eligible.
     #[default]
     Fallback,
     /// Like a replica.
@@ -125,25 +125,25 @@ impl Reads {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Pooling {
-    /// Most connections to one server, idle ones included. Beyond it sessions take turns, statement by statement.
+    /// Maximum number of connections per server, idle ones included. Beyond it, sessions share them per statement.
     #[schemars(range(min = 1, max = 100_000))]
     pub max_backends: usize,
-    /// Most sessions that wait for a connection to one server.
+    /// Maximum number of sessions that wait for a connection to one server.
     #[schemars(range(min = 1, max = 1_000_000))]
     pub waiters_max: usize,
     /// Longest wait for a connection to a server.
     #[schemars(range(min = 1))]
     pub wait_ms: u64,
-    /// Most idle connections kept per server; 0 switches pooling off.
+    /// Maximum number of idle connections per server; 0 disables pooling.
     #[schemars(range(max = 100_000))]
     pub idle_max: usize,
-    /// Most idle connections kept in total.
+    /// Maximum number of idle connections in total.
     #[schemars(range(max = 1_000_000))]
     pub idle_total: usize,
     /// How long an idle connection is kept.
     #[schemars(range(min = 1))]
     pub keep_ms: u64,
-    /// How long a session without pins keeps its connection after a statement while nobody waits for one.
+    /// How long an unpinned session keeps its connection after a statement while no other session needs one.
     pub idle_ms: u64,
 }
 
@@ -170,7 +170,7 @@ impl Pooling {
         Duration::from_millis(self.keep_ms)
     }
 
-    /// How long a session without pins keeps its connection after a statement while nobody waits for one.
+    /// How long an unpinned session keeps its connection after a statement while no other session needs one.
     pub(crate) const fn idle(&self) -> Duration {
         Duration::from_millis(self.idle_ms)
     }

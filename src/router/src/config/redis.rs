@@ -16,25 +16,25 @@ const TOTAL_BUFFER_MAX_MIB: usize = 2048;
 /// The first replicated write to a master waits while the router connects to its replicas.
 const REPLICATED_WAIT_MIN_MS: u64 = 100;
 
-/// A Redis Cluster or a Valkey cluster, which looks like one server here.
+/// A Redis or Valkey cluster, presented to clients as a single server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RedisSide {
-    /// `host:port` of some nodes; one that answers is enough, it knows the others.
+    /// `host:port` of seed nodes; one reachable node is enough to discover the others.
     pub nodes: Vec<String>,
     /// The cluster's name in the supervisors' configuration. With it the router finds the cluster even if all of `nodes` were replaced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
-    /// For data that counts: while a master is replaced, commands wait for the next one.
+    /// Listener for persistent data: during a failover, commands wait for the new master.
     #[serde(default = "usual_listen")]
     pub listen: SocketAddr,
     /// When a write at `listen` is acknowledged. It does not apply to `cache`.
     #[serde(default, skip_serializing_if = "Durability::is_default")]
     pub durability: Durability,
-    /// For data that can be had again: while a master is away, nothing is there, at once. None unless set.
+    /// Listener for cache data: while a master is down, commands return a miss immediately. None unless set.
     #[serde(default)]
     pub cache: Option<SocketAddr>,
-    /// Who looks at the cluster; `default` unless set. It needs `CLUSTER NODES`, `COMMAND` and `INFO`. Clients log in themselves.
+    /// ACL user for topology discovery; `default` unless set. It needs `CLUSTER NODES`, `COMMAND` and `INFO`. Clients log in themselves.
     #[serde(default)]
     pub user: Option<String>,
     /// File with its password on one line.
@@ -46,7 +46,7 @@ pub struct RedisSide {
     /// Longest wait of a command for a master. With `durability: replicated`, also for an eligible replica and for its confirmation.
     #[serde(default = "usual_wait_ms")]
     pub wait_ms: u64,
-    /// After so long a cache that has not answered has nothing.
+    /// Timeout after which a command at `cache` returns a miss.
     #[serde(default = "usual_cache_wait_ms")]
     #[schemars(range(min = 1))]
     pub cache_wait_ms: u64,
@@ -63,7 +63,7 @@ pub struct RedisSide {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub total_buffer_mib: Option<usize>,
-    /// Whose reads at `listen` replicas may answer.
+    /// Which clients of `listen` read from replicas.
     #[serde(default, skip_serializing_if = "ReplicaReads::is_default")]
     pub replica_reads: ReplicaReads,
     /// The same at `cache`.
@@ -89,16 +89,16 @@ impl Durability {
     }
 }
 
-/// Whose reads replicas may answer. They may miss the writes of the last half second, the client's own too.
+/// Which clients read from replicas. These reads may miss the last half second of writes, including the client's own.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ReplicaReads {
-    /// Nobody's.
+    /// No client.
     Never,
-    /// Those of clients that have said `READONLY`. The default.
+    /// Clients that have sent `READONLY`. The default.
     #[default]
     OptIn,
-    /// Those of all clients that have not said `READWRITE`.
+    /// All clients that have not sent `READWRITE`.
     OptOut,
 }
 
@@ -210,7 +210,7 @@ impl RedisSide {
             return Some(("redis.client_buffer_mib", problem));
         }
         (self.cache_wait_ms == 0).then(|| {
-            let problem = "is 0; no cache could ever answer".to_owned();
+            let problem = "is 0; every cache request would time out".to_owned();
             ("redis.cache_wait_ms", problem)
         })
     }

@@ -7,14 +7,14 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The S3 gateways of a SeaweedFS cluster, which look like one here.
+/// The S3 gateways of a SeaweedFS cluster, presented as one endpoint.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct S3Side {
     /// `host:port` of every gateway (`weed s3`). They are spoken to in plain HTTP.
     pub gateways: Vec<String>,
-    /// `host:port` of the filers behind them, their ports for HTTP. Without a filer a gateway says of every bucket that it does not exist;
-    /// with this the router knows better, and waits.
+    /// HTTP `host:port` of the gateways' filers. A gateway without a filer reports every bucket as missing;
+    /// with this list the router detects that and waits.
     #[serde(default)]
     pub filers: Vec<String>,
     /// Says that each gateway's `-filer` begins with the filer at the same position in `filers`. It then gets no deletes, copies and completions
@@ -27,19 +27,19 @@ pub struct S3Side {
     /// The same for the gateways. Needed where they run with `-cert.file`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub gateways_tls: bool,
-    /// For applications. Signatures cover this address: it must reach the gateways as clients wrote it, and does.
+    /// Listener for applications. The `Host` header is forwarded unchanged, because signatures cover it.
     #[serde(default = "usual_listen")]
     pub listen: SocketAddr,
-    /// Longest wait of a request while no gateway can carry it out.
+    /// How long a request waits for a working gateway.
     #[serde(default = "usual_wait_ms")]
     pub wait_ms: u64,
-    /// Folder for uploads under way, which are sent again from there; the system's temporary folder unless set.
+    /// Directory in which uploads are spooled for retries; the system's temporary directory unless set.
     #[serde(default)]
     pub spool_dir: Option<PathBuf>,
-    /// Most space that these take at a time, in MiB. Further uploads are passed on, but cannot be sent again.
+    /// Maximum spool size in MiB. Further uploads are forwarded, but cannot be retried.
     #[serde(default = "usual_spool_mb")]
     pub spool_mb: u64,
-    /// Objects that are also kept here, for the time when the store is away. None unless set.
+    /// Local object cache, for outages of the store. None unless set.
     #[serde(default)]
     pub cache: Option<S3Cache>,
     /// In which buckets downloads are compared with their `ETag`, where that is an MD5. A mismatch aborts the download.
@@ -73,15 +73,15 @@ impl S3Verify {
     }
 }
 
-/// A copy of some buckets' objects beside the application.
+/// A local cache of some buckets' objects.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct S3Cache {
-    /// Which buckets. While the store is away nobody checks signatures: whoever reaches `s3.listen` can read what is kept of them.
+    /// Buckets to cache. While the store is down, signatures are not checked: any client of `s3.listen` can read cached objects.
     pub buckets: Vec<String>,
-    /// Folder for the copies; it should outlive the application's restarts.
+    /// Cache directory; it should persist across restarts of the application.
     pub dir: PathBuf,
-    /// Most space that they take, in MiB. What was not asked for longest goes first.
+    /// Maximum cache size in MiB. The least recently used objects are evicted first.
     #[serde(default = "usual_cache_mb")]
     pub size_mb: u64,
 }

@@ -8,30 +8,30 @@ use serde::{Deserialize, Serialize};
 
 use super::ConfigError;
 
-/// How to decide. Everything has a default that suits one site with local disks.
+/// Failover policy. The defaults suit one site with local disks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct PolicyConfig {
-    /// Lease of a primary's door for clients.
+    /// Duration of the primary's lease to serve clients.
     pub lease_ttl_ms: u64,
-    /// Least silence before a primary is suspected.
+    /// Lower bound of the primary's failure detection timeout.
     pub silence_floor_ms: u64,
-    /// Most silence before a primary is suspected.
+    /// Upper bound of the primary's failure detection timeout.
     pub silence_cap_ms: u64,
     /// How long the commit path may be stuck, with the replicas cut off, before a failover.
     pub stuck_commit_ms: u64,
     /// How long the primary's disk may take no write before a failover.
     pub stalled_disk_ms: u64,
-    /// How long a replica may miss before it leaves the ack set.
+    /// How long a replica may be unavailable before it leaves the ack set.
     pub replica_patience_ms: u64,
     /// Longest freeze of commits in a switchover; then it is aborted.
     pub freeze_limit_ms: u64,
-    /// How long a router may be away before it is forgotten.
+    /// How long a router may be disconnected before it is removed.
     pub router_patience_ms: u64,
-    /// Most routers that are agreed on by name, each of which a new primary can wait for. With more, none that comes or goes is committed,
-    /// and after the silent loss of a primary the next one opens when the lease of the old one has ended.
+    /// Maximum number of routers tracked by name, whose confirmations a new primary can wait for. With more routers,
+    /// a failover from an unreachable primary waits for its lease to expire.
     pub routers_named_max: u32,
-    /// Failovers without proof of death that are answered at once, in ten minutes; beyond them an outage must last for a few seconds first.
+    /// Immediate failovers allowed in ten minutes without a confirmed crash; further ones wait until the outage has lasted a few seconds.
     pub flap_budget: u32,
     /// When no replica can acknowledge: `block` commits, or `degrade` to unprotected ones.
     pub empty_ack_set: EmptyAckSetConfig,

@@ -8,11 +8,11 @@ use quorate_model::redis::{Grace, Policy, Spec};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// A Redis Cluster, or a Valkey one, that is kept whole.
+/// A supervised Redis or Valkey cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RedisConfig {
-    /// `host:port` of its nodes. The others are found by way of them; all of them may be missing but one.
+    /// `host:port` of its nodes. One reachable node is enough to discover the others.
     pub nodes: Vec<String>,
     /// User to log in as; unless set, `default`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -88,11 +88,11 @@ impl From<RedisGrace> for Grace {
     }
 }
 
-/// What counts more when a shard is lost: its data, or its slots.
+/// Whether durability or availability takes priority when a shard is lost.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum RedisPolicy {
-    /// Its slots stay unserved until the data is back, or a person decides.
+    /// Its slots stay unavailable until the data is back or an operator intervenes.
     #[default]
     Store,
     /// After five seconds its slots are served again with whatever is left, or empty.
@@ -120,7 +120,7 @@ impl From<RedisPolicy> for Policy {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum RepairConfig {
-    /// The leading supervisor, once another one sees the same.
+    /// The leading supervisor, once another supervisor confirms the finding.
     #[default]
     Automatic,
     /// The operator; supervisors only report findings.

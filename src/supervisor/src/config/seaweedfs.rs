@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::RepairConfig;
 
-/// A SeaweedFS cluster whose volumes are kept complete.
+/// A supervised SeaweedFS cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SeaweedfsConfig {
@@ -44,9 +44,9 @@ pub struct SeaweedfsConfig {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SeaweedfsTls {
-    /// PEM of who signs the servers' certificates.
+    /// PEM of the CA that signs the servers' certificates.
     pub ca: PathBuf,
-    /// PEM of the certificate chain to show them.
+    /// PEM of the client certificate chain.
     pub cert: PathBuf,
     /// PEM of its key.
     pub key: PathBuf,
