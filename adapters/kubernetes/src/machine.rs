@@ -181,5 +181,5 @@ fn why(pod: &Pod) -> String {
     let said = conditions
         .filter(|condition| condition.type_ == "PodScheduled")
         .find_map(|it| it.message.clone());
-    said.unwrap_or_else(|| "the scheduler has not looked at it yet".to_owned())
+    said.unwrap_or_else(|| "the scheduler has not processed it yet".to_owned())
 }

@@ -43,9 +43,9 @@ impl Kubernetes {
         }
         // A server that does not know audiences leaves them out: then a token for anything would do.
         if !status.audiences.unwrap_or_default().iter().any(|it| it == audience) {
-            return Err(rejected("it was made for another audience"));
+            return Err(rejected("it was issued for another audience"));
         }
-        let user = status.user.ok_or_else(|| rejected("it belongs to nobody"))?;
+        let user = status.user.ok_or_else(|| rejected("it names no user"))?;
         identity(&user).ok_or_else(|| rejected("it is not bound to a pod; use a projected token"))
     }
 }

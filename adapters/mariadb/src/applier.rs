@@ -11,7 +11,7 @@ use crate::row_locks;
 use crate::session::{Session, cell};
 use crate::sql::{literal, masked};
 
-const OPERATION: &str = "look what the applier is busy with";
+const OPERATION: &str = "read the applier's state";
 
 /// Of a statement's text.
 const STATEMENT_MAX: usize = 120;

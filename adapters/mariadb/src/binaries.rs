@@ -54,7 +54,7 @@ pub enum BinaryError {
         after: Duration,
     },
     /// It is some other server.
-    #[error("{} is no MariaDB server: it calls itself `{banner}`", program.display())]
+    #[error("{} is not a MariaDB server: its version is `{banner}`", program.display())]
     NotMariaDb {
         /// The program.
         program: PathBuf,

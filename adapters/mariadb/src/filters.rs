@@ -71,7 +71,7 @@ async fn clear(session: &mut Session, deadline: Deadline) -> Result<(), SqlError
             tracing::warn!(
                 variable,
                 value,
-                "a filter would leave out what the primary did: it is taken away"
+                "removing a replication filter that would skip the primary's writes"
             );
             let sql = format!("SET GLOBAL {variable}={}", literal(right));
             session.execute("take a filter away", &sql, deadline.left()).await?;

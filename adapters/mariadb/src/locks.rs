@@ -120,7 +120,7 @@ pub async fn end(session: &mut Session, culprit: &Culprit, limit: Duration) -> R
 /// No answer within the limit.
 pub async fn waits_for_room(session: &mut Session, limit: Duration) -> Result<bool, SqlError> {
     let rows = session
-        .rows("look for threads that wait for room on the disk", SLEEPERS, limit)
+        .rows("find threads that wait for disk space", SLEEPERS, limit)
         .await?;
     Ok(!rows.is_empty())
 }

@@ -24,7 +24,7 @@ use crate::layout::Layout;
 use crate::session::{Deadline, Session, cell};
 use crate::sql::literal;
 
-const OPERATION: &str = "copy the tables in memory";
+const OPERATION: &str = "copy the MEMORY tables";
 /// All of them together; what is larger takes too long while it is locked.
 const BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// Of the rows in one statement, and far below what a message between agents can hold.

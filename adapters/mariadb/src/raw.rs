@@ -137,6 +137,6 @@ fn unexpected(answer: &[u8]) -> io::Error {
     let text = answer.strip_prefix(&[0xff]).and_then(|error| error.get(2..));
     io::Error::other(match text {
         Some(text) => format!("the server refuses: {}", String::from_utf8_lossy(text)),
-        None => "the server answers what it was not asked".to_owned(),
+        None => "unexpected reply from the server".to_owned(),
     })
 }

@@ -157,7 +157,7 @@ impl Client {
     async fn expect(&self, node: &NodeId, slot: u16, owner: &NodeId, sights: &Sights) -> Result<(), StepError> {
         // If the slot has arrived at `node` since the look, it would be given up there, and belong to neither.
         if !self.claimed_by(owner, sights).await?.contains(slot) {
-            return Err(StepError::Changed(format!("{owner} has slot {slot} no longer")));
+            return Err(StepError::Changed(format!("{owner} no longer owns slot {slot}")));
         }
         let mut line = self.line(node, sights, STEP_MAX).await?;
         line.set_slots(&[slot], "NODE", owner).await?;
@@ -207,7 +207,7 @@ async fn resume_writes(master: &mut Line) -> Result<(), StepError> {
 
 pub(crate) fn behind(master: &Line, replica: &Line) -> StepError {
     StepError::Changed(format!(
-        "{} did not get everything from {} in time",
+        "{} did not catch up with {} in time",
         replica.address(),
         master.address()
     ))
@@ -222,7 +222,7 @@ async fn follows(master: &mut Line) -> Result<(), StepError> {
         sleep(LOOK_EVERY).await;
     }
     Err(StepError::Changed(format!(
-        "{} has not heard of its successor in time",
+        "{} did not learn of the new master in time",
         master.address()
     )))
 }
@@ -250,12 +250,14 @@ async fn check_candidate(
     let now = replication(&info);
     let (_, planned) = find(node, sights)?;
     if now.link_up && !planned.replication.link_up {
-        return Err(StepError::Changed(format!("{node} receives again: {from} is back")));
+        return Err(StepError::Changed(format!(
+            "{node} is replicating again: {from} is back"
+        )));
     }
     let lacks = now.syncing || (!now.link_up && now.down_ms.is_none());
     if info.text("role") != Some("slave") || (lacks && lacking == Lacking::Refused) {
         return Err(StepError::Changed(format!(
-            "{node} is no replica with a whole copy of {from} any more"
+            "{node} is no longer a fully synced replica of {from}"
         )));
     }
     Ok(())

@@ -19,7 +19,7 @@ impl Client {
         let mut line = self.line(node, sights, STEP_MAX).await?;
         let known = line.nodes().await?;
         let Some(dead) = known.get(from).filter(|dead| dead.slots == *slots) else {
-            return Err(StepError::Changed(format!("{from} has other slots by now")));
+            return Err(StepError::Changed(format!("the slots of {from} have changed")));
         };
         if let Some(address) = &dead.address
             && matches!(self.look_at(address).await, Sight::Answers(view) if view.id == *from)
@@ -53,7 +53,7 @@ impl Client {
         let mut holder = self.line(owner, sights, STEP_MAX).await?;
         if claimant.keys_in(&slots).await? > 0 || holder.keys_in(&slots).await? == 0 {
             return Err(StepError::Changed(format!(
-                "the keys of these slots are not at {owner} alone"
+                "nodes other than {owner} have keys of these slots"
             )));
         }
         claimant.set_slots(&slots, "NODE", owner).await?;
@@ -81,7 +81,7 @@ impl Client {
         for receiver in receivers.filter(|line| find(&line.id, sights).is_ok()) {
             if overlaps(&self.claimed_by(&receiver.id, sights).await?) {
                 return Err(StepError::Changed(format!(
-                    "{} has some of these slots by now",
+                    "{} now owns some of these slots",
                     receiver.id
                 )));
             }

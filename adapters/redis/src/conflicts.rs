@@ -31,7 +31,7 @@ impl fmt::Display for Conflicts {
         let Self { kept, dropped } = self;
         write!(
             formatter,
-            "keys that had two values, and may lack writes now: {}",
+            "keys that had conflicting values, and may lack writes now: {}",
             kept + dropped
         )?;
         if *kept > 0 {

@@ -47,7 +47,7 @@ impl AskError {
 #[derive(Debug, Error)]
 pub enum StepError {
     /// A node that the step names does not answer any more.
-    #[error("{node} does not answer any more; look again")]
+    #[error("{node} is no longer reachable; check the cluster again")]
     Gone {
         /// Its name.
         node: String,

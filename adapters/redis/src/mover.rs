@@ -133,7 +133,7 @@ impl Mover<'_> {
         }
         for line in [&mut self.source, &mut self.target].into_iter().chain(&mut self.others) {
             if line.movers().await?.iter().any(|other| *other != name) {
-                let why = "slots are being moved already, by another command or a supervisor";
+                let why = "another command or a supervisor is already migrating slots";
                 return Err(StepError::Busy(why));
             }
         }

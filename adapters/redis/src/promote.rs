@@ -53,7 +53,7 @@ impl Client {
         self.learn_epoch(replica, node, &masters, sights).await?;
         let known = replica.nodes().await?;
         if known.get(node).and_then(NodeLine::master) != Some(from) {
-            return Err(StepError::Changed(format!("{node} follows {from} no longer")));
+            return Err(StepError::Changed(format!("{node} no longer replicates from {from}")));
         }
         let mut inheritance = inherit(&known, &masters, from);
         let resends = self.resends(replica, &inheritance.open, sights).await;
@@ -223,7 +223,7 @@ impl Line {
                 Some(_) => sleep(LOOK_EVERY).await,
             }
         }
-        Err(StepError::Busy("somebody else promotes another replica of this master"))
+        Err(StepError::Busy("another replica of this master is being promoted"))
     }
 
     pub(crate) async fn nodes(&mut self) -> Result<Nodes, StepError> {

@@ -38,7 +38,7 @@ impl Tls {
     pub fn load(ca: &Path, own: Option<(&Path, &Path)>, name: Option<&str>) -> Result<Self, TlsError> {
         let name = name.map(|name| {
             let parsed = ServerName::try_from(name.to_owned());
-            parsed.map_err(|_| TlsError::new(Path::new(name), "it is no name that a certificate can have"))
+            parsed.map_err(|_| TlsError::new(Path::new(name), "it is not a valid certificate name"))
         });
         let own = own.map(|(cert, key)| (cert.to_owned(), key.to_owned()));
         let config = read(ca, own.as_ref())?;

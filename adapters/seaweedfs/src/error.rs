@@ -28,7 +28,7 @@ pub enum Error {
         source: std::io::Error,
     },
     /// The leading master does not answer over HTTP.
-    #[error("the leading master does not tell its highest volume id")]
+    #[error("the leading master did not report its highest volume id")]
     Status(#[source] reqwest::Error),
     /// The highest volume id is too close to 2³².
     #[error("no volume id is left")]

@@ -128,7 +128,7 @@ impl Client {
         }
         filer.accepted(
             "CreateEntry",
-            "a filer goes by other rules than those in filer.conf".to_owned(),
+            "a filer's active rules differ from filer.conf".to_owned(),
         )
     }
 

@@ -93,7 +93,7 @@ def renewed_certificates_are_taken_up_without_a_restart():
 def the_daily_job_finds_nothing_to_do_and_argo_cd_nothing_to_undo():
     kubectl("create job -n quorate tonight --from cronjob/quorate-secrets")
     kubectl("wait -n quorate --for condition=Complete job/tonight --timeout 120s")
-    assert "every Secret is as it shall be" in kubectl("logs -n quorate job/tonight")
+    assert "all Secrets are up to date" in kubectl("logs -n quorate job/tonight")
     until("Argo CD is content", in_step)
 
 

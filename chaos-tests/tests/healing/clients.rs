@@ -259,7 +259,7 @@ fn s49_a_transaction_follows_its_key() -> Result<()> {
         client.ask("EXEC")
     };
     let refusal = count("many0", "many999")?;
-    ensure!(refusal.contains("half moved"), "{refusal}");
+    ensure!(refusal.contains("partially migrated"), "{refusal}");
     ensure!(count("new", "new")? == "1 2");
     ensure!(count("many0", "many1")? == "2 2" && count("many998", "many999")? == "2 2");
     client.must_fail(&format!("WATCH {TAG}new"), "CLUSTERDOWN")?;

@@ -39,7 +39,7 @@ fn s01_a_killed_master_is_replaced_before_redis_notices() -> Result<()> {
     let said = cluster.control.says("events --limit 1")?;
     ensure!(said.lines().count() == 1, "{said}");
     let said = cluster.finds("node.unattended")?;
-    ensure!(said.contains("empties its replicas"), "{said}");
+    ensure!(said.contains("wipes its replicas"), "{said}");
     Ok(())
 }
 

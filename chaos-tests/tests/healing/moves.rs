@@ -25,7 +25,7 @@ fn s19_no_keys_move_to_a_master_whose_replica_does_not_keep_up() -> Result<()> {
     let to = cluster.servers[1].address();
     let reshard = format!("redis reshard --range {SLOT} --to {to} {to}");
     let said = cluster.control.says(&reshard)?;
-    ensure!(said.contains("does not keep up"), "{said}");
+    ensure!(said.contains("is lagging, so a failover"), "{said}");
     ensure!(cluster.servers[0].ask(&count)? == "1000");
     cluster.servers[4].ask("CONFIG SET masterauth  masteruser ")?;
     cluster.heals()?;

@@ -261,7 +261,7 @@ fn s20_a_receiver_without_slots_is_waited_for() -> Result<()> {
         Ok(cluster
             .control
             .says(&fix)?
-            .contains("keys that have left are only there"))
+            .contains("the only copy of the migrated keys"))
     })?;
     cluster.servers[6].start()?;
     until("every key in one place", || {

@@ -74,7 +74,7 @@ async fn a_primary_whose_certificate_is_revoked_is_replaced() {
         .unwrap();
     alone.goes_on_without_loss(workload).await;
     for verb in ["status", "doctor"] {
-        let why = format!("{name}.agent.quorate dials with a revoked certificate");
+        let why = format!("{name}.agent.quorate connects with a revoked certificate");
         alone.lab.must_say(&[verb], &why, RECOVERY).unwrap();
     }
 }

@@ -60,7 +60,7 @@ fn encrypted(world: &World) -> Result<()> {
     let moved = lab.run(&["redis", "reshard", "--range", "0-20", "--to", &owner])?;
     let said = String::from_utf8_lossy(&moved.stderr).into_owned();
     // Roles may have changed by now.
-    ensure!(moved.status.success() || said.contains("is no master"), "{said}");
+    ensure!(moved.status.success() || said.contains("is not a master"), "{said}");
     let found = ask(&lab, &router, &["GET", "b"])?;
     ensure!(found == "after", "{found}");
     Ok(())

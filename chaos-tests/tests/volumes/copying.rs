@@ -176,7 +176,7 @@ fn s18_the_leading_master_dies_during_a_copy() -> Result<()> {
     store.settles(volume, &[b, c])?;
     ensure!(store.has(volume, &objects, &[c])?);
     // The next leader hears of one server after the other, and none of that may have been taken for a surplus or a loss.
-    ensure!(store.steps()?.iter().all(|step| !step.contains("out of use")));
+    ensure!(store.steps()?.iter().all(|step| !step.contains("files are kept")));
     Ok(())
 }
 

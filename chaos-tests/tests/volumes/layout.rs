@@ -14,7 +14,7 @@ fn s12_copies_in_one_rack_are_spread() -> Result<()> {
     let said = store.storage("repair")?;
     ensure!(
         said.find("copy volume")
-            .is_some_and(|copy| Some(copy) < said.find("out of use")),
+            .is_some_and(|copy| Some(copy) < said.find("files are kept")),
         "{said}"
     );
     let holders = store.holders(volume)?;

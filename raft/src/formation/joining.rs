@@ -29,7 +29,7 @@ pub(super) async fn ask_id(inner: &Arc<Inner>, survey: &Survey) -> Formation {
         };
         if leader.name == inner.config.name {
             // The peers have not noticed yet that their leader is gone.
-            detail = format!("{} still follows this supervisor's former self", peer.name);
+            detail = format!("{} still follows this supervisor's previous Raft id", peer.name);
             continue;
         }
         let request = JoinRequest { member: member.clone() };

@@ -137,7 +137,7 @@ async fn check_protocol(request: Request, next: Next) -> Response {
     }
     WireError::new(
         ErrorCode::WrongProtocol,
-        format!("protocol `{spoken}` is not spoken here, {PROTOCOL} is; upgrade the older supervisor"),
+        format!("protocol `{spoken}` is not supported, expected {PROTOCOL}; upgrade the older supervisor"),
     )
     .into_response()
 }
@@ -149,11 +149,14 @@ async fn check_target(State(inner): State<Arc<Inner>>, request: Request, next: N
         None => WireError::new(ErrorCode::NotReady, "this supervisor has no log yet"),
         Some(me) if me.cluster_id != cluster => WireError::new(
             ErrorCode::WrongCluster,
-            format!("cluster `{cluster}` is meant, `{}` is here", me.cluster_id),
+            format!(
+                "the request is for cluster `{cluster}`, but this is `{}`",
+                me.cluster_id
+            ),
         ),
         Some(me) if me.node_id.to_string() != node => WireError::new(
             ErrorCode::WrongNode,
-            format!("id {node} is meant, {} is here", me.node_id),
+            format!("the request is for id {node}, but this is {}", me.node_id),
         ),
         Some(_) => return next.run(request).await,
     }

@@ -51,10 +51,10 @@ pub enum Error {
         source: io::Error,
     },
     /// The agent's memory cannot be used.
-    #[error("the agent's memory cannot be used")]
+    #[error("cannot use the agent's state file")]
     Memory(#[source] MemoryError),
     /// The thread that tries the disk cannot be started.
-    #[error("cannot start the thread that tries the disk")]
+    #[error("cannot start the disk probe thread")]
     DiskProbe(#[source] io::Error),
     /// The agent was killed while it replaced the data directory, and cannot finish that.
     #[error("cannot finish or undo an interrupted rebuild in `{}`; look at its folders `data`, `rebuild` and `quarantine`", path.display())]
@@ -93,7 +93,7 @@ pub enum MemoryError {
     },
     /// The content is not what was written.
     #[error(
-        "`{}` is damaged ({why}): this node may have forgotten a promise. Move its whole folder away and let the node be \
+        "`{}` is damaged ({why}): this node's promised epoch is unknown. Move its whole folder away and let the node be \
          rebuilt", path.display()
     )]
     Damaged {
@@ -114,8 +114,8 @@ pub enum MemoryError {
     },
     /// A data directory without its memory.
     #[error(
-        "`{}` is missing although there is a data directory: this node may have forgotten a promise. Restore the file, or \
-         move the data directory away and let the node be rebuilt", path.display()
+        "`{}` is missing although there is a data directory: this node's promised epoch is unknown. Restore the file, \
+         or move the data directory away and let the node be rebuilt", path.display()
     )]
     Missing {
         /// The file.

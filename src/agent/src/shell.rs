@@ -96,7 +96,7 @@ impl Shell {
                 self.memory.send_replace(Some(durable));
             }
             Effect::Start { boot, binlog } => {
-                tracing::info!(boot, "starting mariadbd behind the gate");
+                tracing::info!(boot, "starting mariadbd read-only");
                 self.boot = Some(Boot::start(&self.site, boot, binlog));
             }
             Effect::Kill { boot, why } => {

@@ -244,7 +244,7 @@ impl<W: AsyncWrite + Unpin, F: Fn() -> bool> Outlet<'_, W, F> {
 
     async fn flush(&mut self) -> io::Result<()> {
         if !(self.may)() {
-            return Err(io::Error::other("the door has closed"));
+            return Err(io::Error::other("the agent closed the connection"));
         }
         self.to.write_all(&self.bytes).await?;
         self.bytes.clear();

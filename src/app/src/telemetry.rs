@@ -51,7 +51,7 @@ impl<'writer> FormatFields<'writer> for EscapedFields {
 pub(crate) fn start(options: &LogOptions) -> anyhow::Result<()> {
     let filter = EnvFilter::try_new(&options.log).map_err(|error| {
         Problem::usage(
-            format!("`{}` is no log filter", options.log),
+            format!("`{}` is not a valid log filter", options.log),
             "give a level (error, warn, info, debug, trace) or targets with levels: info,quorate_agent=debug",
         )
         .because(error)

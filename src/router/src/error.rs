@@ -33,7 +33,7 @@ pub enum Error {
         source: io::Error,
     },
     /// The system gives no thread.
-    #[error("cannot start the threads that carry clients (`threads`); raise the limit of processes or memory")]
+    #[error("cannot start the worker threads (`threads`); raise the process or memory limit")]
     Threads(#[source] io::Error),
     /// The router that runs already gives nothing away.
     #[error("cannot take over from the router that runs with `{}` (`state_file`); stop that one and start this one without `--take-over`", path.display())]

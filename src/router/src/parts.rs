@@ -404,7 +404,7 @@ impl Parts {
         if tokio::time::timeout(drain, self.clients.wait()).await.is_err() {
             tracing::info!(
                 connections = self.connections.count(),
-                "drain time is over; closing what is left"
+                "drain timeout reached; closing the remaining connections"
             );
         }
         self.stopped.cancel();

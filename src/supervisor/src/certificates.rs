@@ -127,7 +127,7 @@ fn revoked(certificate: &Certificate) -> FindingView {
         code: "certificate.revoked".to_owned(),
         severity: SeverityView::Critical,
         problem: format!(
-            "{} dials with a revoked certificate, and is refused",
+            "{} connects with a revoked certificate, and is refused",
             certificate.holder
         ),
         lost_guarantee: "availability: it cannot connect".to_owned(),
@@ -153,7 +153,7 @@ fn findings(certificates: &[Certificate], authorities: &[Life], now: UnixMillis)
     for certificate in of(Age::Ended) {
         let (holder, day) = (&certificate.holder, certificate.life.last_day());
         let problem = format!("the certificate of {holder} expired on {day}");
-        let lost = "none between the parts, which still accept it; browsers and other programs refuse it";
+        let lost = "none between components, which still accept it; browsers and other programs refuse it";
         find("ended", SeverityView::Critical, problem, lost, renew);
     }
     for certificate in of(Age::Due) {

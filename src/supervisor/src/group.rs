@@ -218,7 +218,7 @@ impl Group {
         let first = if self.last_disks.is_empty() {
             String::new()
         } else {
-            format!("; as last reported {}: see to that first", self.last_disks.join(", "))
+            format!("; as last reported {}: fix that first", self.last_disks.join(", "))
         };
         Some(if let Some(witness) = &self.witness {
             format!(

@@ -81,7 +81,7 @@ fn describe() {
     describe_gauge!("quorate_paused", "1 while automatic action is paused");
     describe_gauge!(
         "quorate_writes_blocked",
-        "1 while no write is acknowledged, for longer than the moment that a change takes"
+        "1 while no write is acknowledged for longer than a normal failover takes"
     );
     describe_gauge!(
         "quorate_writable",
@@ -92,7 +92,7 @@ fn describe() {
     describe_gauge!("quorate_voters", "Supervisors that vote");
     describe_gauge!(
         "quorate_voters_reachable",
-        "Voting supervisors that were heard of in the last two seconds, this one included"
+        "Voting supervisors seen in the last two seconds, this one included"
     );
     describe_gauge!(
         "quorate_quorum",
@@ -104,7 +104,7 @@ fn describe() {
         "quorate_audit_violations",
         "Invariants that the last plan would break; above 0 nothing is done"
     );
-    describe_gauge!("quorate_held_back", "Things that the planner holds back");
+    describe_gauge!("quorate_held_back", "Actions that the planner defers");
     describe_gauge!(
         "quorate_rebuilding",
         "1 from the decision to rebuild the node until its new data directory is registered"
@@ -115,11 +115,11 @@ fn describe() {
     );
     describe_gauge!(
         "quorate_certificate_start_timestamp_seconds",
-        "When the holder's certificate began; NaN while it is not known here"
+        "Start of the certificate's validity; NaN if unknown"
     );
     describe_gauge!(
         "quorate_certificate_expiry_timestamp_seconds",
-        "When the holder's certificate ends; of the routers the one that ends first"
+        "When the holder's certificate expires; for routers, the earliest expiry"
     );
     describe_counter!("quorate_orders_total", "Orders sent to agents, by task");
     describe_counter!("quorate_proposals_total", "Proposals to Raft, by outcome");
@@ -133,29 +133,29 @@ fn describe_nodes() {
     describe_gauge!("quorate_ack_set", "Replicas that may acknowledge a commit");
     describe_gauge!(
         "quorate_doors_unreachable",
-        "Nodes that run, and whose door a router has tried in vain for seconds: it is not reached, or refuses"
+        "Running nodes whose proxy port has been unreachable or has refused a router for several seconds"
     );
     describe_gauge!(
         "quorate_routers_silence_seconds",
-        "Time since any router was last heard of here; NaN if none ever was"
+        "Time since any router last reported; NaN if none has"
     );
     describe_gauge!("quorate_replicas", "Declared nodes other than the primary");
-    describe_gauge!("quorate_node_healthy", "1 while the node does what it shall");
+    describe_gauge!("quorate_node_healthy", "1 while the node is healthy");
     describe_gauge!(
         "quorate_node_answer_age_seconds",
         "Time since the node's server last answered; NaN while it does not run"
     );
     describe_gauge!(
         "quorate_node_lag_seconds",
-        "How far the node is behind; NaN where that is not known lately"
+        "Replication lag of the node; NaN without a recent measurement"
     );
     describe_gauge!(
         "quorate_node_silence_seconds",
-        "Time since the node's agent was last heard of here"
+        "Time since the node's agent last reported"
     );
     describe_gauge!(
         "quorate_node_silence_threshold_seconds",
-        "Silence of the node's agent that would be taken for a death"
+        "Time without a report after which the node's agent is considered down"
     );
     describe_gauge!(
         "quorate_node_disk_size_bytes",
@@ -163,7 +163,7 @@ fn describe_nodes() {
     );
     describe_gauge!(
         "quorate_node_disk_free_bytes",
-        "Bytes that may still be written there; NaN where that is not known lately"
+        "Free bytes on the node's data disk; NaN without a recent measurement"
     );
     describe_gauge!(
         "quorate_supervisor_disk_size_bytes",
@@ -171,7 +171,7 @@ fn describe_nodes() {
     );
     describe_gauge!(
         "quorate_supervisor_disk_free_bytes",
-        "Bytes that may still be written there"
+        "Free bytes on the disk with the supervisor's log"
     );
 }
 

@@ -87,7 +87,7 @@ async fn change_master(session: &mut Session, change: &str, deadline: Deadline) 
     const MASTER_INFO: u16 = 1201;
     match session.execute(WHAT, change, deadline.left()).await {
         Err(error) if error.server_code() == Some(MASTER_INFO) => {
-            tracing::warn!("master.info cannot be read: it is made anew");
+            tracing::warn!("cannot read master.info; recreating it");
             session
                 .execute("forget the source", "RESET SLAVE ALL", deadline.left())
                 .await?;

@@ -22,7 +22,7 @@ pub async fn own_position(session: &mut Session, limit: Duration) -> Result<(), 
         return Ok(());
     }
     let held: GtidSet = facts.binlog_pos.iter().chain(facts.source_local.iter()).collect();
-    tracing::warn!(noted = %facts.slave_pos, binlog = %facts.binlog_pos, "the noted position is not this server's: the binlog's counts");
+    tracing::warn!(noted = %facts.slave_pos, binlog = %facts.binlog_pos, "the recorded position is not this server's; using the binlog position");
     set_position(session, &held, deadline).await
 }
 

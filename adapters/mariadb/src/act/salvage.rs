@@ -73,7 +73,7 @@ pub async fn lift_delay(session: &mut Session, limit: Duration) -> Result<(), Ac
     let Some(state) = facts.replication.filter(delayed) else {
         return Ok(());
     };
-    tracing::warn!(delay = ?state.delay, "somebody set MASTER_DELAY: what waits for it is applied now");
+    tracing::warn!(delay = ?state.delay, "MASTER_DELAY is set; applying the delayed transactions now");
     session
         .execute("stop the delayed applier", "STOP SLAVE SQL_THREAD", deadline.left())
         .await?;

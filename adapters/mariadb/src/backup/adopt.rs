@@ -110,7 +110,7 @@ async fn position(session: &mut Session, state: &GtidSet) -> Result<(), BackupEr
         session.execute(what, statement, STATEMENT_MAX).await?;
     }
     let query = "SELECT CAST(@@gtid_binlog_state AS CHAR), CAST(@@gtid_slave_pos AS CHAR)";
-    let row = session.row("say where it stands", query, STATEMENT_MAX).await?;
+    let row = session.row("report its position", query, STATEMENT_MAX).await?;
     let found = |column| cell::<String>(&row, column).unwrap_or_default();
     let same = |found: &str, wanted: &[Gtid]| {
         found

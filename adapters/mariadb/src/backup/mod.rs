@@ -58,7 +58,7 @@ pub enum BackupError {
         source: io::Error,
     },
     /// A program failed.
-    #[error("{program} failed ({status}); its last words: {tail}")]
+    #[error("{program} failed ({status}); last output: {tail}")]
     Failed {
         /// The program.
         program: &'static str,
@@ -86,10 +86,10 @@ pub enum BackupError {
     #[error("the server does not start on the copied data")]
     Process(#[from] ProcessError),
     /// The copied server answers wrongly.
-    #[error("the server on the copied data does not do what it is told")]
+    #[error("a statement failed on the copied data")]
     Sql(#[from] SqlError),
     /// The position that was set is not the one that holds.
-    #[error("the copy should stand at {wanted}, but stands at {found}")]
+    #[error("the copy is at position {found}, expected {wanted}")]
     Position {
         /// The binlog state at the end of the copy.
         wanted: String,
@@ -97,7 +97,7 @@ pub enum BackupError {
         found: String,
     },
     /// The server on the copied data did not stop in order.
-    #[error("the server on the copied data did not stop in order within {after:?}")]
+    #[error("the server on the copied data did not shut down cleanly within {after:?}")]
     NoStop {
         /// The limit given by the caller.
         after: Duration,

@@ -94,7 +94,7 @@ pub enum InstallError {
         source: io::Error,
     },
     /// A program failed.
-    #[error("{program} failed ({status}); its last words: {tail}")]
+    #[error("{program} failed ({status}); last output: {tail}")]
     Failed {
         /// The program.
         program: &'static str,

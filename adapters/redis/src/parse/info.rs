@@ -127,11 +127,11 @@ pub(crate) fn refuses_writes(info: &Info<'_>) -> Option<String> {
         ));
     }
     if disk_fails(info) {
-        return Some("it cannot write its log: see its disk".to_owned());
+        return Some("it cannot write its AOF: check its disk".to_owned());
     }
     // The field is there only with `min-replicas-to-write`.
     if info.text("role") == Some("master") && info.number("min_slaves_good_slaves") == Some(0) {
-        return Some("`min-replicas-to-write` is set, and no replica is in time".to_owned());
+        return Some("`min-replicas-to-write` is set, and too few replicas are in sync".to_owned());
     }
     None
 }

@@ -65,7 +65,7 @@ fn readiness(report: Option<&AgentReport>) -> (StatusCode, String) {
             StatusCode::SERVICE_UNAVAILABLE,
             "the server has not started yet\n".to_owned(),
         ),
-        None => (StatusCode::SERVICE_UNAVAILABLE, "the agent has just begun\n".to_owned()),
+        None => (StatusCode::SERVICE_UNAVAILABLE, "the agent is starting\n".to_owned()),
     }
 }
 
@@ -81,7 +81,7 @@ fn metrics(report: &AgentReport, scrape: &Scrape) {
     );
     scrape.gauge(
         "quorate_agent_fenced_epoch",
-        "Highest epoch under which this node is harmless.",
+        "Highest epoch for which this node is fenced.",
         report.fenced.0,
     );
     let open = matches!(report.door, DoorState::Open { .. });
@@ -134,12 +134,12 @@ fn itself(gate: &Gate, donor: &Donor, scrape: &Scrape) {
     let (clients, replicas) = gate.count();
     scrape.gauge(
         "quorate_agent_clients",
-        "Client connections inside the door.",
+        "Client connections on the proxy port.",
         count(clients),
     );
     scrape.gauge(
         "quorate_agent_replicas",
-        "Replication streams inside the door.",
+        "Replication streams on the proxy port.",
         count(replicas),
     );
     scrape.gauge(
@@ -167,7 +167,7 @@ fn rebuild(rebuild: Option<&RebuildProgress>, scrape: &Scrape) {
     );
     scrape.gauge(
         "quorate_agent_rebuild_total_bytes",
-        "Bytes of data at the source, about.",
+        "Estimated bytes of data at the source.",
         rebuild.map_or(0, |rebuild| rebuild.total),
     );
 }

@@ -88,7 +88,7 @@ impl<E> Link<E> {
         while self.talk(&mut link).await? == Talk::Renewed {
             // The old one stands until the new one does: nobody shall take this for a lost node.
             link = self.greet_in_time().await?;
-            tracing::info!(supervisor = self.address, "linked anew, with the new certificate");
+            tracing::info!(supervisor = self.address, "reconnected with the new certificate");
         }
         Ok(())
     }

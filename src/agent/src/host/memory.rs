@@ -182,8 +182,10 @@ pub(crate) async fn keep(
             let written = tokio::task::spawn_blocking(move || writer.store(&durable)).await;
             match written {
                 Ok(Ok(())) => break,
-                Ok(Err(error)) => tracing::error!(error = %chain(&error), "cannot write the promise; trying again"),
-                Err(error) => tracing::error!(%error, "the writer of the promise failed; trying again"),
+                Ok(Err(error)) => {
+                    tracing::error!(error = %chain(&error), "cannot persist the promised epoch; retrying")
+                }
+                Err(error) => tracing::error!(%error, "the state file writer failed; retrying"),
             }
             tokio::select! {
                 () = stop.cancelled() => return,
@@ -196,7 +198,7 @@ pub(crate) async fn keep(
         let writer = memory.clone();
         let mirrored = tokio::task::spawn_blocking(move || writer.mirror(&durable)).await;
         if let Ok(Err(error)) = mirrored {
-            tracing::error!(error = %chain(&error), "cannot write the second copy of the promise");
+            tracing::error!(error = %chain(&error), "cannot write the second copy of the state file");
         }
     }
 }

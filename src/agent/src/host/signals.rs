@@ -78,8 +78,10 @@ impl Signals {
 
 fn reload(tls: &Tls) {
     match tls.reload() {
-        Ok(changed) => tracing::info!(changed, "certificates read again"),
-        Err(error) => tracing::error!(error = %chain(&error), "certificates not read again; the old ones stay in use"),
+        Ok(changed) => tracing::info!(changed, "certificates reloaded"),
+        Err(error) => {
+            tracing::error!(error = %chain(&error), "cannot reload the certificates; the old ones stay in use")
+        }
     }
 }
 

@@ -48,15 +48,15 @@ struct Filled {}
 /// Why a replica did not get them.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FillError {
-    #[error("the primary cannot be asked")]
+    #[error("cannot query the primary")]
     Dial(#[from] DialError),
     #[error("the connection to the primary broke")]
     Link(#[from] LinkError),
-    #[error("the primary does not give them: {0}")]
+    #[error("the primary did not return the rows: {0}")]
     Refused(String),
-    #[error("the replica is not that far")]
+    #[error("the replica has not caught up")]
     Behind(#[from] ActError),
-    #[error("the replica does not take them")]
+    #[error("the replica rejected the rows")]
     Sql(#[from] SqlError),
 }
 

@@ -29,7 +29,9 @@ pub enum ClientError {
         tried: Vec<(String, String)>,
     },
     /// The connection broke after a change was sent.
-    #[error("{base} broke off; the change may or may not have been made: look at the events before you repeat it")]
+    #[error(
+        "the connection to {base} was lost; the change may or may not have been made: check `quorate events` before you retry"
+    )]
     Uncertain {
         /// Who.
         base: String,
@@ -41,7 +43,7 @@ pub enum ClientError {
     #[error("{0}")]
     Refused(ErrorBody),
     /// The answer is not what this version expects.
-    #[error("{base} answers something that this version does not understand; is it another version, or no supervisor?")]
+    #[error("cannot parse the response of {base}; check that it is a supervisor of a compatible version")]
     Answer {
         /// Who.
         base: String,

@@ -107,7 +107,7 @@ pub async fn receive_known<T: DeserializeOwned>(from: &mut (impl AsyncRead + Unp
         match receive(from).await {
             Err(LinkError::Malformed(why)) => {
                 if let Some(before) = SAID.due(type_name::<T>(), Clock.now()) {
-                    tracing::warn!(%why, before, "a frame is passed over: its sender is of another version");
+                    tracing::warn!(%why, before, "ignoring a frame from a peer of another version");
                 }
             }
             known => return known,

@@ -43,7 +43,7 @@ pub fn inspect(files: &TlsFiles, expected: &Expected<'_>) -> Vec<String> {
     }
     if own.life.begins > Clock.unix().0 / 1000 {
         complaints.push(format!(
-            "tls.cert: it begins on {}; is this machine's clock right?",
+            "tls.cert: it is not valid before {}; check this machine's clock",
             own.life.first_day()
         ));
     }

@@ -170,12 +170,12 @@ impl Trust {
             if fits < now {
                 tracing::error!(
                     %peer, ended = life.last_day(), left_out,
-                    "a peer's certificate has ended; it is still accepted: renew it (docs/runbooks/certificate-expiry.md)"
+                    "a peer's certificate has expired; it is still accepted: renew it (docs/runbooks/certificate-expiry.md)"
                 );
             } else {
                 tracing::error!(
                     %peer, begins = life.first_day(), left_out,
-                    "a peer's certificate has not begun; it is accepted all the same: is this machine's clock right?"
+                    "a peer's certificate is not valid yet; it is still accepted: check this machine's clock"
                 );
             }
         }

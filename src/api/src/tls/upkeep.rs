@@ -58,7 +58,7 @@ fn remind(tls: &Tls) {
         Age::Ended => tracing::error!(
             certificate = %own.holder,
             ended = ends,
-            "this certificate has ended; peers still accept it, other programs do not: `quorate pki renew`"
+            "this certificate has expired; peers still accept it, other programs do not: run `quorate pki renew`"
         ),
     }
 }

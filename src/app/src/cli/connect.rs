@@ -65,8 +65,8 @@ pub(crate) fn problem(error: ClientError) -> anyhow::Error {
         .exiting(Exit::Unreachable),
         // The client followed them for as long as an election may take.
         ClientError::Refused(body) if body.code == ErrorCode::NotLeader => Problem::new(
-            "the supervisors have had no leader that answers for some seconds; nothing was changed",
-            "repeat the command; `quorate status` shows who is missing",
+            "no supervisor leader has responded for several seconds; nothing was changed",
+            "retry; `quorate status` shows which supervisors are down",
         )
         .exiting(Exit::NoQuorum),
         ClientError::Refused(body) if body.code == ErrorCode::NotFound => Problem::new(

@@ -41,7 +41,7 @@ fn print(console: Console, view: &ExplainView) {
         console.line(format_args!("orders {node}: {order}"));
     }
     if let Some(leased) = &view.leased {
-        console.line(format_args!("leases the door of {leased}"));
+        console.line(format_args!("renews the lease of {leased}"));
     }
     for reason in &view.reasons {
         console.line(format_args!("because {}: {}", reason.about, reason.because));

@@ -62,7 +62,7 @@ pub(super) fn manifests(console: Console, options: &ManifestsOptions) -> anyhow:
         return Ok(Exit::Ok);
     }
     let dir = options.dir.display();
-    console.line(format_args!("written to {dir}; quorate.yaml says what is wanted"));
+    console.line(format_args!("written to {dir}; the settings are in quorate.yaml"));
     console.remark(format_args!("install or change: kubectl apply -k {dir}"));
     console.remark(format_args!(
         "ask: kubectl exec -n {} supervisor-0 -- quorate status",

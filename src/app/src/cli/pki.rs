@@ -221,7 +221,7 @@ fn check_name(name: &str, example: &str) -> Result<(), Problem> {
         return Ok(());
     }
     Err(Problem::usage(
-        format!("`{name}` is no usable name"),
+        format!("`{name}` is not a valid name"),
         format!("use letters, digits and hyphens, for example {example}"),
     ))
 }

@@ -141,7 +141,7 @@ fn would(plan: &RebuildPlan, was_unprotected: bool) -> String {
             _ => format!("At least {lost} transactions of {node} are missing there, perhaps more"),
         };
         let unprotected = if was_unprotected {
-            ". No replica acknowledged writes in the end: all that the last primary took since then is on that one only"
+            ". No replica was acknowledging writes: the last primary holds the only copy of its latest writes"
         } else {
             ""
         };
@@ -301,7 +301,7 @@ mod tests {
         };
         let said = would(&plan, true);
         assert!(
-            said.contains("not known how much") && said.contains("on that one only"),
+            said.contains("not known how much") && said.contains("holds the only copy"),
             "{said}"
         );
         assert!(would(&plan, false).contains("its last ones may be. Until"));

@@ -106,7 +106,7 @@ fn refuse(name: &str, namespace: &str, machine: &Machine) -> Result<(), Problem>
     if machine.bound.is_empty() {
         let hint = "`kubectl get nodes` has the names; `--namespace` says where Quorate runs";
         return refused(
-            format!("nothing in the namespace {namespace} has its disk on {name}"),
+            format!("no pod in the namespace {namespace} has a volume on {name}"),
             hint,
         );
     }
@@ -153,7 +153,8 @@ async fn wait(console: Console, kubernetes: &Kubernetes, all: &[Bound]) -> anyho
             return Ok(ready);
         };
         if begun.elapsed() > PLACE_WITHIN {
-            let hint = "everything is freed; the pods start by themselves once there is a machine for them: `kubectl get pods -o wide`";
+            let hint =
+                "the PVCs and pods are deleted; the pods start once a node is available: `kubectl get pods -o wide`";
             return Err(Problem::new(stage, hint).into());
         }
         progress.stage(stage);

@@ -118,7 +118,7 @@ impl Watched {
                     if config.enrolment.is_some() {
                         config.router = self.router.clone();
                     }
-                    tracing::debug!(file = %self.path.display(), asked, "configuration was read again");
+                    tracing::debug!(file = %self.path.display(), asked, "configuration reloaded");
                     changed.send_replace(config);
                 }
                 Err(problem) => {

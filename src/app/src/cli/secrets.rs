@@ -63,7 +63,7 @@ pub(super) async fn run(console: Console, options: SecretsOptions) -> anyhow::Re
     }
     match (console.json, names.is_empty(), options.dry_run) {
         (true, ..) => console.document(&names)?,
-        (_, true, _) => console.line("every Secret is as it shall be"),
+        (_, true, _) => console.line("all Secrets are up to date"),
         (_, _, true) => console.line(format_args!("would write {}", names.join(", "))),
         _ => console.line(format_args!("wrote {}", names.join(", "))),
     }

@@ -92,7 +92,7 @@ pub(crate) fn print(console: Console, view: &StatusView) {
     }
     if !view.from_leader {
         console.line(format_args!(
-            "{} answered, which does not lead: this is its own view",
+            "{} answered and is not the leader: this is its local view",
             view.answered_by
         ));
     }

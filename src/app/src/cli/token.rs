@@ -47,7 +47,7 @@ struct NewToken {
 pub(super) fn run(console: Console, options: &TokenOptions) -> anyhow::Result<Exit> {
     let TokenVerb::New { name, role, cluster } = &options.verb;
     if name.is_empty() {
-        return Err(Problem::usage("the name is empty", "say whose token it is: --name ada").into());
+        return Err(Problem::usage("the name is empty", "name the token's owner: --name NAME").into());
     }
     let token = lab::random_secret();
     let record = TokenRecord {

@@ -107,11 +107,10 @@ pub(super) async fn run(console: Console, options: UpgradeOptions) -> anyhow::Re
         console.remark("a pod that is primary or master hands over before it stops, and the next one waits until the last replicates again");
     }
     match (changed, options.dry_run) {
-        (0, _) => console.remark("every pod runs as the folder says"),
+        (0, _) => console.remark("all pods match the manifests"),
         (_, true) => console.remark("nothing was changed; the same command without --dry-run does it"),
-        (_, false) => console.remark(
-            "applications get the new router beside them when they are installed again, through `quorate inject` or the component",
-        ),
+        (_, false) => console
+            .remark("to upgrade router sidecars, redeploy the applications with `quorate inject` or the component"),
     }
     Ok(Exit::Ok)
 }
@@ -213,7 +212,7 @@ async fn whole(kubectl: &Kubectl, parts: &[Part]) -> anyhow::Result<()> {
         // What an earlier attempt has left half done goes on, or it could never be mended.
         if ready < all && is_settled(&present) {
             let why = format!("{}: {ready} of {all} pods are ready", part.name);
-            let hint = "bring the others back first; `quorate status` and `kubectl get pods` say what is missing. If the folder itself is the cure: `kubectl apply -k`";
+            let hint = "restore the other pods first; see `quorate status` and `kubectl get pods`. If the new manifests fix them, run `kubectl apply -k`";
             return Err(Problem::new(why, hint).exiting(Exit::Refused).into());
         }
     }

@@ -31,7 +31,7 @@ pub(crate) fn read(dir: &LabDir, user: &str) -> anyhow::Result<AccountEntry> {
     let password = fs::read_to_string(&path).map_err(|error| {
         Problem::new(
             format!("cannot read `{}`", path.display()),
-            "delete the lab's folder and start it anew",
+            "delete the lab's folder and run `quorate lab up`",
         )
         .because(error)
     })?;

@@ -190,7 +190,7 @@ fn authority(dir: &LabDir) -> anyhow::Result<Authority> {
     authority.map_err(|error| {
         Problem::new(
             "cannot make the lab's certificates",
-            "delete the lab's folder and start it anew",
+            "delete the lab's folder and run `quorate lab up`",
         )
         .because(error)
         .into()

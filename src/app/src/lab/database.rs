@@ -33,7 +33,7 @@ pub(crate) fn writing(inventory: &Inventory) -> Result<Opts, Problem> {
         .routers
         .first()
         .and_then(|router| options(&router.rw, &inventory.accounts.app))
-        .ok_or_else(|| Problem::new("the lab has no router", "start it anew with `quorate lab up`"))
+        .ok_or_else(|| Problem::new("the lab has no router", "recreate it with `quorate lab up`"))
 }
 
 /// Whether a writable server answers through every router that serves MariaDB within `limit`.

@@ -209,7 +209,7 @@ impl Inventory {
         let inventory = serde_json::from_slice(&bytes).map_err(|error| {
             Problem::new(
                 format!("`{}` is damaged", path.display()),
-                "stop the lab with `quorate lab down` and start it anew",
+                "run `quorate lab down`, then `quorate lab up`",
             )
             .because(error)
         })?;

@@ -37,7 +37,7 @@ impl FromStr for RestartDelay {
         if text == "never" {
             return Ok(Self::Never);
         }
-        let wrong = || format!("`{text}` is no delay: write for example 1s, 250ms or never");
+        let wrong = || format!("`{text}` is not a valid delay: use for example 1s, 250ms or never");
         let (number, unit) = text.split_at(text.find(|c: char| c.is_ascii_alphabetic()).ok_or_else(wrong)?);
         let number: u64 = number.parse().map_err(|_| wrong())?;
         match unit {

@@ -149,10 +149,7 @@ fn pack(dir: &Path) -> anyhow::Result<Files> {
 fn unpack(files: &Files, dir: &Path) -> anyhow::Result<()> {
     for (name, bytes) in files {
         let stays_inside = name.split(SEPARATOR).all(|part| !matches!(part, "" | ".."));
-        anyhow::ensure!(
-            stays_inside,
-            "the Secret {ROOT} has a file `{name}` that is none of ours"
-        );
+        anyhow::ensure!(stays_inside, "the Secret {ROOT} has an unexpected file `{name}`");
         let path = dir.join(name.replace(SEPARATOR, "/"));
         fs::create_dir_all(path.parent().unwrap_or(dir))?;
         replace_private(&path, bytes)?;

@@ -97,10 +97,10 @@ fn a_router_without_supervisors_is_not_ready(lab: &Lab, url: &str, ca: &[u8]) {
             is_healthy(cluster) && cluster["alarms"].to_string().contains(words)
         })
     };
-    says("no router was heard");
+    says("no router has reported");
     let switchover = crate::run(&["--lab", crate::text(&dir), "switchover"]);
     assert_eq!(switchover.0, 0, "{switchover:?}");
-    says("router r1 keeps dialling and is refused");
+    says("router r1 is refused repeatedly");
     let metrics = format!("{}/metrics", lab.inventory()["supervisors"][0]["api"].as_str().unwrap());
     lab.wait("a metric that tells of it", |_| {
         let text = read(&metrics, ca).unwrap();

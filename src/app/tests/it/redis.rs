@@ -374,7 +374,7 @@ fn what_is_no_cluster_is_said_in_words() {
     let free = free_port();
     let (code, _, err) = run(&["redis", "check", &format!("127.0.0.1:{free}")]);
     assert_eq!(code, 1);
-    assert!(err.contains("nobody listens there"), "{err}");
+    assert!(err.contains("connection refused"), "{err}");
     let (code, _, err) = run(&["redis", "check", "nonsense"]);
     assert_eq!(code, 2);
     assert!(err.contains("host:port"), "{err}");

@@ -116,7 +116,7 @@ fn a_router_that_misses_an_epoch(lab: &Lab) {
     let inventory = lab.inventory();
     signal(&inventory, "routers", "r1", "-STOP");
     lab.wait("an alarm that none is left", |cluster| {
-        cluster["alarms"].to_string().contains("no router was heard")
+        cluster["alarms"].to_string().contains("no router has reported")
     });
     assert_eq!(ask(lab, &["switchover"]).0, 0);
     lab.wait("an alarm about r1", |cluster| {

@@ -72,22 +72,22 @@ pub const ALIKE: &[Alike] = &[
     alike(
         "max_allowed_packet",
         Severity::Notice,
-        "an invisible failover: long statements and rows that one primary takes are refused by the next",
+        "transparent failover: the next primary refuses large statements and rows that this one accepts",
     ),
     alike(
         "sql_mode",
         Severity::Notice,
-        "an invisible failover: the next primary reads statements and values in another way",
+        "transparent failover: the next primary interprets statements and values differently",
     ),
     alike(
         "collation_server",
         Severity::Notice,
-        "an invisible failover: databases that are created afterwards have another character set or order",
+        "transparent failover: databases created afterwards get a different character set or collation",
     ),
     alike(
         "time_zone",
         Severity::Notice,
-        "an invisible failover: the next primary tells another time, and a read on a replica may, too",
+        "transparent failover: the next primary, and reads on replicas, use a different time zone",
     ),
 ];
 

@@ -42,8 +42,8 @@ impl fmt::Display for Sight {
         match self {
             Self::Answers(view) => write!(f, "answers as {}", view.id),
             Self::Busy { why } | Self::Denies { why } | Self::Unreachable { why } => f.write_str(why),
-            Self::Silent => f.write_str("connects, and then says nothing"),
-            Self::Refuses => f.write_str("nobody listens there"),
+            Self::Silent => f.write_str("accepts connections but does not respond"),
+            Self::Refuses => f.write_str("connection refused"),
         }
     }
 }

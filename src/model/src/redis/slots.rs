@@ -23,7 +23,7 @@ pub struct ParseSlotsError(String);
 
 impl fmt::Display for ParseSlotsError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "`{}` is no range of slots between 0 and {}", self.0, SLOTS - 1)
+        write!(f, "`{}` is not a slot range between 0 and {}", self.0, SLOTS - 1)
     }
 }
 

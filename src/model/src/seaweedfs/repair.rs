@@ -211,23 +211,19 @@ impl fmt::Display for Step {
                 mib(*size)
             ),
             Self::Reconcile { volume, holders } => {
-                write!(
-                    f,
-                    "give each copy of volume {volume} what it lacks: {}",
-                    holders.join(", ")
-                )
+                write!(f, "synchronise the copies of volume {volume}: {}", holders.join(", "))
             }
             Self::PutAside { volume, any_of, .. } if any_of.len() == 1 => {
                 write!(
                     f,
-                    "take the copy of volume {volume} at {} out of use; its files stay",
+                    "quarantine the copy of volume {volume} at {}; its files are kept",
                     any_of.concat()
                 )
             }
             Self::PutAside { volume, holders, .. } => {
                 write!(
                     f,
-                    "take one of the {} copies of volume {volume} out of use; its files stay",
+                    "quarantine one of the {} copies of volume {volume}; its files are kept",
                     holders.len()
                 )
             }
@@ -236,7 +232,7 @@ impl fmt::Display for Step {
             } => {
                 write!(
                     f,
-                    "replace the torn copy of volume {volume} at {at} with one from {from} ({:.1} MiB)",
+                    "replace the damaged copy of volume {volume} at {at} with one from {from} ({:.1} MiB)",
                     mib(*size)
                 )
             }

@@ -138,7 +138,7 @@ pub(crate) fn adjust(view: &View<'_>, draft: &mut Draft) {
                 if let Some(why) = failure(view, node) {
                     draft.hold(
                         format!("removal of {node} from the ack set ({why})"),
-                        "another member that is sound: the last one may hold the only copy",
+                        "another healthy member: the last one may hold the only copy",
                         None,
                     );
                 }
@@ -188,7 +188,11 @@ fn remove(view: &View<'_>, primary: &NodeId, failing: &Failing, draft: &mut Draf
     };
     let all = nobody_left(view).is_some();
     if report.ackable.contains(node) || (all && !report.ackable.is_empty()) {
-        draft.hold(what, format!("{primary} to pass on no acknowledgement of {node}"), None);
+        draft.hold(
+            what,
+            format!("{primary} to stop accepting acknowledgements from {node}"),
+            None,
+        );
         return;
     }
     if all {

@@ -78,8 +78,8 @@ fn flapping(view: &View<'_>, suspicion: &Suspicion) -> Option<(String, Moment)> 
     let until = suspicion.since.after(wait);
     (view.now < until).then(|| {
         let why = format!(
-            "proof that it lasts (flap budget: {recent} failovers without proof of death in ten minutes, {budget} are \
-             answered at once)"
+            "the fault to persist (flap budget: {recent} failovers without a confirmed crash in ten minutes, limit \
+             {budget})"
         );
         (why, until)
     })

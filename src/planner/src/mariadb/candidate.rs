@@ -128,7 +128,7 @@ fn busy(view: &View<'_>, candidate: &NodeId, report: &AgentReport, draft: &mut D
     let Some((other, theirs)) = ready else {
         draft.hold(
             format!("opening of epoch {} on another node than {candidate}", view.epoch()),
-            format!("one that holds as much and is ready; or for {waits}"),
+            format!("a node that is ready and equally up to date; or for {waits}"),
             None,
         );
         return None;
@@ -169,7 +169,7 @@ fn stuck(view: &View<'_>, candidate: &NodeId, report: &AgentReport, draft: &mut 
     draft.hold(
         format!("opening of epoch {} on {candidate}", view.epoch()),
         format!(
-            "its reason to go: {why}; no other node would fare better, so it tries on{}",
+            "this error to clear: {why}; there is no better candidate, so it keeps retrying{}",
             lacking(report).map(|remedy| format!(" ({remedy})")).unwrap_or_default()
         ),
         None,

@@ -20,14 +20,14 @@ pub(crate) fn step(view: &View<'_>, node: &NodeId, report: &AgentReport) -> Step
     let Some(facts) = facts(report) else {
         return Step::Gate(match &report.server {
             ServerState::Down { exit: Some(exit) } => format!("its server exited ({exit}): restarts read-only"),
-            _ => "boots behind the gate".to_owned(),
+            _ => "starts read-only".to_owned(),
         });
     };
     let replicates = matches!(report.progress, Progress::Following { .. });
     // Until it is known harmless, a former primary may hold a tail that truncation at boot takes away.
     if report.fenced < view.epoch() && !replicates {
         return Step::Gate(format!(
-            "not known harmless under epoch {}: behind the gate first",
+            "not known to be fenced for epoch {}: restarts read-only first",
             view.epoch()
         ));
     }

@@ -64,7 +64,7 @@ impl Draft {
     pub(crate) fn keep(&mut self, node: &NodeId, end: GtidSet) {
         self.because(
             node,
-            format!("starts again with its binlog up to {end}, which others have"),
+            format!("restarts with its binlog up to {end}, which is replicated"),
         );
         if let Some(order) = self.orders.get_mut(node) {
             order.kept = Some(end);

@@ -259,7 +259,7 @@ const fn words(ground: &Ground) -> &'static str {
         Kind::Revoked => {
             "every member of the ack set is revoked and vouches, and it has received no less than any of them"
         }
-        Kind::Dead => "the old primary is dead and it has received the whole binlog of it",
+        Kind::Dead => "the old primary is down and its whole binlog was received",
         Kind::Frozen => "the old primary is frozen, and this node has received all of its writes",
         Kind::GivenUp => "an operator declared the missing nodes lost, and no other node has received more",
         Kind::Pristine => "nothing has been written yet",

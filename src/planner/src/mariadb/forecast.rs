@@ -85,7 +85,7 @@ fn despite_cuts(view: &View<'_>, able: Forecast) -> Forecast {
         .into_iter()
         .find(|(node, _)| isolation(node).is_none() && cannot_attach(view, node).is_none());
     let note = match next {
-        Some((node, _)) => format!("{node} would take over, some seconds late: {why}"),
+        Some((node, _)) => format!("{node} would take over after a few seconds: {why}"),
         None => format!("no replica could acknowledge the next primary's writes: {why}"),
     };
     Forecast {
@@ -110,7 +110,7 @@ pub(crate) fn able(view: &View<'_>) -> Forecast {
             let mut note = format!("{node} holds {} and would take over", facts.received);
             if let Some(hung) = hung {
                 note.push_str(&format!(
-                    ", some seconds late: the server of {hung} hangs, and must be started again to acknowledge"
+                    ", after a few seconds: the server of {hung} hangs, and must be restarted to acknowledge"
                 ));
             }
             if let Some(obstacle) = obstacle(view, node, facts) {
@@ -339,7 +339,10 @@ pub(crate) fn last_one<'a>(view: &View<'a>) -> Result<&'a NodeId, String> {
         }
         Phase::Elected => match &view.state.primary {
             Some(elected) if view.fresh(elected).is_none() => {
-                return Err(format!("{elected} is elected for epoch {}, and silent", view.epoch()));
+                return Err(format!(
+                    "{elected} is elected for epoch {} but does not report",
+                    view.epoch()
+                ));
             }
             elected => elected.as_ref(),
         },

@@ -46,7 +46,7 @@ fn untouched(view: &View<'_>, node: &NodeId) -> Result<Evidence, String> {
         });
     };
     let Some(facts) = facts(report) else {
-        return Err(format!("the server of {node} to run behind the gate"));
+        return Err(format!("the server of {node} to start read-only"));
     };
     if !report.pristine || !facts.binlog_state.is_empty() || !facts.applied.is_empty() {
         return Err(format!(
@@ -58,5 +58,5 @@ fn untouched(view: &View<'_>, node: &NodeId) -> Result<Evidence, String> {
     if !view.known_directory(report) {
         return Err(format!("the data directory of {node} to be registered"));
     }
-    Ok(Evidence::new(node, "running behind the gate, never written to"))
+    Ok(Evidence::new(node, "running read-only, never written to"))
 }

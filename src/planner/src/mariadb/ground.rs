@@ -47,7 +47,7 @@ pub(crate) fn member_position<'a>(view: &View<'a>, member: &NodeId) -> Result<&'
     if !revoked(report, epoch) {
         let state = match (&report.server, &report.progress) {
             (_, Progress::Stuck { why, .. }) => format!("is stuck: {why}"),
-            (ServerState::Down { .. } | ServerState::Starting, _) => "is starting behind the gate".to_owned(),
+            (ServerState::Down { .. } | ServerState::Starting, _) => "is starting read-only".to_owned(),
             (ServerState::Running { .. }, _) => "has not confirmed yet".to_owned(),
         };
         return Err(format!(

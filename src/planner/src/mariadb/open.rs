@@ -26,7 +26,7 @@ pub(crate) fn promote(view: &View<'_>, draft: &mut Draft) {
     };
     let does = match view.fresh(primary) {
         Some(_) => "applies its relay log, enables semi-sync, writes the epoch row",
-        None => "it is silent, and gets this order when it is back",
+        None => "it is unreachable, and gets this order when it reconnects",
     };
     draft.order(primary, task, format!("elected for epoch {}: {does}", view.epoch()));
 }
@@ -109,7 +109,7 @@ fn rebuild_the_others(view: &View<'_>, primary: &NodeId, draft: &mut Draft) {
     };
     for (node, record) in &view.state.nodes {
         if node != primary && !view.state.rebuilds.contains_key(node) {
-            let why = format!("{primary} leads and alone {strayed}");
+            let why = format!("{primary} is the primary and alone {strayed}");
             draft.because(node, why.clone());
             draft.change(Change::RebuildBegan {
                 node: node.clone(),
@@ -126,7 +126,7 @@ fn rebuild_the_others(view: &View<'_>, primary: &NodeId, draft: &mut Draft) {
 /// Why no routed read of the old primary is possible any more, or what that waits for and until when at most.
 fn read_fence(view: &View<'_>, primary: &NodeId) -> Result<Evidence, (String, Moment)> {
     let Some(old) = view.state.deposed.as_ref() else {
-        return Ok(Evidence::new("planner", "nobody led before"));
+        return Ok(Evidence::new("planner", "there was no previous primary"));
     };
     if old == primary {
         return Ok(Evidence::new(old, "it remains primary: there is no other old primary"));
@@ -134,14 +134,14 @@ fn read_fence(view: &View<'_>, primary: &NodeId) -> Result<Evidence, (String, Mo
     if view.policy().read_fence == ReadFence::Bounded {
         return Ok(Evidence::new(
             "planner",
-            "by declared policy readers of the old primary are not waited for",
+            "the policy does not wait for readers of the old primary",
         ));
     }
     if let Some(report) = view.report(old)
         && report.fenced >= view.epoch()
         && report.promised >= view.epoch()
     {
-        return Ok(Evidence::new(old, format!("harmless under epoch {}", report.fenced)));
+        return Ok(Evidence::new(old, format!("fenced for epoch {}", report.fenced)));
     }
     let unconfirmed = unconfirmed(view);
     if unconfirmed.as_ref().is_some_and(Vec::is_empty) {

@@ -133,7 +133,7 @@ pub(crate) fn obstacle(view: &View<'_>, node: &NodeId, facts: &ServerFacts) -> O
                 None if is_delayed(view, node) => {
                     "; MASTER_DELAY holds them back, and a failover lifts that".to_owned()
                 }
-                None => format!(", busy for {}: count on as long again", ms(needs)),
+                None => format!(", busy for {}: expect about as long again", ms(needs)),
             };
             let missing = facts.applied.missing(&facts.received);
             Some(format!(

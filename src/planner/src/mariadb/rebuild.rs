@@ -41,7 +41,7 @@ pub(crate) fn begin(view: &View<'_>, draft: &mut Draft) {
         if let Some((waiting, until)) = obstacle(view, node, &need) {
             draft.hold(what, waiting, until);
         } else if begun {
-            draft.hold(what, "the rebuild before it: one at a time", None);
+            draft.hold(what, "the previous rebuild: one at a time", None);
         } else {
             begun = true;
             draft.because(node, format!("cannot recover by itself: {}; it is rebuilt", need.why));
@@ -100,7 +100,7 @@ fn may_leave(view: &View<'_>, node: &NodeId) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "another member of the ack set that is sound: {node} may hold the only second copy of acknowledged writes"
+        "another healthy member of the ack set: {node} may hold the only second copy of acknowledged writes"
     ))
 }
 
@@ -138,7 +138,7 @@ fn call_off(view: &View<'_>, draft: &mut Draft) -> bool {
         return false;
     };
     let why = if leads(node) {
-        "it is the primary by now"
+        "it has become the primary"
     } else {
         "it is no longer declared"
     };

@@ -71,7 +71,10 @@ pub(crate) fn still_counts(view: &View<'_>, node: &NodeId) -> Option<String> {
         return Some(format!("the end of the term of {node}"));
     }
     if view.state.deposed.as_ref() == Some(node) {
-        return Some(format!("epoch {} to open: {node} led before it", view.epoch()));
+        return Some(format!(
+            "epoch {} to open: {node} was the previous primary",
+            view.epoch()
+        ));
     }
     if view.state.ack_set.contains_key(node) {
         return Some(format!(

@@ -18,7 +18,7 @@ pub(crate) fn returned(view: &View<'_>) -> Result<Vec<Evidence>, String> {
     };
     let ours = facts(report)
         .filter(|facts| report.vouch && !facts.semi_sync_armed)
-        .ok_or_else(|| format!("the server of {primary} is not back behind the gate"))?;
+        .ok_or_else(|| format!("the server of {primary} has not restarted read-only"))?;
     if !view.known_directory(report) {
         return Err(format!("{primary} has another data directory"));
     }

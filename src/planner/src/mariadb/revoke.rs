@@ -62,7 +62,10 @@ fn revoke_all(view: &View<'_>, draft: &mut Draft) {
         let why = if revoked(report, view.epoch()) {
             format!("is revoked for epoch {}", view.epoch())
         } else if view.state.deposed.as_ref() == Some(node) {
-            format!("led before: must be killed and gated for epoch {}", view.epoch())
+            format!(
+                "former primary: must be killed and restarted read-only for epoch {}",
+                view.epoch()
+            )
         } else {
             format!(
                 "must receive nothing under epochs below {} and report its position",

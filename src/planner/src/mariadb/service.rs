@@ -292,7 +292,7 @@ const fn or_replace(view: &View<'_>) -> &'static str {
 fn or_kill(view: &View<'_>) -> String {
     let hangs = |node: &&NodeId| view.hangs(node).is_some() && view.bad_disk(node).is_none();
     view.spec.nodes.keys().find(hangs).map_or_else(String::new, |node| {
-        format!(". The server of {node} hangs and may be killed: its agent starts it again, and nothing is lost")
+        format!(". The server of {node} hangs and may be killed: its agent restarts it, and nothing is lost")
     })
 }
 

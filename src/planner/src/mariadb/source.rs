@@ -93,7 +93,7 @@ fn fit(view: &View<'_>, node: &NodeId, source: &NodeId) -> Result<(), String> {
     }
     if view.state.phase != Phase::Open {
         return Err(format!(
-            "epoch {} to open: then it is known whose history holds",
+            "epoch {} to open, which decides the authoritative history",
             view.epoch()
         ));
     }

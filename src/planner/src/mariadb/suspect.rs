@@ -78,7 +78,7 @@ fn ended(view: &View<'_>, report: &AgentReport) -> Option<String> {
     }
     match &report.progress {
         Progress::Idle => Some("its agent was restarted, and the server with it".to_owned()),
-        Progress::Revoked { epoch } => Some(format!("its server was restarted behind the gate (epoch {epoch})")),
+        Progress::Revoked { epoch } => Some(format!("its server was restarted read-only (epoch {epoch})")),
         Progress::Following { source, .. } => Some(format!("it replicates from {source}")),
         Progress::Busy { .. } | Progress::Stuck { .. } if facts(report).is_some_and(|facts| !facts.semi_sync_armed) => {
             Some("its server was restarted and is read-only".to_owned())
@@ -134,7 +134,7 @@ fn silent(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> Option<Vec<Ev
     }
     let what = format!("failover from {primary}, silent for {}", ms(view.silence(primary)));
     let Some((voter, silence)) = view.second_witness(primary, threshold) else {
-        draft.hold(what, "another voter that misses it too", None);
+        draft.hold(what, "another supervisor to confirm the failure", None);
         return None;
     };
     let mut evidence = vec![here(view, primary, threshold), there(&voter.voter, primary, silence)];
@@ -187,9 +187,9 @@ fn silent(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> Option<Vec<Ev
         .iter()
         .any(|node| view.hangs(node).is_some() && !cut.contains(node))
     {
-        "a majority of replicas that miss it too: a replica whose server hangs cannot tell"
+        "a majority of replicas to confirm the failure: a replica whose server hangs cannot tell"
     } else {
-        "a majority of replicas that miss it too: they are still connected to it"
+        "a majority of replicas to confirm the failure: they are still connected to it"
     };
     draft.hold(what, waiting, None);
     None

@@ -86,7 +86,7 @@ pub(crate) fn precheck<'a>(view: &View<'a>, target: Option<&NodeId>) -> Result<&
         if spec.priority == 0 {
             return Err(Refused::new(
                 format!("{node} has priority 0: it is never promoted"),
-                "raise its priority in the declaration or name another node",
+                "raise its priority in the configuration or name another node",
             ));
         }
         return match caught_up(view, primary, node) {
@@ -125,7 +125,7 @@ fn cooperates(view: &View<'_>, primary: &NodeId) -> Result<(), Refused> {
         None => format!("is silent for {}", ms(view.silence(primary))),
     };
     Err(Refused::new(
-        format!("the primary {primary} {condition}: a handover needs its help"),
+        format!("the primary {primary} {condition}: a switchover needs a working primary"),
         "`status` shows its condition; if it is lost, failover is automatic",
     ))
 }
@@ -155,7 +155,7 @@ fn caught_up<'a>(view: &View<'a>, primary: &NodeId, node: &NodeId) -> Result<&'a
         return Err(format!("{node} does not replicate from {primary}"));
     }
     if !view.known_directory(report) || !view.errant(facts).is_empty() {
-        return Err(format!("{node} is not on the history of {primary}: it needs a rebuild"));
+        return Err(format!("{node} has diverged from {primary}: it needs a rebuild"));
     }
     if let Some(why) = too_new(view, node) {
         return Err(why);
@@ -176,7 +176,7 @@ fn caught_up<'a>(view: &View<'a>, primary: &NodeId, node: &NodeId) -> Result<&'a
         return Err(format!("{node} is {missing} transactions behind {primary}"));
     }
     if let Some(obstacle) = obstacle(view, node, facts) {
-        return Err(format!("a handover to {node} would wait for {obstacle}"));
+        return Err(format!("a switchover to {node} would wait for {obstacle}"));
     }
     Ok(facts)
 }

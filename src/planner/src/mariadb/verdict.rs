@@ -236,7 +236,7 @@ fn rebuilding(view: &View<'_>, progress: &RebuildProgress) -> String {
     }
     if let Some(trouble) = &progress.trouble {
         let is_past = step != RebuildStep::Waiting;
-        note.push_str(if is_past { "; the attempt before: " } else { "; " });
+        note.push_str(if is_past { "; previous attempt: " } else { "; " });
         note.push_str(trouble);
     }
     note
@@ -273,7 +273,7 @@ fn joining(view: &View<'_>, report: &AgentReport, io: IoThread) -> String {
         Progress::Revoked { epoch } if *epoch == view.epoch() && view.state.phase == Phase::Revoking => {
             "revoked, waiting for the election".to_owned()
         }
-        Progress::Revoked { .. } | Progress::Idle => "waiting behind the gate".to_owned(),
+        Progress::Revoked { .. } | Progress::Idle => "read-only, waiting".to_owned(),
         Progress::Busy { doing, .. } => doing.clone(),
         Progress::Following { source, .. } if io == IoThread::Yes => format!("receives from {source}"),
         Progress::Following { source, .. } => format!("connecting to {source}"),

@@ -62,8 +62,8 @@ pub(crate) fn another_server(view: &View<'_>) -> String {
     let new: Vec<&NodeId> = view.spec.nodes.keys().filter(is_new).collect();
     let but = match new.as_slice() {
         [] => String::new(),
-        [node] => format!(" ({node} will not do: its data directory is new)"),
-        _ => format!(" ({} will not do: their data directories are new)", names(&new)),
+        [node] => format!(" ({node} is not eligible: its data directory is new)"),
+        _ => format!(" ({} are not eligible: their data directories are new)", names(&new)),
     };
     format!("get the server of another node running and reachable{but}")
 }
@@ -119,7 +119,7 @@ fn bring_up(view: &View<'_>) -> Option<String> {
     let first = format!("get the servers of {needed} running and reachable {ROWS}");
     if !members.is_empty() && members.iter().all(|member| !lost.contains(member)) {
         return Some(format!(
-            "{first}. A server that hangs may be killed: its agent starts it again, and nothing is lost"
+            "{first}. A server that hangs may be killed: its agent restarts it, and nothing is lost"
         ));
     }
     let others: Vec<&NodeId> = lost.iter().copied().filter(|node| *node != leader).collect();

@@ -27,7 +27,7 @@ pub(super) fn choose<'a>(picture: &Picture<'a>, master: &NodeId) -> Result<&'a N
     }
     let Some((_, first)) = fit.first() else {
         return Err(if unfit.is_empty() {
-            "it has no replica that answers".to_owned()
+            "it has no reachable replica".to_owned()
         } else {
             unfit.join("; ")
         });
@@ -36,7 +36,7 @@ pub(super) fn choose<'a>(picture: &Picture<'a>, master: &NodeId) -> Result<&'a N
         .iter()
         .any(|(_, view)| view.replication.history != first.replication.history)
     {
-        return Err("its replicas have different histories, so that their positions cannot be compared".to_owned());
+        return Err("its replicas have different replication IDs, so their offsets cannot be compared".to_owned());
     }
     let best = fit
         .iter()
@@ -61,7 +61,7 @@ pub(super) fn choose<'a>(picture: &Picture<'a>, master: &NodeId) -> Result<&'a N
     }
     match view.replication.behind_bytes.zip(silent_replica(picture, master)) {
         Some((bytes @ 1.., other)) => Err(format!(
-            "{best} lacks {bytes} bytes, and {other}, which may have them, is silent"
+            "{best} lacks {bytes} bytes, and {other}, which may have them, is unreachable"
         )),
         _ => Ok(best),
     }
@@ -128,13 +128,11 @@ fn objection(picture: &Picture<'_>, master: &NodeId, view: &View) -> Option<Stri
         return Some("is in maintenance mode".to_owned());
     }
     if replication.syncing {
-        return Some("is in the middle of its first copy: it has nothing whole".to_owned());
+        return Some("has not finished its initial full sync".to_owned());
     }
     // A master that was started again begins at 0: its replica has everything there too.
     if replication.offset == 0 && view.keys == 0 {
-        return Some(
-            "has no position in its master's history: it was never in sync, or nothing was ever written".to_owned(),
-        );
+        return Some("has no replication offset: it was never in sync, or nothing was ever written".to_owned());
     }
     if is_foreign(picture, view) {
         return Some("has the data of another shard".to_owned());
@@ -144,7 +142,7 @@ fn objection(picture: &Picture<'_>, master: &NodeId, view: &View) -> Option<Stri
     }
     // Whoever barred it had seen the master's offset. A single look, as that of `quorate redis fix`, has not.
     if replication.barred && replication.behind_bytes.is_none() {
-        return Some("is barred from elections: it was found that it may lack writes".to_owned());
+        return Some("is barred from elections because it may lack writes".to_owned());
     }
     // A mover or an agent has seen a later offset than anybody else. A mover marks only the replica that it waits for.
     let marked = picture
@@ -160,8 +158,8 @@ fn objection(picture: &Picture<'_>, master: &NodeId, view: &View) -> Option<Stri
     if let Some(behind) = replication.behind_ms.filter(|behind| *behind > STALE_MAX_MS) {
         // A server that drops its stream while it is paused forgets its offset.
         return Some(match replication.offset {
-            0 => "does not know how much of its master's history it has".to_owned(),
-            _ => lacks(behind, "it had fallen behind"),
+            0 => "has an unknown replication offset".to_owned(),
+            _ => lacks(behind, "it was lagging"),
         });
     }
     if replication.excluded == Some(Exclusion::Lagging) {
@@ -172,12 +170,12 @@ fn objection(picture: &Picture<'_>, master: &NodeId, view: &View) -> Option<Stri
         && bound_for(picture, master).next().is_some()
     {
         return Some(format!(
-            "lacks {bytes} bytes, which may be old keys that were moving to its master"
+            "lacks {bytes} bytes, which may be keys that were migrating to its master"
         ));
     }
     // An impostor at the master's address: it may have handed on its emptiness already.
     if replication.link_up {
-        return (view.keys == 0).then(|| "copies from somebody else by now, and is empty".to_owned());
+        return (view.keys == 0).then(|| "now replicates from another master, and is empty".to_owned());
     }
     let Some(down) = replication.down_ms else {
         return Some(format!(
@@ -188,5 +186,5 @@ fn objection(picture: &Picture<'_>, master: &NodeId, view: &View) -> Option<Stri
     let broke = view.at_unix_ms.saturating_sub(down);
     let heard = picture.others(master).map(|(_, line)| line.heard_unix_ms).max();
     let stale = heard.unwrap_or(0).saturating_sub(broke);
-    (stale > STALE_MAX_MS).then(|| lacks(stale, "its replication broke so long before"))
+    (stale > STALE_MAX_MS).then(|| lacks(stale, "its replication link was down for that long"))
 }

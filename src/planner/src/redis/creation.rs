@@ -15,7 +15,7 @@ const MASTERS_MIN: usize = 3;
 pub fn create(addresses: &[String], sights: &Sights, masters: usize) -> Result<Vec<Step>, String> {
     if masters < MASTERS_MIN || masters > addresses.len() {
         return Err(format!(
-            "{} nodes with {masters} masters are no cluster: it needs at least {MASTERS_MIN} masters, so that two can replace the third",
+            "cannot create a cluster of {} nodes with {masters} masters: failover needs at least {MASTERS_MIN} masters",
             addresses.len()
         ));
     }
@@ -79,8 +79,8 @@ pub(super) fn empty<'a>(address: &str, sight: Option<&'a Sight>) -> Result<&'a V
         && belongs(view)
     {
         return Err(format!(
-            "{address} belongs to a cluster already. If to this one, `quorate redis rebalance` or `fix` finishes what was begun; if to \
-             another, `--delete-its-data` empties it"
+            "{address} belongs to a cluster already. If it is this one, resume with `quorate redis rebalance` or `fix`; \
+             otherwise `--delete-its-data` empties the node"
         ));
     }
     keyless(address, sight)
@@ -94,7 +94,11 @@ fn keyless<'a>(address: &str, sight: Option<&'a Sight>) -> Result<&'a View, Stri
     let view = match sight {
         Some(Sight::Answers(view)) => view,
         Some(other) => return Err(format!("{address}: {other}")),
-        None => return Err(format!("{address} is another name of a server that is named already")),
+        None => {
+            return Err(format!(
+                "{address} is a second address of a server that is already listed"
+            ));
+        }
     };
     if view.keys > 0 && belongs(view) {
         return Err(format!("{address} belongs to a cluster already"));

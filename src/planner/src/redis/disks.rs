@@ -16,7 +16,7 @@ pub(super) fn examine(picture: &Picture<'_>, troubles: &mut Vec<Trouble>) {
         let Some(percent) = view.disk_percent else { continue };
         let problem = format!("the disk of {} is {percent} % full", named(picture, node));
         let remedy = format!(
-            "make room, or enlarge the volume. At {FULL_PERCENT} % a master hands over to a replica that has room"
+            "free disk space, or enlarge the volume. At {FULL_PERCENT} % a master fails over to a replica with free space"
         );
         troubles.push(trouble(
             "disk.filling",

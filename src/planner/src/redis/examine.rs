@@ -61,17 +61,16 @@ pub fn examine_declared(sights: &Sights, declared: usize, policy: Policy) -> Exa
 /// Why nothing may be done: less than half of the nodes are seen, which is more likely our fault than theirs, or it is more than one cluster.
 fn blind(picture: &Picture<'_>) -> Option<Trouble> {
     if let Some((node, address)) = picture.twins().next() {
-        let problem = format!("{address} and another server both say that they are {node}");
-        let remedy =
-            "stop the one that was started from a copy of the other's folder, or name nodes of one cluster only";
+        let problem = format!("{address} and another server both report the node ID {node}");
+        let remedy = "stop the server that was started from a copy of the other's data directory, or list nodes of one cluster only";
         let repair = Repair::Person {
             remedy: remedy.to_owned(),
         };
         return Some(trouble("node.twice", Severity::Critical, problem, repair));
     }
     if let Some((one, other)) = picture.apart() {
-        let problem = format!("{one} and {other} are of different clusters");
-        let remedy = "name nodes of one cluster only: two that met would delete each other's data".to_owned();
+        let problem = format!("{one} and {other} belong to different clusters");
+        let remedy = "list nodes of one cluster only: merging two clusters deletes data".to_owned();
         return Some(trouble(
             "cluster.two",
             Severity::Critical,
@@ -81,7 +80,7 @@ fn blind(picture: &Picture<'_>) -> Option<Trouble> {
     }
     let (answering, known) = (picture.views.len(), picture.known().count());
     (answering * 2 < known || answering == 0).then(|| {
-        let problem = format!("only {answering} of {known} nodes answer here");
+        let problem = format!("only {answering} of {known} nodes are reachable from here");
         let remedy =
             "start the servers that are down, or check the network; repairs need at least half of the nodes".to_owned();
         trouble("view.partial", Severity::Critical, problem, Repair::Person { remedy })

@@ -14,8 +14,8 @@ pub(super) fn attach(picture: &Picture<'_>, node: &NodeId, master: Option<&NodeI
         (replicas, beside, std::cmp::Reverse(shard.slots.len()))
     });
     let best = best.ok_or_else(|| match master {
-        Some(master) => format!("{master} is no master with slots"),
-        None => "there is no master that it could follow".to_owned(),
+        Some(master) => format!("{master} is not a master with slots"),
+        None => "there is no master to replicate from".to_owned(),
     })?;
     Ok(Step::Replicate {
         node: node.clone(),

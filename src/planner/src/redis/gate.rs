@@ -36,9 +36,9 @@ pub fn gate(own: &NodeId, data: bool, sights: &Sights) -> Gate {
     let open = |why| Gate::Open { why };
     if picture.views.is_empty() {
         return if data {
-            open("nobody else answers, and it has its data")
+            open("no other node is reachable, and it has its data")
         } else {
-            let why = "nobody answers who might have its data".to_owned();
+            let why = "no node that might have its data is reachable".to_owned();
             Gate::Closed { why }
         };
     }
@@ -50,7 +50,7 @@ pub fn gate(own: &NodeId, data: bool, sights: &Sights) -> Gate {
             node: node.clone(),
             from: own.clone(),
         }),
-        Err(_) if data => open("it has its data, and no replica is fit to lead"),
+        Err(_) if data => open("it has its data, and no replica can be promoted"),
         Err(why) => {
             // The others learn from a replica itself whom it follows. One that hangs may not have said it to all of them, or to any.
             let idle = |line: &NodeLine| line.role == Role::Master && line.slots.is_empty() && line.address.is_some();
@@ -66,9 +66,9 @@ pub fn gate(own: &NodeId, data: bool, sights: &Sights) -> Gate {
             let mut replicas = picture.known().filter(|id| may_follow(id));
             let has_none = |id: &NodeId| picture.views.get(id).is_some_and(|view| view.keys == 0);
             if replicas.all(has_none) {
-                open("nobody has any data")
+                open("no node has any data")
             } else {
-                let why = format!("its replicas cannot lead: {why}");
+                let why = format!("its replicas cannot be promoted: {why}");
                 Gate::Closed { why }
             }
         }
@@ -180,7 +180,7 @@ pub fn standstill(own: &NodeId, sights: &Sights) -> Standstill {
         return Standstill::Wait;
     }
     if picture.slots_of(Some(own)).is_empty() {
-        let why = "a replica leads in its place";
+        let why = "a replica was promoted in its place";
         return Standstill::Kill { why };
     }
     if let Ok(node) = candidate::choose(&picture, own) {
@@ -197,7 +197,7 @@ pub fn standstill(own: &NodeId, sights: &Sights) -> Standstill {
         .peekable();
     let has_replicas = replicas.peek().is_some();
     if has_replicas && replicas.all(|view| view.keys == 0 && view.replication.is_in_sync()) {
-        let why = "its replicas have all that it has, which is nothing";
+        let why = "it is empty, and so are its replicas";
         return Standstill::Kill { why };
     }
     Standstill::Wait

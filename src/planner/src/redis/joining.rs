@@ -16,7 +16,7 @@ pub fn invite(sights: &Sights, address: &str) -> Result<Vec<Step>, String> {
     let new = empty(address, sights.get(address))?;
     let picture = sound(sights)?;
     let host = picture.shards().into_iter().find(|shard| shard.answers);
-    let host = host.ok_or("there is no cluster that it could join")?.master;
+    let host = host.ok_or("there is no cluster to join")?.master;
     let meeting = Step::Meet {
         on: host.clone(),
         node: new.id.clone(),
@@ -36,15 +36,15 @@ pub fn invite(sights: &Sights, address: &str) -> Result<Vec<Step>, String> {
 pub fn outsider(sights: &Sights, address: &str) -> Result<u64, String> {
     let picture = Picture::new(sights);
     if let Some((one, other)) = picture.apart() {
-        return Err(format!("{one} and {other} are of different clusters, of equal size"));
+        return Err(format!("{one} and {other} belong to different clusters of equal size"));
     }
     match sights.get(address) {
         Some(Sight::Answers(view)) if picture.others(&view.id).next().is_none() => Ok(view.keys),
         Some(Sight::Answers(_)) => Err(format!(
-            "{address} is a member of the cluster: `quorate redis remove` takes it out"
+            "{address} is a member of the cluster: remove it with `quorate redis remove`"
         )),
         Some(other) => Err(format!("{address}: {other}")),
-        None => Err(format!("{address} was not looked at")),
+        None => Err(format!("{address} was not polled")),
     }
 }
 
@@ -89,9 +89,9 @@ pub fn dismiss(sights: &Sights, node: &NodeId) -> Result<Vec<Step>, String> {
     let slots = picture.slots_of(Some(node));
     if !slots.is_empty() {
         let remedy = if picture.views.contains_key(node) {
-            "they must go to others first"
+            "migrate them to other masters first"
         } else {
-            "it is dead, and they are nobody else's: start it again, or a replica of it"
+            "it is down, and no other master owns them: restart it or one of its replicas"
         };
         return Err(format!("{node} has slots {slots}: {remedy}"));
     }
@@ -100,7 +100,7 @@ pub fn dismiss(sights: &Sights, node: &NodeId) -> Result<Vec<Step>, String> {
         && !picture.slots_of(Some(master)).is_empty()
     {
         return Err(format!(
-            "{node} may have the only copy of its keys: its master {master} does not answer. Wait until that is back or replaced"
+            "{node} may have the only copy of its keys: its master {master} does not answer. Wait until the master is back or replaced"
         ));
     }
     let followers = picture.views.iter().filter(|(_, view)| view.master() == Some(node));

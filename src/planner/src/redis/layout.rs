@@ -41,8 +41,8 @@ pub fn find(sights: &Sights, name: &str) -> Result<NodeId, String> {
         .filter(|id| name.len() >= NAME_MIN && id.as_str().starts_with(name));
     match (named.next(), named.next()) {
         (Some(id), None) => Ok(id.clone()),
-        (Some(_), Some(_)) => Err(format!("several nodes have names that begin with {name}")),
-        (None, _) => Err(format!("no node of this cluster is at {name} or has that name")),
+        (Some(_), Some(_)) => Err(format!("several node IDs start with {name}")),
+        (None, _) => Err(format!("no node of this cluster has the address or name {name}")),
     }
 }
 
@@ -54,7 +54,7 @@ pub fn rebalance(sights: &Sights, weights: &BTreeMap<NodeId, u32>) -> Result<Vec
     let picture = sound(sights)?;
     let masters = masters(&picture);
     if let Some(unknown) = weights.keys().find(|id| !masters.contains_key(*id)) {
-        return Err(format!("{unknown} is no master"));
+        return Err(format!("{unknown} is not a master"));
     }
     let weight = |id: &NodeId| {
         weights
@@ -115,7 +115,7 @@ pub fn reshard(sights: &Sights, to: &NodeId, wanted: &Wanted) -> Result<Vec<Shif
         let follows = picture.views.get(to).and_then(|view| view.master());
         let instead = follows.map(|master| format!("; it follows {}", named(&picture, master)));
         return Err(format!(
-            "{to} is no master: only masters have slots{}",
+            "{to} is not a master: only masters have slots{}",
             instead.unwrap_or_default()
         ));
     }
@@ -131,7 +131,7 @@ pub fn reshard(sights: &Sights, to: &NodeId, wanted: &Wanted) -> Result<Vec<Shif
         Wanted::Number(number, donors) => (*number, donors),
     };
     if let Some(unknown) = donors.iter().find(|id| !masters.contains_key(id)) {
-        return Err(format!("{unknown} is no master with slots to give"));
+        return Err(format!("{unknown} is not a master with slots to migrate"));
     }
     masters.retain(|id, _| donors.is_empty() || donors.contains(id));
     let mut left: BTreeMap<&NodeId, usize> = masters.iter().map(|(id, slots)| (*id, slots.len())).collect();
@@ -209,7 +209,7 @@ fn accepted(picture: &Picture<'_>, shifts: Vec<Shift>) -> Result<Vec<Shift>, Str
         .find(|view| view.disk_fails && !shifts.is_empty())
     {
         return Err(format!(
-            "{} cannot write to its disk, and would end when it cannot note a move in `nodes.conf`",
+            "{} cannot write to its disk, and would exit on saving a slot migration to `nodes.conf`",
             full.id
         ));
     }
@@ -240,13 +240,13 @@ fn lagging_replica(picture: &Picture<'_>, master: &NodeId) -> Option<String> {
         .any(Replication::is_in_sync);
     let lagging = replicas.iter().find(lags).filter(|_| !is_covered)?;
     Some(format!(
-        "its replica {} does not keep up, so a failover would lose them: wait for that replica, or stop it",
+        "its replica {} is lagging, so a failover would lose them: wait for that replica, or stop it",
         named(picture, lagging)
     ))
 }
 
 fn too_few() -> String {
-    format!("fewer than {MASTERS_MIN} masters would have slots, and then nobody could be elected when one dies")
+    format!("fewer than {MASTERS_MIN} masters would have slots, too few to elect a replica when one fails")
 }
 
 /// What is seen, if nothing is in the way of a move.
@@ -257,11 +257,9 @@ pub(super) fn sound(sights: &Sights) -> Result<Picture<'_>, String> {
         (trouble.severity == Severity::Critical && trouble.code != REFUSES) || trouble.code.starts_with("slot.")
     };
     match found.troubles.iter().find(in_the_way) {
-        Some(trouble) if trouble.code == "slot.moving" => {
-            Err(format!("{}: wait until that has ended", trouble.problem))
-        }
+        Some(trouble) if trouble.code == "slot.moving" => Err(format!("{}: wait until it finishes", trouble.problem)),
         Some(trouble) => Err(format!(
-            "{}: mend that first, with `quorate redis fix`",
+            "{}: repair that first with `quorate redis fix`",
             trouble.problem
         )),
         None => Ok(Picture::new(sights)),

@@ -16,7 +16,7 @@ pub(super) fn shard(picture: &Picture<'_>, shard: &Shard, policy: Policy, found:
     };
     let (problem, repair) = match given_up {
         Some((step, loss)) => (
-            format!("{found}, and nobody has all of its data ({why}); the policy is `cache`, and {loss}"),
+            format!("{found}, and no node has all of its data ({why}); the policy is `cache`, and {loss}"),
             Repair::Steps(vec![step]),
         ),
         None => (found.to_owned(), wait_for_data(picture, &shard.master, why)),
@@ -96,7 +96,7 @@ pub(super) fn at_stake(picture: &Picture<'_>, replica: &NodeId) -> String {
         .and_then(|view| view.replication.behind_bytes);
     match behind {
         Some(bytes @ 1..) => format!("{replica} lacks at least {bytes} bytes of its writes"),
-        Some(0) => format!("{replica} has all that it was last seen with, later writes may be lost"),
+        Some(0) => format!("{replica} has reached its last known offset; later writes may be lost"),
         None => format!("writes that had not reached {replica} are lost"),
     }
 }
@@ -129,19 +129,19 @@ fn heir<'a>(picture: &Picture<'a>, shard: &Shard) -> Option<&'a NodeId> {
 fn wait_for_data(picture: &Picture<'_>, master: &NodeId, why: &str) -> Repair {
     let name = named(picture, master);
     let first = match picture.sight(master) {
-        Some(Sight::Silent) => format!(
-            "let the process of {name} go on, which is there and stands still (`kill -CONT`), or start it again with its data"
-        ),
+        Some(Sight::Silent) => {
+            format!("resume the stopped process of {name} (`kill -CONT`), or restart it with its data")
+        }
         None | Some(Sight::Answers(_)) => {
             format!(
-                "another server answers where {name} was, as after a lost disk. If its data is somewhere, start it with that (see `node.stray`, if that is found)"
+                "a different node answers at the address of {name}, as after a disk loss. If its data still exists, start it with that data (see any `node.stray` finding)"
             )
         }
-        _ => format!("start {name} again with its data (if `quorate redis serve` holds it back, its log says why)"),
+        _ => format!("restart {name} with its data (if `quorate redis serve` delays the start, see its log)"),
     };
     let remedy = format!(
-        "{first}: nobody else is known to have all of it ({why}). If that data is gone, `quorate redis fix --policy cache` serves \
-         the slots with what is left. `redis-cli --cluster fix` would scatter them, and delete what comes back"
+        "{first}: no other node is known to have all of it ({why}). If that data is gone, `quorate redis fix --policy cache` serves the slots \
+         with the remaining data. Avoid `redis-cli --cluster fix`: it scatters the slots, and data that returns is deleted"
     );
     Repair::Person { remedy }
 }

@@ -42,10 +42,10 @@ pub(super) fn hesitant(picture: &Picture<'_>, shards: &[Shard], troubles: &mut V
     }
     for shard in shards.iter().filter(|shard| shard.answers && !shard.serves) {
         let problem = format!(
-            "{} refuses its clients: it takes the cluster for down",
+            "{} refuses clients: it reports the cluster as down",
             named(picture, &shard.master)
         );
-        let why = "it to trust the others again; Redis takes up to five seconds".to_owned();
+        let why = "its cluster state to recover; Redis takes up to five seconds".to_owned();
         troubles.push(trouble(
             "master.hesitates",
             Severity::Critical,
@@ -71,15 +71,15 @@ fn refusing(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
             from: shard.master.clone(),
         }]),
         None if view.replication.lacks_replicas => Repair::Person {
-            remedy: "start its replica, or CONFIG SET min-replicas-to-write 0. Under `--fence-writes` its parent does that, unless it hangs \
-                     (`kill -CONT`) or reaches too few nodes"
+            remedy: "start its replica, or CONFIG SET min-replicas-to-write 0. With `--fence-writes` its agent does that, unless it \
+                     hangs (`kill -CONT`) or reaches too few nodes"
                 .to_owned(),
         },
         None if view.disk_fails => Repair::Person {
-            remedy: "make room on its disk, then BGREWRITEAOF there. Move no slots before that: it ends when it cannot write `nodes.conf`".to_owned(),
+            remedy: "free space on its disk, then run BGREWRITEAOF on it. Migrate no slots until then: it exits if it cannot write `nodes.conf`".to_owned(),
         },
         None => Repair::Person {
-            remedy: "give it more room (CONFIG SET maxmemory, or a disk), or move some of its slots to others with `quorate redis reshard`; \
+            remedy: "add memory (CONFIG SET maxmemory) or disk space, or migrate some of its slots with `quorate redis reshard`; \
                      end a pause with CLIENT UNPAUSE"
                 .to_owned(),
         },
@@ -90,7 +90,7 @@ fn refusing(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
 fn dead(picture: &Picture<'_>, shard: &Shard, policy: Policy) -> Trouble {
     let master = &shard.master;
     let found = format!(
-        "{} is dead: nobody serves slots {}",
+        "{} is down: slots {} are unavailable",
         named(picture, master),
         shard.slots
     );
@@ -117,10 +117,10 @@ fn quiet(picture: &Picture<'_>, shard: &Shard) -> Trouble {
                           --user and --password-file, for supervisors `user` and `password_file`".to_owned();
             return trouble("node.denies", Severity::Critical, problem, Repair::Person { remedy });
         }
-        _ => "does not answer here, and most others have not given it up".to_owned(),
+        _ => "is unreachable from here, but a majority has not marked it as failed".to_owned(),
     };
     let why = format!("{} {why}", named(picture, &shard.master));
-    let wait = "it to answer, or the others to miss it too".to_owned();
+    let wait = "it to respond, or other nodes to confirm the failure".to_owned();
     trouble("master.quiet", Severity::Warning, why, Repair::Wait { why: wait })
 }
 
@@ -139,10 +139,10 @@ fn still_failing(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
     // Forgotten, it could not be met again, and nobody would vote for its replica.
     if picture.is_unheard(master, HEARD_MAX_MS) {
         let problem = format!(
-            "{} answers here, but no other node hears from it on the cluster bus",
+            "{} is reachable from here, but not on the cluster bus",
             named(picture, master)
         );
-        let why = "Redis to elect its replica, or the network to its bus port to be mended".to_owned();
+        let why = "Redis to elect its replica, or its bus port to become reachable".to_owned();
         return Some(trouble(
             "master.isolated",
             Severity::Critical,
@@ -151,7 +151,7 @@ fn still_failing(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
         ));
     }
     let problem = format!(
-        "{} is back, but {} others take it for dead",
+        "{} is back, but {} other nodes still mark it as failed",
         named(picture, master),
         by.len()
     );
@@ -171,7 +171,7 @@ fn still_failing(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
             Repair::Steps(forget.chain(meet).collect())
         }
         _ => Repair::Wait {
-            why: "twice the node timeout, after which they believe it".to_owned(),
+            why: "twice the node timeout, after which they clear the flag".to_owned(),
         },
     };
     Some(trouble(BACK, Severity::Critical, problem, repair))

@@ -48,7 +48,7 @@ fn strangers(picture: &Picture<'_>) -> Option<Trouble> {
     };
     let more = meetings.len() - 1;
     let problem = format!(
-        "{} does not find {}, which lives{}",
+        "{} cannot reach {}, which is running{}",
         named(picture, on),
         named(picture, node),
         if more > 0 {
@@ -77,8 +77,8 @@ fn stray(address: &str, view: &View, shards: &[Shard]) -> Trouble {
              \"A master that has lost its name\" in docs/redis.md"
         ),
         None => format!(
-            "if it was a member, the cluster has its data, but for what no replica had yet: `quorate redis add --delete-its-data {address} \
-             NODE`, with any other node as NODE. If it belongs elsewhere, name it no longer"
+            "if it was a member, the cluster has its data except for unreplicated writes: run `quorate redis add --delete-its-data \
+             {address} NODE`, with any other node as NODE. If it belongs to another cluster, stop listing it"
         ),
     };
     trouble("node.stray", Severity::Warning, problem, Repair::Person { remedy })
@@ -105,7 +105,7 @@ fn replaced(picture: &Picture<'_>, shards: &[Shard]) -> Option<Trouble> {
             address: place.to_owned(),
         }
     };
-    let problem = format!("{gone} is gone, and {place} is an empty server that can take its place");
+    let problem = format!("{gone} is gone, and the empty server {place} can replace it");
     Some(trouble(
         "node.replaced",
         Severity::Warning,
@@ -141,16 +141,16 @@ fn ghost(picture: &Picture<'_>, shards: &[Shard], are_all_there: bool, node: &No
             node: node.clone(),
         });
         let problem = if is_ghost {
-            format!("{node} is a name without a node: whoever had it has another one now")
+            format!("{node} is a stale node ID: its server has a new ID")
         } else {
             let name = named(picture, node);
-            format!("{name} is down, and is not missed: as many servers answer as the supervisors' `nodes` lists")
+            format!("{name} is down but not needed: as many servers are reachable as the supervisors' `nodes` lists")
         };
         let repair = Repair::Steps(knowing.collect());
         return Some(trouble("node.ghost", Severity::Notice, problem, repair));
     }
     let problem = format!("{} is down", named(picture, node));
-    let remedy = "start it again; if it is gone for good: `quorate redis remove`";
+    let remedy = "restart it; if it is permanently lost, run `quorate redis remove`";
     let repair = Repair::Person {
         remedy: remedy.to_owned(),
     };
@@ -185,7 +185,7 @@ fn idle(picture: &Picture<'_>, shards: &[Shard]) -> Vec<Trouble> {
                     master: master.clone(),
                 }]),
                 None => Repair::Person {
-                    remedy: "give it slots with `quorate redis rebalance`, or take it out with `quorate redis remove`"
+                    remedy: "assign it slots with `quorate redis rebalance`, or remove it with `quorate redis remove`"
                         .to_owned(),
                 },
             };

@@ -12,8 +12,8 @@ pub(super) fn examine(picture: &Picture<'_>, troubles: &mut Vec<Trouble>) {
     let torn = torn(picture);
     troubles.extend(mend_torn(picture, &torn));
     if picture.views.values().any(|view| view.moving) {
-        let why = "the command, or the supervisor, that moves them".to_owned();
-        let problem = "slots are on their way from one master to another".to_owned();
+        let why = "the command or supervisor that runs the migration".to_owned();
+        let problem = "slot migration in progress".to_owned();
         troubles.push(trouble("slot.moving", Severity::Notice, problem, Repair::Wait { why }));
         return;
     }
@@ -109,7 +109,7 @@ fn torn<'a>(picture: &Picture<'a>) -> Vec<Torn<'a>> {
 fn mend_torn(picture: &Picture<'_>, torn: &[Torn<'_>]) -> Option<Trouble> {
     let (slot, from, to, _) = torn.first()?;
     let problem = format!(
-        "slot {slot} was on its way from {} to {} when another master got it{}: keys that have left may seem to be gone",
+        "slot {slot} was migrating from {} to {} when its owner changed{}: migrated keys may appear to be missing",
         named(picture, from),
         named(picture, to),
         match torn.len() {
@@ -144,7 +144,7 @@ fn of_slot(picture: &Picture<'_>, slot: u16) -> Option<Trouble> {
         own.is_some_and(|own| own.importing.contains_key(&slot))
     };
     let problem = format!(
-        "slot {slot} of {} is half moved: unless somebody is at it now, clients go on meeting ASK and TRYAGAIN there",
+        "slot {slot} of {} is partially migrated: clients get ASK and TRYAGAIN until the migration finishes",
         named(picture, owner)
     );
     let steps = match leaves_for {
@@ -191,7 +191,7 @@ fn of_slot(picture: &Picture<'_>, slot: u16) -> Option<Trouble> {
     let denies = picture.views.contains_key(owner) && leaves_for.is_none() && !steps.is_empty();
     if let Some(holder) = holders(picture, slot, owner).next().filter(|_| denies) {
         let (holder, owner) = (named(picture, holder), named(picture, owner));
-        let problem = format!("{holder} has keys of slot {slot}, and its owner {owner} answers that there are none");
+        let problem = format!("{holder} has keys of slot {slot}, which its owner {owner} reports as missing");
         return Some(trouble(
             "slot.stranded",
             Severity::Critical,
@@ -245,9 +245,9 @@ fn without_receiver(picture: &Picture<'_>, slot: u16, owner: &NodeId, to: &NodeI
     }
     // A master that had no slots yet has no successor either.
     let problem =
-        format!("slots were on their way to {receiver}, which does not answer: keys that have left are only there");
+        format!("slots were migrating to {receiver}, which is unreachable and has the only copy of the migrated keys");
     let remedy = format!(
-        "start it again with its data. Only if that is lost for good: `quorate redis remove {to}` gives those keys up"
+        "restart it with its data. Only if the data is permanently lost, run `quorate redis remove {to}`, which discards those keys"
     );
     trouble(
         "slot.receiver_down",

@@ -55,7 +55,7 @@ impl fmt::Display for Gap {
         let (bytes, Self { seen, kept }) = (self.bytes(), self);
         write!(
             f,
-            "offset gap: {bytes} bytes (it has the stream up to {kept}, the former master was last seen at {seen})"
+            "offset gap: {bytes} bytes (its offset is {kept}, the former master was last seen at {seen})"
         )
     }
 }

@@ -11,7 +11,7 @@ use super::trouble::{named, trouble};
 pub(super) fn examine(picture: &Picture<'_>, troubles: &mut Vec<Trouble>) {
     let nobodys = picture.slots_of(None);
     if !nobodys.is_empty() {
-        let problem = format!("slots {nobodys} belong to nobody");
+        let problem = format!("slots {nobodys} are unassigned");
         let repair = match heirs(picture, &nobodys) {
             Ok(steps) => Repair::Steps(steps),
             Err(remedy) => Repair::Person { remedy },
@@ -47,7 +47,7 @@ fn heirs(picture: &Picture<'_>, slots: &SlotSet) -> Result<Vec<Step>, String> {
         let heir = match (having.next(), having.next()) {
             (Some(one), Some(other)) => {
                 return Err(format!(
-                    "{} and {} both have keys of slot {slot}: give it to the one with the right ones with CLUSTER ADDSLOTS",
+                    "{} and {} both have keys of slot {slot}: run CLUSTER ADDSLOTS on the node with the correct keys",
                     named(picture, one),
                     named(picture, other)
                 ));
@@ -55,7 +55,7 @@ fn heirs(picture: &Picture<'_>, slots: &SlotSet) -> Result<Vec<Step>, String> {
             (Some(one), None) => Some(one),
             (None, _) => last.or_else(|| masters().map(|(id, _)| *id).next()),
         };
-        let heir = heir.ok_or("there is no master that could take them")?;
+        let heir = heir.ok_or("there is no master to assign them to")?;
         shares.entry(heir).or_default().insert(slot..=slot);
     }
     let claims = shares.into_iter().map(|(node, slots)| Step::Claim {
@@ -96,7 +96,7 @@ fn given_up(picture: &Picture<'_>, node: &NodeId) -> Option<Trouble> {
         return None;
     }
     let problem = format!(
-        "{} says that it does not serve slots {slots}, and all others say that it does",
+        "{} does not claim slots {slots}, but all other nodes list it as their owner",
         named(picture, node)
     );
     // Each of the two sends clients to the other one, and either may have keys.
@@ -135,7 +135,7 @@ fn contested(picture: &Picture<'_>) -> Option<Trouble> {
         pairs.find_map(|(claimant, owner)| Some((claimant, owner, usurped(claimant, owner)?)))
     })?;
     let problem = format!(
-        "{} claims slots {slots}, which {} serves and has not given up",
+        "{} claims slots {slots}, which {} still owns",
         named(picture, &claimant.id),
         named(picture, &owner.id)
     );

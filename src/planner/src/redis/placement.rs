@@ -11,15 +11,14 @@ pub(super) fn examine(picture: &Picture<'_>, shards: &[Shard], troubles: &mut Ve
     let mut may_swap = shards.iter().all(|shard| shard.serves && shard.successor.is_some());
     for shard in shards.iter().filter(|shard| is_on_one_machine(picture, shard)) {
         let problem = format!(
-            "{} and all its replicas are on one machine: that is all that slots {} have",
+            "{} and all its replicas are on one machine: slots {} have no copy elsewhere",
             named(picture, &shard.master),
             shard.slots
         );
         let repair = match swap(picture, shards, shard) {
             Some(steps) if std::mem::take(&mut may_swap) => Repair::Steps(steps),
             Some(_) => Repair::Wait {
-                why: "every master to have a replica with a whole copy; then two replicas swap their masters"
-                    .to_owned(),
+                why: "every master to have a replica in sync; then two replicas swap their masters".to_owned(),
             },
             None => Repair::Person {
                 remedy: "add a replica on another machine with `quorate redis add`".to_owned(),
@@ -59,9 +58,9 @@ fn unattended(picture: &Picture<'_>) -> Option<Trouble> {
     let all: Vec<&str> = servers.map(|(id, _)| picture.places[id]).collect();
     let names = few(&all);
     let problem = format!(
-        "not started by `quorate redis serve`: {names}. A master that restarts without its data there empties its replicas. One that \
-         freezes is replaced only after `cluster-node-timeout`; when it wakes up, it confirms writes that are lost, to clients that \
-         connect to it directly"
+        "not started by `quorate redis serve`: {names}. A master that restarts empty wipes its replicas. A frozen \
+         master is replaced only after `cluster-node-timeout`; when it resumes, it acknowledges and then loses writes \
+         of directly connected clients"
     );
     let remedy =
         "start each server with `quorate redis serve --fence-writes -- redis-server …`, and let clients use a router"
@@ -74,7 +73,7 @@ fn requiring_coverage(picture: &Picture<'_>) -> Option<Trouble> {
     let servers = picture.views.iter().filter(|(_, view)| view.requires_coverage);
     let all: Vec<&str> = servers.map(|(id, _)| picture.places[id]).collect();
     let problem = format!(
-        "`cluster-require-full-coverage` is `yes` at {}: while any shard has no master, they refuse the keys of their own too",
+        "`cluster-require-full-coverage` is `yes` at {}: these nodes refuse all keys while any shard has no master",
         few(&all)
     );
     let remedy = "set it to `no` with `CONFIG SET`, and in each server's configuration".to_owned();

@@ -40,7 +40,7 @@ fn stream(picture: &Picture<'_>, node: &NodeId, view: &View, master: &NodeId) ->
     let source = replication.source.as_deref();
     if !replication.link_up && source != Some(*place) {
         let problem = format!(
-            "{} copies from {}, where its master {} is no longer",
+            "{} replicates from {}, an outdated address of its master {}",
             named(picture, node),
             source.unwrap_or("nowhere"),
             named(picture, master)
@@ -59,12 +59,12 @@ fn stream(picture: &Picture<'_>, node: &NodeId, view: &View, master: &NodeId) ->
     let down = replication.down_ms.unwrap_or(DOWN_MAX_MS + 1);
     (down > DOWN_MAX_MS).then(|| {
         let problem = format!(
-            "{} receives nothing from {}: if that died now, its last writes would be lost",
+            "{} is not replicating from {}: a failure of the master would lose its latest writes",
             named(picture, node),
             named(picture, master)
         );
         let remedy =
-            "see the log of the replica: `masterauth`, `masteruser`, the network, a full disk, or a backlog that is too short";
+            "see the replica's log; check `masterauth`, `masteruser`, the network, disk space and `repl-backlog-size`";
         let repair = Repair::Person {
             remedy: remedy.to_owned(),
         };
@@ -77,7 +77,7 @@ fn refusing(picture: &Picture<'_>, denying: &[(&NodeId, &str)], shard: &Shard) -
     let follows = |id: &NodeId| picture.others(id).any(|(_, line)| line.master() == Some(&shard.master));
     let (node, why) = denying.iter().find(|(id, _)| follows(id))?;
     let problem = format!(
-        "{}, a replica of {}, refuses this client: {why}. If it had to lead, clients would be refused too",
+        "{}, a replica of {}, refuses this client: {why}. After a failover it would refuse applications too",
         named(picture, node),
         named(picture, &shard.master)
     );
@@ -92,7 +92,7 @@ fn refusing(picture: &Picture<'_>, denying: &[(&NodeId, &str)], shard: &Shard) -
 fn bare(picture: &Picture<'_>, shards: &[Shard], shard: &Shard) -> Option<Trouble> {
     shard.replicas.is_empty().then(|| {
         let problem = format!(
-            "{} has no replica: if it died now, slots {} would be gone",
+            "{} has no replica: its failure would make slots {} unavailable",
             named(picture, &shard.master),
             shard.slots
         );
@@ -102,7 +102,7 @@ fn bare(picture: &Picture<'_>, shards: &[Shard], shard: &Shard) -> Option<Troubl
                 master: shard.master.clone(),
             }]),
             None => Repair::Person {
-                remedy: "start its replica again, or add one with `quorate redis add`".to_owned(),
+                remedy: "restart its replica, or add one with `quorate redis add`".to_owned(),
             },
         };
         trouble("master.alone", Severity::Warning, problem, repair)

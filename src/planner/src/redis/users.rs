@@ -25,7 +25,7 @@ pub(super) fn examine(picture: &Picture<'_>) -> Option<Trouble> {
     let missed: Vec<&str> = all.into_iter().filter(is_missed).map(String::as_str).collect();
     let places: Vec<&str> = lacking.iter().map(|(id, _)| picture.places[*id]).collect();
     let problem = format!(
-        "not every server has these ACL users: {}. Some are missing at {}, where their clients get WRONGPASS, now or after a takeover",
+        "not every server has these ACL users: {}. Some are missing at {}, where their clients get WRONGPASS, now or after a failover",
         few(&missed),
         few(&places)
     );

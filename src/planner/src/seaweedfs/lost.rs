@@ -175,7 +175,7 @@ if back {
                     named(holders)
                 )
             } else {
-                format!("start {} again with its data", named(holders))
+                format!("restart {} with its data", named(holders))
             },
 ),
 steps: Vec::new(),

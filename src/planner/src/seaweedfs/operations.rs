@@ -81,7 +81,7 @@ fn check_numbers(policy: &Policy) -> Result<(), Rejection> {
     }
     if copies > 0 && !(1..=copies).contains(&minimum) {
         return reject(
-            format!("--minimum {minimum} does not fit --copies {copies}"),
+            format!("--minimum {minimum} is not valid with --copies {copies}"),
             format!("use a minimum from 1 to {copies}"),
         );
     }

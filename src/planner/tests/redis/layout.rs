@@ -59,7 +59,7 @@ fn a_weight_of_two_means_twice_the_slots() {
         "{sizes:?}"
     );
     let refused = rebalance(&Scene::whole().sights, &[(id(1), 0)].into()).unwrap_err();
-    assert!(refused.contains("nobody could be elected"), "{refused}");
+    assert!(refused.contains("too few to elect"), "{refused}");
 }
 
 #[test]
@@ -115,7 +115,7 @@ fn the_master_that_an_empty_receiver_follows_now_gets_nothing() {
     let before = with_an_empty_master().sights;
     let begun = reshard(&before, &id(4), &Wanted::Number(10, vec![id(2)])).unwrap();
     let refusal = resume(&Scene::whole().sights, None, &begun).unwrap_err();
-    assert!(refusal.contains("is no master"), "{refusal}");
+    assert!(refusal.contains("is not a master"), "{refusal}");
 }
 
 #[test]

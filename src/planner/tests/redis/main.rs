@@ -148,7 +148,7 @@ fn a_script_that_runs_is_proof_of_life() {
 fn a_replica_without_the_data_never_takes_over() {
     type Change = fn(&mut quorate_model::redis::View);
     let unfit: [(Change, &str); 4] = [
-        (|view| view.replication.syncing = true, "first copy"),
+        (|view| view.replication.syncing = true, "initial full sync"),
         (|view| (view.replication.offset, view.keys) = (0, 0), "never in sync"),
         (|view| view.replication.down_ms = Some(60_000), "lacks the last"),
         (
@@ -464,7 +464,7 @@ fn a_node_with_a_past_is_not_taken_for_a_new_cluster() {
     assert!(create(&fresh(6), 2).unwrap_err().contains("at least 3"));
     let mut scene = fresh(6);
     scene.sights.insert(scene::address(2), Sight::Refuses);
-    assert!(create(&scene, 3).unwrap_err().contains("nobody listens there"));
+    assert!(create(&scene, 3).unwrap_err().contains("connection refused"));
 }
 
 /// What a dead master's own parent sees: the other five.
@@ -566,7 +566,7 @@ fn a_move_that_goes_on_is_left_alone() {
     assert_eq!(codes(&scene), ["slot.moving"]);
     assert!(steps(&scene).is_empty());
     let refused = quorate_planner::redis::rebalance(&scene.sights, &std::collections::BTreeMap::new()).unwrap_err();
-    assert!(refused.contains("wait until that has ended"), "{refused}");
+    assert!(refused.contains("wait until it finishes"), "{refused}");
 }
 
 /// Its replica, which is in the middle of its first copy, is as empty as one of an empty master.

@@ -66,7 +66,7 @@ fn a_failed_member_is_cut_then_a_barrier_then_it_leaves() {
     let mut scene = failing();
     let plan = scene.plan();
     assert_eq!(plan.ack_set(), None);
-    assert!(plan.waits_for("m1 to pass on no acknowledgement of m3"));
+    assert!(plan.waits_for("m1 to stop accepting acknowledgements from m3"));
     assert_eq!(counted(&scene), ["m2"]);
 
     scene.hear(serving("m1", 1, "0-1-150", &["m2"]));

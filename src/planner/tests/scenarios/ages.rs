@@ -51,7 +51,7 @@ fn a_replica_whose_server_hangs_is_stuck_and_leaves_the_ack_set() {
     assert_eq!(scene.step().ack_set(), Some(vec!["m2"]));
     let plan = scene.plan();
     assert_eq!(plan.ack_set(), None, "it comes back only with an answer");
-    assert!(plan.waits_for("an answer of its server"), "{:#?}", plan.held_back);
+    assert!(plan.waits_for("a response from its server"), "{:#?}", plan.held_back);
     hangs(&mut scene, "m3", 0);
     assert_eq!(scene.plan().ack_set(), Some(vec!["m2", "m3"]));
 }

@@ -79,7 +79,7 @@ fn both_replicas_return_and_the_primary_never_does() {
     scene.refresh();
     let plan = scene.plan();
     assert_eq!(plan.begins(), None);
-    assert!(plan.waits_for("another voter"));
+    assert!(plan.waits_for("another supervisor to confirm"));
     scene.witness("m1", 2_400);
     assert_eq!(scene.plan().begins(), Some(&Cause::PrimarySilent));
 }

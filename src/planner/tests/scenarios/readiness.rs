@@ -79,7 +79,7 @@ fn a_candidate_that_still_applies_is_given_up_for_one_that_is_ready() {
     }
     let plan = scene.plan();
     assert_eq!(plan.elects(), None, "the first to be revoked are those that need long");
-    assert!(plan.waits_for("count on as long again"));
+    assert!(plan.waits_for("expect about as long again"));
     scene.hear(revoked("m1", 3, "0-1-100"));
     let plan = scene.step();
     assert_eq!(plan.elects(), Some(&node("m1")));

@@ -111,7 +111,7 @@ fn a_replica_that_cannot_do_what_the_primary_did_leaves_the_ack_set_and_is_rebui
 
     let plan = scene.plan();
     assert_eq!(plan.copies("m2"), None, "its relay logs may be the only second copy");
-    assert!(plan.waits_for("m1 to pass on no acknowledgement of m2"));
+    assert!(plan.waits_for("m1 to stop accepting acknowledgements from m2"));
     scene.hear(serving("m1", 1, "0-1-150", &["m3"]));
     assert!(scene.plan().waits_for("everything up to 0-1-150"));
     scene.hear(following("m3", 1, "m1", "0-1-150"));

@@ -326,7 +326,7 @@ fn room_is_not_enough_beside_a_server_that_hangs_or_is_empty() {
         });
         let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
         assert!(remedy.contains("then get the server of another node"), "{remedy}");
-        assert_eq!(remedy.contains("m3 will not do"), is_empty, "{remedy}");
+        assert_eq!(remedy.contains("m3 is not eligible"), is_empty, "{remedy}");
     }
 }
 
@@ -453,7 +453,7 @@ fn an_elected_primary_that_is_lost_with_a_member_is_not_counted_on() {
         assert!(remedy.contains(words), "{words}: {remedy}");
     }
     let asked = rebuild_precheck(&scene.state, &scene.seen, scene.now, &node("m3"), None, true);
-    assert_eq!(asked.unwrap_err().why, "m2 is elected for epoch 2, and silent");
+    assert_eq!(asked.unwrap_err().why, "m2 is elected for epoch 2 but does not report");
 }
 
 /// The member was brought back as advised, and had nobody to acknowledge its writes.

@@ -89,7 +89,7 @@ fn silence_needs_a_second_witness() {
     stale_streams(&mut scene);
     let plan = scene.plan();
     assert_eq!(plan.begins(), None);
-    assert!(plan.waits_for("another voter"));
+    assert!(plan.waits_for("another supervisor to confirm"));
     scene.witness("m1", 900);
     assert_eq!(scene.plan().begins(), Some(&Cause::PrimarySilent));
 }
@@ -399,7 +399,7 @@ fn a_restarted_voter_misses_a_primary_that_it_never_heard_of() {
     scene.restarted_witness(1_000, &["m2", "m3"]);
     let plan = scene.plan();
     assert_eq!(plan.begins(), None, "the primary's agent may still be dialling it");
-    assert!(plan.waits_for("another voter"));
+    assert!(plan.waits_for("another supervisor to confirm"));
     scene.restarted_witness(2_100, &["m2", "m3"]);
     assert_eq!(scene.plan().begins(), Some(&Cause::PrimarySilent));
 }

@@ -91,7 +91,7 @@ impl Driver {
                 Effect::Cut { below } => {
                     let cut = self.connections.cut(below);
                     self.metrics.cut.increment(cut);
-                    tracing::info!(epoch = %below, connections = cut, "epoch begins; older connections are cut");
+                    tracing::info!(epoch = %below, connections = cut, "new epoch; closing older connections");
                 }
                 Effect::Use(table) => {
                     if let Some(primary) = &table.writable {
@@ -184,7 +184,7 @@ impl Writer {
         if before.as_ref() != Some(&why) {
             tracing::error!(
                 why,
-                "route table cannot be put on disk; serving goes on, but epochs are not confirmed"
+                "cannot persist the route table; still serving, but epochs are not confirmed"
             );
         }
         false

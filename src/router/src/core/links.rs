@@ -78,7 +78,7 @@ enum Broken {
     Connect(#[source] io::Error),
     #[error("no answer within {GREET_WITHIN:?}")]
     TooSlow,
-    #[error("the certificates do not fit")]
+    #[error("certificate verification failed")]
     Name(#[source] TlsError),
     #[error("refused: {0}")]
     Refused(String),
@@ -166,7 +166,7 @@ impl Link {
             let lived = up.map(|up: Instant| up.elapsed());
             match lived {
                 Some(lived) if Backoff::is_short(lived) => {
-                    why.push_str("; it had hardly begun: does another router run under this id?");
+                    why.push_str("; it closed immediately: does another router run under this id?");
                 }
                 Some(_) => last.clear(),
                 None => {}

@@ -192,7 +192,7 @@ fn describe() {
     describe_gauge!("quorate_router_links", "Supervisors that are connected.");
     describe_gauge!(
         "quorate_router_certificate_expiry_timestamp_seconds",
-        "When this router's certificate ends."
+        "When this router's certificate expires."
     );
     describe_histogram!(
         "quorate_router_hold_seconds",
@@ -209,11 +209,11 @@ fn describe() {
     );
     describe_counter!(
         "quorate_router_door_failures_total",
-        "Attempts at a door that failed, by cause."
+        "Failed connection attempts to agents, by cause."
     );
     describe_counter!("quorate_router_bytes_total", "Bytes relayed, by direction.");
     describe_counter!(
         "quorate_router_state_file_failures_total",
-        "Failures to put the route table on disk."
+        "Failures to persist the route table."
     );
 }

@@ -108,7 +108,7 @@ fn encode(table: &RouteTable) -> io::Result<Vec<u8>> {
 fn decode(bytes: &[u8]) -> Result<RouteTable, String> {
     let mut lines = bytes.splitn(3, |byte| *byte == b'\n');
     let (Some(header), Some(body)) = (lines.next(), lines.next()) else {
-        return Err("it is cut short".to_owned());
+        return Err("it is truncated".to_owned());
     };
     let header: Header = serde_json::from_slice(header).map_err(|error| format!("its header: {error}"))?;
     if header.quorate_routes != VERSION {

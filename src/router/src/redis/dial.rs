@@ -57,7 +57,7 @@ pub(crate) enum Lost {
     #[error("another master took over")]
     Replaced,
     /// It has said nothing for too long, and nobody takes its place.
-    #[error("the master says nothing")]
+    #[error("the master does not respond")]
     Silent,
     /// Nobody needed it.
     #[error("idle")]

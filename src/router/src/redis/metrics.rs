@@ -71,7 +71,7 @@ pub(crate) fn describe() {
     );
     describe_counter!(
         "quorate_router_redis_redirected_total",
-        "Redis commands that a node sent on to another one."
+        "Redis commands that a node redirected."
     );
     describe_counter!(
         "quorate_router_redis_waited_total",
@@ -87,6 +87,6 @@ pub(crate) fn describe() {
     );
     describe_counter!(
         "quorate_router_redis_missed_total",
-        "Replies of `redis.cache` that say that nothing is there, since nobody could be asked."
+        "Cache misses that `redis.cache` returned because no node was available."
     );
 }

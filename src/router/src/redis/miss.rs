@@ -90,7 +90,7 @@ impl Miss {
             Self::Uncertain => Bytes::from_static(
                 b"-UNCERTAIN the cache did not reply in time; the command may or may not be executed\r\n",
             ),
-            Self::Away | Self::Strict => Bytes::from_static(b"-CLUSTERDOWN the cache cannot be asked now\r\n"),
+            Self::Away | Self::Strict => Bytes::from_static(b"-CLUSTERDOWN the cache is unavailable\r\n"),
         }
     }
 }

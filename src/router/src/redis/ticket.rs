@@ -208,7 +208,7 @@ impl Ticket {
                 format!("slot {slot} is redirected to a node without an address (noaddr)")
             }
             (Place::Slot(slot), Cause::HalfMoved) => {
-                format!("slot {slot} is half moved, and no master has all these keys")
+                format!("slot {slot} is partially migrated, and no master has all these keys")
             }
             (Place::Slot(slot) | Place::Near(slot), _) => format!("no master serves slot {slot}"),
             (Place::Anybody(_) | Place::Node(_), _) => "no master answers".to_owned(),

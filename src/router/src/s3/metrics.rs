@@ -50,19 +50,19 @@ pub(crate) fn describe() {
     describe_counter!("quorate_router_s3_requests_total", "S3 requests.");
     describe_counter!(
         "quorate_router_s3_repeated_total",
-        "S3 requests that were sent once more, since a gateway failed or was silent."
+        "S3 requests retried because a gateway failed or timed out."
     );
     describe_counter!(
         "quorate_router_s3_resumed_total",
-        "Objects whose rest was read from another gateway."
+        "Downloads resumed from another gateway."
     );
     describe_counter!(
         "quorate_router_s3_failed_total",
-        "S3 requests that no gateway carried out in time."
+        "S3 requests that no gateway completed in time."
     );
     describe_counter!(
         "quorate_router_s3_cached_total",
-        "S3 requests that were answered from copies kept here."
+        "S3 requests served from the local cache."
     );
     describe_counter!(
         "quorate_router_s3_unspooled_total",

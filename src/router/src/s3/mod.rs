@@ -224,7 +224,7 @@ impl S3 {
                         return error(
                             StatusCode::BAD_REQUEST,
                             "IncompleteBody",
-                            "the request's body broke off",
+                            "the request body was truncated",
                         );
                     }
                 }
@@ -295,7 +295,7 @@ impl S3 {
         self.metrics.failed.increment(1);
         if let Some(left_out) = self.failures_told.due((), Clock.now()) {
             let (path, status) = (ask.head.uri.path(), last.as_ref().map(|last| last.status().as_u16()));
-            tracing::warn!(method = %ask.head.method, path, status, left_out, "no S3 gateway has carried out a request");
+            tracing::warn!(method = %ask.head.method, path, status, left_out, "an S3 request failed on all gateways");
         }
         match last {
             Some(answer) => {

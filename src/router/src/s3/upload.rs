@@ -184,7 +184,7 @@ impl Spooled {
             })),
             Err(error) => {
                 spool.files.fetch_sub(1, Ordering::Relaxed);
-                tracing::warn!(dir = %spool.dir.display(), %error, "no file for an upload: it cannot be sent again");
+                tracing::warn!(dir = %spool.dir.display(), %error, "cannot create a spool file: the upload cannot be retried");
                 None
             }
         }
@@ -201,7 +201,7 @@ impl Spooled {
             }
             self.length.fetch_add(length, Ordering::Relaxed);
             if let Err(error) = self.file.as_ref().write_all(&piece) {
-                tracing::warn!(dir = %self.spool.dir.display(), %error, "an upload cannot be kept: it cannot be sent again");
+                tracing::warn!(dir = %self.spool.dir.display(), %error, "cannot spool an upload: it cannot be retried");
                 return false;
             }
         }

@@ -32,7 +32,7 @@ impl Core {
             Role::Stopped => return Err(Error::RaftStopped),
             Role::Forming | Role::Learner | Role::Follower | Role::Candidate => {
                 if self.term.take().is_some() {
-                    info!(term = now.term, "this supervisor leads no longer");
+                    info!(term = now.term, "this supervisor lost the leadership");
                 }
                 self.confirm(None);
                 self.feed_all(&Event::Leadership {
@@ -105,7 +105,7 @@ impl Core {
         if self.outheard.is_multiple_of(OUTHEARD_CHECKS) {
             warn!(
                 to = name,
-                "handing over the leadership: this supervisor misses agents or routers that another one may hear"
+                "handing over the leadership: another supervisor may reach agents or routers that this one cannot"
             );
             let node = self.node.clone();
             self.tasks.spawn(async move {

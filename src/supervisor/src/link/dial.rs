@@ -88,7 +88,7 @@ pub(crate) async fn dial(dialler: Dialler, id: String, addr: String, stop: Cance
         if error == said {
             debug!(supervisor = id, addr, error, "no link to a supervisor");
         } else {
-            warn!(supervisor = id, addr, error, "no link to a supervisor; trying on");
+            warn!(supervisor = id, addr, error, "no link to a supervisor; retrying");
             said = error;
         }
         tokio::select! {

@@ -74,7 +74,7 @@ async fn accept(listener: TcpListener, gate: Arc<Gate>, decider: Handle, tasks: 
             }
         };
         let Some(stranger) = strangers.admit(from.ip()) else {
-            debug!(%from, "link dropped: too many connections have not said who they are");
+            debug!(%from, "link dropped: too many unauthenticated connections");
             continue;
         };
         let (gate, acceptor, stop) = (gate.clone(), acceptor.clone(), stop.clone());
@@ -83,7 +83,7 @@ async fn accept(listener: TcpListener, gate: Arc<Gate>, decider: Handle, tasks: 
         tasks.spawn(async move {
             let greeted = tokio::select! {
                 greeted = timeout(GREETING_TIMEOUT, greet(&gate, &acceptor, stream)) => greeted,
-                () = stranger.evicted() => return debug!(%from, "link dropped: silent while others wait"),
+                () = stranger.evicted() => return debug!(%from, "link dropped: idle while other connections wait"),
             };
             match greeted {
                 Ok(Ok((hello, identity, certificate, mut stream))) => {

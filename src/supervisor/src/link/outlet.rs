@@ -66,7 +66,7 @@ impl Outlet {
             Ok(Err(error)) => error.into(),
             Err(_) => End {
                 reset: false,
-                why: format!("took nothing for {SEND_TIMEOUT:?}"),
+                why: format!("send timed out after {SEND_TIMEOUT:?}"),
             },
         };
         let _the_first_counts = self.ended.set(end);

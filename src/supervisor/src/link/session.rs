@@ -130,7 +130,7 @@ async fn read((cluster, peer): (&ClusterId, &PeerName), mut from: impl AsyncRead
         if !speaks_for(peer, &frame) {
             return End {
                 reset: false,
-                why: "it spoke for somebody else".to_owned(),
+                why: "it reported under another identity".to_owned(),
             };
         }
         let Some(frame) = gate.rules.engines.deliver(cluster.as_str(), peer, frame) else {

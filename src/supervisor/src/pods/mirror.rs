@@ -224,9 +224,9 @@ impl Mirror {
         for pod in news::silent(&heard) {
             if !told.silent.contains(pod) {
                 self.kubernetes
-                    .mark_unready(pod, "the supervisors do not hear this router")
+                    .mark_unready(pod, "this router does not report to the supervisors")
                     .await?;
-                info!(pod, "took a silent router out of its Services");
+                info!(pod, "removed an unresponsive router from its Services");
                 told.silent.insert(pod.clone());
             }
         }

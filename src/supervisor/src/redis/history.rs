@@ -202,7 +202,7 @@ impl History {
 
 fn unknown_gap(was_replica: bool) -> String {
     let kept = if was_replica {
-        "it has what it had as that master's replica"
+        "it keeps the data that it replicated from that master"
     } else {
         "all keys are lost unless it was a replica of that master"
     };

@@ -85,7 +85,7 @@ pub(super) async fn rebuild(
         (true, true) => {
             return Err(ApiError::new(
                 ErrorCode::Invalid,
-                "`cancel` goes with none of `dry_run`, `from`, `unprotected` and `accept_loss`",
+                "`cancel` cannot be combined with `dry_run`, `from`, `unprotected` or `accept_loss`",
                 "leave them out",
             ));
         }
@@ -113,7 +113,7 @@ pub(super) async fn transfer(caller: Admin, State(api): State<Arc<Api>>, Body(as
     if api.visible(&caller).len() < clusters {
         return Err(ApiError::new(
             ErrorCode::Forbidden,
-            "the token is for some clusters only, and this is about all of them",
+            "the token is limited to some clusters, but this request affects all of them",
             "use a token without `clusters`",
         ));
     }

@@ -36,12 +36,12 @@ impl ApiError {
             return Self::new(
                 ErrorCode::NoQuorum,
                 "this supervisor knows of no leader at the moment",
-                "try again; if it lasts, see that a majority of the supervisors runs",
+                "retry; if it persists, check that a majority of the supervisors is running",
             );
         };
         let mut error = Self::new(
             ErrorCode::NotLeader,
-            "this supervisor does not lead",
+            "this supervisor is not the leader",
             format!("ask {name} at {api}"),
         );
         error.0.leader_api = Some(api);
@@ -74,8 +74,8 @@ impl ApiError {
             ),
             Denied::StaleEpoch { current } => Self::new(
                 ErrorCode::StaleEpoch,
-                format!("epoch {current} is the present one, not the one in the request"),
-                "look at the status and decide again",
+                format!("the current epoch is {current}, not the one in the request"),
+                "check `quorate status` before you retry",
             ),
             Denied::UnknownNode { node } => Self::unknown("node", node.as_str()),
             Denied::Unknown { what, name } => Self::unknown(what, &name),
@@ -89,7 +89,7 @@ impl ApiError {
             Denied::ServerFailed { why, hint } => Self::new(ErrorCode::ServerFailed, why, hint),
             Denied::Refused { why } => Self::new(ErrorCode::Refused, why, "see `quorate status`"),
             Denied::NotCommitted { why } => Self::new(ErrorCode::NoQuorum, why, "try again"),
-            Denied::Busy => Self::new(ErrorCode::Busy, "too many requests wait", "try again"),
+            Denied::Busy => Self::new(ErrorCode::Busy, "too many requests are queued", "try again"),
             Denied::Defect => Self::new(
                 ErrorCode::Internal,
                 "the audit stopped the planner: a defect of this program",
@@ -107,7 +107,11 @@ impl ApiError {
     }
 
     pub(super) fn stopping() -> Self {
-        Self::new(ErrorCode::NoQuorum, "this supervisor is stopping", "ask another one")
+        Self::new(
+            ErrorCode::NoQuorum,
+            "this supervisor is stopping",
+            "use another supervisor",
+        )
     }
 
     pub(super) fn timeout() -> Self {

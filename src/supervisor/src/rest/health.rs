@@ -30,7 +30,7 @@ pub(super) async fn readyz(State(api): State<Arc<Api>>) -> Result<&'static str, 
     Err(ApiError::new(
         ErrorCode::NoQuorum,
         "no leader with a quorum is known",
-        "see that a majority of the supervisors runs",
+        "check that a majority of the supervisors is running",
     ))
 }
 

@@ -61,7 +61,7 @@ fn refusal(error: &SignError) -> ApiError {
             ApiError::new(
                 ErrorCode::Unavailable,
                 message,
-                "see that the Kubernetes API answers, then try again",
+                "check that the Kubernetes API is reachable, then retry",
             )
         }
         SignError::NotAllowed(_) => ApiError::new(ErrorCode::Forbidden, message, "see the supervisors' configuration"),

@@ -169,11 +169,11 @@ fn change(change: &Change) -> String {
         Change::Protection { on: true, .. } => "let commits wait for an acknowledgement again".to_owned(),
         Change::Protection { on: false, .. } => "let commits go on without protection".to_owned(),
         Change::RebuildBegan { node, why, .. } => format!("rebuild {node}: {why}"),
-        Change::RebuildCancelled { node, why } => format!("call off the rebuild of {node}: {why}"),
+        Change::RebuildCancelled { node, why } => format!("cancel the rebuild of {node}: {why}"),
         Change::FormatRaised { format } => format!("write format {format} of the log from now on"),
-        Change::RouterAdmitted { router } => format!("let doors admit router {router}"),
+        Change::RouterAdmitted { router } => format!("let agents admit router {router}"),
         Change::RouterRemoved { router } => format!("forget router {router}"),
-        Change::RoutersAdmitted { routers } => format!("let doors admit {routers}"),
+        Change::RoutersAdmitted { routers } => format!("let agents admit {routers}"),
         Change::Paused { why, .. } => format!("pause: {why}"),
         Change::Resumed { why } => format!("resume: {why}"),
         Change::Removed { why } => format!("remove the cluster: {why}"),
@@ -193,7 +193,7 @@ fn task(task: &Task) -> String {
             .join(", ")
     };
     match task {
-        Task::Revoke => "receive nothing of earlier epochs and say how far it is".to_owned(),
+        Task::Revoke => "stop replicating from earlier epochs and report its position".to_owned(),
         Task::Freeze { limit } => format!("freeze commits for at most {} ms", limit.as_millis()),
         Task::Follow { source, .. } => format!("replicate from {source}"),
         Task::Promote { ack_set, .. } => format!("become primary, acknowledged by {{{}}}", names(ack_set)),

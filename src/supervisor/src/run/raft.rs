@@ -85,8 +85,8 @@ impl Raft {
 async fn stop_node(node: &Node) {
     match timeout(HANDOVER_TIMEOUT, node.step_down()).await {
         Ok(Ok(())) => {}
-        Ok(Err(error)) => info!(%error, "leadership is not handed on"),
-        Err(_) => info!("leadership is not handed on in time"),
+        Ok(Err(error)) => info!(%error, "the leadership transfer failed"),
+        Err(_) => info!("the leadership transfer timed out"),
     }
     node.shutdown().await;
 }

@@ -40,7 +40,7 @@ pub(super) async fn renew(
         shown.observe();
         let problem = keys.reload().err().map(|error| error.to_string()).unwrap_or_default();
         if problem != said && !problem.is_empty() {
-            error!(problem, "tokens cannot be read again; the old ones stay in use");
+            error!(problem, "cannot reload the tokens; the old ones stay in use");
         }
         said = problem;
     }

@@ -35,7 +35,7 @@ pub(crate) async fn commit(node: &Node, term: u64, command: &Command) -> Proposa
             // Even "not the leader" may come after the entry was appended, when leadership is lost in between.
             Err(error) if !leads(node, term) => break ProposalOutcome::Unknown(error.to_string()),
             Err(error) => {
-                warn!(%error, key = %command.key, "proposal without an answer; repeating it");
+                warn!(%error, key = %command.key, "a Raft proposal timed out; retrying");
                 sleep(REPEAT_PAUSE).await;
             }
         }

@@ -97,7 +97,7 @@ impl Listener {
                 continue;
             };
             let Some(stranger) = strangers.admit(from.ip()) else {
-                tracing::debug!(%from, "too many connections have not said who they are");
+                tracing::debug!(%from, "too many unauthenticated connections");
                 continue;
             };
             quicken(&stream);
@@ -105,7 +105,7 @@ impl Listener {
             shared.tasks.spawn(async move {
                 let visit = async {
                     if let Err(error) = door.receive(stream, &acceptor, stranger).await {
-                        tracing::debug!(%from, %error, "a connection to the door ended");
+                        tracing::debug!(%from, %error, "a connection to the proxy port ended");
                     }
                 };
                 tokio::select! {
@@ -322,7 +322,7 @@ impl Listener {
     async fn backup(&self, mut tls: TlsStream<TcpStream>, node: &NodeId) -> io::Result<()> {
         let epoch = self.gate.epoch();
         let Some(turn) = self.donor.turn() else {
-            let why = "this node's data is being copied for somebody else".to_owned();
+            let why = "this node is already the source of another rebuild".to_owned();
             return refuse(&mut tls, RefusalCode::Busy, epoch, why).await;
         };
         welcome(&mut tls, epoch).await?;
@@ -370,7 +370,7 @@ async fn welcome(tls: &mut TlsStream<TcpStream>, epoch: Epoch) -> io::Result<()>
 }
 
 async fn refuse(tls: &mut TlsStream<TcpStream>, code: RefusalCode, epoch: Epoch, why: String) -> io::Result<()> {
-    tracing::debug!(?code, why, "refused at the door");
+    tracing::debug!(?code, why, "connection refused on the proxy port");
     let (code, why) = code.encode(why);
     let refusal = DoorWelcome::Refused { code, epoch, why };
     send(tls, &refusal).await.map_err(broken)?;

@@ -247,7 +247,7 @@ impl Gate {
         Some(Finding {
             code: "router.refused".to_owned(),
             severity: Severity::Critical,
-            problem: format!("router {router} keeps dialling and is refused ({why}){others}"),
+            problem: format!("router {router} is refused repeatedly ({why}){others}"),
             lost_guarantee: "its clients cannot use this node".to_owned(),
             remedy: "see its log, and the network between it and the supervisors".to_owned(),
         })
@@ -299,7 +299,7 @@ impl Pass {
     /// A client tried what it may not.
     pub(super) fn denied(&self, why: &str) {
         if let Some(left_out) = self.gate.denials.due(why.to_owned(), Clock.now()) {
-            tracing::warn!(why, left_out, "a client was refused at the door");
+            tracing::warn!(why, left_out, "a client was refused on the proxy port");
         }
     }
 

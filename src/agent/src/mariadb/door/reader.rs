@@ -112,7 +112,7 @@ impl<R: AsyncRead + Unpin> Answers<'_, R> {
                 return Ok(self.bytes.drain(..end).skip(4).collect());
             }
             if end > ANSWER_MAX {
-                return Err(io::Error::other("the server answers what it was not asked"));
+                return Err(io::Error::other("unexpected reply from the server"));
             }
             self.more().await?;
         }
@@ -123,7 +123,7 @@ impl<R: AsyncRead + Unpin> Answers<'_, R> {
         let forgotten = self.packet().await?;
         let wish = self.packet().await?;
         if forgotten.first() != Some(&0) || wish.first() != Some(&0xff) {
-            return Err(io::Error::other("the server does not let go of semi-sync"));
+            return Err(io::Error::other("cannot disable semi-sync on the server"));
         }
         Ok(wish.last() == Some(&ASKED))
     }

@@ -55,7 +55,7 @@ impl OwnServer {
         if let Some(left_out) = self.told.due((), Clock.now()) {
             tracing::warn!(
                 left_out,
-                "a process that is not this node's server dialled the relay, which leads to the primary, and was refused"
+                "the replication relay refused a process that is not this node's server"
             );
         }
         Err(io::Error::from(io::ErrorKind::PermissionDenied))
@@ -73,7 +73,7 @@ impl OwnServer {
                 Ok(true) => return true,
                 Ok(false) => sleep(PAUSE).await,
                 Err(error) => {
-                    tracing::warn!(%error, "cannot tell who dials the relay; it is let through");
+                    tracing::warn!(%error, "cannot identify the relay's client; accepting it");
                     return true;
                 }
             }

@@ -91,7 +91,7 @@ impl Relay {
         let reach = async { self.reach(target).await.map_err(io::Error::other) };
         let (remote, ()) = tokio::try_join!(reach, self.own.must_have_dialled(&local))?;
         let standing = self.stream.opened().await;
-        tracing::info!(primary = %target.node, epoch = %target.epoch, "replication stream stands");
+        tracing::info!(primary = %target.node, epoch = %target.epoch, "replication stream established");
         let revoked = self.caller.tls.server_revoked(&remote);
         let (mut from_primary, mut to_primary) = tokio::io::split(remote);
         let (mut from_server, mut to_server) = local.into_split();

@@ -75,7 +75,7 @@ impl Machine {
             ),
             Some(Disk::Writes) | None if stalled >= STALLED_AFTER => (
                 "disk.stalled",
-                "the disk does not finish a small write".to_owned(),
+                "the disk's write probe timed out".to_owned(),
                 "see the kernel's log and what else writes to the disk",
             ),
             Some(Disk::Writes) | None => return self.filling(),

@@ -137,7 +137,7 @@ impl Machine {
         };
         let epoch = order.epoch;
         if self.durable.promised < epoch {
-            let doing = "writing down the promise".to_owned();
+            let doing = "persisting the promised epoch".to_owned();
             return Progress::Busy { epoch, doing };
         }
         match (&order.task, self.role()) {
@@ -193,21 +193,19 @@ impl Machine {
             (Server::Starting { .. }, _) => "starting the server",
             (Server::Up(up), _) if up.killed => "killing the server",
             (Server::Up(_), Some(pending)) => match &pending.step {
-                Step::Salvage => "applying what an earlier run received",
-                Step::StopReceiving => "stopping the receiving thread",
-                Step::Drain { .. } => "applying what was received",
+                Step::Salvage => "applying the previous run's relay log",
+                Step::StopReceiving => "stopping the replica I/O thread",
+                Step::Drain { .. } => "applying the relay log",
                 Step::Attach { .. } => "attaching to the primary",
                 Step::Arm => "switching semi-sync on",
                 Step::WriteEpoch { .. } => "waiting for the epoch row to be acknowledged",
-                Step::Protect { on: true } => "letting commits wait for an acknowledgement again",
-                Step::Protect { on: false } => "letting commits go on without protection",
+                Step::Protect { on: true } => "enabling semi-sync",
+                Step::Protect { on: false } => "disabling semi-sync",
                 Step::Unlock => "allowing writes",
                 Step::Freeze { .. } => "freezing commits",
                 Step::Thaw => "ending the freeze",
             },
-            (Server::Up(_), None) if self.promised_failsafe() => {
-                "waiting for the end of a failsafe lease that was given"
-            }
+            (Server::Up(_), None) if self.promised_failsafe() => "waiting for a failsafe lease to expire",
             (Server::Up(_), None) => "between two steps",
         }
     }

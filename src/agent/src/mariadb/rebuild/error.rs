@@ -14,14 +14,14 @@ use crate::mariadb::feed::DialError;
 #[derive(Debug, Error)]
 pub(crate) enum RebuildError {
     /// No connection to the donor.
-    #[error("{source_node} gives no copy")]
+    #[error("cannot start a copy from {source_node}")]
     Dial {
         source_node: NodeId,
         #[source]
         source: DialError,
     },
     /// The connection ended in the middle.
-    #[error("the copy from {source_node} broke off")]
+    #[error("the copy from {source_node} was interrupted")]
     Lost {
         source_node: NodeId,
         #[source]

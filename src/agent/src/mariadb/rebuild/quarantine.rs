@@ -107,7 +107,7 @@ pub(super) fn tidy(home: &Path, limits: Limits) -> io::Result<()> {
     for (old, bytes) in kept.into_iter().zip(sizes) {
         if total > limits.bytes || Clock.unix().0.saturating_sub(old.note.at.0) > age {
             total = total.saturating_sub(bytes);
-            tracing::info!(path = %old.path.display(), "deleting a replaced data directory: its time is over");
+            tracing::info!(path = %old.path.display(), "deleting a quarantined data directory: its retention has expired");
             fs::remove_dir_all(&old.path)?;
         }
     }

@@ -223,7 +223,7 @@ impl Worker {
         let lost = match found {
             Ok(Ok(lost)) => Some(lost),
             Ok(Err(error)) => {
-                tracing::error!(error = %chain(&error), "cannot tell what only the old data directory has; it is kept");
+                tracing::error!(error = %chain(&error), "cannot identify the old data directory's errant transactions; keeping it");
                 None
             }
             Err(_) => None,
@@ -231,7 +231,7 @@ impl Worker {
         if let Some(lost) = lost.as_ref().filter(|lost| !lost.is_empty())
             && let Err(error) = write_lost(tools, lost, &work.join(LOST_SQL)).await
         {
-            tracing::error!(error = %chain(&error), "cannot write out what only the old data directory has; it is kept");
+            tracing::error!(error = %chain(&error), "cannot export the old data directory's errant transactions; keeping it");
         }
         let lost = lost.filter(|lost| !(is_unlogged || (was_cut && lost.is_empty())));
         let at = Clock.unix();
@@ -276,14 +276,14 @@ impl Worker {
             tidy(&home, limits).map_err(RebuildError::files(&home))
         });
         if let Err(error) = tidied.await {
-            tracing::warn!(error = %chain(&error), "cannot tidy up what rebuilds have left");
+            tracing::warn!(error = %chain(&error), "cannot clean up after earlier rebuilds");
         }
     }
 }
 
 fn why(job: &Job, lost: Option<&Lost>) -> String {
     let holds = match lost {
-        None => "What only it holds is not known, so it is never deleted by itself.".to_owned(),
+        None => "It may hold errant transactions, so it is never deleted automatically.".to_owned(),
         Some(lost) if lost.is_empty() => {
             "Everything in it is on other nodes too; it is deleted after a while.".to_owned()
         }

@@ -122,7 +122,7 @@ fn finding(work: &Work) -> Finding {
         None => (
             "applier.long",
             format!("its applier has been busy with {statement} since {since}"),
-            "wait; smaller transactions are applied side by side, and others need not wait for them".to_owned(),
+            "wait; use smaller transactions, which can be applied in parallel".to_owned(),
         ),
     };
     Finding {

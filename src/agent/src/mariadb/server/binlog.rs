@@ -129,21 +129,21 @@ pub(super) async fn work(site: Arc<Site>, kill: Kill) {
     let why = loop {
         let _early = timeout(LOOK_EVERY, site.binlog.found.notified()).await;
         if !site.binlog.goes_on() {
-            tracing::error!("the server has given up its binlog: it is killed");
+            tracing::error!("the server disabled its binlog; killing it");
             let marked = site
                 .connector
                 .local_log()
                 .suspect(DataMark::UnloggedCommits.encode())
                 .await;
             if let Err(error) = marked {
-                tracing::error!(error = %chain(&error), "the data cannot be marked as different");
+                tracing::error!(error = %chain(&error), "cannot mark the data as diverged");
             }
             break "it had given up its binlog";
         }
         if site.binlog.has_skipped.swap(false, Ordering::AcqRel) {
-            tracing::error!("the applier was told to pass over transactions: the data differ from the others'");
+            tracing::error!("the applier skipped transactions: the data has diverged");
             if let Err(error) = site.connector.local_log().suspect(LEFT_OUT).await {
-                tracing::error!(error = %chain(&error), "the data cannot be marked as different");
+                tracing::error!(error = %chain(&error), "cannot mark the data as diverged");
                 site.binlog.has_skipped.store(true, Ordering::Release);
             }
         }

@@ -180,6 +180,6 @@ fn log(finding: &Finding) {
         code = finding.code,
         problem = finding.problem,
         lost = finding.lost_guarantee,
-        "the doctor found something"
+        "a health check failed"
     );
 }

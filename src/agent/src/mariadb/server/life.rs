@@ -92,12 +92,15 @@ impl Life {
                     start::prove(&self.site, doubt).await;
                 }
                 if let Err(error) = own_position(&mut session, FIRST_LOOK).await {
-                    tracing::error!(error = %chain(&error), "the replicated position cannot be looked at");
+                    tracing::error!(error = %chain(&error), "cannot read the replication position");
                 }
                 if let Ok(facts) = observe(&mut session, FIRST_LOOK).await {
                     self.welcome(facts, session, jobs, asked, &tasks).await;
                 } else {
-                    tracing::error!(boot = self.boot, "the server let us in but does not answer; killing it");
+                    tracing::error!(
+                        boot = self.boot,
+                        "the server accepts connections but does not answer; killing it"
+                    );
                     self.kill.order("it did not answer after its start");
                 }
             }

@@ -49,12 +49,12 @@ pub(super) async fn facts(site: Arc<Site>, boot: u64) {
                 if filter.is_some_and(|replication| replication.filter.is_some())
                     && let Err(error) = lift(&mut open, ANSWER_MAX).await
                 {
-                    tracing::warn!(%error, "a filter of replication cannot be taken away");
+                    tracing::warn!(%error, "cannot remove a replication filter");
                 }
                 if found.forgives
                     && let Err(error) = end_forgiving(&site, &mut open, found.replication.is_some()).await
                 {
-                    tracing::warn!(error = %chain(&error), "the applier still passes over changes that do not fit");
+                    tracing::warn!(error = %chain(&error), "the applier still skips conflicting changes");
                 }
                 session = Some(open);
                 if site.events.send(Event::Facts { boot, facts }).await.is_err() {

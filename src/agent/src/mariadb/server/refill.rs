@@ -39,12 +39,12 @@ pub(super) async fn begin(site: &Site, session: &mut Session) {
     let finding = finding(
         "table.lacks_rows",
         format!("it has started, and has no rows yet in {lost}"),
-        "reads there miss them; if it led now, they would be deleted everywhere",
+        "reads on this node miss these rows; promoting it would delete them everywhere",
         "wait: it gets them from the primary once it has caught up",
     );
     tell(site, Some(finding)).await;
     if let Err(error) = allow(site, session, true).await {
-        tracing::warn!(error = %chain(&error), "replication may stop at a table in memory");
+        tracing::warn!(error = %chain(&error), "replication may stop at a MEMORY table");
     }
 }
 
@@ -95,7 +95,7 @@ pub(super) async fn settle(site: &Site, session: &mut Session) {
         allow(site, session, false).await
     };
     if let Err(error) = settled.await {
-        tracing::warn!(error = %chain(&error), "tables in memory differ between the servers");
+        tracing::warn!(error = %chain(&error), "MEMORY tables differ between the servers");
     }
     site.mood.set_lacks_rows(false);
 }
@@ -112,11 +112,11 @@ pub(super) async fn work(site: Arc<Site>) {
             Ok(Some(left_out)) => {
                 site.mood.set_lacks_rows(false);
                 tell(&site, without_rows(&left_out)).await;
-                tracing::info!(?left_out, "tables in memory have their rows again");
+                tracing::info!(?left_out, "MEMORY tables were reloaded");
             }
             Ok(None) => {}
             Err(error) => {
-                tracing::warn!(error = %chain(&error), "tables in memory have no rows here yet");
+                tracing::warn!(error = %chain(&error), "MEMORY tables are not reloaded yet");
                 sleep(PAUSE).await;
             }
         }
@@ -129,10 +129,10 @@ fn without_rows(left_out: &[String]) -> Option<Finding> {
         finding(
             "table.lacks_rows",
             format!(
-                "it has started, and some tables in memory stay without rows: {}",
+                "some MEMORY tables are still empty after a restart: {}",
                 left_out.join(", ")
             ),
-            "reads there miss them, and an error of replication in another table could be passed over",
+            "reads on this node miss these rows, and a replication error in another table could be skipped",
             "ALTER TABLE ... ENGINE=InnoDB on the primary, then restart this server",
         )
     })

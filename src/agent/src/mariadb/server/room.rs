@@ -29,7 +29,7 @@ pub(super) async fn work(site: Arc<Site>, boot: u64) {
             None => match site.connector.connect(LIMIT).await {
                 Ok(open) => open,
                 Err(error) => {
-                    tracing::debug!(%error, "the server lets nobody in");
+                    tracing::debug!(%error, "the server refuses all connections");
                     continue;
                 }
             },
@@ -37,7 +37,7 @@ pub(super) async fn work(site: Arc<Site>, boot: u64) {
         let sleeps = waits_for_room(&mut open, LIMIT).await;
         session = Some(open).filter(|open| !open.is_broken());
         if sleeps.is_ok_and(|sleeps| sleeps) {
-            tracing::warn!("the disk has room again, but the server sleeps on");
+            tracing::warn!("disk space is available again, but the server is still blocked");
             if site.events.send(Event::Oversleeps { boot }).await.is_err() {
                 return;
             }

@@ -77,7 +77,7 @@ async fn settle(site: &Site, binlog: Binlog) -> (bool, Option<Place>) {
     let end = match binlog {
         Binlog::Truncated => return (false, None),
         Binlog::Kept => {
-            tracing::info!("others hold all of the binlog: it is kept");
+            tracing::info!("the whole binlog is replicated; keeping it");
             return (true, None);
         }
         Binlog::KeptUpTo(end) => end,
@@ -92,7 +92,7 @@ async fn settle(site: &Site, binlog: Binlog) -> (bool, Option<Place>) {
     let cut = tokio::task::spawn_blocking(move || tail::cut(&index, &upto)).await;
     match cut {
         Ok(Ok(Tail::Cut(place))) => {
-            tracing::info!(%end, file = %place.file.display(), offset = place.offset, "cut off what nobody received");
+            tracing::info!(%end, file = %place.file.display(), offset = place.offset, "truncated unreplicated transactions");
             return (true, Some(place));
         }
         Ok(Ok(Tail::Whole)) => {
@@ -101,11 +101,13 @@ async fn settle(site: &Site, binlog: Binlog) -> (bool, Option<Place>) {
         }
         Ok(Ok(Tail::Lasting)) => {
             // The server would refuse to start: it cannot truncate that either. With all of it this node's history is visibly another one.
-            tracing::info!("what nobody received cannot be undone: it stays, and the node has to be made anew");
+            tracing::info!("cannot roll back unreplicated transactions; the node needs a rebuild");
             acquit(site).await;
             return (true, None);
         }
-        Ok(Ok(Tail::Mixed)) => tracing::info!("what nobody received cannot be cut off alone: the server truncates"),
+        Ok(Ok(Tail::Mixed)) => {
+            tracing::info!("cannot truncate only the unreplicated transactions; leaving truncation to the server")
+        }
         Ok(Err(error)) => tracing::warn!(error = %chain(&error), "the binlog cannot be cut: the server truncates"),
         Err(_) => {}
     }
@@ -115,7 +117,7 @@ async fn settle(site: &Site, binlog: Binlog) -> (bool, Option<Place>) {
 
 async fn acquit(site: &Site) {
     if let Err(error) = site.connector.local_log().adopt().await {
-        tracing::warn!(error = %chain(&error), "the data stay marked as different");
+        tracing::warn!(error = %chain(&error), "the data stays marked as diverged");
     }
 }
 
@@ -139,7 +141,7 @@ pub(super) async fn prove(site: &Site, doubt: Doubt) {
     .await;
     match found {
         Ok(Ok(Some(engine))) if is_within(&engine, &doubt.cut) => acquit(site).await,
-        found => tracing::error!(?found, cut = ?doubt.cut, "the tables may hold a commit that nobody acknowledged"),
+        found => tracing::error!(?found, cut = ?doubt.cut, "the tables may hold an unacknowledged commit"),
     }
 }
 
@@ -151,7 +153,7 @@ fn prepare(site: &Site, keeps_binlog: bool) -> io::Result<u64> {
     }
     match tail::trim(&site.config.layout.binlog_index()) {
         Ok(Some(Place { file, offset })) => {
-            tracing::warn!(file = %file.display(), offset, "cut off a transaction that was written in part");
+            tracing::warn!(file = %file.display(), offset, "truncated a partially written transaction");
         }
         Ok(None) => {}
         Err(error) => tracing::warn!(error = %chain(&error), "the end of the binlog cannot be checked"),

@@ -56,7 +56,7 @@ pub(super) fn show(console: Console, found: &Examination) -> anyhow::Result<()> 
     ));
     if found.troubles.is_empty() && found.served < SLOTS.into() {
         console.line(format_args!(
-            "all nodes agree, and only {} of {SLOTS} slots are served: look again in some seconds",
+            "all nodes agree, but only {} of {SLOTS} slots are served: check again in a few seconds",
             found.served
         ));
         return Ok(());

@@ -70,7 +70,7 @@ impl Target {
                 .rsplit_once(':')
                 .is_none_or(|(host, port)| host.is_empty() || port.parse::<u16>().is_err())
             {
-                let what = format!("`{node}` is no address");
+                let what = format!("`{node}` is not a valid address");
                 return Err(Problem::usage(what, "write host:port, for example 10.0.0.1:6379").into());
             }
         }
@@ -101,7 +101,7 @@ impl Login {
         let own = self.cert.as_deref().zip(self.key.as_deref());
         let tls = Tls::load(ca, own, self.tls_name.as_deref());
         Ok(Some(tls.map_err(|error| {
-            Problem::usage("the nodes cannot be spoken to by TLS", "check the files").because(error)
+            Problem::usage("cannot set up TLS for the Redis nodes", "check the files").because(error)
         })?))
     }
 }

@@ -148,7 +148,7 @@ async fn show_failover(console: Console, dir: &LabDir) -> anyhow::Result<Account
     ));
     let killed_at = Instant::now();
     if !process::signal(pid, dir, Signal::KILL) {
-        return Err(Problem::new(format!("cannot kill {victim} (pid {pid})"), "start the demo anew").into());
+        return Err(Problem::new(format!("cannot kill {victim} (pid {pid})"), "run the demo again").into());
     }
     progress.stage("waiting for writes to flow again");
     let recovered = writers.flowing_after(killed_at, RECOVERY_MAX).await;

@@ -67,7 +67,7 @@ pub(super) async fn show_failover(console: Console, dir: &LabDir) -> anyhow::Res
     };
     let (written, killed) = tokio::join!(writing, killing);
     if !killed {
-        return Err(Problem::new(format!("cannot kill {victim} (pid {pid})"), "start the demo anew").into());
+        return Err(Problem::new(format!("cannot kill {victim} (pid {pid})"), "run the demo again").into());
     }
     let mut lost = 0;
     for key in &written.confirmed {

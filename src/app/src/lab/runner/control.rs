@@ -77,7 +77,7 @@ pub(crate) async fn ask(dir: &LabDir, request: &Request) -> anyhow::Result<u32> 
     let unreachable = || {
         Problem::new(
             "the lab's runner does not answer",
-            "see DIR/log/runner.log; `quorate lab down` and `quorate lab up` start it anew",
+            "see DIR/log/runner.log; restart with `quorate lab down` and `quorate lab up`",
         )
     };
     let answer = timeout(ANSWER_MAX, exchange)

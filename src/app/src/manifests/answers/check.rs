@@ -177,7 +177,7 @@ impl Answers {
         };
         if self.renew_certificates {
             return wrong(
-                "renew_certificates is set beside cert_manager",
+                "renew_certificates conflicts with cert_manager",
                 "leave it out: cert-manager renews them",
             );
         }

@@ -22,7 +22,7 @@ pub(crate) fn joins(view: &View<'_>, primary: &NodeId, report: &AgentReport) -> 
         return Err(format!("a writable disk ({why})"));
     }
     if let Some(why) = view.hangs(node) {
-        return Err(format!("an answer of its server ({why})"));
+        return Err(format!("a response from its server ({why})"));
     }
     if !view.known_directory(report) {
         return Err(format!("the registration of the data directory of {node}"));

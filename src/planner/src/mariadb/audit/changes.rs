@@ -84,7 +84,7 @@ pub(super) fn check(case: &Case<'_>, findings: &mut Findings) {
 
 fn not_its_own(findings: &mut Findings) {
     findings.require(false, "I20", || {
-        "the planner proposes what is not its to decide".to_owned()
+        "the planner proposes a change outside its authority".to_owned()
     });
 }
 
@@ -100,7 +100,7 @@ fn begin(case: &Case<'_>, epoch: Epoch, cause: &Cause, findings: &mut Findings) 
         || format!("epoch {epoch} would begin while {} is {:?}", state.epoch, state.phase),
     );
     findings.require(state.paused.is_none() || came_back(case, cause), "I19", || {
-        "an epoch would begin in a pause".to_owned()
+        "an epoch would begin while paused".to_owned()
     });
     let fits = match cause {
         Cause::Bootstrap => state.phase == Phase::Forming,
@@ -124,7 +124,7 @@ fn begin(case: &Case<'_>, epoch: Epoch, cause: &Cause, findings: &mut Findings) 
         for node in state.spec.iter().flat_map(|spec| spec.nodes.keys()) {
             let untouched = report(case, node).is_some_and(|report| report.pristine && report.promised == Epoch::ZERO);
             findings.require(untouched, "I4", || {
-                format!("first epoch, but {node} is not known to be untouched")
+                format!("first epoch, but {node} is not known to be empty")
             });
         }
     }
@@ -165,7 +165,7 @@ fn open(case: &Case<'_>, findings: &mut Findings) {
         "open before the epoch row of its primary is acknowledged".to_owned()
     });
     findings.require(row_is_held(case), "I6", || {
-        "open before anybody but its primary holds the epoch row".to_owned()
+        "open before any replica holds the epoch row".to_owned()
     });
     let strict = state
         .spec
@@ -238,7 +238,7 @@ fn ack_set_changed(case: &Case<'_>, epoch: Epoch, ack_set: &BTreeMap<NodeId, Inc
         },
     );
     findings.require(state.paused.is_none(), "I19", || {
-        "the ack set would change in a pause".to_owned()
+        "the ack set would change while paused".to_owned()
     });
     findings.require(
         !ack_set.is_empty() || state.degrades() || all_replaced(case),
@@ -266,7 +266,7 @@ fn protection(case: &Case<'_>, epoch: Epoch, on: bool, findings: &mut Findings) 
     let state = case.state;
     let fits = epoch == state.epoch && state.phase == Phase::Open && state.ack_set.is_empty() && state.paused.is_none();
     findings.require(fits && state.unprotected == on, "I6", || {
-        "the protection of commits would change while somebody may acknowledge".to_owned()
+        "commit protection would change while a replica may acknowledge".to_owned()
     });
 }
 
@@ -315,7 +315,7 @@ fn removal(case: &Case<'_>, node: &NodeId, rest: &BTreeMap<NodeId, Incarnation>,
     let primary = case.state.primary.as_ref().and_then(|primary| report(case, primary));
     let Some(primary) = primary else {
         findings.require(false, "I3", || {
-            format!("{node} would leave the ack set without word of the primary")
+            format!("{node} would leave the ack set without a report from the primary")
         });
         return;
     };
@@ -351,7 +351,7 @@ fn registered(case: &Case<'_>, node: &NodeId, incarnation: &Incarnation, finding
         || state.primary.as_ref() == Some(node)
         || state.deposed.as_ref() == Some(node);
     findings.require(!(replaced && counts), "I4", || {
-        format!("the directory of {node} would be replaced while proofs still rest on it")
+        format!("the directory of {node} would be replaced while safety proofs depend on it")
     });
 }
 
@@ -364,6 +364,6 @@ fn routers_admitted(case: &Case<'_>, routers: &Admission, findings: &mut Finding
         .and_then(|primary| report(case, primary))
         .is_some_and(|report| report.admitted.is_within(routers));
     findings.require(shut || case.state.routers.is_within(routers), "I9", || {
-        format!("only {routers} would be waited for while a door may admit others")
+        format!("only {routers} would be waited for while an agent may admit others")
     });
 }

@@ -18,7 +18,7 @@ pub(super) fn check(case: &Case<'_>, findings: &mut Findings) {
             format!("{node} has promised more than epoch {}", order.epoch)
         });
         findings.require(!order.unprotected || case.state.unprotected, "I6", || {
-            format!("commits of {node} would wait for nobody, which was not agreed")
+            format!("{node} would commit without acknowledgements, which was not agreed")
         });
         task(case, node, &order.task, findings);
     }
@@ -29,7 +29,7 @@ fn task(case: &Case<'_>, node: &NodeId, task: &Task, findings: &mut Findings) {
     let state = case.state;
     let leads = state.primary.as_ref() == Some(node);
     match task {
-        Task::Revoke => findings.require(!leads, "I8", || format!("{node} leads and is told to revoke")),
+        Task::Revoke => findings.require(!leads, "I8", || format!("{node} is the primary and is told to revoke")),
         Task::Freeze { .. } => findings.require(
             state.phase == Phase::Revoking && state.deposed.as_ref() == Some(node),
             "I13",
@@ -71,7 +71,7 @@ fn task(case: &Case<'_>, node: &NodeId, task: &Task, findings: &mut Findings) {
             findings.require(
                 !ack_set.is_empty() || state.degrades() || all_replaced(case),
                 "I6",
-                || format!("{node} would serve with nobody to acknowledge"),
+                || format!("{node} would serve with no replica to acknowledge"),
             );
         }
         Task::Rebuild { operation, source, .. } => rebuilds::ordered(case, node, operation, source, findings),
@@ -85,7 +85,7 @@ fn follow(case: &Case<'_>, node: &NodeId, findings: &mut Findings) {
     };
     let quorate_model::ServerState::Running { facts, .. } = &report.server else {
         findings.require(false, "I12", || {
-            format!("{node} is told to follow without a look at what it has received")
+            format!("{node} is told to follow without a check of its received position")
         });
         return;
     };

@@ -26,19 +26,19 @@ pub(super) fn begun(case: &Case<'_>, node: &NodeId, incarnation: &Incarnation, w
         format!("the rebuild of {node} would begin in maintenance")
     });
     findings.require(state.paused.is_none(), "I19", || {
-        format!("the rebuild of {node} would begin in a pause")
+        format!("the rebuild of {node} would begin while paused")
     });
     findings.require(
         state.phase == Phase::Open && state.primary.as_ref() != Some(node),
         "I8",
-        || format!("{node} would be rebuilt while it leads, or while an epoch is decided"),
+        || format!("{node} would be rebuilt while it is the primary, or during an election"),
     );
     let manual = state
         .spec
         .as_ref()
         .is_none_or(|spec| spec.policy.rebuild == RebuildPolicy::Manual);
     findings.require(!manual && !why.is_empty(), "I20", || {
-        format!("the rebuild of {node} is decided by people only, or has no reason")
+        format!("the rebuild of {node} needs an operator's request, or has no reason")
     });
     let heard = |other: &NodeId| {
         let seen = case.seen.agents.get(other);
@@ -54,7 +54,7 @@ pub(super) fn begun(case: &Case<'_>, node: &NodeId, incarnation: &Incarnation, w
     });
     let sound = report(case, node).is_some_and(|report| sound(case, report));
     findings.require(!sound, "I12", || {
-        format!("{node} replicates without an error, and its directory would be given up")
+        format!("{node} replicates without an error, and its directory would be discarded")
     });
 }
 
@@ -85,7 +85,7 @@ fn sound(case: &Case<'_>, report: &AgentReport) -> bool {
 pub(super) fn called_off(case: &Case<'_>, node: &NodeId, findings: &mut Findings) {
     let declared = case.state.spec.iter().any(|spec| spec.nodes.contains_key(node));
     findings.require(case.state.primary.as_ref() == Some(node) || !declared, "I20", || {
-        format!("the rebuild of {node} would be called off, which only people decide")
+        format!("the rebuild of {node} would be cancelled without an operator's request")
     });
 }
 
@@ -99,7 +99,7 @@ pub(super) fn ordered(
 ) {
     let state = case.state;
     findings.require(state.primary.as_ref() != Some(node) && source != node, "I8", || {
-        format!("{node} leads, or is its own source, and is told to rebuild")
+        format!("{node} is the primary, or its own source, and is told to rebuild")
     });
     findings.require(
         !state.ack_set.contains_key(node) && state.deposed.as_ref() != Some(node),
@@ -126,7 +126,7 @@ pub(super) fn ordered(
     findings.require(
         goes_on || (state.paused.is_none() && state.phase == Phase::Open),
         "I19",
-        || format!("a copy for {node} would begin in a pause, or while an epoch is decided"),
+        || format!("a copy for {node} would begin while paused, or during an election"),
     );
     findings.require(goes_on || !is_automatic_in_maintenance(case, node), "I19", || {
         format!("an automatic copy for {node} would begin in maintenance")
@@ -143,6 +143,6 @@ pub(super) fn ordered(
         ServerState::Down { .. } | ServerState::Starting => false,
     });
     findings.require(!strayed, "I12", || {
-        format!("{node} would be made anew from {source}, which has diverged")
+        format!("{node} would be rebuilt from {source}, which has diverged")
     });
 }

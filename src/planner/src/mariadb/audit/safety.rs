@@ -20,7 +20,7 @@ pub(super) fn elect(case: &Case<'_>, change: &Change, findings: &mut Findings) {
     let in_pause = case.state.paused.is_some() && case.state.operation.as_ref().is_some_and(|it| it.in_pause);
     let last = case.state.timeline.terms().last().map(|term| &term.node);
     findings.require(!in_pause || last == Some(candidate), "I19", || {
-        format!("{candidate} would take over in a pause")
+        format!("{candidate} would take over while paused")
     });
     let Some((report, facts)) = report(case, candidate).and_then(|report| Some((report, running(report)?))) else {
         findings.require(false, "I4", || {
@@ -39,7 +39,7 @@ pub(super) fn elect(case: &Case<'_>, change: &Change, findings: &mut Findings) {
             .iter()
             .all(|(node, incarnation)| ack_set.get(node) == Some(incarnation));
         findings.require(kept, "I3", || {
-            format!("{candidate} leads on, but who could acknowledge it before would be forgotten")
+            format!("{candidate} stays primary, but its previous ack set would be dropped")
         });
         findings.require(
             required.covers(&case.state.required) && required.covers(acknowledged),

@@ -40,16 +40,16 @@ pub(crate) struct Predecessor {
 #[derive(Debug, Error)]
 pub(crate) enum NotHanded {
     /// It cannot be asked.
-    #[error("it cannot be asked")]
+    #[error("the request failed")]
     Ask(#[source] io::Error),
     /// It breaks off.
-    #[error("it broke off")]
+    #[error("the connection was lost")]
     Talk(#[source] LinkError),
     /// It says no.
     #[error("it refuses: {0}")]
     Refused(String),
     /// It says nothing.
-    #[error("it says nothing")]
+    #[error("it does not respond")]
     TooSlow,
     /// It names more sockets than it sends.
     #[error("it sent {sent} sockets, not {named}")]

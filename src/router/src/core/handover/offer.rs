@@ -77,8 +77,8 @@ impl Offer {
             };
             match asked {
                 Ok(Ok(successor)) => return successor,
-                Ok(Err(why)) => tracing::warn!(why, "a process asked to take over, and did not"),
-                Err(_) => tracing::warn!("a process asked to take over, and then said nothing more"),
+                Ok(Err(why)) => tracing::warn!(why, "a process requested a takeover but did not complete it"),
+                Err(_) => tracing::warn!("a process requested a takeover and timed out"),
             }
         }
     }

@@ -44,7 +44,7 @@ pub(crate) async fn connect(
             }
             Need::More => {
                 if incoming.len() > FLIGHT_MAX_BYTES {
-                    return Err(broken("a handshake without an end"));
+                    return Err(broken("the TLS handshake did not finish"));
                 }
                 if socket.read_buf(&mut incoming).await? == 0 {
                     return Err(io::ErrorKind::UnexpectedEof.into());
@@ -81,7 +81,7 @@ fn step(
         }
         ConnectionState::BlockedHandshake => Need::More,
         ConnectionState::WriteTraffic(_) => Need::Done,
-        _ => return Err(broken("a peer that ends or speaks before it was greeted")),
+        _ => return Err(broken("the peer closed or sent data before the greeting")),
     };
     Ok((discard, need))
 }

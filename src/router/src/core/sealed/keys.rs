@@ -79,7 +79,7 @@ impl Keys {
         self.opened = self
             .opened
             .checked_add(1)
-            .ok_or_else(|| broken("a key used too often"))?;
+            .ok_or_else(|| broken("the TLS key usage limit was reached"))?;
         match (plain.typ, plain.payload) {
             (ContentType::ApplicationData, data) => Ok(Opened::Data(data)),
             (ContentType::Handshake, messages) => self.handshake(messages),
@@ -93,12 +93,12 @@ impl Keys {
         let mut answer = false;
         while !messages.is_empty() {
             let [kind, a, b, c, rest @ ..] = messages else {
-                return Err(broken("a torn handshake message"));
+                return Err(broken("a truncated handshake message"));
             };
             let len = usize::try_from(u32::from_be_bytes([0, *a, *b, *c])).unwrap_or(usize::MAX);
             let (payload, rest) = rest
                 .split_at_checked(len)
-                .ok_or_else(|| broken("a torn handshake message"))?;
+                .ok_or_else(|| broken("a truncated handshake message"))?;
             messages = rest;
             match (*kind, payload) {
                 (NEW_SESSION_TICKET, ticket) => self.connection.handle_new_session_ticket(ticket).map_err(tls)?,
@@ -147,7 +147,7 @@ impl Keys {
         let next = self
             .sealed
             .checked_add(1)
-            .ok_or_else(|| broken("a key used too often"))?;
+            .ok_or_else(|| broken("the TLS key usage limit was reached"))?;
         let record = self.sealer.encrypt(message, self.sealed).map_err(tls)?;
         self.sealed = next;
         Ok(record.encode())

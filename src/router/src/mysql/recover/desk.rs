@@ -27,10 +27,10 @@ pub(super) struct Pending {
     pub(super) why: String,
 }
 
-const AT_WORK: &str = "its old connection is still at work on the primary";
+const AT_WORK: &str = "its old connection is still active on the primary";
 const BLIND: &str = "the router's account does not see whether the old connection is gone (it needs PROCESS)";
 const PARTIAL: &str = "it changed a non-transactional table, possibly only in part";
-const FAILED: &str = "it failed after a part of its effect";
+const FAILED: &str = "it failed after being partially applied";
 const FOREIGN: &str =
     "another cluster's binlog was imported, and its sequence numbers hide to which epoch a transaction belongs";
 const OTHER_FORM: &str = "it is logged in another form than expected";

@@ -55,7 +55,7 @@ pub(crate) fn decide(needs: &Needs, standing: &Standing<'_>) -> Decision {
     if standing.reading {
         return match needs.within {
             Within::End => primary("ends the read-only transaction on the replica"),
-            Within::Beside => primary("the primary's business, beside the read-only transaction on the replica"),
+            Within::Beside => primary("runs on the primary, outside the read-only transaction on the replica"),
             Within::Part | Within::Several => replica("a read-only transaction is open on a replica"),
         };
     }
@@ -113,12 +113,12 @@ fn wished(place: WishPlace, needs: &Needs, standing: &Standing<'_>) -> Decision 
     let to = |side, node, why| Decision { side, node, why };
     let begins = needs.effect == Effect::Begin;
     match place {
-        WishPlace::Primary => to(Side::Primary, None, "a hint says so"),
-        _ if begins && !standing.pins.none() => to(Side::Primary, None, "a pin holds all of a transaction"),
+        WishPlace::Primary => to(Side::Primary, None, "requested by a hint"),
+        _ if begins && !standing.pins.none() => to(Side::Primary, None, "a pin applies to the whole transaction"),
         _ if asks_for_variable(needs, standing.pins) => to(Side::Primary, None, Pin::UserVariable.name()),
         _ if writes => to(Side::Primary, None, "a hint cannot send a write to a replica"),
-        WishPlace::Replica => to(Side::Replica, None, "a hint says so"),
-        WishPlace::Last => to(standing.last, None, "a hint says so"),
+        WishPlace::Replica => to(Side::Replica, None, "requested by a hint"),
+        WishPlace::Last => to(standing.last, None, "requested by a hint"),
         WishPlace::Node(node) => to(Side::Replica, Some(node), "a hint names the node"),
     }
 }

@@ -236,7 +236,7 @@ fn with_columns(reply: Reply, backend: &mut Backend, state: &State, job: &Job) -
 }
 
 /// A server does not take over a piece of the session's state.
-pub(super) const STATE_REFUSED: Malformed = Malformed("the server refuses a piece of the session's state");
+pub(super) const STATE_REFUSED: Malformed = Malformed("the server refused to restore the session state");
 
 /// Why a server does not have a statement.
 pub(super) enum Unprepared {

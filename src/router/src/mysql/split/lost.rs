@@ -61,7 +61,7 @@ impl Session {
             session = self.card.id,
             ?side,
             ?lost,
-            "a server was lost under a command"
+            "a server was lost during a command"
         );
         let (epoch, thread) = self
             .backend(side)
@@ -317,7 +317,7 @@ impl Session {
     /// One loss after the other.
     pub(super) async fn lost_too_often<T: Default>(&mut self) -> Result<T, End> {
         self.state.transaction_over();
-        self.no_server("the servers were lost again and again while this statement was tried")
+        self.no_server("the server was lost on every retry of this statement")
             .await
     }
 }

@@ -26,7 +26,7 @@ pub(super) enum NoBackend {
     Crowded(NodeId),
     #[error("{node}: {source}")]
     Login { node: NodeId, source: LoginError },
-    #[error("{0} does not have the accounts of now yet")]
+    #[error("{0} has not replicated the latest account changes yet")]
     Behind(NodeId),
 }
 

@@ -68,7 +68,7 @@ impl Split {
         };
         match greeted {
             Ok(greeted) => Box::pin(self.hold_session(greeted, card, peer, (address, local))).await,
-            Err(error) => tracing::debug!(%address, %error, "a client did not get in"),
+            Err(error) => tracing::debug!(%address, %error, "a client login failed"),
         }
         drop(slot);
     }

@@ -184,7 +184,7 @@ pub(super) enum End {
     #[error("killed")]
     Killed,
     /// What the client was told last cannot be continued.
-    #[error("a reply was torn: {0}")]
+    #[error("a reply was truncated: {0}")]
     Torn(String),
     /// The client was told so.
     #[error("{0}")]

@@ -158,7 +158,7 @@ pub(super) fn statement<'a>(verb: u64, lexer: &mut Lexer<'a>, scan: &mut Scan<'a
             (Class::Write(WriteKind::Ddl), "changes schema, tables or accounts")
         }
         RESET | PURGE | CHANGE | STOP | SHUTDOWN | BINLOG | CACHE => {
-            (Class::Write(WriteKind::Other), "runs the server")
+            (Class::Write(WriteKind::Other), "administers the server")
         }
         DO => {
             scan.facts.add(Facts::MAY_WRITE);

@@ -56,7 +56,7 @@ pub(super) fn explain<'a>(lexer: &mut Lexer<'a>, scan: &mut Scan<'a>) -> Decisio
     options(lexer);
     let Some(token) = lexer.peek() else { return UNKNOWN };
     if token.is("FOR") {
-        return (Class::ReadPrimary, "asks for another connection");
+        return (Class::ReadPrimary, "refers to another connection");
     }
     if !starts_explained(lexer) {
         // A table, perhaps a column of it.

@@ -33,8 +33,8 @@ const SPECIAL: [(&str, Call); 18] = [
     ("CONNECTION_ID", Call::ConnectionId),
     ("FOUND_ROWS", Call::Last("FOUND_ROWS()")),
     ("GET_LOCK", Call::TakesLock),
-    ("IS_FREE_LOCK", Call::Primary("asks for a user lock")),
-    ("IS_USED_LOCK", Call::Primary("asks for a user lock")),
+    ("IS_FREE_LOCK", Call::Primary("queries a user lock")),
+    ("IS_USED_LOCK", Call::Primary("queries a user lock")),
     ("LASTVAL", Call::Primary("the last value of a sequence")),
     ("LAST_INSERT_ID", Call::Primary("LAST_INSERT_ID()")),
     ("LOAD_FILE", Call::Primary("reads a file of the server")),
@@ -111,7 +111,7 @@ pub(super) fn system_variable(name: &[u8]) -> Call {
         LAST_GTI => Call::Primary("@@last_gtid"),
         WARNING_ | ERROR_CO => Call::Last("@@warning_count, @@error_count"),
         READ_ONL => Call::Primary("asks whether the server is read-only"),
-        IN_TRANS => Call::Primary("asks for the transaction"),
+        IN_TRANS => Call::Primary("queries the transaction state"),
         _ if super::word::is_any(name, &["INNODB_READ_ONLY", "TX_READ_ONLY", "TRANSACTION_READ_ONLY"]) => {
             Call::Primary("asks whether the server is read-only")
         }

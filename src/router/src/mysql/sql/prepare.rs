@@ -39,6 +39,6 @@ pub(super) fn deallocate<'a>(lexer: &mut Lexer<'a>) -> Decision<'a> {
     }
     let name = lexer.next().and_then(|token| token.name()).filter(|_| lexer.at_end());
     name.map_or(UNKNOWN, |name| {
-        (Class::TextDeallocate { name }, "forgets a prepared statement")
+        (Class::TextDeallocate { name }, "deallocates a prepared statement")
     })
 }

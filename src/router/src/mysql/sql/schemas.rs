@@ -6,7 +6,7 @@ use super::word::{is, is_any};
 
 const INFORMATION_SCHEMA: &str = "INFORMATION_SCHEMA";
 /// Why a read of such a table goes where the last statement ran.
-pub(crate) const OF_ITS_CONNECTION: &str = "what one connection has done";
+pub(crate) const OF_ITS_CONNECTION: &str = "per-connection statistics";
 /// Schemas of which every table does: also `mysql`, whose events are off on replicas and whose logs are each server's own.
 const OF_SERVERS: [&str; 3] = ["PERFORMANCE_SCHEMA", "SYS", "MYSQL"];
 

@@ -80,7 +80,7 @@ fn scoped<'a>(first: &super::lex::Token<'a>, lexer: &mut Lexer<'a>) -> Decision<
         return (Class::ReadLast, "counters of one connection");
     }
     if session {
-        return (Class::ReadPrimary, "many variables are the server's own");
+        return (Class::ReadPrimary, "many variables are server-specific");
     }
     (Class::Read, "only reads")
 }

@@ -14,7 +14,7 @@ pub(super) fn begin<'a>(begin: bool, lexer: &mut Lexer<'a>) -> Decision<'a> {
         return ended(lexer, Class::Begin(Begin::default()), "starts a transaction");
     }
     if !lexer.eat("TRANSACTION") {
-        return (Class::Write(WriteKind::Other), "runs the server");
+        return (Class::Write(WriteKind::Other), "administers the server");
     }
     let mut started = Begin::default();
     loop {

@@ -300,10 +300,10 @@ impl Facts {
         (Self::RETURNING, "returns rows of a write"),
         (Self::SET_STATEMENT, "runs under SET STATEMENT"),
         (Self::CHANGES_BINLOGGING, "changes what is in the binlog"),
-        (Self::ONE_LOCK_CALL, "says what became of one user lock"),
+        (Self::ONE_LOCK_CALL, "reports the state of one user lock"),
         (Self::RELEASES_ALL_LOCKS, "releases all user locks"),
         (Self::CLOSES_HANDLER, "closes a handler"),
-        (Self::ASKS_LAST, "asks for what the last statement left"),
+        (Self::ASKS_LAST, "depends on the previous statement"),
         (Self::SEEKS_NULL, "seeks a NULL"),
         (Self::FLUSHES_STATUS, "sets its counters to zero"),
     ];

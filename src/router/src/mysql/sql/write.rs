@@ -33,7 +33,7 @@ pub(super) fn change<'a>(verb: u64, lexer: &mut Lexer<'a>, scan: &Scan<'a>) -> D
 
 fn load<'a>(lexer: &mut Lexer<'a>) -> Decision<'a> {
     if !lexer.eat("DATA") && !lexer.eat("XML") {
-        return (Class::Write(WriteKind::Other), "runs the server");
+        return (Class::Write(WriteKind::Other), "administers the server");
     }
     let _ = lexer.eat("LOW_PRIORITY") || lexer.eat("CONCURRENT");
     let local = lexer.eat("LOCAL");
@@ -58,7 +58,7 @@ pub(super) fn locks<'a>(verb: u64, lexer: &mut Lexer<'a>, scan: &mut Scan<'a>) -
             } else if !lexer.eat("GLOBAL") && lexer.any(|token| token.is("STATUS")) {
                 scan.facts.add(Facts::FLUSHES_STATUS);
             }
-            (Class::Write(WriteKind::Other), "runs the server")
+            (Class::Write(WriteKind::Other), "administers the server")
         }
     }
 }

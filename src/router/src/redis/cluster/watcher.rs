@@ -215,7 +215,7 @@ impl Watcher {
     fn take_back(&mut self, Asked { address, answer, .. }: Asked) -> Option<Said> {
         self.busy.remove(&address);
         let (known, said) = answer
-            .inspect_err(|error| tracing::debug!(address, %error, "a Redis node does not tell"))
+            .inspect_err(|error| tracing::debug!(address, %error, "a Redis node did not return the topology"))
             .ok()?;
         self.idle.insert(address, known);
         self.cluster.note_answer(&said.address);

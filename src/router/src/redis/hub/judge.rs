@@ -156,7 +156,7 @@ impl Hub {
             self.set_ttls(&ticket);
         }
         if matches!(why, Lost::Silent) && ticket.again != Again::Never {
-            return ticket.refuse(&format!("CLUSTERDOWN {why}; `quorate status` says more"));
+            return ticket.refuse(&format!("CLUSTERDOWN {why}; see `quorate status`"));
         }
         if sent && ticket.again == Again::Never {
             self.metrics.uncertain.increment(1);

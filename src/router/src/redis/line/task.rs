@@ -211,7 +211,7 @@ impl Line {
                 continue;
             }
             let Some((_, asked)) = carrier.asked.front_mut() else {
-                return Err(Lost::Gone("it answered what nobody had asked".to_owned()));
+                return Err(Lost::Gone("it sent an unsolicited reply".to_owned()));
             };
             if asked.before > 0 {
                 asked.before -= 1;
@@ -282,7 +282,7 @@ impl Line {
         } else if let Some(since) = carrier.silent {
             self.silent.store(now.since(since) > DOUBTED, Ordering::Relaxed);
             if self.lane.role == Role::Replica && now.since(since) > REPLICA_SILENCE {
-                return Some(Lost::Gone("the replica says nothing".to_owned()));
+                return Some(Lost::Gone("the replica does not respond".to_owned()));
             }
             if now.since(since) > SILENCE_MAX {
                 return Some(Lost::Silent);

@@ -46,7 +46,7 @@ impl Session {
                 match self.ask_node(&node, request).await {
                     Ok((alone, reply)) if !is_elsewhere(&reply) => return Ok((alone, reply)),
                     Ok((_, reply)) if reply.starts_with(b"-ASK ") || reply.starts_with(b"-TRYAGAIN ") => {
-                        said = Some("this slot is half moved".to_owned());
+                        said = Some("this slot is partially migrated".to_owned());
                     }
                     Ok(_) => {}
                     Err(Lost::Refused(text)) => return Err(error(&text)),
@@ -59,7 +59,7 @@ impl Session {
             }
             if self.hub.clock.now() >= until {
                 let why = said.as_deref().unwrap_or("no master serves this");
-                return Err(error(&format!("CLUSTERDOWN {why}; `quorate status` says more")));
+                return Err(error(&format!("CLUSTERDOWN {why}; see `quorate status`")));
             }
             self.hub.cluster.look_again().await;
             sleep(RETRY).await;
@@ -171,7 +171,7 @@ impl Session {
                 }
                 Err(Lost::Refused(text)) => return Ok(error(&text)),
                 Ok(_) | Err(_) if matches!(self.manner, Manner::Cache { .. }) => {
-                    return Ok(error("CLUSTERDOWN the cache cannot be asked now"));
+                    return Ok(error("CLUSTERDOWN the cache is unavailable"));
                 }
                 // The next master gets its own `wait_ms` to find a replica.
                 Ok(_) | Err(_) => refused_until = None,
@@ -184,7 +184,7 @@ impl Session {
                 // Longer than other commands: an idle worker loses nothing by waiting, and Celery's ends at an error.
                 if now >= self.until(due).max(due.after(SILENCE_MAX)) {
                     return Ok(error(
-                        "CLUSTERDOWN no master serves this key, or its slot is half moved; `quorate status` says more",
+                        "CLUSTERDOWN no master serves this key, or its slot is partially migrated; see `quorate status`",
                     ));
                 }
                 waited = Some(now.since(began));

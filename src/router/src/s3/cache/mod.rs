@@ -190,7 +190,7 @@ impl Cache {
     }
 
     fn complain(&self, error: &io::Error) {
-        tracing::warn!(dir = %self.dir.display(), %error, "a copy of an object cannot be kept");
+        tracing::warn!(dir = %self.dir.display(), %error, "cannot cache an object");
     }
 
     /// Registers a request before it is sent. Returns `None` unless it reads from a cached bucket.

@@ -138,7 +138,7 @@ async fn copy_users(session: &Session<'_>, new: &str, sights: &Sights) {
                 .host
                 .note(format!("{new} gets the ACL users {} of {master}", names.join(", ")));
             if server.save_users().await.is_err() && !client.parent(new).await.is_some_and(|it| it.is_there) {
-                session.host.warn("warning: `ACL SAVE` failed there: put them into its configuration, or it forgets them at its restart".to_owned());
+                session.host.warn("warning: `ACL SAVE` failed on that node: add the users to its configuration, or a restart loses them".to_owned());
             }
         }
         Err(error) => session.host.warn(format!(
@@ -157,7 +157,7 @@ async fn known(session: &Session<'_>, node: &NodeId) -> Result<Sights, Operation
         }
         session.pause(POLL_PAUSE).await?;
     }
-    let remedy = "see whether the nodes reach each other's bus port, which is 10000 above the port for clients";
+    let remedy = "check that the nodes reach each other's cluster bus port (client port + 10000)";
     Err(OperationError::failed(
         format!("{node} has not completed the handshake with the other nodes"),
         remedy,

@@ -27,7 +27,7 @@ impl AtRisk {
             && let Ok((file, saved)) = save(session, "quorate-moving-", &Vec::from_iter(&keys))
         {
             session.host.warn(format!(
-                "{saved} keys were on their way; should this command be killed, `redis-cli -c` restores missing ones from {}",
+                "{saved} keys were being migrated; if this command is killed, `redis-cli -c` restores missing ones from {}",
                 file.display()
             ));
             self.files.push(file);
@@ -61,10 +61,7 @@ fn report(
         remove_files();
         return Ok(());
     }
-    let what = format!(
-        "{} keys that were on their way are not known to have arrived",
-        unconfirmed.len()
-    );
+    let what = format!("{} migrating keys are not known to have arrived", unconfirmed.len());
     let (host, port) = session
         .seeds
         .first()

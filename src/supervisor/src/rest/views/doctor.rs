@@ -99,7 +99,7 @@ fn of_links(machine: &Machine, now: Moment) -> Vec<FindingView> {
             "supervisor.cut_off",
             SeverityView::Warning,
             problem,
-            "failover: it cannot tell whether these nodes live",
+            "failover: it cannot tell whether these nodes are up",
             "check the network between them, and `supervisors` in the agents' configuration",
         )
     }));
@@ -118,7 +118,7 @@ fn of_links(machine: &Machine, now: Moment) -> Vec<FindingView> {
             SeverityView::Critical,
             problem,
             "availability: it refuses every client whose password it does not know yet",
-            "if nothing is found of the routers' account at a node, put the right password into that router's `service.password_file`",
+            "unless a node has a finding about the routers' account, correct the password in that router's `service.password_file`",
         )
     }));
     findings.extend(machine.router_disks(now).map(|problem| {
@@ -126,7 +126,7 @@ fn of_links(machine: &Machine, now: Moment) -> Vec<FindingView> {
             "router.disk",
             SeverityView::Warning,
             problem,
-            "availability: failovers wait for the old primary's lease, and restarted without supervisors it may serve nobody",
+            "availability: failovers wait for the old primary's lease, and after a restart without supervisors it may serve no clients",
             "make room on the disk with the router's `state_file`, or repair that disk",
         )
     }));
@@ -235,7 +235,7 @@ fn of_supervisors(machine: &impl Voter, group: &Group) -> Vec<FindingView> {
                 disk.used_percent()
             ),
             "failover: a supervisor that cannot write its log has no vote",
-            "make room there, or enlarge the file system; never delete files of the log",
+            "free disk space, or enlarge the file system; never delete Raft log files",
         )
     });
     let unwritable = group.bad_disks.iter().map(|problem| {
@@ -309,7 +309,7 @@ fn of_plan(machine: &Machine, plan: &Plan, now: Moment, group: &Group) -> Vec<Fi
             "writes.unprotected",
             SeverityView::Critical,
             problem,
-            "durability: what it confirms alone is gone if its disk or its machine is lost",
+            "durability: unreplicated writes are lost if its disk or machine is lost",
             "get the other nodes healthy; `quorate status` shows what each of them waits for",
         )
     }));
@@ -318,7 +318,7 @@ fn of_plan(machine: &Machine, plan: &Plan, now: Moment, group: &Group) -> Vec<Fi
             "peer.twice",
             SeverityView::Critical,
             status::twice(peer),
-            "fenced reads: what one of them confirms is taken for the other's word",
+            "fenced reads: an epoch confirmed by one process counts for both",
             "give one of them another id, with a certificate of its own (`quorate pki`)",
         ));
     }

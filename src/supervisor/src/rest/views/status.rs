@@ -208,7 +208,7 @@ pub(super) fn stale(router: &RouterStatus, epoch: u64) -> Option<String> {
     let (id, ms) = (&router.id, router.silent_ms?);
     (ms > ROUTER_SILENT_AFTER_MS && router.confirmed? < epoch).then(|| {
         format!(
-            "router {id} was not heard of for {} s, and may have missed epoch {epoch}",
+            "router {id} has not reported for {} s, and may have missed epoch {epoch}",
             ms / 1000
         )
     })
@@ -227,7 +227,7 @@ pub(super) fn remedy(blocked: &Blocked, group: &Group) -> Option<String> {
     if group.has_majority() || group.is_left_out() {
         return blocked.remedy.clone();
     }
-    let first = "first bring a majority of the supervisors back: without it no agent that was restarted is let in, and no rebuild begins";
+    let first = "first bring a majority of the supervisors back: without it restarted agents cannot rejoin, and no rebuild begins";
     Some(
         blocked
             .remedy
@@ -241,7 +241,7 @@ pub(super) fn all_silent(machine: &Machine, now: Moment) -> Option<String> {
     let ms = millis(machine.routers_silence(now)?);
     (ms > ROUTER_SILENT_AFTER_MS).then(|| {
         format!(
-            "no router was heard of for {} s: start one, or check its network",
+            "no router has reported for {} s: start one, or check its network",
             ms / 1000
         )
     })
@@ -249,7 +249,7 @@ pub(super) fn all_silent(machine: &Machine, now: Moment) -> Option<String> {
 
 /// Two processes under one id, in words.
 pub(super) fn twice(peer: &str) -> String {
-    format!("two processes run as {peer}: each ends the other's link, again and again")
+    format!("two processes run as {peer}: they keep replacing each other's connection")
 }
 
 /// Whether writes and failovers are possible, where they are not.
@@ -274,9 +274,9 @@ fn service(blocked: Option<&Blocked>, group: &Group, state: &State) -> impl Iter
     });
     let blocked = blocked.map(move |blocked @ Blocked { why, .. }| match remedy(blocked, group) {
         Some(remedy) => format!("{why}; {remedy}"),
-        None if paused => format!(
-            "{why}; in the pause only the same primary may open again, and nobody else: `quorate resume` ends that"
-        ),
+        None if paused => {
+            format!("{why}; while paused, only the same primary may reopen: run `quorate resume` to allow a failover")
+        }
         None if group.view.quorum => format!("{why}; `quorate explain` says what the supervisors wait for"),
         None => why.clone(),
     });
@@ -329,7 +329,7 @@ pub(super) fn cuts(machine: &Machine, now: Moment) -> Vec<String> {
     let by_supervisor = cuts.chunk_by(|one, other| one.0 == other.0).map(|cuts| {
         let nodes: Vec<&str> = cuts.iter().map(|(_, node)| node.as_str()).collect();
         format!(
-            "supervisor {} does not hear {}, while another supervisor does",
+            "supervisor {} gets no reports from {}, while another supervisor does",
             cuts[0].0,
             nodes.join(", ")
         )
@@ -343,7 +343,7 @@ pub(super) fn alone(state: &State, group: &Group) -> Option<String> {
     let is_alone = state.phase == Phase::Open && state.unprotected && state.ack_set.is_empty();
     if is_alone {
         return Some(format!(
-            "{primary} has no replica: what it has confirmed since it lost the last one is nowhere else"
+            "{primary} has no replica: it holds the only copy of writes since its last replica was lost"
         ));
     }
     let (node, rebuild) = state.rebuilds.iter().find(|(_, rebuild)| rebuild.unprotected)?;

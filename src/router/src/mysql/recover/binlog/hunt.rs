@@ -19,7 +19,7 @@ const UNANNOTATED: &str = "a transaction in the binlog does not carry its statem
                            (binlog_annotate_row_events, replicate_annotate_row_events and binlog_format=ROW must be on everywhere)";
 const COMPRESSED: &str = "a statement in the binlog is compressed";
 const HIDDEN: &str = "a trigger or a function wrote first, and its text is in the binlog in place of the statement's";
-const INCIDENT: &str = "the binlog has a hole";
+const INCIDENT: &str = "the binlog has a gap";
 
 /// What was found of one marker.
 #[derive(Debug, PartialEq, Eq)]

@@ -58,7 +58,7 @@ async fn nothing_is_claimed_that_the_binlog_does_not_prove() {
     // As long as its connection is there, it may still commit.
     let (patient, _tasks) = resolver(here(&lab, u64::MAX), BRIEFLY);
     let verdict = patient.ask(asked(&lab, &session, start)).await;
-    assert!(is_unprovable(&verdict, "still at work"), "{verdict:?}");
+    assert!(is_unprovable(&verdict, "still active"), "{verdict:?}");
 
     // A commit that waits for its replica outlives its client, and is not durable before the replica has it.
     lab.replica.ask("STOP SLAVE IO_THREAD").await;
@@ -67,7 +67,7 @@ async fn nothing_is_claimed_that_the_binlog_does_not_prove() {
     assert!(sent.is_err(), "it must wait for the replica");
     drop(session);
     let verdict = patient.ask(question).await;
-    assert!(is_unprovable(&verdict, "still at work"), "{verdict:?}");
+    assert!(is_unprovable(&verdict, "still active"), "{verdict:?}");
     lab.replica.ask("START SLAVE").await;
     let (late, _tasks) = resolver(here(&lab, u64::MAX), Duration::from_secs(20));
     let verdict = late.ask(question).await;

@@ -50,7 +50,7 @@ pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
             "no_successor",
             SeverityView::Warning,
             forecast.note.clone(),
-            "availability: if the primary's machine were lost now, nobody could take over; a server that merely crashes comes back and goes on",
+            "availability: no replica could take over if the primary's machine were lost; a crashed server is still restarted",
             "fix the cause; `quorate status` shows the replicas' condition",
         ));
     }
@@ -80,11 +80,11 @@ fn foreign_numbers(status: &ClusterStatus) -> Option<FindingView> {
             "numbers.foreign",
             SeverityView::Notice,
             format!(
-                "sequence numbers of epoch {} in epoch {}: somebody brought in another cluster's binlog",
+                "sequence numbers of epoch {} in epoch {}: another cluster's binlog was imported",
                 Epoch::of_seq(last),
                 status.epoch
             ),
-            "an invisible failover: a write whose reply is lost gets error 1180 instead of its result, until the epochs have caught up",
+            "transparent failover: a write whose reply is lost gets error 1180 instead of its result, until the epochs have caught up",
             "nothing to do. Next time leave the numbers out: `mariadb-binlog ... | grep -v gtid_seq_no`",
         )
     })
@@ -134,13 +134,10 @@ fn condition(
 ) -> Option<(&'static str, &'static str)> {
     Some(match state {
         NodeStateView::Healthy => return None,
-        NodeStateView::Silent => (
-            "silent",
-            "see that its machine and its agent run, and the network between",
-        ),
+        NodeStateView::Silent => ("silent", "check its machine, its agent and the network"),
         NodeStateView::Down => (
             "down",
-            "its agent starts it again; if it does not come up, see the server's log",
+            "its agent restarts it; if it does not come up, see the server's log",
         ),
         // MariaDB's own error text.
         NodeStateView::Stuck if note.contains("Access denied") => (
@@ -167,7 +164,7 @@ fn condition(
             "rebuilding",
             "fix the cause, and the rebuild is retried; `quorate rebuild --cancel` with its name lets it go on with the data that it has",
         ),
-        NodeStateView::Rebuilding => ("rebuilding", "wait; `quorate status` shows how far it is"),
+        NodeStateView::Rebuilding => ("rebuilding", "wait; `quorate status` shows the progress"),
         NodeStateView::Unknown => ("unknown", "ask the leader, once there is one"),
         NodeStateView::Joining => (
             "joining",
@@ -182,14 +179,14 @@ const fn lost_with(role: NodeRoleView, state: NodeStateView) -> &'static str {
         (NodeRoleView::Primary, NodeStateView::Silent) => {
             "availability: if it is gone, writes wait for a successor; they go on if it is only cut off from the supervisors"
         }
-        (_, NodeStateView::Unknown) => "none that is known: this supervisor cannot judge the node",
+        (_, NodeStateView::Unknown) => "unknown: this supervisor cannot assess the node",
         (NodeRoleView::Primary, _) => "availability: writes wait until it serves, or another node has taken over",
         (_, NodeStateView::Lagging) => {
             "speed: reads go to other nodes, and if it took over it would first have to apply what it lacks"
         }
         // What it has received counts, applied or not.
         (_, NodeStateView::Stuck) => {
-            "availability: it serves nobody; a replica could take over only once it has applied what it received"
+            "availability: it serves no clients; a replica can take over only after applying its relay log"
         }
         (_, NodeStateView::Silent) => {
             "availability: it cannot take over, and acknowledges no writes unless it is only cut off from the supervisors"
@@ -235,10 +232,10 @@ fn of_supervisor(supervisor: &SupervisorStatus, quorum: bool) -> Option<FindingV
     let is_heard = silent_ms.is_some_and(|ms| ms < millis(SILENT_AFTER));
     let straggles = *role == MemberRole::Unreachable && is_heard;
     let what = match (role, silent_ms) {
-        _ if straggles => format!("supervisor {id} is heard, but the leader's log does not reach it"),
-        (MemberRole::Unreachable, Some(ms)) => format!("supervisor {id} was not heard of for {} s", ms / 1000),
-        (MemberRole::Unreachable, None) => format!("supervisor {id} was never heard of"),
-        (MemberRole::Absent, _) => format!("supervisor {id} is configured, and no member of the group"),
+        _ if straggles => format!("supervisor {id} is connected, but the leader's log does not reach it"),
+        (MemberRole::Unreachable, Some(ms)) => format!("supervisor {id} has not reported for {} s", ms / 1000),
+        (MemberRole::Unreachable, None) => format!("supervisor {id} has never reported"),
+        (MemberRole::Absent, _) => format!("supervisor {id} is configured but is not a Raft member"),
         (MemberRole::Learner, _) => format!("supervisor {id} has no vote yet"),
         (MemberRole::Leader | MemberRole::Follower, _) => return None,
     };
@@ -291,12 +288,12 @@ fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView, settled: bool)
             SeverityView::Warning,
             problem,
             "availability: if it still runs and has missed it, its clients can neither read nor write",
-            "see its log and the network between it and the supervisors; one that is gone for good is forgotten by itself",
+            "check its log and its network to the supervisors; a permanently lost router is removed automatically",
         ));
     }
     let problem = match (silent_ms, confirmed, held) {
-        (None, _, _) => format!("router {id} was not heard of here"),
-        (Some(ms), _, _) if *ms > ROUTER_SILENT_AFTER_MS => format!("router {id} was not heard of for {} s", ms / 1000),
+        (None, _, _) => format!("router {id} has not reported here"),
+        (Some(ms), _, _) if *ms > ROUTER_SILENT_AFTER_MS => format!("router {id} has not reported for {} s", ms / 1000),
         (_, Some(confirmed), _) if phase == PhaseView::Open && *confirmed < epoch => {
             return Some(found(
                 "router.unconfirmed",
@@ -306,7 +303,7 @@ fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView, settled: bool)
                     SeverityView::Notice
                 },
                 unconfirmed(router, epoch)?,
-                "speed: a failover waits until the old primary's lease has ended",
+                "speed: a failover waits until the old primary's lease has expired",
                 "see its log, and the disk with its state file",
             ));
         }
@@ -327,7 +324,7 @@ fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView, settled: bool)
         SeverityView::Notice,
         problem,
         "none for the data. Its clients go on with the last route table if it runs and reaches the nodes; otherwise they wait",
-        "if it should be there, see its log and the network; one that is gone for good is forgotten by itself",
+        "if it should be running, check its log and the network; a permanently lost router is removed automatically",
     ))
 }
 
