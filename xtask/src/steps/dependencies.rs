@@ -14,7 +14,7 @@ use crate::context::Context;
 use crate::outcome::Outcome;
 
 /// A crate of the workspace and the crates of the workspace it may depend on.
-const ARROWS: [(&str, &[&str]); 15] = [
+const ARROWS: [(&str, &[&str]); 17] = [
     (TEST_KIT, &[]),
     ("quorate-model", &[]),
     ("quorate-fs", &[]),
@@ -65,8 +65,33 @@ const ARROWS: [(&str, &[&str]); 15] = [
         ],
     ),
     (
+        "quorate-backup",
+        &[
+            "quorate-api",
+            "quorate-dns",
+            "quorate-fs",
+            "quorate-mariadb",
+            "quorate-model",
+            "quorate-planner",
+            "quorate-redis",
+            "quorate-seaweedfs",
+        ],
+    ),
+    (
+        "quorate-adopt",
+        &[
+            "quorate-api",
+            "quorate-dns",
+            "quorate-fs",
+            "quorate-mariadb",
+            "quorate-model",
+        ],
+    ),
+    (
         "quorate",
         &[
+            "quorate-adopt",
+            "quorate-backup",
             "quorate-agent",
             "quorate-api",
             "quorate-dns",

@@ -1,0 +1,1 @@
+//! Migration of a running MariaDB server into a tier.

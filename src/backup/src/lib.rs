@@ -1,0 +1,1 @@
+//! The backup repository, the backup worker and restores.
