@@ -4,10 +4,10 @@ use std::io;
 use std::path::Path;
 
 use sha1::{Digest as _, Sha1};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 
-use crate::secrets::{Account, Password};
+use crate::secrets::Account;
 
 /// The protocol of 4.1, an answer of twenty bytes, a named method; the first bit says that no bits of MariaDB's own follow.
 const CAPABILITIES: u32 = 0x0000_0001 | 0x0000_0200 | 0x0000_8000 | 0x0008_0000;
@@ -20,7 +20,7 @@ const METHOD: &[u8] = b"mysql_native_password\0";
 
 /// A connection after its login.
 #[derive(Debug)]
-pub struct Raw(UnixStream);
+pub struct Raw<S = UnixStream>(S);
 
 impl Raw {
     /// Logs in over the server's socket. Only accounts with a password of the native method, as all of Quorate's own are.
@@ -28,14 +28,28 @@ impl Raw {
     /// # Errors
     /// Nobody listens, or the server refuses.
     pub async fn log_in(socket: &Path, account: &Account) -> io::Result<Self> {
-        let mut stream = UnixStream::connect(socket).await?;
+        Self::over(
+            UnixStream::connect(socket).await?,
+            &account.user,
+            account.password.reveal(),
+        )
+        .await
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> Raw<S> {
+    /// Logs in with `mysql_native_password` on a new connection.
+    ///
+    /// # Errors
+    /// The server refuses, or the connection breaks.
+    pub async fn over(mut stream: S, user: &str, password: &str) -> io::Result<Self> {
         let greeting = read(&mut stream).await?;
         let scramble = greeted(&greeting.payload).ok_or_else(|| unexpected(&greeting.payload))?;
-        write(&mut stream, greeting.next, &login(account, &scramble)).await?;
+        write(&mut stream, greeting.next, &login(user, password, &scramble)).await?;
         let mut answer = read(&mut stream).await?;
         // The server prefers another method and asks for this one, with another scramble.
         if let Some(scramble) = switched(&answer.payload) {
-            let proof = proof(&account.password, &scramble);
+            let proof = proof(password, &scramble);
             write(&mut stream, answer.next, &proof).await?;
             answer = read(&mut stream).await?;
         }
@@ -47,7 +61,7 @@ impl Raw {
     ///
     /// # Errors
     /// The server refuses the statement, or the connection breaks.
-    pub async fn ask(self, sql: &str, command: &[u8]) -> io::Result<UnixStream> {
+    pub async fn ask(self, sql: &str, command: &[u8]) -> io::Result<S> {
         let Self(mut stream) = self;
         write(&mut stream, 0, &[&[COM_QUERY], sql.as_bytes()].concat()).await?;
         content(&read(&mut stream).await?.payload)?;
@@ -62,7 +76,7 @@ struct Packet {
     next: u8,
 }
 
-async fn read(stream: &mut UnixStream) -> io::Result<Packet> {
+async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Packet> {
     let mut header = [0; 4];
     stream.read_exact(&mut header).await?;
     let [a, b, c, number] = header;
@@ -78,7 +92,7 @@ async fn read(stream: &mut UnixStream) -> io::Result<Packet> {
     })
 }
 
-async fn write(stream: &mut UnixStream, number: u8, payload: &[u8]) -> io::Result<()> {
+async fn write(stream: &mut (impl AsyncWrite + Unpin), number: u8, payload: &[u8]) -> io::Result<()> {
     let [a, b, c, ..] = payload.len().to_le_bytes();
     stream.write_all(&[&[a, b, c, number], payload].concat()).await
 }
@@ -99,21 +113,21 @@ fn switched(answer: &[u8]) -> Option<[u8; 20]> {
     scramble.first_chunk().copied()
 }
 
-fn login(account: &Account, scramble: &[u8; 20]) -> Vec<u8> {
+fn login(user: &str, password: &str, scramble: &[u8; 20]) -> Vec<u8> {
     let mut login = CAPABILITIES.to_le_bytes().to_vec();
     login.extend((1_u32 << 24).to_le_bytes());
     login.push(COLLATION);
     login.extend([0; 23]);
-    login.extend(account.user.as_bytes());
+    login.extend(user.as_bytes());
     login.extend([0, 20]);
-    login.extend(proof(&account.password, scramble));
+    login.extend(proof(password, scramble));
     login.extend(METHOD);
     login
 }
 
 /// The hash of the password, hidden behind what only somebody who knows the stored hash can compute.
-fn proof(password: &Password, scramble: &[u8; 20]) -> [u8; 20] {
-    let hash = Sha1::digest(password.reveal());
+fn proof(password: &str, scramble: &[u8; 20]) -> [u8; 20] {
+    let hash = Sha1::digest(password);
     let mask = Sha1::new()
         .chain_update(scramble)
         .chain_update(Sha1::digest(hash))

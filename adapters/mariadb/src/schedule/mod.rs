@@ -16,7 +16,7 @@ mod log;
 mod record;
 mod resume;
 mod statement;
-mod words;
+pub mod words;
 
 use std::collections::BTreeMap;
 

@@ -5,7 +5,7 @@ use std::str::CharIndices;
 
 /// One word of a statement.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Token {
+pub enum Token {
     /// A keyword, a number or a plain name, as it was written.
     Word(String),
     /// Something in quotes, without them: a name or a text.
@@ -15,13 +15,15 @@ pub(super) enum Token {
 }
 
 /// The words of a statement, without its comments. The content of a comment that the server carries out (`/*! … */`) counts.
-pub(super) struct Words<'a> {
+#[derive(Debug)]
+pub struct Words<'a> {
     text: &'a str,
     letters: Peekable<CharIndices<'a>>,
 }
 
 impl<'a> Words<'a> {
-    pub(super) fn new(text: &'a str) -> Self {
+    /// Starts at the beginning of `text`.
+    pub fn new(text: &'a str) -> Self {
         Self {
             text,
             letters: text.char_indices().peekable(),
@@ -29,7 +31,7 @@ impl<'a> Words<'a> {
     }
 
     /// The next word in capitals, if it is one.
-    pub(super) fn word(&mut self) -> Option<String> {
+    pub fn word(&mut self) -> Option<String> {
         match self.next()? {
             Token::Word(word) => Some(word.to_ascii_uppercase()),
             Token::Quoted(_) | Token::Symbol(_) => None,
@@ -37,7 +39,7 @@ impl<'a> Words<'a> {
     }
 
     /// The next word as a name, quoted or not.
-    pub(super) fn name(&mut self) -> Option<String> {
+    pub fn name(&mut self) -> Option<String> {
         match self.next()? {
             Token::Word(name) | Token::Quoted(name) => Some(name),
             Token::Symbol(_) => None,
@@ -45,7 +47,7 @@ impl<'a> Words<'a> {
     }
 
     /// Passes over these keywords, if all of them are next.
-    pub(super) fn passes(&mut self, keywords: &[&str]) -> bool {
+    pub fn passes(&mut self, keywords: &[&str]) -> bool {
         let before = self.letters.clone();
         let all = keywords
             .iter()
@@ -57,7 +59,7 @@ impl<'a> Words<'a> {
     }
 
     /// Passes over this symbol, if it is next.
-    pub(super) fn passes_symbol(&mut self, symbol: char) -> bool {
+    pub fn passes_symbol(&mut self, symbol: char) -> bool {
         let before = self.letters.clone();
         let found = self.next() == Some(Token::Symbol(symbol));
         if !found {
