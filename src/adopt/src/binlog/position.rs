@@ -1,0 +1,43 @@
+//! Binlog positions, with one GTID for each replication domain.
+
+use quorate_model::{Gtid, GtidSet};
+
+use crate::error::{Error, Result};
+use crate::session::{Session, literal};
+
+pub(crate) fn parse(text: &str) -> Result<GtidSet> {
+    text.parse()
+        .map_err(|error| Error::failed(format!("invalid GTID position: {error}")))
+}
+
+pub(crate) fn advance(position: &mut GtidSet, gtid: Gtid) {
+    *position = position
+        .iter()
+        .filter(|old| old.domain != gtid.domain)
+        .chain([gtid])
+        .collect();
+}
+
+pub(crate) async fn current(session: &mut Session) -> Result<GtidSet> {
+    parse(&session.one::<String>("SELECT @@gtid_binlog_pos").await?)
+}
+
+/// Starts a transaction and returns the position that its snapshot corresponds to. Takes no lock.
+pub(crate) async fn snapshot(session: &mut Session) -> Result<GtidSet> {
+    session
+        .run("START TRANSACTION READ ONLY, WITH CONSISTENT SNAPSHOT")
+        .await?;
+    session.run("SAVEPOINT unlocked").await?;
+    let (_, file): (String, String) = session.one("SHOW STATUS LIKE 'binlog_snapshot_file'").await?;
+    let (_, offset): (String, u64) = session.one("SHOW STATUS LIKE 'binlog_snapshot_position'").await?;
+    parse(
+        &session
+            .one::<String>(&format!("SELECT BINLOG_GTID_POS({}, {offset})", literal(&file)))
+            .await?,
+    )
+}
+
+/// Keeps the snapshot, but releases the metadata locks of the tables read so far, which would block DDL.
+pub(crate) async fn release_tables(session: &mut Session) -> Result<()> {
+    session.run("ROLLBACK TO unlocked").await
+}
