@@ -57,7 +57,7 @@ pub(crate) struct Watched {
 #[derive(Debug, Clone, Default)]
 pub struct Client {
     pub(crate) account: Account,
-    tls: Option<Tls>,
+    pub(crate) tls: Option<Tls>,
     /// Carry what goes over encrypted connections; each ends with its connection.
     drivers: TaskTracker,
     /// Connections of the last looks, by address; none unless it is [persistent](Self::persistent).
@@ -158,7 +158,7 @@ impl Client {
     }
 
     /// The library's own limits begin after the login: a frozen server would never answer that.
-    async fn log_in<S>(&self, stream: S, answer_max: Duration) -> RedisResult<Watched>
+    pub(crate) async fn log_in<S>(&self, stream: S, answer_max: Duration) -> RedisResult<Watched>
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
