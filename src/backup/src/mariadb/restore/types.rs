@@ -1,0 +1,111 @@
+//! The inputs and the result of a MariaDB restore.
+
+use std::fmt;
+use std::path::PathBuf;
+
+use quorate_model::{Gtid, UnixMillis};
+use serde::Serialize;
+
+use super::Selection;
+use crate::mariadb::archive::Plan;
+use crate::repository::Lineage;
+use crate::rfc3339;
+
+/// Notes are part of a job's result, which must stay small.
+const NOTES_MAX: usize = 20;
+
+/// Where the scratch server runs.
+#[derive(Debug, Clone)]
+pub struct Workspace {
+    /// Needs room for one uncompressed base backup and its binlog.
+    pub directory: PathBuf,
+    /// An option file with settings that the data depends on, such as `lower_case_table_names` or plugins.
+    pub include: Option<PathBuf>,
+}
+
+/// The state to recover.
+#[derive(Debug, Clone, Copy)]
+pub struct Source<'a> {
+    /// Holds the files of the plan.
+    pub lineage: &'a Lineage,
+    /// The base backup, the binlog and the target.
+    pub plan: &'a Plan,
+    /// Scratch space.
+    pub workspace: &'a Workspace,
+}
+
+/// An administrator's login to the running cluster.
+#[derive(Clone)]
+pub struct Tier {
+    /// `host:port` of a router's tunnel.
+    pub address: String,
+    /// The account.
+    pub user: String,
+    /// Its password.
+    pub password: String,
+}
+
+/// A restore into the running cluster.
+#[derive(Debug, Clone)]
+pub struct Request {
+    /// The table or database, and its new name.
+    pub selection: Selection,
+    /// Existing objects may be replaced.
+    pub overwrite: bool,
+    /// Recover and count the rows, but do not write to the cluster.
+    pub dry_run: bool,
+}
+
+/// What was restored or checked.
+#[derive(Debug, Clone, Serialize)]
+pub struct Outcome {
+    /// The last transaction included.
+    pub gtid: Gtid,
+    /// The time of the restore point.
+    pub time: UnixMillis,
+    /// The number of tables.
+    pub tables: u64,
+    /// Their rows. [`into_directory`](super::into_directory) does not count them.
+    pub rows: u64,
+    /// Differences from the original that the operator should know about.
+    pub notes: Vec<String>,
+}
+
+impl Outcome {
+    pub(super) fn new(plan: &Plan) -> Self {
+        Self {
+            gtid: plan.target.gtid,
+            time: plan.target.time,
+            tables: 0,
+            rows: 0,
+            notes: Vec::new(),
+        }
+    }
+
+    pub(super) fn note(&mut self, text: impl AsRef<str>) {
+        match self.notes.len() {
+            ..NOTES_MAX => self.notes.push(text.as_ref().replace(char::is_control, " ")),
+            NOTES_MAX => self.notes.push("further notes are omitted".to_owned()),
+            _ => {}
+        }
+    }
+}
+
+impl fmt::Display for Outcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} table(s)", self.tables)?;
+        if self.rows > 0 {
+            write!(f, " with {} row(s)", self.rows)?;
+        }
+        write!(f, " as of {} (GTID {})", rfc3339(self.time), self.gtid)
+    }
+}
+
+impl fmt::Debug for Tier {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Tier")
+            .field("address", &self.address)
+            .field("user", &self.user)
+            .finish_non_exhaustive()
+    }
+}
