@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use quorate_api::clock::Clock;
 use quorate_api::link::{FailsafeAsk, FailsafeGrant, ToSupervisor, encode};
+use quorate_api::uplink::Frame;
 use quorate_mariadb::doctor::Role;
 use quorate_model::{AgentReport, DoorState, Progress, ServerState};
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
-use crate::host::links::Frame;
 use crate::host::peers::Peers;
 use crate::mariadb::door::Gate;
 use crate::mariadb::feed::Stream;

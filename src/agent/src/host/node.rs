@@ -11,6 +11,7 @@ use quorate_api::clock::Clock;
 use quorate_api::link::{FromSupervisor, Hello, PROTOCOL, Peer, ToSupervisor, encode};
 use quorate_api::log_limit::LogLimit;
 use quorate_api::tls::{Role, Tls, keep_fresh};
+use quorate_api::uplink::{Frame, Link};
 use quorate_model::agent::{Hold, ProcessState};
 use quorate_model::{ClusterId, UnixMillis};
 use tokio::net::TcpListener;
@@ -21,7 +22,6 @@ use tokio_util::task::TaskTracker;
 
 use super::endpoints::{self, Scrape};
 use super::error::ServeError;
-use super::links::{Frame, Link};
 use super::options::{LinkOptions, NodeOptions};
 use super::orders::{Order, Orders};
 

@@ -5,10 +5,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use quorate_api::backoff::Backoff;
-use quorate_api::chain;
-use quorate_api::link::{FromSupervisor, Hello, LinkError, Welcome, receive, receive_known, send};
-use quorate_api::tls::{Role, Tls, server_name};
 use quorate_dns::Freshness;
 use rustix::net::sockopt::set_tcp_user_timeout;
 use tokio::io::AsyncWriteExt as _;
@@ -19,26 +15,36 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_util::sync::CancellationToken;
 
+use crate::backoff::Backoff;
+use crate::chain;
+use crate::link::{FromSupervisor, Hello, LinkError, Welcome, receive, receive_known, send};
+use crate::tls::{Role, Tls, server_name};
+
 /// An encoded report; the newest replaces one that was not sent yet, since each says everything.
-pub(crate) type Frame = Arc<Vec<u8>>;
+pub type Frame = Arc<Vec<u8>>;
 
 const GREETING_MAX: Duration = Duration::from_secs(3);
 /// A supervisor that takes in nothing for this long is dialled anew.
 const STALLED_MS: u32 = 2_000;
 
-/// One link, of any engine's agent. `E` is what that agent receives.
-pub(crate) struct Link<E> {
-    pub(crate) address: String,
-    pub(crate) hello: Hello,
-    pub(crate) tls: Arc<Tls>,
-    pub(crate) reports: watch::Receiver<Option<Frame>>,
+/// One link of an agent or a backup worker. `E` is what it receives.
+pub struct Link<E> {
+    /// `host:port` of the supervisor's link port.
+    pub address: String,
+    /// The first frame of each connection.
+    pub hello: Hello,
+    /// Our certificate and the trusted roots.
+    pub tls: Arc<Tls>,
+    /// The newest report.
+    pub reports: watch::Receiver<Option<Frame>>,
     /// Returns the event for a frame, if it causes one.
-    pub(crate) translate: Box<dyn Fn(FromSupervisor) -> Option<E> + Send + Sync>,
-    pub(crate) events: mpsc::Sender<E>,
+    pub translate: Box<dyn Fn(FromSupervisor) -> Option<E> + Send + Sync>,
+    /// Receives the translated frames.
+    pub events: mpsc::Sender<E>,
     /// Counts the agent's links that are up.
-    pub(crate) linked: Arc<AtomicU64>,
+    pub linked: Arc<AtomicU64>,
     /// Our certificate was replaced: supervisors shall see the new one.
-    pub(crate) renewed: watch::Receiver<()>,
+    pub renewed: watch::Receiver<()>,
 }
 
 /// Why nothing more is said on a connection that works.
@@ -48,8 +54,17 @@ enum Talk {
     Renewed,
 }
 
+impl<E> std::fmt::Debug for Link<E> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Link")
+            .field("address", &self.address)
+            .finish_non_exhaustive()
+    }
+}
+
 impl<E> Link<E> {
-    pub(crate) async fn run(mut self, stop: CancellationToken) {
+    /// Connects, and reconnects, until `stop`.
+    pub async fn run(mut self, stop: CancellationToken) {
         let mut backoff = Backoff::new();
         let mut said = None;
         loop {
