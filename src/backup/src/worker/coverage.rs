@@ -1,0 +1,95 @@
+//! What this tier's lineage can restore, as reported to the supervisors.
+
+use std::collections::BTreeMap;
+
+use quorate_model::UnixMillis;
+use quorate_model::backup::{Archive, Coverage, Window};
+use quorate_model::cluster::EngineKind;
+
+use crate::Result;
+use crate::mariadb::archive::ArchiveState;
+use crate::repository::{Kind, Lineage};
+
+/// A summary of the lineage's manifests.
+#[derive(Debug)]
+pub(super) struct Catalog {
+    snapshots: BTreeMap<(Kind, String), Vec<UnixMillis>>,
+    /// Only other lineages have data. A scheduled backup of this tier would take their place as the default for a restore.
+    pub(super) awaiting_restore: bool,
+}
+
+impl Catalog {
+    pub(super) async fn load(lineage: &Lineage) -> Result<Self> {
+        let mut catalog = Self {
+            snapshots: snapshots(lineage).await?,
+            awaiting_restore: false,
+        };
+        if catalog.is_empty() {
+            for other in lineage.repository().lineages().await? {
+                catalog.awaiting_restore |= other.id() != lineage.id() && !snapshots(&other).await?.is_empty();
+            }
+        }
+        Ok(catalog)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.snapshots.is_empty()
+    }
+
+    pub(super) fn coverage(&self, kind: Kind, cluster: &str) -> Coverage {
+        let times = self
+            .snapshots
+            .get(&(kind, cluster.to_owned()))
+            .map(Vec::as_slice)
+            .unwrap_or_default();
+        let (oldest, newest) = (times.iter().min().copied(), times.iter().max().copied());
+        // Without binlogs, nothing between two base backups is restorable.
+        let from = if kind == Kind::Mariadb { newest } else { oldest };
+        Coverage {
+            engine: match kind {
+                Kind::Mariadb => EngineKind::Mariadb,
+                Kind::Redis => EngineKind::Redis,
+                Kind::Seaweedfs => EngineKind::Seaweedfs,
+                Kind::Config => EngineKind::Backup,
+            },
+            cluster: cluster.to_owned(),
+            backups: times.len() as u64,
+            last_backup: newest,
+            window: from.zip(newest).map(|(from, to)| Window { from, to }),
+            archive: None,
+        }
+    }
+}
+
+async fn snapshots(lineage: &Lineage) -> Result<BTreeMap<(Kind, String), Vec<UnixMillis>>> {
+    let mut times = BTreeMap::<_, Vec<_>>::new();
+    for manifest in lineage.all_manifests().await? {
+        if manifest.kind != Kind::Config {
+            times
+                .entry((manifest.kind, manifest.cluster))
+                .or_default()
+                .push(manifest.time);
+        }
+    }
+    Ok(times)
+}
+
+/// Replaces the window with the one that the archive proves.
+pub(super) fn add_archive(coverage: &mut Coverage, state: ArchiveState, started: UnixMillis, now: UnixMillis) {
+    coverage.window = state.windows.last().map(|it| Window {
+        from: it.from.time,
+        to: it.to.time,
+    });
+    let complete_at = state.head.map_or(started, |head| head.time);
+    coverage.archive = Some(Archive {
+        position: state.head.map(|head| head.gtid),
+        // Archiving begins with the first base backup.
+        lag_ms: if coverage.backups == 0 {
+            0
+        } else {
+            now.0.saturating_sub(complete_at.0)
+        },
+        needs_base: state.needs_base,
+        error: state.error,
+    });
+}
