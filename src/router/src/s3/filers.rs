@@ -173,8 +173,20 @@ enum Versions {
 }
 
 async fn is_healthy(filer: &Arc<Connections>) -> bool {
-    let asked = timeout(HEALTH_MAX, filer.ask(Method::GET, Uri::from_static(HEALTH_PATH)));
-    matches!(asked.await, Ok(Ok(answer)) if answer.status().is_success())
+    match status(filer, HEALTH_PATH).await {
+        // Old filers such as 3.55 lack the route, and have looked it up as a file. A listing confirms that their store works,
+        // unless listings are disabled.
+        Some(StatusCode::NOT_FOUND) => matches!(
+            status(filer, "/?limit=1").await,
+            Some(StatusCode::OK | StatusCode::FORBIDDEN | StatusCode::METHOD_NOT_ALLOWED)
+        ),
+        status => status.is_some_and(|status| status.is_success()),
+    }
+}
+
+async fn status(filer: &Arc<Connections>, path: &'static str) -> Option<StatusCode> {
+    let asked = timeout(HEALTH_MAX, filer.ask(Method::GET, Uri::from_static(path)));
+    Some(asked.await.ok()?.ok()?.status())
 }
 
 async fn versions_at(filer: &Arc<Connections>, folder: &str) -> Option<Versions> {
