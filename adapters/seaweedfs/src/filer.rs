@@ -41,6 +41,9 @@ const REPAIRS: &str = "/etc/quorate/repairs";
 const MODE: u32 = 0o644;
 
 impl Client {
+    /// The SeaweedFS release that the tests run.
+    pub const TESTED_VERSION: (u32, u32) = (4, 18);
+
     /// Reads the policy file and the replication rules.
     ///
     /// # Errors
@@ -146,12 +149,21 @@ impl Client {
         write(&filer, (REPAIRS, bucket), marker.into_bytes(), 0).await
     }
 
-    /// The lowest major and minor version among the S3 gateways that the masters list.
+    /// The lowest major and minor version among the S3 gateways that the masters list. Old releases list no gateways, so the
+    /// filers stand in for them.
     ///
     /// # Errors
     /// No master leads or answers.
     pub async fn oldest_gateway_version(&self) -> Result<Option<(u32, u32)>, Error> {
-        let request = ListNodes { kind: "s3".to_owned() };
+        let (gateways, filers) = (self.oldest_version("s3").await?, self.oldest_version("filer").await?);
+        Ok(gateways
+            .into_iter()
+            .chain(filers.filter(|version| *version < Self::TESTED_VERSION))
+            .min())
+    }
+
+    async fn oldest_version(&self, kind: &str) -> Result<Option<(u32, u32)>, Error> {
+        let request = ListNodes { kind: kind.to_owned() };
         let call = "/master_pb.Seaweed/ListClusterNodes";
         let listed: ClusterNodes = self.leader().await?.ask(call, request, LIMIT).await?;
         let versions = listed.nodes.iter().filter_map(|node| {
@@ -162,7 +174,7 @@ impl Client {
     }
 
     /// Any filer that answers.
-    async fn filer(&self) -> Result<Server, Error> {
+    pub(crate) async fn filer(&self) -> Result<Server, Error> {
         let mut all = self.filers().await?;
         Ok(all.swap_remove(0))
     }

@@ -73,3 +73,51 @@ pub(crate) struct Assigned {
     #[prost(string, tag = "8")]
     pub(crate) error: String,
 }
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct ListEntries {
+    #[prost(string, tag = "1")]
+    pub(crate) folder: String,
+    #[prost(string, tag = "3")]
+    pub(crate) start: String,
+    #[prost(bool, tag = "4")]
+    pub(crate) inclusive: bool,
+    #[prost(uint32, tag = "5")]
+    pub(crate) limit: u32,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Listed {
+    #[prost(message, optional, tag = "1")]
+    pub(crate) entry: Option<ChunkedEntry>,
+}
+
+/// The fields of an [`Entry`] that locate its content.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct ChunkedEntry {
+    #[prost(string, tag = "1")]
+    pub(crate) name: String,
+    #[prost(bool, tag = "2")]
+    pub(crate) is_directory: bool,
+    #[prost(message, repeated, tag = "3")]
+    pub(crate) chunks: Vec<Chunk>,
+}
+
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct Chunk {
+    #[prost(uint64, tag = "3")]
+    pub(crate) size: u64,
+    #[prost(message, optional, tag = "7")]
+    pub(crate) id: Option<FileId>,
+    /// Its content lists further chunks, and `size` is their total.
+    #[prost(bool, tag = "11")]
+    pub(crate) is_manifest: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct FileId {
+    #[prost(uint32, tag = "1")]
+    pub(crate) volume: u32,
+    #[prost(uint64, tag = "2")]
+    pub(crate) object: u64,
+}

@@ -101,6 +101,7 @@ impl Executor {
         match &started.action {
             Action::Save(_) => {}
             Action::FindDeleted(_) => return Some(Outcome::Deleted(BTreeSet::new())),
+            Action::FindBroken(..) => return Some(Outcome::Broken(Ok(None))),
             Action::Check(checks, ..) => {
                 return Some(Outcome::Checked(
                     checks

@@ -172,7 +172,7 @@ impl Oracle {
                 (!update.rules.is_empty() && committed.state.pending.is_empty()).then(|| format!("{:?}", update.rules))
             }
             Action::Allocate(..) | Action::Grow(..) | Action::SkipIds(..) => Some("create a volume".to_owned()),
-            Action::Check(..) | Action::FindDeleted(_) | Action::Save(_) => None,
+            Action::Check(..) | Action::FindBroken(..) | Action::FindDeleted(_) | Action::Save(_) => None,
         };
         if let Some(what) = automatic.filter(|_| self.halted.elapsed() > PROPAGATION) {
             tier.fail("pause", format!("a supervisor acts although automation is off: {what}"));

@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{LastSeen, PolicyEdit, PolicyFile, Step, VolumeId, VolumeMap};
+use super::{BrokenObjects, LastSeen, PolicyEdit, PolicyFile, Step, VolumeId, VolumeMap};
 use crate::cluster::{Engine, EngineKind, RecordChange, Records, Shared};
 use crate::{Refusal, Tier, UnixMillis};
 
@@ -51,6 +51,10 @@ pub struct State {
     pub fences: VolumeMap<UnixMillis>,
     /// Volumes with a corrupt copy. A new leader verifies them before it unmounts any copy.
     pub corrupt: BTreeSet<VolumeId>,
+    /// The result of the last search for objects with missing chunks.
+    pub broken: BrokenObjects,
+    /// When that search ended.
+    pub searched_at: Option<UnixMillis>,
     /// Codes of the findings whose beginning has an event, and whose end has none.
     pub incidents: BTreeSet<String>,
     /// The destructive steps that may run.
@@ -154,6 +158,8 @@ pub enum Change {
     },
     /// Facts about volumes change.
     Inventory(InventoryDelta),
+    /// Replaces [`State::broken`].
+    Broken(BrokenObjects),
     /// Replaces [`State::roster`].
     Roster(Roster),
     /// Replaces [`State::incidents`].
@@ -209,7 +215,7 @@ impl Engine for Seaweedfs {
     type Change = Change;
     type Job = Task;
 
-    fn apply(state: &mut State, index: u64, _at: UnixMillis, change: &Change) -> Result<(), Refusal> {
+    fn apply(state: &mut State, index: u64, at: UnixMillis, change: &Change) -> Result<(), Refusal> {
         match change {
             Change::Policy(edit) => {
                 state.policies.apply(edit);
@@ -231,6 +237,7 @@ impl Engine for Seaweedfs {
                     toggle(&mut state.corrupt, id, *is_corrupt);
                 }
             }
+            Change::Broken(broken) => (state.broken, state.searched_at) = (broken.clone(), Some(at)),
             Change::Roster(roster) => state.roster = Shared::new(roster.clone()),
             Change::Incidents(codes) => state.incidents.clone_from(codes),
             Change::Approved(removals) => state.approved.clone_from(removals),

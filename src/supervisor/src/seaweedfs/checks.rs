@@ -3,6 +3,7 @@
 use futures_util::future::join_all;
 use quorate_api::chain;
 use quorate_model::seaweedfs::{Damage, Topology};
+use quorate_model::{Finding, Severity};
 use quorate_planner::seaweedfs::{Check, Depth};
 use quorate_seaweedfs::{Client, Error};
 
@@ -37,4 +38,26 @@ pub(super) async fn run_checks(
         .into_iter()
         .flatten()
         .collect()
+}
+
+/// Searches for objects with missing chunks, and names each in a progress message.
+pub(super) async fn search_broken(
+    client: &Client,
+    topology: &Topology,
+    rate: u64,
+    progress: impl Fn(String),
+) -> Option<Finding> {
+    let report = |path: &str| progress(format!("missing chunks: {path}"));
+    match Box::pin(client.find_broken(topology, rate, report)).await {
+        Ok(broken) => broken?.finding(),
+        Err(error) => {
+            let problem = format!("the search for objects with missing chunks failed: {}", chain(&error));
+            Some(Finding::new(
+                "objects.unchecked",
+                Severity::Warning,
+                problem,
+                "repeat the command".to_owned(),
+            ))
+        }
+    }
 }

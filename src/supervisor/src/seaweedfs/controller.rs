@@ -164,6 +164,7 @@ impl SeaweedfsController {
             .findings(&self.members.roster, self.policies.unread().as_ref(), &view);
         view.findings.extend(frontends);
         view.findings.extend(self.history.inventory.trouble(&view.all));
+        view.findings.extend(cx.record.state.broken.finding().map(Into::into));
         self.repairs.planned(&view);
         let servers = server_list::list(
             Some(&view),
@@ -250,6 +251,16 @@ impl SeaweedfsController {
                         .scrubbed(job, results.iter().find_map(|(_, result)| result.clone().err()), cx.now);
                 }
                 self.scrubber.finish(purpose, results, cx.now);
+            }
+            (_, Outcome::Broken(result)) => {
+                if let Purpose::Scrub(job) = purpose {
+                    self.jobs.searched(job, &result, cx.now);
+                }
+                if let Ok(Some(broken)) = result
+                    && cx.leads
+                {
+                    self.effects.propose(Change::Broken(broken), None);
+                }
             }
             (_, Outcome::Deleted(collections)) => collections.iter().for_each(|it| self.history.inventory.forget(it)),
             (_, Outcome::Done(reports)) => {

@@ -17,7 +17,8 @@ use quorate_planner::seaweedfs::{
 use quorate_seaweedfs::{Client, Error, Lock};
 use tokio::time::{sleep, timeout};
 
-use super::checks::run_checks;
+use super::checks::{run_checks, search_broken};
+use super::versions;
 
 /// Pings that a server must miss to count as hung: two seconds.
 const PINGS: u32 = 8;
@@ -83,6 +84,8 @@ pub struct Direct<F> {
     client: Client,
     options: DirectOptions,
     scrub: Scrub,
+    /// The findings that a repair does not change, after the first check.
+    lasting: Option<Vec<Finding>>,
     progress: F,
 }
 
@@ -93,6 +96,7 @@ impl<F: Fn(String)> Direct<F> {
             client,
             options,
             scrub: Scrub::default(),
+            lasting: None,
             progress,
         }
     }
@@ -147,6 +151,8 @@ impl<F: Fn(String)> Direct<F> {
             unread.map(|why| policies_unread(&why).into()),
         ];
         found.troubles.extend(others.into_iter().flatten());
+        let lasting = Box::pin(self.lasting_findings(&topology)).await;
+        found.troubles.extend(lasting.into_iter().map(Into::into));
         found.troubles.sort_by_key(|trouble| Reverse(trouble.severity));
         let situation = Situation {
             topology: &topology,
@@ -167,6 +173,19 @@ impl<F: Fn(String)> Direct<F> {
             estimate,
             due,
         })
+    }
+
+    async fn lasting_findings(&mut self, topology: &Topology) -> Vec<Finding> {
+        if let Some(findings) = &self.lasting {
+            return findings.clone();
+        }
+        let version = self.client.oldest_gateway_version().await.ok().flatten();
+        let mut findings = Vec::from_iter(version.and_then(versions::outdated));
+        if self.options.scrub {
+            let rate = u64::from(self.options.rate_mib) << 20;
+            findings.extend(search_broken(&self.client, topology, rate, &self.progress).await);
+        }
+        self.lasting.insert(findings).clone()
     }
 
     fn admit(&self, found: &Examination, situation: &Situation<'_>) -> (Vec<(Step, u64)>, Estimate) {

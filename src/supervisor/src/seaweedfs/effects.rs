@@ -19,6 +19,7 @@ pub(super) enum Purpose {
     SkipIds,
     CheckTails,
     CheckObjects,
+    FindBroken,
     Verify(VolumeId),
     Scrub(JobId),
     FindDeleted,

@@ -103,6 +103,16 @@ impl SeaweedfsDriver {
                 }
                 return Some(Outcome::Checked(results));
             }
+            Action::FindBroken(rate, topology) => {
+                let search = Box::pin(client.find_broken(&topology, rate, |_| {}));
+                let result = execution
+                    .cancel
+                    .run_until_cancelled(search)
+                    .await?
+                    .map_err(|error| chain(&error));
+                info!(cluster, ?result, "searched for objects with missing chunks");
+                return Some(Outcome::Broken(result));
+            }
             Action::Fence { withheld, released } => {
                 let result = as_leader(execution, Box::pin(client.fence(&withheld, &released))).await?;
                 result

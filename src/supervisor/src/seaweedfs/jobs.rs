@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use quorate_model::Moment;
 use quorate_model::cluster::{Job, JobId, JobState, RecordChange};
-use quorate_model::seaweedfs::{Change, Goal, Step, Task, VolumeId};
+use quorate_model::seaweedfs::{BrokenObjects, Change, Goal, Step, Task, VolumeId};
 use quorate_planner::seaweedfs::{Restrictions, Wait};
 
-use super::effects::{Effects, Purpose, is_automatic};
+use super::effects::{Effects, Purpose, is_automatic, is_pending};
 use super::repairs::Repairs;
 use super::scrubber::Scrubber;
 use super::status::{describe_lock_error, describe_wait};
@@ -85,6 +85,8 @@ struct Run {
     adopted: Option<Moment>,
     last_progress: Moment,
     unscrubbed: VecDeque<VolumeId>,
+    /// The result of the search for missing chunks, which is the last phase of a scrub job.
+    search_summary: Option<String>,
     scrub_failures: u32,
     scrub_error: Option<String>,
     not_before: Moment,
@@ -132,7 +134,10 @@ impl Jobs {
     pub(super) fn act(&self, cx: &Context<'_>, view: &ClusterView, scrubber: &Scrubber, effects: &mut Effects) {
         for job in running(cx) {
             let is_due = |run: &&Run| {
-                !run.unscrubbed.is_empty() && cx.now >= run.not_before && !effects.is_running(Purpose::Scrub(job.id))
+                let must_search = job.task.goal == Goal::Scrub && run.adopted.is_some() && run.search_summary.is_none();
+                (must_search || !run.unscrubbed.is_empty())
+                    && cx.now >= run.not_before
+                    && !effects.is_running(Purpose::Scrub(job.id))
             };
             let Some(run) = self.0.get(&job.id).filter(is_due) else {
                 continue;
@@ -143,10 +148,12 @@ impl Jobs {
                 .take(SCRUB_BATCH)
                 .flat_map(|id| scrubber.scrub.verification(&view.living, *id));
             let rate = u64::from(job.task.rate_mib.unwrap_or(cx.record.spec.rate_mib)) << 20;
-            effects.execute(
-                Purpose::Scrub(job.id),
-                Action::Check(checks.collect(), rate, view.all.clone()),
-            );
+            let action = if run.unscrubbed.is_empty() {
+                Action::FindBroken(rate, view.living.clone())
+            } else {
+                Action::Check(checks.collect(), rate, view.all.clone())
+            };
+            effects.execute(Purpose::Scrub(job.id), action);
         }
     }
 
@@ -159,6 +166,18 @@ impl Jobs {
             (run.scrub_failures, run.last_progress) = (0, now);
         }
         run.scrub_error = error;
+    }
+
+    pub(super) fn searched(&mut self, id: JobId, result: &Result<Option<BrokenObjects>, String>, now: Moment) {
+        let Some(run) = self.0.get_mut(&id).filter(|run| run.unscrubbed.is_empty()) else {
+            return;
+        };
+        run.search_summary = match result {
+            Ok(Some(broken)) => Some(format!("{} objects have missing chunks", broken.count)),
+            Ok(None) => Some("no filer runs, so objects were not checked for missing chunks".to_owned()),
+            Err(_) => None,
+        };
+        self.scrubbed(id, result.as_ref().err().cloned(), now);
     }
 
     /// Commits the progress or the end of each job. `view` is none without a complete survey.
@@ -266,10 +285,7 @@ impl Run {
             return Progress::Left(self.unscrubbed.len(), format!("reading volume {next}"));
         }
         match &job.task.goal {
-            Goal::Scrub => Progress::Ended(
-                JobState::Succeeded,
-                format!("{} volumes have an unrepaired corrupt copy", scrubber.corrupt().len()),
-            ),
+            Goal::Scrub => scrub_progress(cx, self.search_summary.as_deref(), scrubber),
             Goal::Repair => repair_progress(view, repairs, scrubber),
             Goal::Drain(server) => match view.living.servers.get(server).map(|it| it.volumes.len()) {
                 None => unchanged(&format!("{server} does not answer")),
@@ -289,6 +305,20 @@ impl Run {
                 Some(left) => Progress::Left(left, activity(view, repairs)),
             },
         }
+    }
+}
+
+/// The job ends only after the commit, so that the status shows its findings by then.
+fn scrub_progress(cx: &Context<'_>, search_summary: Option<&str>, scrubber: &Scrubber) -> Progress {
+    match search_summary.filter(|_| !is_pending(cx, |it| matches!(it, Change::Broken(_)))) {
+        Some(summary) => Progress::Ended(
+            JobState::Succeeded,
+            format!(
+                "{} volumes have an unrepaired corrupt copy; {summary}",
+                scrubber.corrupt().len()
+            ),
+        ),
+        None => Progress::Left(0, "searching for objects with missing chunks".to_owned()),
     }
 }
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use quorate_model::Moment;
 use quorate_model::seaweedfs::{
-    Allocation, Damage, FilerConfig, FilerUpdate, Growth, KnownServer, LastSeen, PolicyEdit, Step, Task, Topology,
-    VolumeId, VolumeMap,
+    Allocation, BrokenObjects, Damage, FilerConfig, FilerUpdate, Growth, KnownServer, LastSeen, PolicyEdit, Step, Task,
+    Topology, VolumeId, VolumeMap,
 };
 use quorate_planner::seaweedfs::{Check, Unread};
 
@@ -80,6 +80,8 @@ pub enum Action {
     Repair(Step, u64, Arc<Topology>),
     /// Checks copies, at up to so many bytes a second per server. Returns [`Outcome::Checked`].
     Check(Vec<Check>, u64, Arc<Topology>),
+    /// Searches for objects with missing chunks, at up to so many bytes a second. Returns [`Outcome::Broken`].
+    FindBroken(u64, Arc<Topology>),
     /// Updates the filers under the policy lock. Returns [`Outcome::Configured`].
     Configure(Box<FilerUpdate>),
     /// Sets and clears read-only marks at the leading master.
@@ -112,6 +114,8 @@ pub enum Outcome {
     Repaired(Step, Result<bool, RepairError>),
     /// The result of every check.
     Checked(Vec<(Check, Result<Option<Damage>, String>)>),
+    /// The objects with missing chunks; none if the cluster has no filer.
+    Broken(Result<Option<BrokenObjects>, String>),
     /// Whether the update was applied, and the settings afterwards.
     Configured(Result<bool, String>, Option<Box<FilerConfig>>),
     /// The collections whose bucket or directory does not exist.

@@ -1,12 +1,14 @@
 //! Schedules the checks for torn and corrupt copies. Only the leader runs them, because they load the servers' disks.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use quorate_model::Moment;
 use quorate_model::seaweedfs::{Damage, VolumeId};
 use quorate_planner::seaweedfs::{Check, Depth, Memory, Scrub};
 
 use super::effects::{Effects, Purpose};
+use super::members::age;
 use super::survey::ClusterView;
 use super::{Action, Context};
 
@@ -14,6 +16,10 @@ use super::{Action, Context};
 const TAILS_PER_ACTION: usize = 64;
 /// Checks of each depth between two surveys.
 const QUEUE_MAX: usize = 1024;
+/// Between two searches for objects with missing chunks.
+const SEARCH_EVERY: Duration = Duration::from_hours(7 * 24);
+/// A search waits this long after a change of leader or a failed search.
+const SEARCH_DELAY: Duration = Duration::from_hours(1);
 
 #[derive(Debug, Default)]
 pub(super) struct Scrubber {
@@ -22,6 +28,7 @@ pub(super) struct Scrubber {
     pub(super) unverified: BTreeSet<VolumeId>,
     tails: Vec<Check>,
     objects: Vec<Check>,
+    search_not_before: Option<Moment>,
 }
 
 fn rate(cx: &Context<'_>) -> u64 {
@@ -71,6 +78,7 @@ impl Scrubber {
         } else {
             due(Depth::Objects)
         };
+        self.plan_search(cx, view, effects);
         self.unverified.retain(|id| memory.volumes().contains_key(id));
         if is_paused {
             effects.cancel(Purpose::CheckObjects);
@@ -83,6 +91,24 @@ impl Scrubber {
                 Purpose::Verify(*id),
                 Action::Check(self.scrub.verification(&view.living, *id), rate(cx), view.all.clone()),
             );
+        }
+    }
+
+    fn plan_search(&mut self, cx: &Context<'_>, view: &ClusterView, effects: &mut Effects) {
+        let later = cx.now.after(SEARCH_DELAY);
+        let not_before = self.search_not_before.get_or_insert(later);
+        let is_due = cx
+            .record
+            .state
+            .searched_at
+            .is_none_or(|at| age(at, cx.unix) >= SEARCH_EVERY);
+        if cx.record.paused.is_some() || rate(cx) == 0 {
+            effects.cancel(Purpose::FindBroken);
+        } else if effects.is_running(Purpose::FindBroken) {
+            *not_before = later;
+        } else if is_due && cx.now >= *not_before && !view.is_partial {
+            *not_before = later;
+            effects.execute(Purpose::FindBroken, Action::FindBroken(rate(cx), view.living.clone()));
         }
     }
 

@@ -104,7 +104,8 @@ impl StatusCache {
         let gaps = sync
             .config()
             .into_iter()
-            .flat_map(|config| policy_gaps(&view.policies, config));
+            .flat_map(|config| policy_gaps(&view.policies, config))
+            .chain(frontends.gateway_version.and_then(versions::outdated));
         let (notices, gaps): (Vec<Trouble>, Vec<Trouble>) =
             gaps.map(Trouble::from).partition(|it| it.severity == Severity::Notice);
         let mut troubles: Vec<&Trouble> = plan.found.troubles.iter().chain(&view.findings).chain(&gaps).collect();

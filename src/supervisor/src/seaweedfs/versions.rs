@@ -1,6 +1,8 @@
-//! Known data-loss bugs of the SeaweedFS release that the gateways run, for `doctor`.
+//! Known bugs and limits of the running SeaweedFS release, for `doctor`.
 
 use quorate_api::rest::{SeverityView, TroubleView};
+use quorate_model::{Finding, Severity};
+use quorate_seaweedfs::Client;
 
 /// The release that fixes each bug, in ascending order. The router's `s3::hazard` refuses the same requests.
 const BUGS: [((u32, u32), &str); 2] = [
@@ -14,8 +16,38 @@ const BUGS: [((u32, u32), &str); 2] = [
     ),
 ];
 
+/// What is weaker before each release.
+const LIMITS: [((u32, u32), &str); 4] = [
+    (
+        (3, 58),
+        "a copy of an empty volume can lose a changed replication setting",
+    ),
+    ((3, 74), "a volume's read-only mark is lost at a restart"),
+    ((4, 1), "a gateway uses one filer and fails with it"),
+    ((4, 16), "reads can fail right after a master election"),
+];
+
+fn name((major, minor): (u32, u32)) -> String {
+    format!("{major}.{minor:02}")
+}
+
+/// A notice for a release older than the tested one.
+pub(super) fn outdated(version: (u32, u32)) -> Option<Finding> {
+    (version < Client::TESTED_VERSION).then(|| {
+        let tested = name(Client::TESTED_VERSION);
+        let mut problem = vec![format!("version {} is older than the tested {tested}", name(version))];
+        problem.extend(
+            LIMITS
+                .iter()
+                .filter(|(fixed, _)| version < *fixed)
+                .map(|(_, limit)| (*limit).to_owned()),
+        );
+        let remedy = format!("upgrade SeaweedFS to {tested}; see docs/seaweedfs.md#upgrade-from-355");
+        Finding::new("version.outdated", Severity::Notice, problem.join("; "), remedy)
+    })
+}
+
 pub(super) fn advisory(version: (u32, u32)) -> Option<TroubleView> {
-    let name = |(major, minor): (u32, u32)| format!("{major}.{minor:02}");
     let open = BUGS.iter().filter(|(fixed, _)| version < *fixed);
     let (target, _) = open.clone().next_back()?;
     let bugs: Vec<String> = open
@@ -35,6 +67,15 @@ pub(super) fn advisory(version: (u32, u32)) -> Option<TroubleView> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_old_release_is_reported_with_its_limits() {
+        let limits = |version| outdated(version).map(|it| it.problem.matches(';').count());
+        assert_eq!(
+            [(3, 55), (4, 1), (4, 17), (4, 18)].map(limits),
+            [Some(4), Some(1), Some(0), None]
+        );
+    }
 
     #[test]
     fn only_unfixed_bugs_are_reported() {

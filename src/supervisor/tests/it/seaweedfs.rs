@@ -332,3 +332,20 @@ fn a_gateway_is_shown_with_its_agents_name_and_address() {
         .unwrap();
     assert_eq!([gateway.name, gateway.address], ["g1", "localhost:8333"]);
 }
+
+#[test]
+fn broken_objects_are_found_in_the_background_and_reported_until_the_next_scrub() {
+    let mut it = Harness::new(Spec {
+        scrub_mib: 8,
+        ..Spec::default()
+    });
+    it.cluster.broken.add("/buckets/data/lost");
+    it.run(3610);
+    it.cluster.broken.count = 0;
+    it.replace_leader();
+    it.run(3);
+    assert!(it.finds("objects.broken"));
+    it.request(&job(Goal::Scrub));
+    it.run(8);
+    assert!(!it.finds("objects.broken"));
+}

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use quorate_model::cluster::{Origin, Record, RecordChange};
 use quorate_model::seaweedfs::{
-    AgentReport, Damage, FilerConfig, FilerUpdate, Placement, Removal, Seaweedfs, Spec, Step, Topology, Volume,
-    VolumeId, VolumeServer,
+    AgentReport, BrokenObjects, Damage, FilerConfig, FilerUpdate, Placement, Removal, Seaweedfs, Spec, Step, Topology,
+    Volume, VolumeId, VolumeServer,
 };
 use quorate_model::{Moment, SupervisorId, Tier, UnixMillis};
 use quorate_planner::seaweedfs::{Check, Depth};
@@ -23,6 +23,7 @@ pub(super) struct Cluster {
     pub(super) filer: FilerConfig,
     pub(super) frontends: Frontends,
     pub(super) corrupt: BTreeSet<(VolumeId, String)>,
+    pub(super) broken: BrokenObjects,
     pub(super) fenced: BTreeSet<VolumeId>,
     pub(super) steps: Vec<Step>,
     pub(super) scrubbed: Vec<VolumeId>,
@@ -68,6 +69,7 @@ impl Cluster {
             Action::Check(checks, ..) => {
                 return Outcome::Checked(checks.into_iter().map(|it| (it.clone(), Ok(self.check(it)))).collect());
             }
+            Action::FindBroken(..) => return Outcome::Broken(Ok(Some(self.broken.clone()))),
             Action::Configure(update) => {
                 return Outcome::Configured(Ok(self.configure(*update)), Some(Box::new(self.filer.clone())));
             }

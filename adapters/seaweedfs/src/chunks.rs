@@ -1,0 +1,172 @@
+//! Walks the filers' entries and checks that their chunks exist.
+//!
+//! A deleted chunk counts as missing: gateways still serve it, but only until the next vacuum.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use quorate_model::seaweedfs::{BrokenObjects, Topology};
+use tokio::time::sleep;
+
+use crate::call::Server;
+use crate::messages::filer::{Chunk, ChunkedEntry, ListEntries, Listed};
+use crate::scrub::Reading;
+use crate::{Client, Error};
+
+/// Entries per listing. Memory grows with this and the depth of the tree, not with the number of objects.
+const PAGE: u32 = 256;
+const LIST_MAX: Duration = Duration::from_secs(30);
+/// Entries that are checked at a time without a rate limit.
+const AT_ONCE: usize = 8;
+/// The least that a read costs a disk, in bytes.
+const SEEK: u64 = 64 << 10;
+/// Seconds to wait for volume servers to register with a new master.
+const WARM_UP_MAX: u32 = 20;
+/// The filers' own change log.
+const SYSTEM_FOLDER: &str = "/topics";
+
+impl Client {
+    /// Finds the objects with a missing chunk, and passes each path to `report`. None if the cluster has no filer.
+    /// One copy of each chunk is read, at up to `bytes_per_second`; 0: no limit.
+    ///
+    /// # Errors
+    /// A server whose answer is needed gives none.
+    pub async fn find_broken(
+        &self,
+        topology: &Topology,
+        bytes_per_second: u64,
+        report: impl Fn(&str),
+    ) -> Result<Option<BrokenObjects>, Error> {
+        if self.listed("filer").await?.is_empty() {
+            return Ok(None);
+        }
+        let mut search = Search {
+            client: self,
+            filer: self.filer().await?,
+            topology: topology.clone(),
+            bytes_per_second,
+        };
+        let mut broken = BrokenObjects::default();
+        let mut pending = vec![("/".to_owned(), String::new())];
+        while let Some((folder, after)) = pending.pop() {
+            let path = |entry: &ChunkedEntry| format!("{}/{}", folder.trim_end_matches('/'), entry.name);
+            let entries = search.list(&folder, &after, false, PAGE).await?;
+            pending.extend(
+                entries
+                    .get(PAGE as usize - 1)
+                    .map(|last| (folder.clone(), last.name.clone())),
+            );
+            let folders = entries.iter().filter(|entry| entry.is_directory).map(path);
+            pending.extend(
+                folders
+                    .filter(|folder| folder != SYSTEM_FOLDER)
+                    .map(|folder| (folder, String::new())),
+            );
+            for entry in Box::pin(search.broken_among(&folder, &entries)).await? {
+                report(&path(entry));
+                broken.add(&path(entry));
+            }
+        }
+        Ok(Some(broken))
+    }
+}
+
+struct Search<'a> {
+    client: &'a Client,
+    filer: Server,
+    topology: Topology,
+    bytes_per_second: u64,
+}
+
+impl Search<'_> {
+    async fn list(&self, folder: &str, start: &str, inclusive: bool, limit: u32) -> Result<Vec<ChunkedEntry>, Error> {
+        let request = ListEntries {
+            folder: folder.to_owned(),
+            start: start.to_owned(),
+            inclusive,
+            limit,
+        };
+        let (call, mut entries) = ("/filer_pb.SeaweedFiler/ListEntries", Vec::new());
+        self.filer
+            .follow(call, request, LIST_MAX, |listed: Listed| entries.extend(listed.entry))
+            .await?;
+        Ok(entries)
+    }
+
+    /// Volumes move and clients delete objects meanwhile, so a suspect counts only with a fresh topology and an unchanged entry.
+    async fn broken_among<'e>(
+        &mut self,
+        folder: &str,
+        entries: &'e [ChunkedEntry],
+    ) -> Result<Vec<&'e ChunkedEntry>, Error> {
+        let (mut suspects, mut broken) = (Vec::new(), Vec::new());
+        for batch in entries.chunks(if self.bytes_per_second == 0 { AT_ONCE } else { 1 }) {
+            let results = join_all(batch.iter().map(|entry| self.is_complete(entry))).await;
+            suspects.extend(
+                batch
+                    .iter()
+                    .zip(results)
+                    .filter(|(_, result)| !matches!(result, Ok(true)))
+                    .map(|(entry, _)| entry),
+            );
+        }
+        if !suspects.is_empty() {
+            self.refresh().await?;
+        }
+        for entry in suspects {
+            if !self.is_complete(entry).await? && self.list(folder, &entry.name, true, 1).await?.first() == Some(entry)
+            {
+                broken.push(entry);
+            }
+        }
+        Ok(broken)
+    }
+
+    async fn refresh(&mut self) -> Result<(), Error> {
+        for _ in 0..WARM_UP_MAX {
+            if !self.client.is_warming_up().await {
+                break;
+            }
+            sleep(Duration::from_secs(1)).await;
+        }
+        self.topology = self.client.look().await?;
+        Ok(())
+    }
+
+    async fn is_complete(&self, entry: &ChunkedEntry) -> Result<bool, Error> {
+        for chunk in &entry.chunks {
+            if !self.exists(chunk).await? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Corrupt copies and erasure-coded volumes have findings of their own.
+    async fn exists(&self, chunk: &Chunk) -> Result<bool, Error> {
+        let is_sharded = |volume| {
+            self.topology
+                .servers
+                .values()
+                .any(|server| server.shards.contains_key(&volume))
+        };
+        let Some(id) = chunk.id.filter(|id| !is_sharded(id.volume)) else {
+            return Ok(true);
+        };
+        let replicas = self.client.replicas(&self.topology, id.volume, self.bytes_per_second);
+        let mut result = Ok(false);
+        for holder in self.topology.holders(id.volume) {
+            match replicas.read(&holder, id.object).await {
+                Ok(Reading::Gone) => {}
+                Ok(Reading::Sound | Reading::Corrupt | Reading::Other(_)) => {
+                    replicas
+                        .pace(if chunk.is_manifest { SEEK } else { chunk.size.max(SEEK) })
+                        .await;
+                    return Ok(true);
+                }
+                Err(error) => result = Err(error),
+            }
+        }
+        result
+    }
+}
