@@ -5,6 +5,7 @@ mod alike;
 mod binlog_filter;
 mod connections;
 mod data;
+pub(crate) mod definers;
 mod events;
 mod privileges;
 mod tables;
@@ -69,6 +70,10 @@ pub async fn examine(
     findings.extend(accounts::check(session, secrets, deadline).await?);
     findings.extend(tables::check(session, deadline).await?);
     findings.extend(events::check(session, role, deadline).await?);
+    // Definitions are replicated, so one report is enough.
+    if role.is_open() {
+        findings.extend(definers::check(session, deadline).await?);
+    }
     findings.extend(traps::check(session, role, deadline).await?);
     findings.extend(data::check(session, deadline).await?);
     Ok(findings)

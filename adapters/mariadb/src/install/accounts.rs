@@ -102,7 +102,7 @@ pub(super) fn own(secrets: &Secrets) -> Vec<(&Account, Vec<String>)> {
     accounts
 }
 
-fn agent_grants(account: &str) -> [String; 5] {
+fn agent_grants(account: &str) -> [String; 6] {
     [
         // For copying tables that only live in memory. Of two schemas that match the more exact one counts: the server's own stays closed,
         // since whoever may insert there may create accounts.
@@ -110,6 +110,8 @@ fn agent_grants(account: &str) -> [String; 5] {
         format!("GRANT SHOW VIEW ON mysql.* TO {account}"),
         format!("GRANT {} ON *.* TO {account}", AGENT_PRIVILEGES.join(", ")),
         format!("GRANT SELECT ON mysql.global_priv TO {account}"),
+        // For finding missing definers. The routines' bodies stay hidden.
+        format!("GRANT SELECT (db, name, definer, security_type) ON mysql.proc TO {account}"),
         format!("GRANT SELECT, INSERT, UPDATE, DELETE, CREATE ON quorate.* TO {account}"),
     ]
 }
