@@ -105,6 +105,7 @@ impl State {
             | Change::RedisMapped { .. }
             | Change::Redis { .. }
             | Change::Seaweedfs { .. }
+            | Change::Backup { .. }
             | Change::Noted { .. } => self.administer(command),
         }
     }
@@ -165,6 +166,7 @@ impl State {
             | Change::RedisMapped { .. }
             | Change::Redis { .. }
             | Change::Seaweedfs { .. }
+            | Change::Backup { .. }
             | Change::PolicyChanged { .. }
             | Change::NodeRegistered { .. }
             | Change::Begin { .. }
@@ -260,6 +262,15 @@ impl State {
         };
         let server_id = record.server_id;
         let last = required.iter().map(|gtid| gtid.seq).max().unwrap_or_default();
+        if let Some(seed) = required.only_seed().filter(|_| self.timeline.terms().is_empty()) {
+            self.timeline.start(Term {
+                epoch: Epoch::ZERO,
+                node: candidate.clone(),
+                server_id: seed.server,
+                first: seed.seq,
+                last: Some(seed.seq),
+            });
+        }
         self.timeline.close(last);
         self.timeline.start(Term {
             epoch: self.epoch,

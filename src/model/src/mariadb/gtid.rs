@@ -25,6 +25,25 @@ pub struct Gtid {
     pub seq: u64,
 }
 
+impl Gtid {
+    /// Stands for all data of an adopted directory, the *seed*. It precedes epoch 1 and is in no binlog, so MariaDB refuses a replica
+    /// that lacks it. `id` tells seeds apart, and must be no node's `server_id`.
+    #[must_use]
+    pub const fn seed(id: u32) -> Self {
+        Self {
+            domain: HISTORY_DOMAIN,
+            server: id,
+            seq: SEQ_STRIDE - 1,
+        }
+    }
+
+    /// Whether it stands for a [seed](Self::seed).
+    #[must_use]
+    pub fn is_seed(self) -> bool {
+        self == Self::seed(self.server)
+    }
+}
+
 /// Why a text is not a GTID or a list of them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ParseGtidError(String);
@@ -80,6 +99,12 @@ impl GtidSet {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    /// The [seed](Gtid::seed), if the set holds nothing else.
+    #[must_use]
+    pub fn only_seed(&self) -> Option<Gtid> {
+        self.iter().next().filter(|gtid| gtid.is_seed() && self.0.len() == 1)
     }
 
     /// Adds a GTID; keeps the higher sequence of its domain and server.

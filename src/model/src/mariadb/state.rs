@@ -49,6 +49,9 @@ pub struct State {
     pub operation: Option<Operation>,
     /// Who was entitled to write what.
     pub timeline: Timeline,
+    /// The cluster starts from an adopted data directory: an empty node cannot be its first primary.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub seeded: bool,
     /// Known data directories.
     pub nodes: BTreeMap<NodeId, NodeRecord>,
     /// Nodes whose data directory is being replaced.

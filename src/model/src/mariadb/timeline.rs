@@ -72,6 +72,10 @@ impl Timeline {
     }
 
     fn entitled(&self, gtid: Gtid) -> bool {
+        // The first election gives its seed a term; any other seed is errant from then on.
+        if self.0.is_empty() {
+            return gtid.is_seed();
+        }
         self.0.iter().any(|term| {
             let within = gtid.seq >= term.first && term.last.is_none_or(|last| gtid.seq <= last);
             within && (term.server_id == gtid.server || gtid.seq >= term.own_from())

@@ -171,7 +171,7 @@ pub(crate) fn rank<'a>(view: &View<'_>, node: &'a NodeId, facts: &ServerFacts) -
 
 /// Whether the first election still waits for a node.
 fn first_waits(view: &View<'_>, best: &Candidate<'_>, candidates: &[Candidate<'_>], draft: &mut Draft) -> bool {
-    let waits = best.ground.kind == Kind::Pristine
+    let waits = matches!(best.ground.kind, Kind::Pristine | Kind::Seeded)
         && candidates.len() < view.spec.nodes.values().filter(|spec| spec.priority > 0).count()
         && view.in_phase() < FIRST_WAIT;
     if waits {
@@ -192,7 +192,9 @@ fn next_ack_set(view: &View<'_>, best: &Candidate<'_>) -> BTreeMap<NodeId, Incar
     let ready = |report: &AgentReport| {
         let in_place = revoked(report, view.epoch())
             || (frozen && matches!(report.progress, Progress::Following { .. }) && report.vouch);
-        in_place && facts(report).is_some_and(on_history)
+        // The seed is in no binlog, so an empty node could not replicate.
+        let lacks_seed = view.state.seeded && report.pristine;
+        in_place && !lacks_seed && facts(report).is_some_and(on_history)
     };
     let others = || {
         view.spec
@@ -262,6 +264,7 @@ const fn words(ground: &Ground) -> &'static str {
         Kind::Dead => "the old primary is down and its whole binlog was received",
         Kind::Frozen => "the old primary is frozen, and this node has received all of its writes",
         Kind::GivenUp => "an operator declared the missing nodes lost, and no other node has received more",
+        Kind::Seeded => "it holds the adopted data, and nothing has been written since",
         Kind::Pristine => "nothing has been written yet",
     }
 }

@@ -1,19 +1,28 @@
-//! The first primary ever: only on evidence that nobody has ever written anything.
+//! The first primary ever: only on evidence that all nodes are empty, or all hold the same [seed](super::seed).
 
 use quorate_model::{Cause, Change, Epoch, Evidence, NodeId, Task};
 
 use super::draft::Draft;
+use super::seed;
 use super::view::{View, facts, ms};
 
 /// Boots everybody behind the gate and begins the first epoch once every declared node is seen to be untouched.
 pub(crate) fn form(view: &View<'_>, draft: &mut Draft) {
     let mut evidence = Vec::new();
     let mut missing = Vec::new();
+    let found = seed::find(view);
+    match &found {
+        Ok(Some((seed, _))) => seed::distribute(view, *seed, draft),
+        Ok(None) => {}
+        Err(why) => missing.push(why.clone()),
+    }
+    let is_seeded = found != Ok(None);
     for node in view.spec.nodes.keys() {
-        if view.report(node).is_some() {
+        // Any other order would cancel a copy, for example while a new leader has no report from its source yet.
+        if view.report(node).is_some() && view.copying(node).is_none() && !draft.orders.contains_key(node) {
             draft.order(node, Task::Revoke, "no primary yet: starts read-only and waits");
         }
-        match untouched(view, node) {
+        match untouched(view, node, is_seeded) {
             Ok(seen) => evidence.push(seen),
             Err(why) => missing.push(why),
         }
@@ -29,7 +38,11 @@ pub(crate) fn form(view: &View<'_>, draft: &mut Draft) {
         draft.hold("first primary", missing.join("; "), None);
         return;
     }
-    draft.because("cluster", "every declared node is up and empty: the first epoch begins");
+    let content = if is_seeded { "has the adopted data" } else { "empty" };
+    draft.because(
+        "cluster",
+        format!("every declared node is up and {content}: the first epoch begins"),
+    );
     draft.change(Change::Begin {
         epoch: Epoch::ZERO.next(),
         cause: Cause::Bootstrap,
@@ -37,7 +50,7 @@ pub(crate) fn form(view: &View<'_>, draft: &mut Draft) {
     });
 }
 
-fn untouched(view: &View<'_>, node: &NodeId) -> Result<Evidence, String> {
+fn untouched(view: &View<'_>, node: &NodeId, is_seeded: bool) -> Result<Evidence, String> {
     let Some(report) = view.fresh(node) else {
         return Err(if view.report(node).is_some() {
             format!("{node}, silent for {}", ms(view.silence(node)))
@@ -45,18 +58,27 @@ fn untouched(view: &View<'_>, node: &NodeId) -> Result<Evidence, String> {
             format!("{node}, which has not reported yet")
         });
     };
+    if is_seeded && (report.pristine || view.state.rebuilds.contains_key(node)) {
+        return Err(format!("{node} to receive the adopted data"));
+    }
     let Some(facts) = facts(report) else {
         return Err(format!("the server of {node} to start read-only"));
     };
-    if !report.pristine || !facts.binlog_state.is_empty() || !facts.applied.is_empty() {
+    let is_empty = report.pristine && facts.binlog_state.is_empty() && facts.applied.is_empty();
+    if !is_empty && seed::held_by(view, node).is_none() {
         return Err(format!(
-            "an operator: supervisors with empty logs found data on {node} ({}); restore their Raft logs, or declare the cluster \
-             again with empty data directories",
+            "an operator: supervisors with empty logs found data on {node} ({}); restore their Raft logs, or empty all nodes \
+             and start from the newest data directory with `quorate adopt --datadir`",
             facts.applied
         ));
     }
     if !view.known_directory(report) {
         return Err(format!("the data directory of {node} to be registered"));
     }
-    Ok(Evidence::new(node, "running read-only, never written to"))
+    let content = if is_empty {
+        "never written to"
+    } else {
+        "holds the adopted data"
+    };
+    Ok(Evidence::new(node, format!("running read-only, {content}")))
 }

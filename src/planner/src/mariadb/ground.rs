@@ -21,6 +21,7 @@ pub(crate) enum Kind {
     Frozen,
     GivenUp,
     Pristine,
+    Seeded,
 }
 
 /// The grounds that hold now, and what is missing for others.

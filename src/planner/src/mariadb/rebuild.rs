@@ -16,6 +16,7 @@ use super::forecast::last_one;
 use super::needs::{Need, need};
 use super::refused::Refused;
 use super::register::still_counts;
+use super::seed;
 use super::service;
 use super::source::choose;
 use super::stream::receives;
@@ -61,6 +62,13 @@ pub(crate) fn begin(view: &View<'_>, draft: &mut Draft) {
 fn obstacle(view: &View<'_>, node: &NodeId, need: &Need) -> Option<(String, Option<Moment>)> {
     if view.in_maintenance(node) {
         return Some((format!("the end of its maintenance, or `quorate rebuild {node}`"), None));
+    }
+    let foreign_seed = seed::held_by(view, node).into_iter().collect();
+    if !view.state.timeline.errant(&foreign_seed).is_empty() {
+        let waiting = format!(
+            "an operator: it holds data that was adopted after this cluster started; `quorate rebuild {node}` discards it"
+        );
+        return Some((waiting, None));
     }
     if view.policy().rebuild == RebuildPolicy::Manual {
         let by_hand = format!("an operator: `quorate rebuild {node}` (policy `rebuild: manual`)");

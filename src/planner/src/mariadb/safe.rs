@@ -9,14 +9,16 @@
 //! - *frozen*: the old primary has promised the new epoch and stands still at a position (switchover).
 //! - *given up*: an operator gave up the nodes that are missing, and everybody else says what it has ([`super::loss`]).
 //! - *pristine*: nobody has ever written (first primary).
+//! - *seeded*: no node holds more than the adopted data (first primary).
 //!
 //! What a node says of its promise and of its final positions stays true, so the age of a member's report does not
 //! matter; that the candidate still lives does, so its report must be fresh.
 
-use quorate_model::{Cause, Evidence, NodeId, Phase, Progress, ServerFacts, ServerState};
+use quorate_model::{Cause, Evidence, Gtid, NodeId, Phase, Progress, ServerFacts, ServerState};
 
 use super::given_up::given_up;
 use super::ground::{Ground, Grounds, Kind, member_position};
+use super::seed;
 use super::view::{View, facts, ms, revoked};
 
 /// The grounds that hold in the present epoch while it is revoking.
@@ -26,7 +28,11 @@ pub(crate) fn grounds(view: &View<'_>) -> Grounds {
         return grounds;
     }
     if view.state.timeline.terms().is_empty() {
-        pristine(view, &mut grounds);
+        match seed::find(view) {
+            Ok(None) => pristine(view, &mut grounds),
+            Ok(Some((seed, holder))) => seeded(view, seed, holder, &mut grounds),
+            Err(why) => grounds.missing.push(why),
+        }
         return grounds;
     }
     frozen(view, &mut grounds);
@@ -150,6 +156,23 @@ fn pristine(view: &View<'_>, grounds: &mut Grounds) {
             kind: Kind::Pristine,
             floors: Vec::new(),
             evidence,
+        });
+    }
+}
+
+fn seeded(view: &View<'_>, seed: Gtid, holder: &NodeId, grounds: &mut Grounds) {
+    for report in view.spec.nodes.keys().filter_map(|node| view.report(node)) {
+        if !report.pristine && facts(report).is_some_and(|facts| facts.binlog_state.only_seed() != Some(seed)) {
+            grounds
+                .missing
+                .push(format!("an operator: {} holds data that was not adopted", report.node));
+        }
+    }
+    if grounds.missing.is_empty() {
+        grounds.holding.push(Ground {
+            kind: Kind::Seeded,
+            floors: vec![(holder.clone(), [seed].into_iter().collect())],
+            evidence: vec![Evidence::new(holder, format!("holds the adopted data, {seed}"))],
         });
     }
 }

@@ -1,7 +1,7 @@
 //! Nodes: their declaration, maintenance mode, data directories and rebuilds.
 
 use crate::mariadb::state::NodeRecord;
-use crate::{Change, ClusterSpec, Command, Incarnation, NodeId, PLANNER, Pause, Rebuild, Refusal, State};
+use crate::{Change, ClusterSpec, Command, Incarnation, NodeId, PLANNER, Pause, Phase, Rebuild, Refusal, State};
 
 impl State {
     pub(super) fn declare(&mut self, spec: &ClusterSpec) -> Result<(&'static str, String), Refusal> {
@@ -119,6 +119,8 @@ impl State {
             at: command.at,
         };
         self.rebuilds.insert(node.clone(), rebuild);
+        // Before the first epoch, only a seed is ever copied.
+        self.seeded |= self.phase == Phase::Forming;
         self.spared.remove(node);
         let from = source
             .as_ref()

@@ -8,7 +8,7 @@ use quorate_model::{
 };
 
 use super::findings::{Case, Findings, report};
-use super::{rebuilds, safety};
+use super::{rebuilds, safety, seed};
 
 pub(super) fn check(case: &Case<'_>, findings: &mut Findings) {
     let moves = case.plan.changes.iter().filter(|change| {
@@ -77,6 +77,7 @@ pub(super) fn check(case: &Case<'_>, findings: &mut Findings) {
             | Change::RedisMapped { .. }
             | Change::Redis { .. }
             | Change::Seaweedfs { .. }
+            | Change::Backup { .. }
             | Change::Noted { .. } => not_its_own(findings),
         }
     }
@@ -121,12 +122,7 @@ fn begin(case: &Case<'_>, epoch: Epoch, cause: &Cause, findings: &mut Findings) 
         });
     }
     if *cause == Cause::Bootstrap {
-        for node in state.spec.iter().flat_map(|spec| spec.nodes.keys()) {
-            let untouched = report(case, node).is_some_and(|report| report.pristine && report.promised == Epoch::ZERO);
-            findings.require(untouched, "I4", || {
-                format!("first epoch, but {node} is not known to be empty")
-            });
-        }
+        seed::bootstrap(case, findings);
     }
 }
 

@@ -7,6 +7,7 @@ use quorate_model::{
 };
 
 use super::findings::{Case, Findings, report};
+use super::seed;
 
 /// Other rebuilds count while their node was heard of within this.
 const PRESENT: Duration = Duration::from_secs(10);
@@ -22,11 +23,15 @@ pub(super) fn begun(case: &Case<'_>, node: &NodeId, incarnation: &Incarnation, w
         // Its data are the cluster's from its opening on, so everybody else's differ, whatever else speaks for them.
         return;
     }
-    findings.require(!state.maintenance.contains_key(node), "I19", || {
-        format!("the rebuild of {node} would begin in maintenance")
-    });
     findings.require(state.paused.is_none(), "I19", || {
         format!("the rebuild of {node} would begin while paused")
+    });
+    if state.phase == Phase::Forming {
+        seed::copy(case, node, findings);
+        return;
+    }
+    findings.require(!state.maintenance.contains_key(node), "I19", || {
+        format!("the rebuild of {node} would begin in maintenance")
     });
     findings.require(
         state.phase == Phase::Open && state.primary.as_ref() != Some(node),
@@ -123,14 +128,17 @@ pub(super) fn ordered(
     let goes_on = own
         .and_then(|own| own.rebuild.as_ref())
         .is_some_and(|progress| progress.operation == *operation);
+    let copies_seed = state.phase == Phase::Forming && seed::held_by(case, source).is_some();
     findings.require(
-        goes_on || (state.paused.is_none() && state.phase == Phase::Open),
+        goes_on || (state.paused.is_none() && (state.phase == Phase::Open || copies_seed)),
         "I19",
         || format!("a copy for {node} would begin while paused, or during an election"),
     );
-    findings.require(goes_on || !is_automatic_in_maintenance(case, node), "I19", || {
-        format!("an automatic copy for {node} would begin in maintenance")
-    });
+    findings.require(
+        goes_on || copies_seed || !is_automatic_in_maintenance(case, node),
+        "I19",
+        || format!("an automatic copy for {node} would begin in maintenance"),
+    );
     let series = |node: &NodeId| Some(report(case, node)?.version?.series());
     let unlike = series(node)
         .zip(series(source))

@@ -3,6 +3,7 @@
 use quorate_model::{AgentReport, Cause, Change, DoorState, GtidSet, NodeId, Progress, ServerFacts, ServerState};
 
 use super::findings::{Case, Findings, report};
+use super::seed;
 
 pub(super) fn elect(case: &Case<'_>, change: &Change, findings: &mut Findings) {
     let Change::Elect {
@@ -64,6 +65,7 @@ pub(super) fn elect(case: &Case<'_>, change: &Change, findings: &mut Findings) {
         || old_primary_dead(case, report, facts)
         || old_primary_frozen(case, candidate, facts)
         || nobody_wrote(case, report)
+        || seed::justifies_election(case, candidate)
         || given_up;
     findings.require(safe, "I4", || {
         format!("nothing proves that {candidate} holds every acknowledged write")
@@ -172,7 +174,7 @@ fn nobody_wrote(case: &Case<'_>, own: &AgentReport) -> bool {
         .flat_map(|spec| spec.nodes.keys())
         .filter_map(|node| report(case, node))
         .any(|report| running(report).is_some() && !report.pristine);
-    first && own.pristine && !touched
+    first && own.pristine && !touched && !case.state.seeded
 }
 
 /// The old primary of an aborted handover, in its role without a break: what bounds everything that it acknowledged.

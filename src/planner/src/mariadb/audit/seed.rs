@@ -1,0 +1,58 @@
+//! Adopted data is never replaced or left out.
+
+use std::collections::BTreeSet;
+
+use quorate_model::{Epoch, Gtid, NodeId, ServerState};
+
+use super::findings::{Case, Findings, report};
+
+pub(super) fn held_by(case: &Case<'_>, node: &NodeId) -> Option<Gtid> {
+    match &report(case, node)?.server {
+        ServerState::Running { facts, .. } => facts.binlog_state.only_seed(),
+        ServerState::Down { .. } | ServerState::Starting => None,
+    }
+}
+
+fn declared<'a>(case: &'a Case<'_>) -> impl Iterator<Item = &'a NodeId> {
+    case.state.spec.iter().flat_map(|spec| spec.nodes.keys())
+}
+
+fn count(case: &Case<'_>) -> usize {
+    declared(case)
+        .filter_map(|node| held_by(case, node))
+        .collect::<BTreeSet<_>>()
+        .len()
+}
+
+/// The first epoch needs equal data on all nodes: none, or one seed.
+pub(super) fn bootstrap(case: &Case<'_>, findings: &mut Findings) {
+    for node in declared(case) {
+        let unused = report(case, node).filter(|report| report.promised == Epoch::ZERO);
+        let is_ready = unused.is_some_and(|report| match count(case) {
+            0 => report.pristine && !case.state.seeded,
+            1 => held_by(case, node).is_some(),
+            _ => false,
+        });
+        findings.require(is_ready, "I4", || {
+            format!("first epoch, but {node} is not known to be empty or to hold the adopted data")
+        });
+    }
+}
+
+/// Before the first epoch, only an empty directory is replaced.
+pub(super) fn copy(case: &Case<'_>, node: &NodeId, findings: &mut Findings) {
+    let is_empty = report(case, node).is_some_and(|report| report.pristine);
+    findings.require(is_empty && count(case) == 1, "I12", || {
+        format!("{node} would be rebuilt before the first epoch, but it is not empty or there is no single seed")
+    });
+}
+
+/// Whether this is the first election, and no running node holds anything but the candidate's seed.
+pub(super) fn justifies_election(case: &Case<'_>, candidate: &NodeId) -> bool {
+    let seed = held_by(case, candidate);
+    let mut with_data = declared(case).filter(|node| {
+        report(case, node)
+            .is_some_and(|report| matches!(report.server, ServerState::Running { .. }) && !report.pristine)
+    });
+    case.state.timeline.terms().is_empty() && seed.is_some() && with_data.all(|node| held_by(case, node) == seed)
+}
