@@ -9,7 +9,7 @@ use quorate_mariadb::identity::Identity;
 use quorate_mariadb::install::{InstallError, InstallSpec, clone_initialised, prepare, restore};
 use quorate_mariadb::process::Launch;
 use quorate_mariadb::secrets::Secrets;
-use quorate_model::{ClusterId, Incarnation, NodeId};
+use quorate_model::{ClusterId, Incarnation, NodeId, ServerVersion};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
@@ -34,7 +34,7 @@ pub(crate) struct Prepared {
 }
 
 pub(crate) async fn prepare_server(config: &Config, secrets: &Secrets) -> Result<Prepared, Error> {
-    let binaries = find_binaries(config).await?;
+    let (binaries, _) = find_binaries(config).await?;
     let server = &config.server;
     let mut server_config = tuning::server_config(config);
     let layout = server_config.layout.clone();
@@ -88,7 +88,7 @@ pub(crate) async fn prepare_server(config: &Config, secrets: &Secrets) -> Result
     })
 }
 
-async fn find_binaries(config: &Config) -> Result<Binaries, Error> {
+pub(crate) async fn find_binaries(config: &Config) -> Result<(Binaries, ServerVersion), Error> {
     let server = &config.server;
     let mut binaries = match (&server.mariadbd, &server.install_db) {
         (Some(mariadbd), Some(install_db)) => Binaries {
@@ -104,23 +104,28 @@ async fn find_binaries(config: &Config) -> Result<Binaries, Error> {
     if let Some(install_db) = &server.install_db {
         binaries.install_db.clone_from(install_db);
     }
-    binaries.check_version(VERSION_MAX).await.map_err(Error::Binaries)?;
-    Ok(binaries)
+    let version = binaries.check_version(VERSION_MAX).await.map_err(Error::Binaries)?;
+    Ok((binaries, version))
+}
+
+/// The identity of a new data directory on this node.
+pub(crate) fn new_identity(config: &Config) -> Identity {
+    Identity {
+        cluster: ClusterId::new(config.cluster.as_str()),
+        node: NodeId::new(config.node.as_str()),
+        incarnation: Incarnation::new(format!(
+            "{}-{:016x}",
+            config.node,
+            StdRng::from_os_rng().random::<u64>()
+        )),
+        server_id: config.server.server_id,
+    }
 }
 
 async fn install(config: &Config, binaries: &Binaries, secrets: &Secrets, datadir: &Path) -> Result<Identity, Error> {
     let spec = InstallSpec {
         datadir: datadir.to_owned(),
-        identity: Identity {
-            cluster: ClusterId::new(config.cluster.as_str()),
-            node: NodeId::new(config.node.as_str()),
-            incarnation: Incarnation::new(format!(
-                "{}-{:016x}",
-                config.node,
-                StdRng::from_os_rng().random::<u64>()
-            )),
-            server_id: config.server.server_id,
-        },
+        identity: new_identity(config),
         secrets: secrets.clone(),
         run_as: config.server.run_as.clone(),
     };

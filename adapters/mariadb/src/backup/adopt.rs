@@ -44,31 +44,43 @@ pub struct Adoption<'a> {
 /// # Errors
 /// The copy is of no use.
 pub async fn adopt(adoption: Adoption<'_>) -> Result<(), BackupError> {
-    let layout = &adoption.launch.layout;
-    let datadir = layout.datadir();
-    let files = |source| BackupError::Files {
-        path: datadir.clone(),
-        source,
-    };
-    adoption.config.write().map_err(files)?;
-    hand_over(adoption.launch.run_as.as_deref(), &datadir).map_err(files)?;
-    let connector = Connector::new(layout, adoption.account);
-    let (server, mut session) = match start(&adoption, &connector).await {
-        Err(error) if error.has_prepared() => {
-            // A replica prepares transactions ahead of their turn. None of them is in the binlog state of the copy: they come again.
-            Server::roll_back_prepared(adoption.launch, adoption.limit).await?;
-            start(&adoption, &connector).await?
-        }
-        started => started?,
-    };
+    let (server, mut session) = adoption.open(true).await?;
     position(&mut session, adoption.state).await?;
-    session.close(STATEMENT_MAX).await;
-    // Nothing is armed or replicated here, so no commit waits that a clean stop would make real.
-    server.terminate()?;
-    tokio::time::timeout(STOP_MAX, server.exited())
-        .await
-        .map_err(|_| BackupError::NoStop { after: STOP_MAX })?;
-    Ok(())
+    Adoption::close(server, session).await
+}
+
+impl Adoption<'_> {
+    /// Starts the server on the copy. Prepared transactions are rolled back in a backup, and are an error elsewhere.
+    pub(crate) async fn open(&self, is_backup: bool) -> Result<(Server, Session), BackupError> {
+        let layout = &self.launch.layout;
+        let datadir = layout.datadir();
+        let files = |source| BackupError::Files {
+            path: datadir.clone(),
+            source,
+        };
+        self.config.write().map_err(files)?;
+        hand_over(self.launch.run_as.as_deref(), &datadir).map_err(files)?;
+        let connector = Connector::new(layout, self.account);
+        Ok(match start(self, &connector).await {
+            Err(error) if is_backup && error.has_prepared() => {
+                // A replica prepares transactions ahead of their turn. None of them is in the binlog state of the copy: they come again.
+                Server::roll_back_prepared(self.launch, self.limit).await?;
+                start(self, &connector).await?
+            }
+            started => started?,
+        })
+    }
+
+    /// Shuts the server down.
+    pub(crate) async fn close(server: Server, session: Session) -> Result<(), BackupError> {
+        session.close(STATEMENT_MAX).await;
+        // Nothing is armed or replicated here, so no commit waits that a clean stop would make real.
+        server.terminate()?;
+        tokio::time::timeout(STOP_MAX, server.exited())
+            .await
+            .map_err(|_| BackupError::NoStop { after: STOP_MAX })?;
+        Ok(())
+    }
 }
 
 async fn start(adoption: &Adoption<'_>, connector: &Connector) -> Result<(Server, Session), ProcessError> {

@@ -68,7 +68,8 @@ pub enum InstallError {
     /// There is something in it that we did not put there.
     #[error(
         "{} is not empty and was not created by an agent; nothing was touched. \
-         Name an empty or missing directory below the volume's mount point",
+         Name an empty or missing directory below the volume's mount point. To start a cluster from existing data, \
+         move it elsewhere and run `quorate adopt --datadir`",
         datadir.display()
     )]
     NotOurs {

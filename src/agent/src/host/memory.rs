@@ -73,7 +73,7 @@ impl Memory {
         Ok(Durable::default())
     }
 
-    fn load(&self) -> Result<Option<Durable>, MemoryError> {
+    pub(crate) fn load(&self) -> Result<Option<Durable>, MemoryError> {
         let text = match fs::read(&self.path) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -183,7 +183,7 @@ pub(crate) async fn keep(
             match written {
                 Ok(Ok(())) => break,
                 Ok(Err(error)) => {
-                    tracing::error!(error = %chain(&error), "cannot persist the promised epoch; retrying")
+                    tracing::error!(error = %chain(&error), "cannot persist the promised epoch; retrying");
                 }
                 Err(error) => tracing::error!(%error, "the state file writer failed; retrying"),
             }
