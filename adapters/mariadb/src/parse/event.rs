@@ -15,9 +15,10 @@ use quorate_model::Gtid;
 
 use super::LogError;
 
-const MAGIC: [u8; 4] = [0xfe, b'b', b'i', b'n'];
-const HEADER_BYTES: usize = 19;
-const CHECKSUM_BYTES: usize = 4;
+/// The first bytes of every binlog file.
+pub const MAGIC: [u8; 4] = [0xfe, b'b', b'i', b'n'];
+pub(super) const HEADER_BYTES: usize = 19;
+pub(super) const CHECKSUM_BYTES: usize = 4;
 /// Larger than any event a server writes (`max_allowed_packet` is at most 1 GiB).
 const EVENT_BYTES_MAX: u32 = 1 << 30;
 
@@ -25,7 +26,7 @@ const QUERY: u8 = 2;
 const INTVAR: u8 = 5;
 const RAND: u8 = 13;
 const USER_VAR: u8 = 14;
-const FORMAT_DESCRIPTION: u8 = 15;
+pub(super) const FORMAT_DESCRIPTION: u8 = 15;
 const XID: u8 = 16;
 const XA_PREPARE: u8 = 38;
 const ANNOTATE_ROWS: u8 = 160;
@@ -277,7 +278,7 @@ impl<R: Read> EventReader<R> {
     }
 }
 
-fn interpret(kind: u8, server: u32, body: &[u8]) -> Result<Kind, &'static str> {
+pub(super) fn interpret(kind: u8, server: u32, body: &[u8]) -> Result<Kind, &'static str> {
     Ok(match kind {
         GTID => {
             let seq = le_u64(body, 0).ok_or("a GTID event is too short")?;
@@ -316,7 +317,7 @@ fn statement(header: &[u8], body: &[u8]) -> Option<Statement> {
 }
 
 /// The algorithm byte sits before the checksum at the end of the format description.
-fn declares_checksums(bytes: &[u8]) -> bool {
+pub(super) fn declares_checksums(bytes: &[u8]) -> bool {
     bytes.len().checked_sub(CHECKSUM_BYTES + 1).and_then(|at| bytes.get(at)) == Some(&1)
 }
 
@@ -336,7 +337,7 @@ fn gtid_list(body: &[u8]) -> Option<Vec<Gtid>> {
 }
 
 /// Default schema and statement of a query event: after the fixed part come status variables, the schema and a zero.
-fn query(body: &[u8]) -> Option<(&[u8], &[u8])> {
+pub(super) fn query(body: &[u8]) -> Option<(&[u8], &[u8])> {
     let schema = usize::from(*body.get(8)?);
     let status = usize::from(u16::from_le_bytes(body.get(11..13)?.try_into().ok()?));
     let (schema, rest) = body.get(13 + status..)?.split_at_checked(schema)?;
@@ -350,7 +351,7 @@ fn ends_transaction(statement: &[u8]) -> bool {
         || statement.starts_with(b"XA ROLLBACK")
 }
 
-fn le_u32(bytes: &[u8], at: usize) -> Option<u32> {
+pub(super) fn le_u32(bytes: &[u8], at: usize) -> Option<u32> {
     Some(u32::from_le_bytes(bytes.get(at..at + 4)?.try_into().ok()?))
 }
 

@@ -4,6 +4,7 @@ pub mod event;
 pub mod groups;
 pub mod index;
 pub mod since;
+pub mod transactions;
 pub mod version;
 
 use std::io;

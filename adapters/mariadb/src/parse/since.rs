@@ -29,7 +29,7 @@ pub fn first_file_after(
     Ok((0, GtidSet::new()))
 }
 
-fn state_before(file: &Path) -> Result<GtidSet, LogError> {
+pub(crate) fn state_before(file: &Path) -> Result<GtidSet, LogError> {
     let mut reader = EventReader::open(file)?;
     while let Some(event) = reader.next_event()? {
         match event.kind {

@@ -1,0 +1,11 @@
+//! The node's side of the binlog archive. See docs/decisions/binlog-archive.md.
+
+mod cursor;
+mod position;
+mod protocol;
+mod retention;
+
+pub use cursor::{Batch, Cursor, Excerpt, Next, server_version};
+pub use position::{GtidPosition, Jump};
+pub use protocol::{Reply, Request};
+pub use retention::{oldest_unarchived, set_expiry};
