@@ -23,7 +23,7 @@ use super::passwords::Passwords;
 use super::positions::Positions;
 use super::searches::Searches;
 use super::terms::Terms;
-use super::{client, failsafe, replica};
+use super::{archive, client, failsafe, replica};
 use crate::mariadb::feed::quicken;
 use crate::mariadb::machine::Event;
 use crate::mariadb::memory_tables::give;
@@ -198,6 +198,10 @@ impl Listener {
             }
             Purpose::Failsafe { node } => self.failsafe(tls, node, epoch).await,
             Purpose::Backup { node } => self.backup(tls, &node).await,
+            Purpose::Archive { .. } => {
+                welcome(&mut tls, self.gate.epoch()).await?;
+                Box::pin(archive::serve(self, tls, epoch)).await
+            }
             Purpose::MemoryTables { node } => self.memory_tables(tls, node, epoch).await,
         }
     }
@@ -270,6 +274,7 @@ impl Listener {
         }
         let (role, name) = match &hello.purpose {
             Purpose::Client { router, .. } => (Role::Router, router.as_str()),
+            Purpose::Archive { worker } => (Role::Backup, worker.as_str()),
             Purpose::Replicate { node }
             | Purpose::Failsafe { node }
             | Purpose::Backup { node }
@@ -321,7 +326,7 @@ impl Listener {
     /// Not a matter of epochs: whose copy is wanted, the supervisors have decided.
     async fn backup(&self, mut tls: TlsStream<TcpStream>, node: &NodeId) -> io::Result<()> {
         let epoch = self.gate.epoch();
-        let Some(turn) = self.donor.turn() else {
+        let Some(turn) = self.donor.turn_for_rebuild().await else {
             let why = "this node is already the source of another rebuild".to_owned();
             return refuse(&mut tls, RefusalCode::Busy, epoch, why).await;
         };

@@ -276,6 +276,11 @@ impl Gate {
         )
     }
 
+    /// Whether this node is the open primary of `epoch`.
+    pub(super) fn is_open(&self, epoch: Epoch) -> bool {
+        self.lock().door.state == DoorState::Open { epoch }
+    }
+
     pub(super) fn epoch(&self) -> Epoch {
         epoch_of(&self.lock().door)
     }

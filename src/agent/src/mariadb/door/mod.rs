@@ -7,6 +7,7 @@
 //! checked for them ([`passwords`]). Quorate's own accounts are not for clients ([`terms`]).
 
 mod accept;
+mod archive;
 mod client;
 mod commands;
 mod events;

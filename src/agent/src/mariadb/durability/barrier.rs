@@ -70,6 +70,14 @@ impl Barrier {
         });
     }
 
+    /// The end of the part of a primary's binlog that a failover keeps. Without an ack set, that is all of it.
+    pub(crate) fn durable_end(&self) -> Position {
+        // Read first: protection may be restored in between, and later commits then need an acknowledgement.
+        let end = self.binlog.end().unwrap_or(Position::START);
+        let Progress { enforced, acked, .. } = *self.progress.borrow();
+        if enforced { acked } else { end }
+    }
+
     /// A position before every commit of a command that is sent now.
     pub(crate) fn mark(&self) -> Position {
         if !self.progress.borrow().enforced {

@@ -1,4 +1,4 @@
-//! Gives another node a copy of the running server's data.
+//! Gives another node or the backup worker a copy of the running server's data.
 
 use std::convert::Infallible;
 use std::io;
@@ -7,18 +7,21 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use quorate_api::clock::Clock;
+use quorate_api::link;
 use quorate_mariadb::Layout;
+use quorate_mariadb::archive::{Reply, server_version};
 use quorate_mariadb::backup::{Backup, BackupError, Stage, Tools, data_bytes};
 use quorate_mariadb::secrets::Account;
 use quorate_model::{GtidSet, NodeId};
 use rustix::net::sockopt::set_tcp_user_timeout;
-use tokio::io::{AsyncReadExt as _, AsyncWrite};
+use tokio::io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_rustls::server::TlsStream;
 
-use super::pack::{Leaving, pack};
+use super::pack::{Leaving, Packed, pack};
 use super::wire::{Said, say, send};
 use quorate_api::chain;
 
@@ -39,6 +42,40 @@ const ALIVE_EVERY: Duration = Duration::from_secs(5);
 /// A recipient whose disk takes nothing for so long is given up.
 const STALLED_MS: u32 = 60_000;
 
+/// How long a rebuild waits for a base backup to end. Shorter than its dial timeout.
+const PREEMPT_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a slow repository may stall a base backup of the primary while that blocks DDL and non-transactional writes.
+const LOCKED_STALL_MAX: Duration = Duration::from_secs(10);
+
+/// Who receives a copy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Recipient {
+    /// A node that is being rebuilt. Its copy is compressed and rate-limited.
+    Agent,
+    /// The backup worker, which compresses the copy itself.
+    Worker,
+}
+
+impl Recipient {
+    /// Sends a piece, or a keep-alive.
+    async fn send(self, to: &mut (impl AsyncWrite + Unpin), piece: Option<&Packed>) -> io::Result<()> {
+        match (self, piece) {
+            (Self::Agent, Some(piece)) => send(to, piece).await,
+            (Self::Agent, None) => say(to, &Said::Alive).await,
+            (Self::Worker, piece) => {
+                let data = piece.map(|piece| piece.bytes.as_slice()).unwrap_or_default();
+                reply(to, &Reply::Data { bytes: data.len() }).await?;
+                to.write_all(data).await?;
+                to.flush().await
+            }
+        }
+    }
+}
+
+async fn reply(to: &mut (impl AsyncWrite + Unpin), reply: &Reply) -> io::Result<()> {
+    link::send(to, reply).await.map_err(io::Error::other)
+}
+
 /// The giving side.
 #[derive(Debug)]
 pub(crate) struct Donor {
@@ -50,6 +87,8 @@ pub(crate) struct Donor {
     sent: AtomicU64,
     /// Rung when the present copy must end.
     way: Notify,
+    /// Ends a base backup, but not a rebuild.
+    preempt: Notify,
 }
 
 /// Leave to be served: one recipient at a time.
@@ -64,6 +103,7 @@ impl Donor {
             one: Arc::new(Semaphore::new(1)),
             sent: AtomicU64::new(0),
             way: Notify::new(),
+            preempt: Notify::new(),
         })
     }
 
@@ -72,9 +112,13 @@ impl Donor {
         self.way.notify_waiters();
     }
 
-    /// None while somebody else is served.
-    pub(crate) fn turn(&self) -> Option<Turn> {
-        self.one.clone().try_acquire_owned().ok()
+    /// `None` while another node is rebuilt from this one. A base backup is aborted instead, and the worker repeats it.
+    pub(crate) async fn turn_for_rebuild(&self) -> Option<Turn> {
+        self.preempt.notify_waiters();
+        timeout(PREEMPT_TIMEOUT, self.one.clone().acquire_owned())
+            .await
+            .ok()?
+            .ok()
     }
 
     /// Bytes sent since the agent began.
@@ -98,7 +142,7 @@ impl Donor {
         timeout(CONSENT_MAX, from.read_u8()).await??;
         tracing::info!(%node, bytes, "copying this node's data for another one");
         let given = async {
-            let last = match self.give(&mut to, &leads).await? {
+            let last = match self.give(&mut to, Recipient::Agent, &leads).await? {
                 Ok(state) => Said::End { state },
                 Err(error) => Said::Failed { why: chain(&error) },
             };
@@ -115,10 +159,47 @@ impl Donor {
         }
     }
 
+    /// Streams a base backup to the backup worker.
+    pub(crate) async fn serve_worker(&self, mut tls: TlsStream<TcpStream>, leads: impl Fn() -> bool) -> io::Result<()> {
+        let preempted = self.preempt.notified();
+        let Ok(_turn) = self.one.try_acquire() else {
+            let why = "the node is the source of a rebuild or of another backup".to_owned();
+            return reply(&mut tls, &Reply::Failed { why }).await;
+        };
+        let (mut from, mut to) = tokio::io::split(tls);
+        let given = async {
+            let layout = self.layout.clone();
+            let started = tokio::task::spawn_blocking(move || Reply::Started {
+                bytes: data_bytes(&layout.datadir()).unwrap_or_default(),
+                version: server_version(&layout.binlog_index()),
+            });
+            reply(&mut to, &started.await?).await?;
+            let last = match self.give(&mut to, Recipient::Worker, &leads).await? {
+                Ok(state) => Reply::Finished {
+                    state,
+                    time: Clock.unix(),
+                },
+                Err(error) => Reply::Failed { why: chain(&error) },
+            };
+            tracing::info!(result = ?last, "base backup ended");
+            reply(&mut to, &last).await
+        };
+        let ended = tokio::select! {
+            given = given => given,
+            _closed = from.read_u8() => Err(io::Error::other("the backup worker disconnected")),
+            () = preempted => Err(io::Error::other("a rebuild needs this node")),
+        };
+        if let Err(error) = ended {
+            tracing::warn!(%error, "base backup aborted");
+        }
+        Ok(())
+    }
+
     /// The outer error is the connection's, the inner one the backup's.
     async fn give(
         &self,
         to: &mut (impl AsyncWrite + Unpin),
+        recipient: Recipient,
         leads: &impl Fn() -> bool,
     ) -> io::Result<Result<GtidSet, BackupError>> {
         let started = Tools::discover()
@@ -130,19 +211,21 @@ impl Donor {
         };
         let stage = backup.stage();
         let room = Arc::new(Semaphore::new(ROOM));
-        let pieces = packing(stream, room.clone());
+        let pieces = packing(stream, recipient, room.clone());
+        let stalled = stalled_while_locked(stage.clone(), &room, leads);
         let held = held_too_long(stage.clone(), leads);
         let watched = async {
             Ok(tokio::select! {
                 ended = backup.attend() => ended,
                 // The backup is dropped, and its locks with it; what was packed is still sent.
                 error = held => Err(error),
+                error = stalled, if recipient == Recipient::Worker => Err(error),
                 () = self.way.notified() => Err(BackupError::GaveWay),
             })
         };
         let widened = widen(stage.clone(), &room);
         tokio::select! {
-            done = async { tokio::try_join!(watched, self.send_all(to, pieces, stage)) } => done.map(|(ended, ())| ended),
+            done = async { tokio::try_join!(watched, self.send_all(to, recipient, pieces, stage)) } => done.map(|(ended, ())| ended),
             never = widened => match never {},
         }
     }
@@ -150,17 +233,21 @@ impl Donor {
     async fn send_all(
         &self,
         to: &mut (impl AsyncWrite + Unpin),
+        recipient: Recipient,
         mut pieces: mpsc::Receiver<Leaving>,
         mut stage: watch::Receiver<Stage>,
     ) -> io::Result<()> {
         let mut free_at = Instant::now();
         loop {
             let Ok(next) = timeout(ALIVE_EVERY, pieces.recv()).await else {
-                say(to, &Said::Alive).await?;
+                recipient.send(to, None).await?;
                 continue;
             };
             let Some((piece, _room)) = next else { return Ok(()) };
-            send(to, &piece).await?;
+            recipient.send(to, Some(&piece)).await?;
+            if recipient == Recipient::Worker {
+                continue;
+            }
             let bytes = u64::try_from(piece.bytes.len()).unwrap_or(u64::MAX);
             self.sent.fetch_add(bytes, Ordering::Relaxed);
             let Some(pace) = self.pace else { continue };
@@ -176,10 +263,10 @@ impl Donor {
 }
 
 /// Begins to read and pack; ends when either side does.
-fn packing(stream: OwnedFd, room: Arc<Semaphore>) -> mpsc::Receiver<Leaving> {
+fn packing(stream: OwnedFd, recipient: Recipient, room: Arc<Semaphore>) -> mpsc::Receiver<Leaving> {
     let (leaving, pieces) = mpsc::channel(ROOM_LOCKED);
     tokio::task::spawn_blocking(move || {
-        if let Err(error) = pack(stream, &room, &leaving) {
+        if let Err(error) = pack(stream, recipient == Recipient::Agent, &room, &leaving) {
             tracing::warn!(%error, "the backup's stream cannot be read");
         }
     });
@@ -196,6 +283,24 @@ async fn widen(mut stage: watch::Receiver<Stage>, room: &Semaphore) -> Infallibl
         room.add_permits(ROOM_LOCKED - ROOM);
     }
     std::future::pending().await
+}
+
+/// Ends when a backup of the primary has spent too long holding locks with its buffer full.
+async fn stalled_while_locked(
+    stage: watch::Receiver<Stage>,
+    room: &Semaphore,
+    leads: &impl Fn() -> bool,
+) -> BackupError {
+    let mut stalled = Duration::ZERO;
+    while stalled < LOCKED_STALL_MAX {
+        sleep(LOOK_EVERY).await;
+        if is_locked(*stage.borrow()) && room.available_permits() == 0 && leads() {
+            stalled += LOOK_EVERY;
+        }
+    }
+    BackupError::HeldUp {
+        after: LOCKED_STALL_MAX,
+    }
 }
 
 /// Ends when commits have been held up for too long. A replica may become the primary meanwhile.

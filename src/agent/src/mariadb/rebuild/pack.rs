@@ -26,7 +26,7 @@ pub(super) struct Packed {
 pub(super) type Leaving = (Packed, OwnedSemaphorePermit);
 
 /// Reads to the end and hands the pieces on, as long as there is room.
-pub(super) fn pack(from: OwnedFd, room: &Arc<Semaphore>, to: &mpsc::Sender<Leaving>) -> io::Result<()> {
+pub(super) fn pack(from: OwnedFd, compress: bool, room: &Arc<Semaphore>, to: &mpsc::Sender<Leaving>) -> io::Result<()> {
     let mut from = File::from(from);
     let mut piece = vec![0; PIECE];
     loop {
@@ -37,9 +37,14 @@ pub(super) fn pack(from: OwnedFd, room: &Arc<Semaphore>, to: &mpsc::Sender<Leavi
         let Some(filled) = piece.get(..filled).filter(|filled| !filled.is_empty()) else {
             return Ok(());
         };
-        let mut bytes = vec![0; get_maximum_output_size(filled.len())];
-        let len = compress_into(filled, &mut bytes).map_err(io::Error::other)?;
-        bytes.truncate(len);
+        let bytes = if compress {
+            let mut bytes = vec![0; get_maximum_output_size(filled.len())];
+            let len = compress_into(filled, &mut bytes).map_err(io::Error::other)?;
+            bytes.truncate(len);
+            bytes
+        } else {
+            filled.to_vec()
+        };
         let len = u32::try_from(filled.len()).map_err(io::Error::other)?;
         if to.blocking_send((Packed { len, bytes }, place)).is_err() {
             return Ok(());
@@ -91,7 +96,8 @@ mod tests {
         let feeding = std::thread::spawn(move || writer.write_all(&sent).unwrap());
         let (leaving, mut left) = mpsc::channel::<Leaving>(4);
         let (pieces, received) = mpsc::channel(4);
-        let packing = tokio::task::spawn_blocking(move || pack(reader.into(), &Arc::new(Semaphore::new(2)), &leaving));
+        let packing =
+            tokio::task::spawn_blocking(move || pack(reader.into(), true, &Arc::new(Semaphore::new(2)), &leaving));
         let unpacking = tokio::task::spawn_blocking(move || unpack(received, into.into()));
         let reading = std::thread::spawn(move || {
             let mut all = Vec::new();

@@ -11,6 +11,7 @@ mod locks;
 mod observe;
 mod probes;
 mod refill;
+pub(crate) mod retention;
 mod room;
 mod schedule;
 mod size;

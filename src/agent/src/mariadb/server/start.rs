@@ -106,7 +106,7 @@ async fn settle(site: &Site, binlog: Binlog) -> (bool, Option<Place>) {
             return (true, None);
         }
         Ok(Ok(Tail::Mixed)) => {
-            tracing::info!("cannot truncate only the unreplicated transactions; leaving truncation to the server")
+            tracing::info!("cannot truncate only the unreplicated transactions; leaving truncation to the server");
         }
         Ok(Err(error)) => tracing::warn!(error = %chain(&error), "the binlog cannot be cut: the server truncates"),
         Err(_) => {}
@@ -160,10 +160,11 @@ fn prepare(site: &Site, keeps_binlog: bool) -> io::Result<u64> {
     }
     // A rebuilt data directory has another server id than the one that the agent began with.
     let found = Identity::read(&site.config.layout.datadir()).map_err(io::Error::other)?;
-    let config = ServerConfig {
+    let mut config = ServerConfig {
         server_id: found.map_or(site.config.server_id, |identity| identity.server_id),
         ..site.config.clone()
     };
+    config.tuning.binlog_kept = super::retention::expiry(site);
     if keeps_binlog {
         config.write_keeping_binlog()?;
     } else {
