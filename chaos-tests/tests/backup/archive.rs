@@ -1,0 +1,127 @@
+//! The binlog archive on a running tier: unacknowledged commits, binlog retention and gaps.
+
+use std::process::{Command, Stdio};
+
+use quorate_chaos::lab::ClusterStatus;
+use quorate_chaos::nemesis;
+use quorate_chaos::wait::until;
+
+use crate::harness::{RECOVERY, Tier, succeeded};
+
+/// A client on a server's own socket, which the agent does not hold back.
+fn client(tier: &Tier, node: &str, sql: &str) -> Command {
+    let info = tier.lab.info().unwrap();
+    let mut client = Command::new("mariadb");
+    client
+        .args(["--no-defaults", "--skip-ssl", "-NB", "-uadmin", "-e", sql, "-S"])
+        .arg(&info.node(node).unwrap().socket);
+    client.env("MYSQL_PWD", &info.accounts["admin"].password);
+    client
+}
+
+fn query(tier: &Tier, node: &str, sql: &str) -> String {
+    succeeded(&client(tier, node, sql).output().unwrap())
+}
+
+fn restored_rows(tier: &Tier) -> String {
+    tier.ok(&["restore", "--table", "app.t", "--as", "app.restored"]);
+    tier.sql("SELECT GROUP_CONCAT(id ORDER BY id) FROM app.restored")
+}
+
+/// Scenario: Both replicas are frozen, and a cancelled DELETE becomes visible on the primary. It is not archived, and after a
+/// failover the archive continues without it.
+#[test]
+fn a_cancelled_commit_is_never_archived() {
+    let tier = Tier::up(&[]);
+    let lab = &tier.lab;
+    tier.sql("CREATE TABLE app.t (id INT PRIMARY KEY); INSERT INTO app.t VALUES (1), (2), (3); DELETE FROM app.t WHERE id = 3");
+    let before = lab.wait_healthy(RECOVERY).unwrap();
+    let primary = before.primary.unwrap();
+    for replica in &before.ack_set {
+        nemesis::freeze(lab, replica).unwrap();
+    }
+    let mut delete = client(&tier, &primary, "DELETE FROM app.t WHERE id = 1")
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap();
+    let waiting = "SELECT id FROM information_schema.processlist WHERE state LIKE '%semi-sync ACK%'";
+    let visible = until("the cancelled DELETE is visible", || {
+        for id in query(&tier, &primary, waiting).lines() {
+            client(&tier, &primary, &format!("KILL QUERY {id}")).output()?;
+        }
+        Ok(query(&tier, &primary, "SELECT COUNT(*) FROM app.t") == "1")
+    });
+    delete.kill().unwrap();
+    delete.wait().unwrap();
+    visible.unwrap();
+    // `find` first archives all that the primary releases.
+    let found = tier.ok(&["backup", "find", "--min-rows", "1"]);
+    assert_eq!(found.matches("DELETE FROM `app`.`t`").count(), 1, "{found}");
+
+    nemesis::freeze(lab, &primary).unwrap();
+    for replica in &before.ack_set {
+        nemesis::kill_agent(lab, replica).unwrap();
+    }
+    let replaced = |status: &ClusterStatus| status.phase == "open" && status.primary.as_ref() != Some(&primary);
+    lab.wait("another primary", RECOVERY, replaced).unwrap();
+    tier.sql("INSERT INTO app.t VALUES (4)");
+    assert_eq!(restored_rows(&tier), "1,2,4");
+    tier.ok(&["backup", "verify"]);
+}
+
+/// Scenario: The backup worker is frozen. A restarted replica keeps expired binlogs that are not archived. After an operator purges
+/// them on the primary, the tier takes a new base backup, and refuses restores into the gap.
+#[test]
+fn unarchived_binlogs_outlive_their_expiry_and_a_purge_starts_a_new_base() {
+    let tier = Tier::up(&[]);
+    let replica = tier.lab.wait_healthy(RECOVERY).unwrap().ack_set.remove(0);
+    let datadir = std::path::PathBuf::from(query(&tier, &replica, "SELECT @@datadir"));
+    until("the replica knows the archive's end", || {
+        Ok(datadir.with_file_name("quorate-archived.json").exists())
+    })
+    .unwrap();
+    tier.ok(&["lab", "freeze", "b1"]);
+    tier.sql("CREATE TABLE app.t (id INT PRIMARY KEY); INSERT INTO app.t VALUES (1)");
+    let in_gap = tier.gtid();
+    assert_eq!(
+        query(
+            &tier,
+            &replica,
+            &format!("SELECT MASTER_GTID_WAIT('{in_gap}', 60); FLUSH BINARY LOGS")
+        ),
+        "0"
+    );
+    let logs = query(&tier, &replica, "SHOW BINARY LOGS");
+    let closed: Vec<_> = logs
+        .lines()
+        .rev()
+        .skip(1)
+        .map(|line| datadir.join(line.split('\t').next().unwrap()))
+        .collect();
+    succeeded(
+        &Command::new("touch")
+            .args(["-d", "9 days ago"])
+            .args(&closed)
+            .output()
+            .unwrap(),
+    );
+    nemesis::kill_server(&tier.lab, &replica).unwrap();
+    let extended = "SELECT @@binlog_expire_logs_seconds > 8 * 86400";
+    until("the expiry is extended", || {
+        Ok(client(&tier, &replica, extended).output()?.stdout == b"1\n")
+    })
+    .unwrap();
+    assert!(closed[0].exists());
+
+    tier.sql("INSERT INTO app.t VALUES (2); FLUSH BINARY LOGS");
+    let applied = format!("SELECT MASTER_GTID_WAIT('{}', 60)", tier.gtid());
+    assert_eq!(query(&tier, &replica, &applied), "0");
+    let purge = "PURGE BINARY LOGS BEFORE NOW() + INTERVAL 1 DAY; SHOW BINARY LOGS";
+    until("the purge", || Ok(tier.sql(purge).lines().count() == 1)).unwrap();
+    tier.ok(&["lab", "thaw", "b1"]);
+    tier.wait_archived();
+    tier.sql("INSERT INTO app.t VALUES (3)");
+    assert_eq!(restored_rows(&tier), "1,2,3");
+    let refusal = tier.fails(&["restore", "--table", "app.t", "--as", "app.early", "--to-gtid", &in_gap]);
+    assert!(refusal.contains("outside the restorable window"), "{refusal}");
+}

@@ -1,0 +1,229 @@
+//! Turns a restore target into a base backup, an exact GTID and the segments between them.
+
+use std::fmt;
+use std::fs::File;
+use std::path::Path;
+
+use futures_util::TryStreamExt as _;
+use quorate_model::{Gtid, GtidSet, HISTORY_DOMAIN, UnixMillis};
+
+use super::base::Details;
+use super::chain::{Chain, Point, Span};
+use super::segment::{Scanner, Splicer, blocking, download, downloads, locate, locate_all};
+use super::store::Index;
+use crate::repository::{Lineage, Manifest, Segment, SegmentRange};
+use crate::{Context as _, Error, Progress, Result, rfc3339};
+
+/// The number of windows that an error message lists.
+const WINDOWS_SHOWN: usize = 5;
+
+/// The point to restore to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Target {
+    /// The end of the archive.
+    Latest,
+    /// The last transaction known to precede this time.
+    Time(UnixMillis),
+    /// This transaction, inclusive.
+    Gtid(Gtid),
+}
+
+impl fmt::Display for Target {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Latest => f.write_str("the end of the archive"),
+            Self::Time(time) => f.write_str(&rfc3339(*time)),
+            Self::Gtid(gtid) => write!(f, "GTID {gtid}"),
+        }
+    }
+}
+
+/// The inputs of a restore.
+#[derive(Debug, Clone)]
+pub struct Plan {
+    /// The newest base backup at or before the target.
+    pub base: Manifest,
+    /// Its position: the last GTID of each replicated domain.
+    pub start: GtidSet,
+    /// The resolved target.
+    pub target: Point,
+    /// The segments to replay. They can overlap, and extend beyond both ends.
+    pub segments: Vec<Segment>,
+}
+
+/// The content of the file that [`Plan::write_binlog`] wrote.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Extract {
+    /// Zero if the base backup is at the target.
+    pub transactions: u64,
+    /// The position after the last one.
+    pub position: GtidSet,
+}
+
+impl Plan {
+    /// Writes exactly the transactions after the base backup and up to the target as one binlog file.
+    pub async fn write_binlog(&self, lineage: &Lineage, path: &Path, progress: &Progress) -> Result<Extract> {
+        progress.step("downloading binlogs");
+        let output = File::create(path).with_context(|| format!("cannot create {}", path.display()))?;
+        let mut splicer = Splicer::new(output, self.start.clone().into(), self.target.gtid)?;
+        let mut segments = downloads(lineage, self.segments.clone(), path.parent().unwrap_or(path), progress);
+        while let Some(scanner) = segments.try_next().await? {
+            splicer = blocking(move || splicer.append(scanner).map(|()| splicer)).await?;
+        }
+        splicer.finish()?;
+        Ok(Extract {
+            transactions: splicer.transactions,
+            position: splicer.position.into(),
+        })
+    }
+}
+
+/// Plans a restore. It fails if the target is outside the restorable windows, and never substitutes an earlier one.
+pub async fn plan(
+    lineage: &Lineage,
+    cluster: &str,
+    target: Target,
+    spool_dir: &Path,
+    progress: &Progress,
+) -> Result<Plan> {
+    if matches!(target, Target::Gtid(gtid) if gtid.domain != HISTORY_DOMAIN) {
+        return Err(Error::invalid(format!(
+            "cannot restore to {target}: the domain must be {HISTORY_DOMAIN}. Use a GTID from `quorate backup find`, or --to-time"
+        )));
+    }
+    let chain = Chain::load(lineage, cluster).await?;
+    let outside = || outside_windows(&chain, cluster, target);
+    let span = *chain
+        .spans
+        .iter()
+        .rfind(|span| holds(span, target))
+        .ok_or_else(outside)?;
+    let oldest = span.base.ok_or_else(outside)?;
+    let through = |seq: u64| chain.segments.partition_point(|segment| segment.last.seq <= seq);
+    let segments = &chain.segments[through(span.start.gtid.seq)..through(span.end.gtid.seq)];
+    let found = Box::pin(resolve(lineage, cluster, segments, target, spool_dir, progress)).await?;
+    let point = match (target, found) {
+        (Target::Gtid(gtid), _) if gtid == oldest.gtid => oldest,
+        (Target::Gtid(_), found) => found.ok_or_else(|| {
+            Error::missing(format!("MariaDB cluster `{cluster}`: {target} is not in the archive; it is mistyped, or a failover discarded it. See `quorate backup find`"))
+        })?,
+        (Target::Time(time), Some(found)) if found.gtid.seq < oldest.gtid.seq && oldest.time <= time => oldest,
+        (_, found) => found.unwrap_or(span.end),
+    };
+    let usable = chain
+        .bases
+        .iter()
+        .rfind(|(base, _)| span.contains(base.gtid) && base.gtid.seq <= point.gtid.seq);
+    let (base, manifest) = usable.ok_or_else(outside)?;
+    let start = manifest.details::<Details>()?.position;
+    let mut needed = Vec::new();
+    if base.gtid != point.gtid {
+        let mut first = segments.partition_point(|segment| segment.last.seq <= base.gtid.seq);
+        let last = segments.partition_point(|segment| segment.last.seq < point.gtid.seq);
+        // With parallel replication, the base backup can be further behind in another domain.
+        while !start.covers(
+            &Index::read(lineage, cluster, *segments.get(first).ok_or_else(outside)?)
+                .await?
+                .before,
+        ) {
+            first = first.checked_sub(1).ok_or_else(outside)?;
+        }
+        needed = locate_all(lineage, cluster, segments.get(first..=last).ok_or_else(outside)?).await?;
+    }
+    Ok(Plan {
+        base: manifest.clone(),
+        start: start.into(),
+        target: point,
+        segments: needed,
+    })
+}
+
+fn holds(span: &Span, target: Target) -> bool {
+    match target {
+        Target::Latest => true,
+        Target::Time(time) => (span.start.time.min(span.end.time)..=span.end.time).contains(&time),
+        Target::Gtid(gtid) => span.contains(gtid),
+    }
+}
+
+fn outside_windows(chain: &Chain, cluster: &str, target: Target) -> Error {
+    let windows: Vec<_> = chain
+        .windows()
+        .iter()
+        .rev()
+        .take(WINDOWS_SHOWN)
+        .map(ToString::to_string)
+        .collect();
+    if windows.is_empty() {
+        return Error::missing(format!(
+            "MariaDB cluster `{cluster}` has no base backup. Run `quorate backup create`"
+        ));
+    }
+    let gap = chain
+        .gaps()
+        .pop()
+        .map(|gap| format!(". Note that {gap}"))
+        .unwrap_or_default();
+    Error::missing(format!(
+        "MariaDB cluster `{cluster}`: {target} is outside the restorable window. Choose --to-time or --to-gtid from {}{gap}",
+        windows.join(", or from ")
+    ))
+}
+
+/// Looks the target up in the segment that has it.
+async fn resolve(
+    lineage: &Lineage,
+    cluster: &str,
+    segments: &[SegmentRange],
+    target: Target,
+    spool_dir: &Path,
+    progress: &Progress,
+) -> Result<Option<Point>> {
+    match target {
+        Target::Latest => Ok(None),
+        Target::Time(time) => match segments.iter().find(|segment| segment.to >= time) {
+            None => Ok(None),
+            Some(segment) if segment.to == time => Ok(Some(Point {
+                time,
+                gtid: segment.last,
+            })),
+            Some(range) => {
+                let segment = &locate(lineage, cluster, *range).await?;
+                let scanner = download(lineage, segment, spool_dir, progress).await?;
+                let gtid = blocking(move || last_before(scanner, time)).await?;
+                Ok(Some(Point { time, gtid }))
+            }
+        },
+        Target::Gtid(gtid) => match segments.iter().find(|segment| segment.last.seq >= gtid.seq) {
+            None => Ok(None),
+            Some(range) => {
+                let segment = &locate(lineage, cluster, *range).await?;
+                let mut scanner = download(lineage, segment, spool_dir, progress).await?;
+                blocking(move || {
+                    while scanner.last != gtid && scanner.read()?.is_some() {}
+                    Ok((scanner.last == gtid).then_some(Point {
+                        time: scanner.clock,
+                        gtid,
+                    }))
+                })
+                .await
+            }
+        },
+    }
+}
+
+/// The last heartbeat up to `time`, and the transactions after it whose whole second precedes `time`. Clients can forge event
+/// timestamps, so those decide only between two heartbeats.
+fn last_before(mut scanner: Scanner, time: UnixMillis) -> Result<Gtid> {
+    let mut found = scanner.last;
+    while let Some(entry) = scanner.read()? {
+        let is_earlier = (scanner.clock.0 / 1000..time.0 / 1000).contains(&u64::from(entry.transaction.seconds));
+        if entry.heartbeat.is_some_and(|beat| beat > time) {
+            break;
+        }
+        if entry.heartbeat.is_some() || (is_earlier && entry.previous == found) {
+            found = scanner.last;
+        }
+    }
+    Ok(found)
+}
