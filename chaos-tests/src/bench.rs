@@ -1,7 +1,8 @@
 //! The figures that the project claims, measured on real servers.
 //!
-//! Only the parts that tests share are built without the feature `bench`.
+//! Only the parts that tests or the `chaos` program share are built without the feature `bench`.
 
+mod backup;
 pub(crate) mod beside;
 #[cfg(feature = "bench")]
 mod door;
@@ -26,6 +27,7 @@ mod stalls;
 mod subscribers;
 mod supervisors;
 
+pub use backup::backup_speed;
 #[cfg(feature = "bench")]
 pub use door::door_overhead;
 #[cfg(feature = "bench")]

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use clap::{Parser, ValueEnum as _};
 use quorate_api::clock::Clock;
-use quorate_chaos::bench::{Figure, Program, Report, Unit, interrupted, say};
+use quorate_chaos::bench::{Figure, Program, Report, Unit, backup_speed, interrupted, say};
 use quorate_chaos::chaos::{self, Kind, LATER, Options, Tally, Target};
 use quorate_chaos::lab::binary;
 
@@ -26,6 +26,9 @@ struct Arguments {
     /// Instead of random faults, compare the failover gaps of all engines with those of this `quorate`.
     #[arg(long, value_name = "BINARY", conflicts_with_all = ["targets", "only", "without"])]
     against: Option<PathBuf>,
+    /// Instead of random faults, benchmark backup and restore of this many MiB.
+    #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u32).range(10..), conflicts_with_all = ["against", "targets", "only", "without"])]
+    bench_backup: Option<u32>,
     /// Seed of the first round; the next has the next number [default: of the time of day]
     #[arg(long)]
     seed: Option<u64>,
@@ -63,6 +66,13 @@ fn main() -> Result<ExitCode> {
     if let Some(lab) = &arguments.ledger {
         chaos::serve(&binary()?, lab)?;
         return Ok(ExitCode::SUCCESS);
+    }
+    if let Some(mib) = arguments.bench_backup {
+        return arguments.program.run("backup.json", async |binary, report| {
+            let stop = interrupted("stopping after this step …")?;
+            outside_runtime(|| backup_speed(binary, mib, &stop, &mut report.figures))?;
+            Ok(true)
+        });
     }
     if let Some(baseline) = &arguments.against {
         let (rounds, heal) = (arguments.rounds.unwrap_or(5), Duration::from_secs(arguments.heal));
