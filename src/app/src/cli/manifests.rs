@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use quorate_kubernetes::Kubernetes;
+use quorate_model::Gtid;
 
 use crate::config::decode;
 use crate::manifests::{self, Custody};
@@ -19,6 +20,18 @@ pub(super) struct ManifestsOptions {
     /// Only list the container images that its pods run, one per line
     #[arg(long)]
     images: bool,
+    /// Only print the Jobs that restore MariaDB from the backup repository; apply them before installing the tier
+    #[arg(long, conflicts_with = "images")]
+    restore: bool,
+    /// Restore to this time (RFC 3339) [default: the end of the archive]
+    #[arg(long, value_name = "TIME", requires = "restore")]
+    to_time: Option<jiff::Timestamp>,
+    /// Restore up to and including this transaction; for a tier with one MariaDB cluster
+    #[arg(long, value_name = "GTID", requires = "restore", conflicts_with = "to_time")]
+    to_gtid: Option<Gtid>,
+    /// The lineage to restore, from `quorate backup list` [default: the newest]
+    #[arg(long, value_name = "ID", requires = "restore")]
+    lineage: Option<String>,
 }
 
 #[derive(Debug, Clone, clap::Args)]
@@ -43,6 +56,9 @@ pub(super) struct CopyOptions {
 
 /// Writes everything for `kubectl apply -k`.
 pub(super) fn manifests(console: Console, options: &ManifestsOptions) -> anyhow::Result<Exit> {
+    if options.restore {
+        return restore_jobs(console, options);
+    }
     if options.images {
         let answers = manifests::answers(&options.dir)?;
         let images = answers.images();
@@ -74,6 +90,25 @@ pub(super) fn manifests(console: Console, options: &ManifestsOptions) -> anyhow:
         }
         Custody::Cluster => "the Secret quorate-root will hold passwords and keys: keep a copy of it".to_owned(),
     });
+    Ok(Exit::Ok)
+}
+
+fn restore_jobs(console: Console, options: &ManifestsOptions) -> anyhow::Result<Exit> {
+    let answers = manifests::written(&options.dir)?;
+    if options.to_gtid.is_some() && answers.clusters.len() > 1 {
+        return Err(Problem::usage("--to-gtid cannot apply to several MariaDB clusters", "use --to-time").into());
+    }
+    let point = [
+        options.to_time.map(|time| format!("--to-time={time}")),
+        options.to_gtid.map(|gtid| format!("--to-gtid={gtid}")),
+        options.lineage.as_ref().map(|id| format!("--lineage={id}")),
+    ];
+    let objects = manifests::restore_jobs(&answers, &Vec::from_iter(point.into_iter().flatten()))?;
+    if console.json {
+        console.document(&serde_json::json!({"apiVersion": "v1", "kind": "List", "items": objects}))?;
+    } else {
+        console.verbatim(&manifests::yaml(&objects)?);
+    }
     Ok(Exit::Ok)
 }
 

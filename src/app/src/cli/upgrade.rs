@@ -15,7 +15,7 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use self::kubectl::Kubectl;
-use crate::manifests::{self, Answers};
+use crate::manifests::{self, Answers, Backup};
 use crate::output::{Console, Exit, Problem, Progress};
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -54,6 +54,8 @@ fn turn(answers: &Answers, object: &Value) -> usize {
     let name = object["metadata"]["name"].as_str().unwrap_or_default();
     match (object["kind"].as_str(), name) {
         (_, "supervisor") => 0,
+        // The backup worker is a client of all the others.
+        (Some("Deployment"), Backup::NAME) => 7,
         (Some("Deployment"), _) => 1,
         _ if answers.clusters.contains_key(name) => 2,
         _ if answers.redis.iter().any(|it| it.name == name) => 3,

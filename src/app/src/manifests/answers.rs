@@ -1,5 +1,6 @@
 //! The short file that says what is wanted.
 
+mod backup;
 mod check;
 mod composition;
 mod engines;
@@ -11,6 +12,7 @@ use quorate_router::OneOrMany;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::backup::Backup;
 pub(crate) use self::engines::{Redis, Seaweedfs};
 use super::files::{ADMIN_TOKEN, PASSWORDS};
 use super::{redis, seaweedfs};
@@ -45,6 +47,9 @@ pub(crate) struct Answers {
     /// One SeaweedFS cluster or a list of them. Every router serves their S3.
     #[serde(skip_serializing_if = "OneOrMany::is_empty")]
     pub(crate) seaweedfs: OneOrMany<Seaweedfs>,
+    /// Backups of all clusters; none unless set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) backup: Option<Backup>,
     /// The disk of each supervisor.
     pub(crate) supervisor_disk: Disk,
     /// Routers behind the Services `NAME-rw` and `NAME-ro`, for applications without a sidecar. 0: none.
@@ -127,6 +132,7 @@ impl Default for Answers {
             tier: None,
             redis: OneOrMany::default(),
             seaweedfs: OneOrMany::default(),
+            backup: None,
             renew_certificates: false,
             secrets: Custody::Folder,
             cert_manager: None,
@@ -223,6 +229,8 @@ pub(crate) fn answers(dir: &Path) -> anyhow::Result<Answers> {
 /// Likely mistakes in the folder's `quorate.yaml` and password files.
 pub(crate) fn warnings(dir: &Path) -> anyhow::Result<Vec<String>> {
     let (answers, mut warnings) = read(dir)?;
+    warnings.extend(answers.seaweedfs.iter().filter_map(Seaweedfs::image_warning));
+    warnings.extend(answers.backup.iter().flat_map(|backup| backup.warnings(&answers)));
     let files = answers
         .clusters
         .keys()
@@ -254,6 +262,10 @@ fn read(dir: &Path) -> anyhow::Result<(Answers, Vec<String>)> {
         match key.as_str() {
             "redis" => answers.redis.push(Redis::default()),
             "seaweedfs" => answers.seaweedfs.push(Seaweedfs::default()),
+            "backup" => {
+                let remedy = "set `claim` or `s3` below it, or remove the line";
+                return Err(Problem::usage(format!("{FILE}: backup has no value"), remedy).into());
+            }
             _ => {
                 warnings.push(format!(
                     "{FILE}: {key} has no value and is ignored. Set it, or remove the line"

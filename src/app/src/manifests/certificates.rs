@@ -3,20 +3,10 @@
 use quorate_api::tls::{Role, cluster_name};
 use serde_json::{Value, json};
 
-use super::answers::Answers;
+use super::answers::{Answers, Backup};
 use super::objects::{issued, labels, pod_host};
 use super::{databases, redis, seaweedfs, supervisors};
-
-/// A pod with a certificate of its own.
-#[derive(Debug)]
-pub(super) struct Holder {
-    pub(super) role: Role,
-    pub(super) name: String,
-    /// Names under which people reach it.
-    pub(super) hosts: Vec<String>,
-    /// The clusters that it is for.
-    pub(super) clusters: Vec<String>,
-}
+use crate::credentials::Holder;
 
 /// All of them. An agent's certificate is for its own cluster, the others' for all.
 pub(super) fn holders(answers: &Answers) -> Vec<Holder> {
@@ -40,6 +30,12 @@ pub(super) fn holders(answers: &Answers) -> Vec<Holder> {
         hosts: vec![seaweedfs::volume_hosts(answers, store)],
         ..holder(Role::Seaweedfs, seaweedfs::certificate(store))
     }));
+    all.extend(
+        answers
+            .backup
+            .iter()
+            .map(|_| holder(Role::Backup, Backup::NAME.to_owned())),
+    );
     for (cluster, database) in &answers.clusters {
         all.extend(databases::names(cluster, database).into_iter().map(|name| Holder {
             clusters: vec![cluster.clone()],

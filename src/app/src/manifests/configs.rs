@@ -33,7 +33,7 @@ fn local(port: u16) -> std::net::SocketAddr {
     ([127, 0, 0, 1], port).into()
 }
 
-fn tls(name: &str) -> TlsFiles {
+pub(super) fn tls(name: &str) -> TlsFiles {
     let file = |name: &str| Path::new(SECRETS).join(name);
     TlsFiles::new(file(CA), file(&format!("{name}.crt")), file(&format!("{name}.key")))
 }
@@ -75,6 +75,7 @@ pub(super) fn supervisor(answers: &Answers, previous: &Previous, name: &str) -> 
         clusters: clusters.collect(),
         redis: redis.collect(),
         seaweedfs: seaweedfs.collect(),
+        backup: answers.backup.as_ref().map(|it| it.schedule.clone()),
         peers: peers.collect(),
         listen: ListenConfig {
             raft: any(RAFT),

@@ -2,10 +2,10 @@
 
 use quorate_api::pki::{ROUTERS_CERT, ROUTERS_KEY};
 
-use super::answers::{Answers, Custody, FILE, Seaweedfs};
+use super::answers::{Answers, Backup, Custody, FILE, Seaweedfs};
 use super::chart::Generated;
 use super::files::{ADMIN_TOKEN, ADMIN_TOKENS, CA, PASSWORDS, RENEWAL_KEY};
-use super::{custodian, databases, redis, routers, seaweedfs, sidecar, supervisors};
+use super::{backup, custodian, databases, redis, routers, seaweedfs, sidecar, supervisors};
 
 /// The ConfigMaps.
 pub(super) fn configs(answers: &Answers) -> Vec<Generated> {
@@ -28,6 +28,9 @@ pub(super) fn configs(answers: &Answers) -> Vec<Generated> {
             format!("quorate-{cluster}"),
             of(databases::names(cluster, database)),
         ));
+    }
+    if answers.backup.is_some() {
+        configs.push(Generated::new(Backup::FILES, backup::files::config_entries(answers)));
     }
     configs
 }
@@ -61,6 +64,11 @@ pub(super) fn secrets(answers: &Answers) -> Vec<Generated> {
             files.extend(sidecar::credentials(answers, group));
             secrets.push(Generated::new(routers::secret(group, false), files));
         }
+    }
+    if let Some(settings) = &answers.backup {
+        let mut files = certificates(answers, [Backup::NAME.to_owned()]);
+        files.extend(backup::files::secret_entries(answers, settings));
+        secrets.push(Generated::new(Backup::FILES, files));
     }
     secrets
 }

@@ -9,14 +9,15 @@ use quorate_api::pki::CA_CERT;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::answers::{Answers, Custody, Database, FILE, answers};
+use super::answers::{Answers, Backup, Custody, Database, FILE, answers};
 use super::chart::Generated;
 use super::files::ROUTER;
 use super::objects::{PART_OF, digest, labels, started_with, yaml};
 use super::previous::Previous;
 use super::secrets::Secrets;
 use super::{
-    certificates, chart, configs, contents, custodian, databases, redis, routers, seaweedfs, sidecar, supervisors,
+    backup, certificates, chart, configs, contents, custodian, databases, redis, routers, seaweedfs, sidecar,
+    supervisors,
 };
 use crate::lab::inventory::replace_private;
 
@@ -91,6 +92,9 @@ fn fill(dir: &Path, answers: &Answers) -> anyhow::Result<()> {
     }
     for config in answers.seaweedfs.iter() {
         folder.objects(&config.name, &seaweedfs::objects(answers, config))?;
+    }
+    if let Some(settings) = &answers.backup {
+        folder.backup(settings)?;
     }
     folder.kustomization()?;
     folder.chart()
@@ -176,6 +180,15 @@ impl Folder<'_> {
         self.objects(cluster, &objects)
     }
 
+    fn backup(&self, settings: &Backup) -> anyhow::Result<()> {
+        let mut texts = self.config("config/backup.yaml", &backup::files::worker(self.answers, settings))?;
+        for (index, group) in backup::files::router_groups(self.answers) {
+            let file = format!("config/{}", backup::files::router_file(group));
+            texts += &self.config(file, &backup::files::router(self.answers, index, group))?;
+        }
+        self.objects(Backup::NAME, &backup::objects(self.answers, settings, &texts))
+    }
+
     fn sidecar(&self, cluster: &str) -> anyhow::Result<()> {
         let dir = sidecar::folder(cluster);
         // What an earlier run has put there may be secret.
@@ -227,6 +240,7 @@ impl Folder<'_> {
             .chain(self.answers.router_groups().filter(has_objects))
             .chain(self.answers.redis.iter().map(|it| it.name.as_str()))
             .chain(self.answers.seaweedfs.iter().map(|it| it.name.as_str()))
+            .chain(self.answers.backup.iter().map(|_| Backup::NAME))
             .map(|name| format!("{name}.yaml"))
             .collect()
     }

@@ -6,6 +6,7 @@
 //!                          ─► objects   StatefulSets, Services, rights; one file per part
 //!                          ─► chart     templates that take the same files in, for Helm
 //!                          ─► sidecar   a kustomize component that puts a router beside an application
+//!                          ─► backup    the backup worker, and the Jobs that restore a lost tier
 //!                          ─► custodian with `secrets: cluster`, a Job that makes the secrets there instead (custody)
 //! ```
 //!
@@ -13,6 +14,7 @@
 
 mod agents;
 mod answers;
+mod backup;
 mod certificates;
 mod chart;
 mod configs;
@@ -32,7 +34,8 @@ mod secrets;
 mod sidecar;
 mod supervisors;
 
-pub(crate) use answers::{Answers, Custody, answers, warnings, written};
+pub(crate) use answers::{Answers, Backup, Custody, answers, warnings, written};
+pub(crate) use backup::restore_jobs;
 pub(crate) use folder::{is_current, write};
 pub(crate) use objects::PART_OF;
 pub(crate) use objects::yaml;

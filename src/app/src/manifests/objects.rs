@@ -12,7 +12,7 @@ pub(super) const NAME: &str = "app.kubernetes.io/name";
 /// The user of the official MariaDB image.
 pub(super) const MYSQL: u32 = 999;
 /// Annotation of pods: a digest of the settings that they were started with.
-const SETTINGS: &str = "quorate.io/settings";
+pub(super) const SETTINGS: &str = "quorate.io/settings";
 /// Everything runs before what merely uses it.
 pub(super) const PRIORITY_CLASS: &str = "quorate-data";
 
@@ -97,13 +97,6 @@ pub(super) fn stateful_set(name: &str, service: &str, replicas: u16, disk: &Disk
     pod["priorityClassName"] = PRIORITY_CLASS.into();
     // The Service `s3` would set S3_PORT in every pod, which SeaweedFS takes for a setting of its own.
     pod["enableServiceLinks"] = false.into();
-    let mut claim = json!({
-        "accessModes": ["ReadWriteOnce"],
-        "resources": {"requests": {"storage": disk.size}},
-    });
-    if let Some(class) = &disk.storage_class {
-        claim["storageClassName"] = class.clone().into();
-    }
     json!({
         "apiVersion": "apps/v1", "kind": "StatefulSet",
         "metadata": {"name": name, "labels": labels(name)},
@@ -111,9 +104,21 @@ pub(super) fn stateful_set(name: &str, service: &str, replicas: u16, disk: &Disk
             "serviceName": service, "replicas": replicas, "podManagementPolicy": "Parallel", "minReadySeconds": 5,
             "selector": {"matchLabels": selector(name)},
             "template": {"metadata": {"labels": labels(name)}, "spec": pod},
-            "volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": claim}],
+            "volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": claim(disk)}],
         },
     })
+}
+
+/// The specification of a volume claim.
+pub(super) fn claim(disk: &Disk) -> Value {
+    let mut claim = json!({
+        "accessModes": ["ReadWriteOnce"],
+        "resources": {"requests": {"storage": disk.size}},
+    });
+    if let Some(class) = &disk.storage_class {
+        claim["storageClassName"] = class.clone().into();
+    }
+    claim
 }
 
 /// A toleration: small sites have no three machines without a GPU.

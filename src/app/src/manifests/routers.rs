@@ -23,7 +23,7 @@ pub(super) const SPOOL: &str = "/var/spool/quorate";
 /// Port of health and metrics.
 pub(crate) const ADMIN: u16 = 9105;
 /// Service account of the routers behind Services.
-const ACCOUNT: &str = "quorate-router";
+pub(super) const ACCOUNT: &str = "quorate-router";
 const USER: u32 = 65_532;
 
 /// The service accounts whose pods may have a router.

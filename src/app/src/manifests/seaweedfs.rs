@@ -149,14 +149,6 @@ pub(super) fn environment(answers: &Answers) -> Vec<Value> {
     all
 }
 
-/// Who may use S3: the account `app`, with everything.
-pub(super) fn identities(key: &str) -> Value {
-    json!({"identities": [{
-        "name": "app", "credentials": [{"accessKey": "app", "secretKey": key}],
-        "actions": ["Admin", "Read", "Write", "List", "Tagging"],
-    }]})
-}
-
 /// Its objects.
 pub(super) fn objects(answers: &Answers, config: &Seaweedfs) -> Vec<Value> {
     let peers = masters(answers, config).join(",");

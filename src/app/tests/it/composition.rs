@@ -1,5 +1,7 @@
 //! Manifests and lab options for any combination of engines, and for several clusters of each.
 
+mod backup;
+
 use std::collections::BTreeSet;
 use std::fs;
 
@@ -264,4 +266,22 @@ fn labs_that_cannot_work_are_refused() {
         assert!(code == 2 && error.contains(expected), "{flags}: {error}");
     }
     assert!(!lab.exists());
+}
+
+#[test]
+fn an_old_seaweedfs_image_gets_a_warning_with_the_reason() {
+    for (tag, is_old) in [
+        (":3.55", true),
+        (":3.55_large_disk", true),
+        (":4.18", false),
+        ("", false),
+    ] {
+        let folder = Folder::new(&format!("seaweedfs: {{image: 'registry:5000/seaweedfs{tag}'}}"));
+        let (_, _, warnings) = run(&["manifests", text(folder.0.path())]);
+        assert_eq!(
+            warnings.contains("will not start. The pods pass -telemetry"),
+            is_old,
+            "{warnings}"
+        );
+    }
 }

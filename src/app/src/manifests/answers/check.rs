@@ -49,6 +49,7 @@ impl Answers {
         self.check_together()?;
         self.check_disks()?;
         self.check_pods()?;
+        self.backup.iter().try_for_each(|backup| backup.check(self))?;
         let label = |text: &str| {
             let letters = text.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-'));
             letters && text.starts_with(|first: char| first.is_ascii_lowercase()) && text.len() <= 40
@@ -145,6 +146,7 @@ impl Answers {
                 .with_paths("seaweedfs")
                 .map(|(path, it)| (format!("{path}.disk"), &it.disk)),
         );
+        disks.extend(self.backup.iter().map(|it| ("backup.scratch".to_owned(), &it.scratch)));
         let number = |size: &str| {
             size.trim_end_matches('i')
                 .strip_suffix(['M', 'G', 'T', 'P'])?

@@ -147,6 +147,28 @@ impl Redis {
 impl Seaweedfs {
     const NAME: &str = "seaweedfs";
     pub(crate) const PORT: u16 = 8333;
+    /// The oldest version that the manifests are tested with.
+    const TESTED: (u32, u32) = (4, 18);
+
+    /// Explains why an old image does not start. It is only a warning, because a private image may be numbered differently.
+    pub(super) fn image_warning(&self) -> Option<String> {
+        let (_, tag) = self.image.split('@').next()?.rsplit('/').next()?.split_once(':')?;
+        let (major, rest) = tag.trim_start_matches('v').split_once('.')?;
+        let minor = rest.split(|c: char| !c.is_ascii_digit()).next()?;
+        let version: (u32, u32) = (major.parse().ok()?, minor.parse().ok()?);
+        let verdict = if version.0 < 4 {
+            "will not start"
+        } else {
+            "may not start"
+        };
+        (version < Self::TESTED).then(|| {
+            format!(
+                "SeaweedFS cluster `{}`: image {} {verdict}. The pods pass -telemetry and -s3.port.iceberg, and `weed` exits on \
+                 a flag that its version lacks. Use 4.18 or later; docs/seaweedfs.md describes the upgrade",
+                self.name, self.image
+            )
+        })
+    }
 
     pub(crate) fn has_default_name(&self) -> bool {
         self.name == Self::NAME
