@@ -1,0 +1,72 @@
+//! The Redis servers of a host, and the task that creates the cluster.
+
+use quorate_api::tls::Role;
+use quorate_supervisor::config::RedisPolicy;
+
+use super::component::{Component, NOTE, state_dir};
+use super::roles::{Host, tls_flags};
+use super::secrets::REDIS;
+use super::settings::{Redis, Settings};
+use crate::credentials::redis_login;
+
+/// The cluster's name at the supervisors.
+pub(super) const CLUSTER: &str = "redis";
+/// The name, client port and metrics port of each server. Routers have the standard port.
+const SERVERS: [(&str, u16, u16); 2] = [("redis-a", 7379, 9106), ("redis-b", 7380, 9107)];
+
+/// All servers. `redis create` makes masters of the first half, which is one per host.
+pub(super) fn nodes(settings: &Settings, redis: &Redis) -> Vec<String> {
+    SERVERS
+        .iter()
+        .flat_map(|(_, port, _)| settings.endpoints(&redis.hosts, *port))
+        .collect()
+}
+
+pub(super) fn servers(host: &Host<'_>, redis: &Redis) -> anyhow::Result<Vec<Component>> {
+    let (password, nodes) = (host.secrets.read(REDIS)?, nodes(host.settings, redis));
+    let mut components = Vec::new();
+    for (name, port, metrics) in SERVERS {
+        let mut own = Component::new(name, "redis", &["redis-server"]);
+        host.certify(&mut own, Role::Redis, name)?;
+        let login = format!("--password-file={}", own.file("password", password.as_str()));
+        let config = config(host, redis, &own.dir(), &state_dir(name), port) + &redis_login(password.trim());
+        let mut arguments = vec![
+            format!("redis serve --fence-writes {login}"),
+            format!("--nodes={}", nodes.join(",")),
+        ];
+        arguments.extend(host.agent_flags(&own, Role::Redis, CLUSTER, metrics));
+        if redis.policy == RedisPolicy::Cache {
+            arguments.push("--restart-timeout=0 --quarantine-mib=0".to_owned());
+        }
+        arguments.push(format!("-- redis-server {}", own.file("redis.conf", config)));
+        own.server(name, None, &arguments);
+        if nodes.first() == Some(&host.settings.endpoint(host.name, port)) {
+            let command = format!(
+                "/usr/bin/quorate redis create --wait {login} {} --tls-name={} {}",
+                tls_flags(&own, ""),
+                Role::Redis.dns_suffix(),
+                nodes.join(" ")
+            );
+            own.task("redis-create", &command);
+        }
+        components.push(own);
+    }
+    Ok(components)
+}
+
+fn config(host: &Host<'_>, redis: &Redis, etc: &str, data: &str, port: u16) -> String {
+    let (name, memory) = (host.name, redis.maxmemory_mib);
+    // With the default backlog of 1 MiB, every short disconnection costs a full sync.
+    let backlog = (memory / 20).max(1);
+    let eviction = match redis.policy {
+        RedisPolicy::Store => "noeviction",
+        RedisPolicy::Cache => "allkeys-lru",
+    };
+    format!(
+        "{NOTE}port 0\ntls-port {port}\ntls-cluster yes\ntls-replication yes\n\
+         tls-ca-cert-file {etc}/ca.crt\ntls-cert-file {etc}/tls.crt\ntls-key-file {etc}/tls.key\n\
+         dir {data}\nappendonly yes\ntcp-backlog 4096\n\
+         cluster-enabled yes\ncluster-require-full-coverage no\ncluster-node-timeout 5000\ncluster-announce-hostname {name}\n\
+         repl-diskless-sync-delay 0\nrepl-backlog-size {backlog}mb\nmaxmemory {memory}mb\nmaxmemory-policy {eviction}\n"
+    )
+}

@@ -1,0 +1,201 @@
+//! The supervisor, MariaDB agent and router of a host. Their files leave out the settings that keep their defaults.
+
+use quorate_api::pki::CA_CERT;
+use quorate_api::tls::Role;
+use quorate_supervisor::config::RaftProfile;
+use serde_json::{Map, Value, json};
+
+use super::component::{Component, state_dir};
+use super::secrets::{ACCOUNTS, REDIS, Secrets, TOKENS};
+use super::settings::{Mariadb, Settings, server_id};
+use super::{redis, seaweedfs};
+
+const RAFT: u16 = 7001;
+pub(super) const LINK: u16 = 7002;
+pub(super) const API: u16 = 7003;
+const DOOR: u16 = 7306;
+/// The routers' listeners that other components use.
+pub(super) const TUNNEL: u16 = 3308;
+pub(super) const ROUTER_REDIS: &str = "127.0.0.1:6379";
+pub(super) const ROUTER_S3: &str = "127.0.0.1:8333";
+
+/// One host of a tier.
+pub(super) struct Host<'a> {
+    pub(super) name: &'a str,
+    pub(super) settings: &'a Settings,
+    pub(super) secrets: &'a Secrets,
+}
+
+impl Host<'_> {
+    pub(super) fn is_in(&self, hosts: &[String]) -> bool {
+        hosts.iter().any(|host| host == self.name)
+    }
+
+    pub(super) fn address(&self) -> &str {
+        self.settings.address(self.name)
+    }
+
+    /// Gives a component its certificate and returns the id in it.
+    pub(super) fn certify(&self, component: &mut Component, role: Role, kind: &str) -> anyhow::Result<String> {
+        let id = id(kind, self.name);
+        self.secrets.certify(component, role, &id, self.address())?;
+        Ok(id)
+    }
+
+    /// The options that link a Redis or SeaweedFS agent to the supervisors and to its own cluster.
+    pub(super) fn agent_flags(&self, component: &Component, role: Role, cluster: &str, metrics: u16) -> Vec<String> {
+        let links = self.settings.endpoints(&self.settings.supervisors, LINK).join(",");
+        vec![
+            format!("--supervisors={links}"),
+            format!("--tier={} --cluster={cluster} --host={}", self.settings.name, self.name),
+            tls_flags(component, "link-"),
+            tls_flags(component, ""),
+            format!("--tls-name={} --metrics-listen={}", role.dns_suffix(), any(metrics)),
+        ]
+    }
+}
+
+/// The name of a process in certificates and in `quorate status`.
+pub(super) fn id(kind: &str, host: &str) -> String {
+    format!("{kind}-{host}")
+}
+
+pub(super) fn tls_flags(component: &Component, prefix: &str) -> String {
+    let [ca, cert, key] = [CA_CERT, "tls.crt", "tls.key"].map(|file| component.path(file));
+    format!("--{prefix}cacert={ca} --{prefix}cert={cert} --{prefix}key={key}")
+}
+
+/// The `tls` section with which a component connects to the Redis or SeaweedFS servers.
+pub(super) fn client_tls(component: &Component, servers: Role) -> Value {
+    let tls = component.tls();
+    json!({"ca": tls.ca, "cert": tls.cert, "key": tls.key, "name": servers.dns_suffix()})
+}
+
+fn any(port: u16) -> String {
+    format!("0.0.0.0:{port}")
+}
+
+pub(super) fn supervisor(host: &Host<'_>) -> anyhow::Result<Component> {
+    let (settings, mut own) = (host.settings, Component::new("supervisor", "quorate", &[]));
+    let peers = settings.supervisors.iter().map(|peer| {
+        let [raft, link, api] = [RAFT, LINK, API].map(|port| settings.endpoint(peer, port));
+        json!({"id": id("supervisor", peer), "raft": raft, "link": link, "api": format!("https://{api}")})
+    });
+    let mut config = json!({
+        "id": host.certify(&mut own, Role::Supervisor, "supervisor")?,
+        "data_dir": "/var/lib/quorate/raft",
+        "listen": {"raft": any(RAFT), "link": any(LINK), "api": any(API)},
+        "peers": Value::from_iter(peers),
+        "raft_profile": settings.raft_profile.unwrap_or(RaftProfile::Tolerant),
+        "tls": own.tls(),
+        "tokens_file": own.file(TOKENS, host.secrets.read(TOKENS)?),
+    });
+    if let Some(mariadb) = &settings.mariadb {
+        for node in &mariadb.hosts {
+            config["clusters"][&settings.name]["nodes"][id("mariadb", node)] =
+                json!({"door": settings.endpoint(node, DOOR)});
+        }
+    } else {
+        config["tier"] = json!(settings.name);
+    }
+    if let Some(cluster) = &settings.redis {
+        config["redis"][redis::CLUSTER] = json!({
+            "nodes": redis::nodes(settings, cluster),
+            "password_file": own.file(REDIS, host.secrets.read(REDIS)?),
+            "policy": cluster.policy,
+            "tls": client_tls(&own, Role::Redis),
+        });
+    }
+    if let Some(store) = &settings.seaweedfs {
+        config["seaweedfs"][seaweedfs::CLUSTER] = json!({
+            "masters": settings.endpoints(store.masters(), seaweedfs::MASTER),
+            "default_policy": true,
+            "tls": client_tls(&own, Role::Seaweedfs),
+        });
+    }
+    if let Some(backup) = &settings.backup {
+        config["backup"] = json!(backup.schedule);
+    }
+    own.role::<quorate_supervisor::Config>(
+        &config,
+        include_str!("../../../../manifests/systemd/quorate-supervisor.service"),
+    )
+}
+
+pub(super) fn agent(host: &Host<'_>, mariadb: &Mariadb) -> anyhow::Result<Component> {
+    let settings = host.settings;
+    let mut own = Component::new("agent", "mysql", &["mariadbd", "mariadb-backup"]);
+    for account in ACCOUNTS {
+        own.file(account, host.secrets.read(&format!("mariadb/{account}"))?);
+    }
+    let links = settings.endpoints(&settings.supervisors, LINK);
+    let pool = mariadb.buffer_pool_mib;
+    let mut config = json!({
+        "node": host.certify(&mut own, Role::Agent, "mariadb")?,
+        "cluster": settings.name,
+        "supervisors": Value::from_iter(links.iter().map(|link| json!({"address": link}))),
+        "door": {"listen": any(DOOR)},
+        "relay": {"listen": "127.0.0.1:7307"},
+        "metrics": {"listen": any(9104)},
+        "tls": own.tls(),
+        "secrets_dir": own.dir(),
+        "server": {
+            "home": format!("{}/mariadb", state_dir("agent")),
+            "server_id": server_id(host.name),
+            "sizes": {"buffer_pool_mib": pool, "redo_log_mib": (pool / 4).clamp(32, 4096)},
+        },
+    });
+    if let Some(include) = &mariadb.include {
+        config["server"]["include"] = json!(include);
+    }
+    own.role::<quorate_agent::Config>(
+        &config,
+        include_str!("../../../../manifests/systemd/quorate-agent.service"),
+    )
+}
+
+pub(super) fn router(host: &Host<'_>) -> anyhow::Result<Component> {
+    let (settings, mut own) = (host.settings, Component::new("router", "quorate", &[]));
+    let links: Map<String, Value> = settings
+        .supervisors
+        .iter()
+        .map(|peer| (id("supervisor", peer), settings.endpoint(peer, LINK).into()))
+        .collect();
+    let mut config = json!({
+        "router": host.certify(&mut own, Role::Router, "router")?,
+        "cluster": settings.name,
+        "supervisors": links,
+        "tls": own.tls(),
+        "state_file": format!("{}/routes.json", state_dir("router")),
+    });
+    if settings.mariadb.is_some() {
+        config["listen"] =
+            json!({"rw": "127.0.0.1:3306", "ro": "127.0.0.1:3307", "tunnel": format!("127.0.0.1:{TUNNEL}")});
+        config["service"] = json!({"password_file": own.file("mariadb", host.secrets.read("mariadb/router")?)});
+    } else {
+        config["mariadb"] = false.into();
+    }
+    config["listen"]["admin"] = any(9105).into();
+    if let Some(cluster) = &settings.redis {
+        config["redis"] = json!({
+            "nodes": redis::nodes(settings, cluster),
+            "listen": ROUTER_REDIS,
+            "cache": "127.0.0.1:6380",
+            "password_file": own.file(REDIS, host.secrets.read(REDIS)?),
+            "tls": client_tls(&own, Role::Redis),
+        });
+    }
+    if let Some(store) = &settings.seaweedfs {
+        config["s3"] = json!({
+            "gateways": settings.endpoints(store.filers(), seaweedfs::GATEWAY),
+            "filers": settings.endpoints(store.filers(), seaweedfs::FILER_HTTP),
+            "filers_paired": true,
+            "filers_tls": true,
+            "listen": ROUTER_S3,
+        });
+    }
+    own.role::<quorate_router::Config>(
+        &config,
+        include_str!("../../../../manifests/systemd/quorate-router.service"),
+    )
+}

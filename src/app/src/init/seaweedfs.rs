@@ -1,0 +1,127 @@
+//! The SeaweedFS servers of a host, and the task that creates the filers' database.
+
+use quorate_api::tls::Role;
+use quorate_seaweedfs::{Tls, security, store};
+
+use super::component::{Component, NOTE, state_dir};
+use super::roles::{Host, TUNNEL, id};
+use super::secrets::{FILER, S3};
+use super::settings::Seaweedfs;
+use crate::credentials::s3_identities;
+
+/// The cluster's name at the supervisors.
+pub(super) const CLUSTER: &str = "seaweedfs";
+pub(super) const MASTER: u16 = 9333;
+const VOLUME: u16 = 8080;
+pub(super) const FILER_HTTP: u16 = 8888;
+/// Routers have the standard port.
+pub(super) const GATEWAY: u16 = 8334;
+
+/// The servers share one directory and certificate. `weed` reads its TOML files from the working directory.
+pub(super) fn servers(host: &Host<'_>, cluster: &Seaweedfs) -> anyhow::Result<Component> {
+    let mut own = Component::new("seaweedfs", "seaweedfs", &["weed"]);
+    host.certify(&mut own, Role::Seaweedfs, "seaweedfs")?;
+    let security = security_toml(host, cluster, &own);
+    own.file("security.toml", security);
+    let masters = host.settings.endpoints(cluster.masters(), MASTER).join(",");
+    let mut add = |kind: &str, metrics: u16, before: Option<String>, flags: String| {
+        let mut arguments = vec![format!(
+            "storage serve --node={} --state-dir={}",
+            id(kind, host.name),
+            data(kind)
+        )];
+        arguments.extend(host.agent_flags(&own, Role::Seaweedfs, CLUSTER, metrics));
+        arguments.push(format!(
+            "-- weed -logtostderr=true {kind} -ip={} -ip.bind=0.0.0.0",
+            host.address()
+        ));
+        arguments.push(flags);
+        own.server(&format!("seaweedfs-{kind}"), before, &arguments);
+    };
+    if host.is_in(cluster.masters()) {
+        // docs/seaweedfs.md gives the reasons for these flags.
+        let flags = format!(
+            "-port={MASTER} -mdir={} -peers={masters} -volumeSizeLimitMB={} -defaultReplication=010 \
+             -electionTimeout=3s -heartbeatInterval=300ms -resumeState=true -disableHttp -telemetry=false",
+            data("master"),
+            cluster.volume_mib
+        );
+        add("master", 9108, None, flags);
+    }
+    let flags = format!(
+        "-port={VOLUME} -dir={} -mserver={masters} -max=0 -rack={}",
+        data("volume"),
+        host.name
+    );
+    add("volume", 9109, None, flags);
+    if host.is_in(cluster.filers()) {
+        let first = cluster.filers().first().filter(|first| *first != host.name);
+        let flags = format!(
+            "-port={FILER_HTTP} -master={masters} -s3 -s3.port={GATEWAY} -s3.config=s3.json -s3.port.iceberg=0"
+        );
+        add(
+            "filer",
+            9110,
+            first.map(|_| "/bin/bash await-first-filer.sh".to_owned()),
+            flags,
+        );
+        if let Some(first) = first {
+            own.file("await-first-filer.sh", await_filer(host.settings.address(first)));
+        }
+        let (password, key) = (host.secrets.read(FILER)?, host.secrets.read(S3)?);
+        own.file(
+            "filer.toml",
+            store::settings(store::SCHEMA, "127.0.0.1", TUNNEL, password.trim()),
+        );
+        own.file("s3.json", serde_json::to_vec_pretty(&s3_identities(key.trim()))?);
+    }
+    Ok(own)
+}
+
+fn data(kind: &str) -> String {
+    state_dir(&format!("seaweedfs-{kind}"))
+}
+
+fn security_toml(host: &Host<'_>, cluster: &Seaweedfs, own: &Component) -> String {
+    let supervisors = host
+        .settings
+        .supervisors
+        .iter()
+        .map(|it| Role::Supervisor.dns_name(&id("supervisor", it)));
+    let servers = cluster
+        .hosts
+        .iter()
+        .map(|it| Role::Seaweedfs.dns_name(&id("seaweedfs", it)));
+    let files = own.tls();
+    let tls = Tls {
+        ca: files.ca,
+        cert: files.cert,
+        key: files.key,
+        name: None,
+    };
+    security(&tls, &Vec::from_iter(supervisors.chain(servers)), false)
+}
+
+fn await_filer(address: &str) -> String {
+    let joined = format!("{}/joined", data("filer"));
+    format!(
+        "{NOTE}# Filers that open an empty store together create different store ids. Only the first start waits.\n\
+         [ -e {joined} ] || {{ : </dev/tcp/{address}/{FILER_HTTP} && touch {joined}; }}\n"
+    )
+}
+
+/// Creates the filers' database and account through the local router.
+pub(super) fn database(host: &Host<'_>) -> anyhow::Result<Component> {
+    let name = "seaweedfs-database";
+    let mut own = Component::new(name, "mysql", &["mariadb"]);
+    let admin = own.file("admin", host.secrets.read("mariadb/admin")?.trim());
+    let sql = own.file(
+        "database.sql",
+        store::database(store::SCHEMA, host.secrets.read(FILER)?.trim()),
+    );
+    let script =
+        format!("{NOTE}MYSQL_PWD=$(cat {admin}) mariadb --no-defaults -h 127.0.0.1 -P {TUNNEL} -u admin <{sql}\n");
+    let script = own.file("create.sh", script);
+    own.task(name, &format!("/bin/sh {script}"));
+    Ok(own)
+}
