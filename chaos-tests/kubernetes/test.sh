@@ -1,12 +1,13 @@
 #!/bin/bash
 # Installs the offline bundle on a real three-node Kubernetes and takes machines away under load. Each suite gets a new cluster.
 #
-#   test.sh [SUITE...]     tier (the default), engines, gitops: the modules of proof/
+#   test.sh [SUITE...]     tier (the default), engines, gitops, restore: the modules of proof/
 #   ONLY=cut,drain         only the scenarios with one of these in their names
 #   SEED=7 ROUNDS=20       for the random faults
 #   PROFILE=release        Cargo profile; `quick` unless set. `tested`: the program of `make test`, which is slow and needs no second build
 #   BUNDLE=FILE            a bundle that is there, instead of building one
 #   KEEP=1                 leaves the last cluster running: lab/cluster.sh k get pods -A
+#   FROM=destroyed         resumes `restore` on that cluster, at the first scenario with this in its name; new pods get the new image
 set -euo pipefail
 proof=$(cd "$(dirname "$0")" && pwd)
 . "$proof/lab/lib.sh"
@@ -21,12 +22,14 @@ if [ -z "${BUNDLE:-}" ]; then
   # Nobody installs its Debian package, which would take minutes to pack tightly.
   (cd "$proof/../.." && DPKG_DEB_COMPRESSOR_LEVEL=0 "${CARGO:-cargo}" xtask bundle --profile "${PROFILE:-quick}" --output "$BUNDLE")
 fi
-[ -n "${KEEP:-}" ] || trap '"$here/cluster.sh" destroy' EXIT
+[ -n "${KEEP:-}${FROM:-}" ] || trap '"$here/cluster.sh" destroy' EXIT
 status=0
 for suite; do
-  "$here/cluster.sh" destroy
-  "$here/cluster.sh" start
-  mkdir "$STATE/bundle"
+  if [ -z "${FROM:-}" ]; then
+    "$here/cluster.sh" destroy
+    "$here/cluster.sh" start
+    mkdir "$STATE/bundle"
+  fi
   tar --extract --file "$BUNDLE" --directory "$STATE/bundle" --strip-components 1
   K8S_HOME=$OUT K8S_STATE=$STATE PATH="$STATE/bundle:$here:$PATH" PYTHONPATH=$proof \
     "$here/cluster.sh" as-admin "$OUT/python/bin/python" -B -u -m proof "$suite" || status=1

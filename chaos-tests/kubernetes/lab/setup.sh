@@ -16,6 +16,7 @@ for suite; do
   case $suite in
     tier) images+=(triton) ;;
     engines) "$root/scripts/debian13.sh" make >/dev/null; images+=(redis seaweedfs mariadb_next) ;;
+    restore) images+=(redis seaweedfs) ;;
     gitops) "$here/gitops.sh"; images+=(redis seaweedfs) ;;
   esac
 done

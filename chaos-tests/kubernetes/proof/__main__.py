@@ -3,6 +3,7 @@
 They share the cluster, so what comes after a failure is not run.
 """
 import importlib
+import itertools
 import json
 import os
 import sys
@@ -10,7 +11,7 @@ import time
 import traceback
 from pathlib import Path
 
-from .cluster import diagnose
+from .cluster import NODES, diagnose, run
 
 
 def keep(scenario, word):
@@ -25,6 +26,11 @@ def keep(scenario, word):
 suite = importlib.import_module(f"proof.{sys.argv[1]}")
 install, *others = suite.SCENARIOS
 chosen = [install] + [it for it in others if any(word in it.__name__ for word in os.environ.get("ONLY", "").split(","))]
+if first := os.environ.get("FROM"):
+    chosen = list(itertools.dropwhile(lambda it: first not in it.__name__, chosen))
+    if not chosen:
+        sys.exit(f"FROM={first} matches no scenario")
+    run("load-images", *NODES)
 passed = 0
 for scenario in chosen:
     begun = time.monotonic()

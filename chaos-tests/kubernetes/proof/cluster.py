@@ -117,6 +117,7 @@ def diagnose():
     """What whoever reads a failure wants to know first."""
     commands = ["get pods -A -o wide", "events -A --types=Warning", "quorate status", "quorate explain", "quorate events"]
     commands += [f"logs -n quorate {part}-{nth} --tail 15" for part in ("supervisor", "mariadb") for nth in range(3)]
+    commands += ["logs -n quorate deployment/backup --all-containers --tail 13"]
     for command in commands:
         said = subprocess.run(["timeout", "10", "kubectl", *command.split()], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         print(f"--- kubectl {command}", *(line[:300] for line in said.stdout.splitlines()[-40:]), sep="\n")

@@ -24,10 +24,11 @@ def folder(name, **answers):
 
 
 def tiers():
-    everything = {"redis": {}, "seaweedfs": {"cached_buckets": ["models"]}}
+    everything = {"redis": {}, "seaweedfs": {"cached_buckets": ["models"]}, "backup": {"claim": "backups", "key_secret": "backup-key"}}
     several = {
         "clusters": {}, "redis": [{"name": "cache", "policy": "cache"}, {"name": "sessions", "port": 6381, "durability": "replicated"}],
         "seaweedfs": {"name": "models", "store_secret": "filers", "tls": False},
+        "backup": {"s3": {"location": "s3://backups/tier", "credentials_secret": "keys"}, "scratch": {"size": "1Gi", "storage_class": "local"}},
     }
     return [OVERLAY, folder("several", **several), folder("native", **everything), folder("classic", sidecar="classic", secrets="cluster", **everything)]
 

@@ -14,7 +14,10 @@ pub(super) fn kubernetes(context: &Context) -> anyhow::Result<Outcome> {
         return Ok(Outcome::skipped("needs root"));
     }
     let seed = format!("SEED={}", context.seed());
-    make(context, &["test-kubernetes", "SUITES=tier engines gitops", &seed])
+    make(
+        context,
+        &["test-kubernetes", "SUITES=tier engines gitops restore", &seed],
+    )
 }
 
 fn make(context: &Context, arguments: &[&str]) -> anyhow::Result<Outcome> {
