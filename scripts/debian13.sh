@@ -26,6 +26,8 @@ readonly TESTS=(
   events::exactly_the_enabled_events_run_on_exactly_the_primary_after_each_failover
   outages::a_privilege_that_all_nodes_lack_is_back_after_a_restart_and_blocks_no_failover
 )
+# The backup, restore and adoption tests that need no other engine.
+readonly BACKUP_TESTS=(adopt_live:: archive:: datadir:: scenarios:: tables:: --skip all_three_engines)
 
 say() { printf 'debian13: %s\n' "$*" >&2; }
 die() {
@@ -59,7 +61,7 @@ install_packages() { # install_packages FOLDER
   chmod 755 "$1/usr/sbin/policy-rc.d"
   cat /etc/resolv.conf >"$1/etc/resolv.conf"
   as_parent "$1" env DEBIAN_FRONTEND=noninteractive \
-    apt-get install -q -y --no-install-recommends mariadb-server mariadb-backup >&2
+    apt-get install -q -y --no-install-recommends mariadb-server mariadb-backup age zstd >&2
   as_parent "$1" apt-get clean
 }
 
@@ -86,16 +88,23 @@ become() { # become COMMAND...
   exec unshare --mount -- bash -euc "$ENTER" bash "$ROOT" "$CHECKOUT" "$TARGET" "$@"
 }
 
-run_tests() {
-  local lab
-  "$CARGO" build --locked --workspace --bin quorate --examples
-  lab=$("$CARGO" test --locked --workspace --test lab --no-run 2>&1 | tee /dev/stderr |
+test_program() { # test_program NAME: builds it and prints its path
+  local path
+  path=$("$CARGO" test --locked --workspace --test "$1" --no-run 2>&1 | tee /dev/stderr |
     sed -n 's/.*Executable .*(\(.*\))$/\1/p')
-  [ -n "$lab" ] || die "the lab tests cannot be built"
-  case $lab in /*) ;; *) lab=$CHECKOUT/$lab ;; esac
+  [ -n "$path" ] || die "the $1 tests cannot be built"
+  case $path in /*) printf '%s\n' "$path" ;; *) printf '%s\n' "$CHECKOUT/$path" ;; esac
+}
+
+run_tests() {
+  local lab backup
+  "$CARGO" build --locked --workspace --bin quorate --examples
+  lab=$(test_program lab)
+  backup=$(test_program backup)
   as_parent "$ROOT" mariadbd --version
   as_parent "$ROOT" "$TARGET/debug/quorate" lab demo --once
   as_parent "$ROOT" "$lab" --exact --test-threads 1 "${TESTS[@]}"
+  as_parent "$ROOT" "$backup" --test-threads 1 "${BACKUP_TESTS[@]}"
   "$lab" --exact --ignored mixed::a_tier_is_upgraded_node_by_node_under_load_and_loses_nothing
 }
 
