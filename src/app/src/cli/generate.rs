@@ -26,6 +26,7 @@ pub(super) fn run(console: Console, options: &GenOptions, command: Command) -> a
         ("config-supervise.schema.json", schema::<quorate_supervisor::Config>()?),
         ("config-agent.schema.json", schema::<quorate_agent::Config>()?),
         ("config-route.schema.json", schema::<quorate_router::Config>()?),
+        ("config-backup.schema.json", schema::<quorate_backup::Config>()?),
     ];
     fs::create_dir_all(&options.dir).with_context(|| format!("creating `{}`", options.dir.display()))?;
     for (name, text) in files {

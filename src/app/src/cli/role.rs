@@ -1,4 +1,4 @@
-//! `supervise`, `agent`, `route`: a configuration, a runtime, the role's `run`.
+//! `supervise`, `agent`, `route`, `backup serve`: a configuration, a runtime, the role's `run`.
 
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -44,6 +44,12 @@ pub(super) fn supervise(console: Console, options: &RoleOptions, build: BuildInf
 pub(super) fn agent(console: Console, options: &RoleOptions, build: BuildInfo) -> anyhow::Result<Exit> {
     serve(console, options, "agent", WORKERS, |config, shutdown| {
         quorate_agent::run_with_build(config, build, shutdown)
+    })
+}
+
+pub(super) fn backup(console: Console, options: &RoleOptions, build: BuildInfo) -> anyhow::Result<Exit> {
+    serve(console, options, "backup worker", WORKERS, |config, shutdown| {
+        Box::pin(quorate_backup::worker::run(config, build, shutdown))
     })
 }
 

@@ -254,6 +254,81 @@ impl RoleConfig for quorate_router::Config {
     }
 }
 
+impl RoleConfig for quorate_backup::Config {
+    fn complaints(&self) -> Vec<String> {
+        Self::complaints(self)
+    }
+
+    fn files(&self) -> Vec<NamedFile> {
+        let mut found = Vec::new();
+        for (field, path) in [
+            ("repository.key_file", &self.repository.key_file),
+            ("repository.credentials_file", &self.repository.credentials_file),
+            ("repository.ca_file", &self.repository.ca_file),
+            ("mariadb_include", &self.mariadb_include),
+        ] {
+            found.extend(file(field, path.as_ref(), files::readable));
+        }
+        for (name, it) in &self.mariadb {
+            found.extend(file(
+                &format!("mariadb.{name}.password_file"),
+                Some(&it.password_file),
+                files::password,
+            ));
+        }
+        for (name, it) in &self.redis {
+            found.extend(redis_files(
+                &format!("redis.{name}"),
+                it.password_file.as_ref(),
+                it.tls.as_ref(),
+            ));
+        }
+        for (name, it) in &self.seaweedfs {
+            found.extend(file(
+                &format!("seaweedfs.{name}.credentials_file"),
+                it.credentials_file.as_ref(),
+                files::readable,
+            ));
+        }
+        for (list, paths) in [("configs", &self.files.configs), ("secrets", &self.files.secrets)] {
+            for (index, path) in paths.iter().enumerate() {
+                let check: Check = if path.is_dir() {
+                    files::directory
+                } else {
+                    files::readable
+                };
+                found.extend(file(&format!("files.{list}[{index}]"), Some(path), check));
+            }
+        }
+        found
+    }
+
+    fn addresses(&self) -> Vec<(String, &str)> {
+        let mut found = listed("supervisors", &self.supervisors);
+        found.extend(
+            self.mariadb
+                .iter()
+                .map(|(name, it)| (format!("mariadb.{name}.router"), it.router.as_str())),
+        );
+        found.extend(
+            self.redis
+                .iter()
+                .map(|(name, it)| (format!("redis.{name}.router"), it.router.as_str())),
+        );
+        found
+    }
+
+    fn certificates(&self) -> (&TlsFiles, Expected<'_>) {
+        let expected = Expected {
+            role: Role::Backup,
+            name: &self.id,
+            clusters: vec![&self.tier],
+            host: None,
+        };
+        (&self.tls, expected)
+    }
+}
+
 fn file(field: &str, path: Option<&PathBuf>, check: Check) -> Option<NamedFile> {
     path.map(|path| (field.to_owned(), path.clone(), check))
 }

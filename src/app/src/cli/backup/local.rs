@@ -1,0 +1,69 @@
+//! Commands that read the repository in this process, without a tier.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use quorate_backup::repository::{Repository, RepositoryConfig};
+
+use crate::config::read_checked;
+use crate::lab::interrupted;
+use crate::output::{Problem, Progress};
+
+const PROGRESS_EVERY: Duration = Duration::from_millis(200);
+
+#[derive(Debug, Clone, clap::Args)]
+#[command(group = clap::ArgGroup::new("local").args(["repository", "config"]))]
+pub(crate) struct RepositoryOptions {
+    /// Read this folder or s3://BUCKET/PREFIX directly, without a tier. S3 settings come from the AWS_* variables
+    #[arg(long, value_name = "LOCATION")]
+    repository: Option<String>,
+    /// The key of an encrypted repository
+    #[arg(long, value_name = "FILE", requires = "local")]
+    key: Option<PathBuf>,
+    /// Take the repository and its key from a backup worker's configuration
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+}
+
+impl RepositoryOptions {
+    pub(crate) const fn is_given(&self) -> bool {
+        self.repository.is_some() || self.config.is_some()
+    }
+
+    /// None if no repository was given.
+    pub(crate) async fn open(&self) -> anyhow::Result<Option<Repository>> {
+        let mut config = match (&self.repository, &self.config) {
+            (Some(location), _) => RepositoryConfig {
+                location: location.clone(),
+                ..RepositoryConfig::default()
+            },
+            (None, Some(file)) => read_checked::<quorate_backup::Config>(file)?.repository,
+            (None, None) => return Ok(None),
+        };
+        config.key_file = self.key.clone().or(config.key_file);
+        Ok(Some(Box::pin(Repository::open(&config)).await?))
+    }
+}
+
+/// Shows the steps of `work`. Ctrl-C drops it, which kills its scratch server and removes its files.
+pub(crate) async fn with_progress<T>(
+    display: &mut Progress,
+    work: impl AsyncFnOnce(&quorate_backup::Progress) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    let progress = quorate_backup::Progress::default();
+    let (mut work, mut signal) = (Box::pin(work(&progress)), Box::pin(interrupted()));
+    loop {
+        tokio::select! {
+            result = &mut work => return result,
+            received = &mut signal => {
+                received?;
+                return Err(Problem::new("interrupted", "the command can be repeated").into());
+            }
+            () = tokio::time::sleep(PROGRESS_EVERY) => {}
+        }
+        let step = progress.state().step;
+        if !step.is_empty() {
+            display.stage(step);
+        }
+    }
+}
