@@ -25,7 +25,7 @@ enum LabVerb {
     /// Start a lab: three supervisors, a router, and any combination of MariaDB, Redis and SeaweedFS
     Up {
         #[command(flatten)]
-        options: UpOptions,
+        options: Box<UpOptions>,
         /// Return when the tier is open for writes; stop it with `quorate lab down`
         #[arg(long)]
         detach: bool,
@@ -86,7 +86,7 @@ pub(super) async fn run(console: Console, global: &Global, options: LabOptions) 
                 (true, false) => lab::Until::Stopped,
                 (true, true) => lab::Until::StdinCloses,
             };
-            lab::up(console, &dir()?, &options, until).await
+            Box::pin(lab::up(console, &dir()?, &options, until)).await
         }
         LabVerb::Status => lab::show(console, &dir()?).await,
         LabVerb::Down(options) => lab::down(console, &dir()?, options).await,

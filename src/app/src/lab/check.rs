@@ -112,6 +112,15 @@ pub(super) fn filer_store(path: &Path) -> Result<String, Problem> {
 
 /// The servers in a folder keep their clusters.
 pub(super) fn resumes(dir: &LabDir, before: &LabSpec, wanted: &LabSpec) -> Result<(), Problem> {
+    if wanted.origin.is_some() && wanted.origin != before.origin {
+        return Err(Problem::usage(
+            format!(
+                "`{}` holds another lab, and --restore and --adopt create a new one",
+                dir.path().display()
+            ),
+            "delete it with `quorate lab down --purge`, or use another folder: --dir DIR",
+        ));
+    }
     if shape(before) == shape(wanted) {
         return Ok(());
     }

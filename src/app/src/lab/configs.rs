@@ -98,6 +98,7 @@ impl<'a> Configs<'a> {
             upgrade_patience_s: UPGRADE_PATIENCE_S,
             cluster: None,
             kubernetes: None,
+            backup: self.spec.backup.as_ref().map(super::backup::schedule),
         })
     }
 

@@ -15,6 +15,7 @@ use quorate_mariadb::secrets::Secrets;
 use serde::Serialize;
 
 use super::accounts;
+use super::backup;
 use super::check;
 use super::configs::Configs;
 use super::dir::{LabDir, TOKEN, TOKENS};
@@ -22,6 +23,7 @@ use super::inventory::replace_private;
 use super::options::UpOptions;
 use super::ports;
 use super::redis;
+use super::restore::{Restore, adopt, origin};
 use super::seaweedfs;
 use super::spec::{Kind, LabSpec};
 use crate::output::Problem;
@@ -37,19 +39,28 @@ const LESSER_TOKENS: [(&str, AccessRole); 2] = [
 ];
 
 /// Prepares `dir`; says how the lab is laid out.
-pub(crate) async fn create(dir: &LabDir, options: &UpOptions, progress: &mut Progress) -> anyhow::Result<LabSpec> {
+pub(crate) async fn create(
+    dir: &LabDir,
+    options: &UpOptions,
+    restore: Option<&Restore>,
+    progress: &mut Progress,
+) -> anyhow::Result<LabSpec> {
     progress.stage("checking the programs and the ports");
     refuse_foreign(dir)?;
-    let spec = layout(dir, options)?;
+    let spec = layout(dir, options, restore)?;
     let binaries = match spec.mariadb {
         0 => None,
         _ => Some(check_programs().await?),
     };
-    redis::check(options.redis)?;
+    redis::check(options.redis, options.engines.redis_shards)?;
     seaweedfs::check(options.seaweedfs)?;
+    Box::pin(backup::check(dir, &spec)).await?;
     progress.stage("making certificates, secrets and configurations");
     dir.create()?;
     replace_private(&dir.spec(), &serde_json::to_vec_pretty(&spec)?)?;
+    if let Some(restore) = restore {
+        Box::pin(restore.secrets(dir)).await?;
+    }
     make_secrets(dir)?;
     let mut authority = authority(dir)?;
     let configs = Configs::new(dir, &spec);
@@ -63,6 +74,7 @@ pub(crate) async fn create(dir: &LabDir, options: &UpOptions, progress: &mut Pro
             Kind::Router => write(dir, &id, &configs.router(&id, &tls(Role::Router)?)?)?,
             Kind::Redis => drop(tls(Role::Redis)?),
             Kind::Weed(_) => drop(tls(Role::Seaweedfs)?),
+            Kind::Backup => write(dir, &id, &backup::configure(dir, &spec, tls(Role::Backup)?)?)?,
         }
     }
     redis::configure(dir, &spec)?;
@@ -70,6 +82,11 @@ pub(crate) async fn create(dir: &LabDir, options: &UpOptions, progress: &mut Pro
     if let Some(binaries) = binaries {
         progress.stage("initialising MariaDB once; the nodes copy the result");
         make_template(dir, &spec, &binaries).await?;
+    }
+    if let Some(restore) = restore {
+        Box::pin(restore.databases(dir, &spec, progress)).await?;
+    } else if let Some(datadir) = &options.backup.adopt {
+        Box::pin(adopt(dir, &spec, datadir, progress)).await?;
     }
     Ok(spec)
 }
@@ -127,10 +144,13 @@ async fn make_template(dir: &LabDir, spec: &LabSpec, binaries: &Binaries) -> any
 }
 
 /// A lab that exists keeps its id, nodes and, if they are free, ports.
-fn layout(dir: &LabDir, options: &UpOptions) -> anyhow::Result<LabSpec> {
+fn layout(dir: &LabDir, options: &UpOptions, restore: Option<&Restore>) -> anyhow::Result<LabSpec> {
     let before = LabSpec::load(dir)?;
     let mut spec = LabSpec {
-        cluster: format!("lab-{}", accounts::random_id()),
+        cluster: format!(
+            "lab-{}",
+            restore.and_then(Restore::lab_id).unwrap_or_else(accounts::random_id)
+        ),
         clusters: options.cluster.clone(),
         base_port: 0,
         mariadb: options.mariadb,
@@ -143,11 +163,14 @@ fn layout(dir: &LabDir, options: &UpOptions) -> anyhow::Result<LabSpec> {
         engines: options.engines.clone(),
         restart: options.restart_delay,
         raft_profile: options.raft_profile,
+        backup: backup::settings(&options.backup)?,
+        origin: origin(&options.backup)?,
     };
     check::composition(&spec)?;
     if let Some(before) = before {
         check::resumes(dir, &before, &spec)?;
         (spec.cluster, spec.base_port) = (before.cluster, before.base_port);
+        (spec.backup, spec.origin) = (spec.backup.take().or(before.backup), before.origin);
     }
     spec.base_port = match options.base_port {
         Some(base) => base,

@@ -37,9 +37,9 @@ pub(crate) fn writing(inventory: &Inventory) -> Result<Opts, Problem> {
 }
 
 /// Whether a writable server answers through every router that serves MariaDB within `limit`.
-pub(crate) async fn are_writable(inventory: &Inventory, limit: Duration) -> bool {
+pub(crate) async fn are_writable(inventory: &Inventory, account: &AccountEntry, limit: Duration) -> bool {
     let routers = inventory.routers.iter();
-    for opts in routers.filter_map(|router| options(&router.rw, &inventory.accounts.app)) {
+    for opts in routers.filter_map(|router| options(&router.rw, account)) {
         if !is_writable(&opts, limit).await {
             return false;
         }

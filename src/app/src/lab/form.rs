@@ -23,6 +23,7 @@ pub(super) async fn form(dir: &LabDir, inventory: &Inventory) -> anyhow::Result<
     };
     let client = Client::new(Account::default()).encrypted(tls);
     let clusters = Vec::from_iter(spec.redis_clusters().iter().map(|it| spec.redis_addresses(&it.name)));
-    let forming = clusters.iter().map(|nodes| form_redis(&client, nodes, MASTERS.into()));
+    let masters = spec.engines.redis_shards.unwrap_or(MASTERS);
+    let forming = clusters.iter().map(|nodes| form_redis(&client, nodes, masters.into()));
     try_join_all(forming).await.map(drop)
 }

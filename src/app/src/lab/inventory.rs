@@ -41,6 +41,22 @@ pub(crate) struct Inventory {
     /// SeaweedFS, if the lab has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) seaweedfs: Option<SeaweedEntry>,
+    /// The backup worker, if the lab has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) backup: Option<WorkerEntry>,
+}
+
+/// The backup worker.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct WorkerEntry {
+    /// Its id.
+    pub(crate) id: String,
+    /// Its process, while it runs.
+    pub(crate) pid: Option<u32>,
+    /// The repository's location.
+    pub(crate) repository: String,
+    /// URL of its metrics.
+    pub(crate) metrics: String,
 }
 
 /// SeaweedFS's servers.

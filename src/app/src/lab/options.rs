@@ -1,6 +1,9 @@
 //! What a lab shall be.
 
+use std::path::PathBuf;
+
 use clap::builder::{PossibleValuesParser, TypedValueParser};
+use quorate_model::UnixMillis;
 use quorate_supervisor::config::RaftProfile;
 
 use super::redis::REDIS_MAX;
@@ -39,6 +42,8 @@ pub(crate) struct UpOptions {
     pub(crate) encrypt_content: bool,
     #[command(flatten)]
     pub(crate) engines: EngineOptions,
+    #[command(flatten)]
+    pub(crate) backup: BackupOptions,
     /// When a process that died is started again: a delay such as 1s or 250ms, or never
     #[arg(long, value_name = "DELAY", default_value = "1s")]
     pub(crate) restart_delay: RestartDelay,
@@ -49,6 +54,43 @@ pub(crate) struct UpOptions {
     /// How long to wait for the tier to open, in seconds
     #[arg(long, value_name = "SECONDS", default_value_t = 120)]
     pub(crate) timeout: u64,
+}
+
+/// The lab's backups, and the data that it starts with.
+#[derive(Debug, Clone, Default, clap::Args)]
+#[command(group = clap::ArgGroup::new("repository").args(["backup", "restore"]))]
+pub(crate) struct BackupOptions {
+    /// Back up the lab into this folder or s3://BUCKET/PREFIX
+    #[arg(long, value_name = "DIR")]
+    pub(crate) backup: Option<String>,
+    /// Create the lab from this repository, with the clusters that it holds, and continue to back up there
+    #[arg(long, value_name = "DIR")]
+    pub(crate) restore: Option<String>,
+    /// The repository's encryption key, from `quorate backup keygen`
+    #[arg(long, visible_alias = "key", value_name = "FILE", requires = "repository")]
+    pub(crate) backup_key: Option<PathBuf>,
+    /// Seconds between backups; 0 turns the schedule off [default: 86400]
+    #[arg(long, value_name = "SECONDS", requires = "repository")]
+    pub(crate) backup_interval: Option<u32>,
+    /// Seconds between restore drills; 0 turns them off [default: 604800]
+    #[arg(long, value_name = "SECONDS", requires = "repository")]
+    pub(crate) drill_interval: Option<u32>,
+    /// Restore the state at this time (RFC 3339) instead of the latest
+    #[arg(
+        long,
+        visible_alias = "to-time",
+        value_name = "TIME",
+        requires = "restore",
+        conflicts_with = "backup"
+    )]
+    #[arg(value_parser = crate::cli::backup::parse_time)]
+    pub(crate) restore_to_time: Option<UnixMillis>,
+    /// Restore this lineage instead of the newest; see `quorate backup list`
+    #[arg(long, value_name = "ID", requires = "restore", conflicts_with = "backup")]
+    pub(crate) lineage: Option<String>,
+    /// Create the first MariaDB cluster from a stopped server's data directory or a prepared backup
+    #[arg(long, value_name = "DATADIR", conflicts_with = "restore")]
+    pub(crate) adopt: Option<PathBuf>,
 }
 
 fn mariadb_count(text: &str) -> Result<u16, String> {

@@ -122,6 +122,7 @@ fn pids(inventory: &Inventory, deed: Deed, id: &str) -> Result<Vec<u32>, Problem
     let routers = inventory.routers.iter().map(|it| (&it.id, it.pid));
     supervisors
         .chain(routers)
+        .chain(inventory.backup.iter().map(|it| (&it.id, it.pid)))
         .find(|(name, _)| *name == id)
         .map(|(_, pid)| pid.into_iter().collect())
         .ok_or_else(|| Problem::usage(format!("there is no process `{id}` in this lab"), names(inventory)))
@@ -132,7 +133,13 @@ fn names(inventory: &Inventory) -> String {
     let nodes = inventory.mariadb.iter().map(|it| it.id.as_str());
     let routers = inventory.routers.iter().map(|it| it.id.as_str());
     let servers = inventory.servers().map(|it| it.id.as_str());
-    let all: Vec<&str> = supervisors.chain(nodes).chain(routers).chain(servers).collect();
+    let worker = inventory.backup.iter().map(|it| it.id.as_str());
+    let all: Vec<&str> = supervisors
+        .chain(nodes)
+        .chain(routers)
+        .chain(servers)
+        .chain(worker)
+        .collect();
     format!("there are: {}", all.join(", "))
 }
 

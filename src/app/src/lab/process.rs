@@ -134,7 +134,7 @@ fn names_runner(words: &[String], dir: &LabDir) -> bool {
 
 fn names_role(words: &[String], dir: &LabDir) -> bool {
     let conf = within(&dir.conf_dir());
-    let is_role = |verb: &str| matches!(verb, "supervise" | "agent" | "route");
+    let is_role = |verb: &str| matches!(verb, "supervise" | "agent" | "route" | "serve");
     let keeps_server = words
         .windows(2)
         .any(|window| matches!(window, [engine, serve] if matches!(engine.as_str(), "redis" | "storage") && serve == "serve"));

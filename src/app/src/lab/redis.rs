@@ -27,17 +27,18 @@ pub(super) const REDIS_MAX: u16 = 12;
 const PROGRAMS: [&str; 2] = ["redis-server", "valkey-server"];
 
 /// Whether so many servers can be a cluster here.
-pub(super) fn check(servers: u16) -> Result<(), Problem> {
+pub(super) fn check(servers: u16, shards: Option<u16>) -> Result<(), Problem> {
+    let masters = shards.unwrap_or(MASTERS);
     if servers == 0 {
         return Ok(());
     }
-    if servers < 2 * MASTERS {
+    if servers < 2 * masters {
         return Err(Problem::usage(
             format!("--redis is {servers}, too few servers for a failover"),
             format!(
-                "{MASTERS} masters with a replica each are {}: --redis {}",
-                2 * MASTERS,
-                2 * MASTERS
+                "{masters} masters with a replica each are {}: --redis {}",
+                2 * masters,
+                2 * masters
             ),
         ));
     }

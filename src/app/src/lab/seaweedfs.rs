@@ -165,6 +165,13 @@ async fn create_store(dir: &LabDir, inventory: &Inventory, schema: &str) -> anyh
         for sql in store::database(schema, &account.password).lines() {
             admin.query_drop(sql).await?;
         }
+        // A restored database has the account already, with the password of the lab that was backed up.
+        admin
+            .query_drop(format!(
+                "ALTER USER '{schema}'@'%' IDENTIFIED BY '{}'",
+                account.password
+            ))
+            .await?;
         admin.disconnect().await
     };
     // On a busy machine the primary may close for a moment. The statements are idempotent.

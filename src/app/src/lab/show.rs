@@ -103,7 +103,7 @@ pub(crate) async fn status(inventory: &Inventory) -> anyhow::Result<StatusView> 
     client.status().await.map_err(problem)
 }
 
-fn client(inventory: &Inventory) -> anyhow::Result<Client> {
+pub(super) fn client(inventory: &Inventory) -> anyhow::Result<Client> {
     let token = std::fs::read_to_string(&inventory.token_file)?;
     let ca = std::fs::read(&inventory.ca)?;
     Client::new(inventory.apis(), token.trim(), &ca).map_err(problem)
@@ -138,7 +138,16 @@ fn rows(inventory: &Inventory) -> Vec<Vec<(String, Tone)>> {
         Some(cluster) => row(&it.id, it.pid, format!("{} ({cluster})", it.address)),
         None => row(&it.id, it.pid, it.address.clone()),
     });
-    supervisors.chain(nodes).chain(routers).chain(servers).collect()
+    let worker = inventory
+        .backup
+        .iter()
+        .map(|it| row(&it.id, it.pid, format!("backups in {}", it.repository)));
+    supervisors
+        .chain(nodes)
+        .chain(routers)
+        .chain(servers)
+        .chain(worker)
+        .collect()
 }
 
 fn router_addresses(router: &RouterEntry) -> String {

@@ -3,6 +3,7 @@
 mod engines;
 mod layout;
 
+use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -20,6 +21,8 @@ use crate::output::Problem;
 
 /// Most MariaDB nodes in a lab: more would not teach anything new.
 pub(crate) const MARIADB_MAX: u16 = 9;
+/// The id of the backup worker.
+pub(crate) const WORKER: &str = "b1";
 
 /// When a process that died is started again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,6 +87,21 @@ pub(crate) struct LabSpec {
     /// The supervisors' election timeouts.
     #[serde(default)]
     pub(crate) raft_profile: RaftProfile,
+    /// Its backups, if they are on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) backup: Option<LabBackup>,
+    /// The repository or data directory that it was created from.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) origin: Option<String>,
+}
+
+/// Where and when a lab is backed up.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LabBackup {
+    pub(crate) location: String,
+    pub(crate) key_file: Option<PathBuf>,
+    pub(crate) interval_s: Option<u32>,
+    pub(crate) drill_interval_s: Option<u32>,
 }
 
 /// What a process is.
@@ -99,6 +117,8 @@ pub(crate) enum Kind {
     Redis,
     /// `weed`
     Weed(WeedRole),
+    /// `quorate backup serve`
+    Backup,
 }
 
 impl LabSpec {
@@ -144,6 +164,11 @@ impl LabSpec {
     /// Checks that all its ports are free.
     pub(crate) fn check_ports(&self) -> Result<(), Problem> {
         ports::check_block(self.base_port, self.port_count())
+    }
+
+    /// The address of the backup worker's metrics.
+    pub(crate) fn worker_metrics(&self) -> Option<String> {
+        Layout::of(self).worker_metrics
     }
 
     /// The routers.
@@ -208,6 +233,7 @@ impl LabSpec {
             .chain(routers)
             .chain(redis)
             .chain(weed)
+            .chain(self.backup.iter().map(|_| (WORKER.to_owned(), Kind::Backup)))
             .collect()
     }
 

@@ -11,9 +11,10 @@ use tokio::time::Instant;
 use super::dir::LabDir;
 use super::inventory::Inventory;
 use super::options::UpOptions;
+use super::restore::Restore;
 use super::seaweedfs::{self};
 use super::spec::LabSpec;
-use super::{create, database, down, form, logs, show};
+use super::{backup, create, database, down, form, logs, show};
 use crate::output::Progress;
 use crate::output::{Console, Exit, Problem};
 
@@ -94,11 +95,24 @@ pub(crate) async fn start(console: Console, dir: &LabDir, options: &UpOptions, u
     let mut progress = Progress::new(console);
     // What an earlier runner left behind would hold the ports.
     down::stop(dir).await?;
-    let spec = create::create(dir, options, &mut progress).await?;
+    let restore = Box::pin(Restore::open(&options.backup)).await?;
+    let options = &restore
+        .as_ref()
+        .map_or_else(|| Ok(options.clone()), |restore| restore.complete(options))?;
+    let spec = Box::pin(create::create(dir, options, restore.as_ref(), &mut progress)).await?;
     progress.stage("starting the processes");
     let mut runner = spawn_runner(dir, until)?;
+    let limit = Duration::from_secs(options.timeout);
+    let opening = Box::pin(async {
+        open(dir, &spec, &mut runner, limit, &mut progress).await?;
+        backup::start_worker(dir, &spec)?;
+        if let Some(restore) = &restore {
+            restore.finish(console, dir, &mut progress).await?;
+        }
+        backup::first_backup(dir, &spec, limit, &mut progress).await
+    });
     let opened = tokio::select! {
-        opened = open(dir, &mut runner, Duration::from_secs(options.timeout), &mut progress) => opened,
+        opened = opening => opened,
         signal = interrupted() => signal.and_then(|()| Err(Problem::new("interrupted", "").into())),
     };
     progress.done();
@@ -137,7 +151,13 @@ fn spawn_runner(dir: &LabDir, until: Until) -> anyhow::Result<Child> {
         .context("starting the lab's runner")
 }
 
-async fn open(dir: &LabDir, runner: &mut Child, limit: Duration, progress: &mut Progress) -> anyhow::Result<()> {
+async fn open(
+    dir: &LabDir,
+    spec: &LabSpec,
+    runner: &mut Child,
+    limit: Duration,
+    progress: &mut Progress,
+) -> anyhow::Result<()> {
     let deadline = Instant::now() + limit;
     while Instant::now() < deadline {
         if let Some(status) = runner.try_wait().context("waiting for the lab's runner")? {
@@ -149,7 +169,14 @@ async fn open(dir: &LabDir, runner: &mut Child, limit: Duration, progress: &mut 
         }
         if let Some(inventory) = Inventory::load(dir)? {
             progress.stage(stage(&inventory).await);
-            if database::are_writable(&inventory, LOOK_MAX).await
+            // In existing data, `app` may have a password that the lab does not know.
+            let accounts = &inventory.accounts;
+            let account = if spec.origin.is_some() {
+                &accounts.admin
+            } else {
+                &accounts.app
+            };
+            if database::are_writable(&inventory, account, LOOK_MAX).await
                 && all_vote(&inventory).await
                 && routers_listen(&inventory).await
             {

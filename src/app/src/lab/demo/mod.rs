@@ -72,7 +72,7 @@ pub(crate) async fn demo(console: Console, dir: Option<&Path>, options: DemoOpti
 }
 
 async fn perform(console: Console, dir: &LabDir, options: DemoOptions) -> anyhow::Result<Exit> {
-    let servers = if lab_redis::check(redis::SERVERS).is_ok() {
+    let servers = if lab_redis::check(redis::SERVERS, None).is_ok() {
         redis::SERVERS
     } else {
         0
@@ -94,6 +94,7 @@ async fn perform(console: Console, dir: &LabDir, options: DemoOptions) -> anyhow
         seaweedfs_tls: false,
         encrypt_content: false,
         engines: EngineOptions::default(),
+        backup: super::options::BackupOptions::default(),
         routers: 1,
         restart_delay: RestartDelay::After(Duration::from_secs(1)),
         raft_profile: quorate_supervisor::config::RaftProfile::default(),

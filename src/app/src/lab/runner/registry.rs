@@ -6,9 +6,11 @@ use super::slot::SlotEvent;
 use crate::lab::accounts;
 use crate::lab::dir::LabDir;
 use crate::lab::dir::TOKEN;
-use crate::lab::inventory::{Accounts, Inventory, NodeEntry, RouterEntry, SeaweedEntry, ServerEntry, SupervisorEntry};
+use crate::lab::inventory::{
+    Accounts, Inventory, NodeEntry, RouterEntry, SeaweedEntry, ServerEntry, SupervisorEntry, WorkerEntry,
+};
 use crate::lab::process;
-use crate::lab::spec::{LabSpec, ListenerKind, RouterPorts, WeedPorts, WeedRole};
+use crate::lab::spec::{LabSpec, ListenerKind, RouterPorts, WORKER, WeedPorts, WeedRole};
 
 /// Owns `lab.json`.
 #[derive(Debug)]
@@ -63,6 +65,16 @@ impl Registry {
             routers: routers.collect(),
             redis: redis.collect(),
             seaweedfs: seaweedfs(spec),
+            backup: spec
+                .backup
+                .as_ref()
+                .zip(spec.worker_metrics())
+                .map(|(backup, metrics)| WorkerEntry {
+                    id: WORKER.to_owned(),
+                    pid: None,
+                    repository: backup.location.clone(),
+                    metrics: format!("http://{metrics}/metrics"),
+                }),
         };
         Ok(Self {
             dir: dir.clone(),
@@ -82,6 +94,9 @@ impl Registry {
             if router.id == event.id {
                 router.pid = event.pid;
             }
+        }
+        if let Some(worker) = self.inventory.backup.as_mut().filter(|it| it.id == event.id) {
+            worker.pid = event.pid;
         }
         for server in self.inventory.servers_mut() {
             if server.id == event.id {

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::lab::backup;
 use crate::lab::dir::LabDir;
 use crate::lab::logs::LogFile;
 use crate::lab::process;
@@ -108,11 +109,8 @@ impl Slot {
         let mut asked: Option<oneshot::Sender<u32>> = None;
         let mut short_lives = 0_u32;
         loop {
-            if let Kind::Weed(role) = self.kind {
-                tokio::select! {
-                    () = stop.cancelled() => return,
-                    () = seaweedfs::ready(&self.dir, role, &self.id) => {}
-                }
+            if stop.run_until_cancelled(self.ready()).await.is_none() {
+                return;
             }
             let started = Instant::now();
             match self.spawn(&output) {
@@ -154,13 +152,23 @@ impl Slot {
         }
     }
 
+    /// Waits for what the process depends on.
+    async fn ready(&self) {
+        match self.kind {
+            Kind::Weed(role) => seaweedfs::ready(&self.dir, role, &self.id).await,
+            Kind::Backup => backup::ready(&self.dir).await,
+            Kind::Supervisor | Kind::Agent | Kind::Router | Kind::Redis => {}
+        }
+    }
+
     fn spawn(&self, output: &io::PipeWriter) -> anyhow::Result<Child> {
         let mut command = match self.kind {
             Kind::Redis => redis::command(&self.dir, &self.id)?,
             Kind::Weed(role) => seaweedfs::command(&self.dir, role, &self.id)?,
-            Kind::Supervisor => self.own("supervise")?,
-            Kind::Agent => self.own("agent")?,
-            Kind::Router => self.own("route")?,
+            Kind::Supervisor => self.own(&["supervise"])?,
+            Kind::Agent => self.own(&["agent"])?,
+            Kind::Router => self.own(&["route"])?,
+            Kind::Backup => self.own(&["backup", "serve"])?,
         };
         command
             .stdin(Stdio::null())
@@ -172,10 +180,10 @@ impl Slot {
     }
 
     /// This program, or another build of it, in one of its roles.
-    fn own(&self, verb: &str) -> anyhow::Result<Command> {
+    fn own(&self, verb: &[&str]) -> anyhow::Result<Command> {
         let mut command = Command::new(self.dir.program(&self.id)?);
         command
-            .arg(verb)
+            .args(verb)
             .arg("--config")
             .arg(self.dir.conf(&self.id))
             .arg("--exit-with-parent");
@@ -207,7 +215,7 @@ impl Slot {
                 None
             }
         };
-        if self.kind == Kind::Agent {
+        if matches!(self.kind, Kind::Agent | Kind::Backup) {
             // The agent's death is its container's death.
             process::kill_server(&self.dir, &self.id);
         }

@@ -12,6 +12,9 @@ pub(crate) struct EngineOptions {
     /// A Redis Cluster with --redis servers; repeat it for several. POLICY is store (the default) or cache, which evicts keys
     #[arg(long = "redis-cluster", value_name = "NAME[:POLICY]", requires = "redis")]
     pub(crate) redis_clusters: Vec<RedisCluster>,
+    /// How many shards a new Redis Cluster has; the other servers are replicas [default: 3]
+    #[arg(long, value_name = "N", requires = "redis", value_parser = clap::value_parser!(u16).range(3..=6))]
+    pub(crate) redis_shards: Option<u16>,
     /// Add a listener with `durability: replicated` for each Redis Cluster
     #[arg(long, requires = "redis")]
     pub(crate) redis_replicated: bool,

@@ -21,6 +21,7 @@ pub(super) struct Layout {
     pub(super) nodes: Vec<NodePorts>,
     pub(super) redis: Vec<RedisPorts>,
     pub(super) weed: Vec<WeedPorts>,
+    pub(super) worker_metrics: Option<String>,
     pub(super) port_count: u16,
 }
 
@@ -99,6 +100,7 @@ impl Layout {
             nodes,
             redis,
             weed,
+            worker_metrics: spec.backup.as_ref().map(|_| next.address()),
             port_count: next.0.wrapping_sub(spec.base_port),
         }
     }
