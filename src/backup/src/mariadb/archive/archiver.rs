@@ -186,6 +186,8 @@ impl Archiver {
             let pause = match round {
                 Ok(Round::Continue) => continue,
                 Ok(Round::Settled) => SEGMENT_INTERVAL.saturating_sub(Clock.now().since(started)),
+                // The repository failed. Each retry lists it, and reads a whole segment from the primary.
+                Err(_) if self.stale.load(Ordering::SeqCst) => SEGMENT_INTERVAL,
                 Err(_) => RETRY_PAUSE,
             };
             let _woken_early = timeout(pause, self.wake.notified()).await;

@@ -86,7 +86,7 @@ impl Span {
         })
     }
 
-    fn has_segments(&self) -> bool {
+    pub(super) fn has_segments(&self) -> bool {
         self.start.gtid != self.end.gtid
     }
 }

@@ -11,7 +11,7 @@ use super::base::Details;
 use super::chain::{Chain, Point, Span};
 use super::segment::{Scanner, Splicer, blocking, download, downloads, locate, locate_all};
 use super::store::Index;
-use crate::repository::{Lineage, Manifest, Segment, SegmentRange};
+use crate::repository::{Kind, Lineage, Manifest, Segment, SegmentRange};
 use crate::{Context as _, Error, Progress, Result, rfc3339};
 
 /// The number of windows that an error message lists.
@@ -92,6 +92,12 @@ pub async fn plan(
         )));
     }
     let chain = Chain::load(lineage, cluster).await?;
+    if chain.bases.is_empty()
+        || (target == Target::Latest && chain.spans.last().is_some_and(|span| !span.has_segments()))
+    {
+        // The chain omits damaged manifests. Without binlogs, an older base backup is no substitute for the newest.
+        Box::pin(lineage.latest(Kind::Mariadb, cluster, None)).await?;
+    }
     let outside = || outside_windows(&chain, cluster, target);
     let span = *chain
         .spans
