@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::backup::Backup;
 use crate::cluster::{Engine, Note, Origin, RECORD_FORMAT, Record, RecordChange, Records, Shared};
 use crate::redis::{Map, MapUpdate, Redis};
 use crate::seaweedfs::Seaweedfs;
@@ -34,6 +35,9 @@ pub struct Tier {
     /// The records of SeaweedFS clusters.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub seaweedfs_records: Records<Seaweedfs>,
+    /// The backup record, under [`backup::NAME`](crate::backup::NAME).
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub backup_records: Records<Backup>,
     /// The latest events that no cluster's journal has, oldest first.
     #[serde(default, skip_serializing_if = "is_default")]
     pub events: Shared<VecDeque<JournalEntry>>,
@@ -126,7 +130,7 @@ impl Tier {
             Change::FormatRaised { format } if *format >= RECORD_FORMAT => {
                 self.raise_format(&origin(None), command, *format)
             }
-            Change::Redis { .. } | Change::Seaweedfs { .. } if !has_records => {
+            Change::Redis { .. } | Change::Seaweedfs { .. } | Change::Backup { .. } if !has_records => {
                 let why = format!("records need log format {RECORD_FORMAT}; upgrade all supervisors");
                 refused(Refusal::WrongPhase { why })
             }
@@ -144,6 +148,13 @@ impl Tier {
             }
             Change::Seaweedfs { change, why } => change_record(
                 &mut self.seaweedfs_records,
+                &mut self.events,
+                name,
+                &origin(why.as_deref()),
+                change,
+            ),
+            Change::Backup { change, why } => change_record(
+                &mut self.backup_records,
                 &mut self.events,
                 name,
                 &origin(why.as_deref()),
@@ -281,7 +292,7 @@ fn change_record<E: Engine>(
             records.remove(name);
             origin.log(
                 tier_events,
-                Note::new("removed", format!("{} cluster `{name}` removed", E::KIND)),
+                Note::new("removed", format!("{} removed", E::KIND.subject(name.as_str()))),
             );
             Reply::Applied { index: origin.index }
         }

@@ -5,6 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::backup::Backup;
 use crate::cluster::RecordChange;
 use crate::redis::{MapUpdate, Redis};
 use crate::seaweedfs::Seaweedfs;
@@ -189,6 +190,13 @@ pub enum Change {
     Seaweedfs {
         /// What changes in it.
         change: Box<RecordChange<Seaweedfs>>,
+        /// The operator's reason.
+        why: Option<String>,
+    },
+    /// The backup record changes.
+    Backup {
+        /// What changes in it.
+        change: Box<RecordChange<Backup>>,
         /// The operator's reason.
         why: Option<String>,
     },

@@ -19,6 +19,7 @@
 //! Start with [`State`], then [`Order`] and [`AgentReport`].
 
 pub mod agent;
+pub mod backup;
 pub mod cluster;
 mod clusters;
 mod command;

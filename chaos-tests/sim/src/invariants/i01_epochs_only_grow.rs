@@ -58,6 +58,7 @@ pub fn check(trace: &Trace) -> Result<(), Breach> {
             | Change::RedisMapped { .. }
             | Change::Redis { .. }
             | Change::Seaweedfs { .. }
+            | Change::Backup { .. }
             | Change::Noted { .. } => {}
         }
     }

@@ -19,9 +19,21 @@ pub enum EngineKind {
     Redis,
     /// SeaweedFS.
     Seaweedfs,
+    /// The tier's backups, which have one record.
+    Backup,
 }
 
 impl EngineKind {
+    /// Names a record of this engine in a message.
+    #[must_use]
+    pub fn subject(self, name: &str) -> String {
+        if self == Self::Backup {
+            "the backup schedule".to_owned()
+        } else {
+            format!("{self} cluster `{name}`")
+        }
+    }
+
     /// The name in configuration files and JSON.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
@@ -29,6 +41,7 @@ impl EngineKind {
             Self::Mariadb => "mariadb",
             Self::Redis => "redis",
             Self::Seaweedfs => "seaweedfs",
+            Self::Backup => "backup",
         }
     }
 }
@@ -39,6 +52,7 @@ impl fmt::Display for EngineKind {
             Self::Mariadb => "MariaDB",
             Self::Redis => "Redis",
             Self::Seaweedfs => "SeaweedFS",
+            Self::Backup => "Backup",
         })
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Engine, Job, JobId, JobState, Note, RecordChange, Shared};
+use super::{Engine, EngineKind, Job, JobId, JobState, Note, RecordChange, Shared};
 use crate::{Epoch, EventDetail, JOURNAL_MAX, JournalEntry, OperationId, Pause, Refusal, Reply, UnixMillis};
 
 /// Jobs kept per cluster. The oldest finished job is dropped first.
@@ -183,6 +183,7 @@ impl<E: Engine> Record<E> {
     fn declare(&mut self, spec: &E::Spec) -> Result<Note, Refusal> {
         let what = match (self.spec == *spec, self.last_key.is_some()) {
             (true, true) => return Err(Refusal::NoChange),
+            (true, false) if E::KIND == EngineKind::Backup => "backup schedule declared".to_owned(),
             (true, false) => format!("{} cluster declared", E::KIND),
             (false, _) => "settings changed in the configuration of a majority of the supervisors".to_owned(),
         };

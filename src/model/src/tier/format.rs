@@ -11,7 +11,7 @@
 //! |---|---|
 //! | 1 | MariaDB clusters |
 //! | 2 | the maps of Redis Clusters |
-//! | 3 | the format itself in the tier; records of Redis and SeaweedFS clusters; node maintenance; typed events |
+//! | 3 | the format itself in the tier; records of Redis and SeaweedFS clusters, and of backups; node maintenance; typed events |
 
 /// The newest format that this build understands.
 pub const FORMAT: u32 = if cfg!(feature = "next") { 4 } else { 3 };
