@@ -9,6 +9,7 @@
 //!
 //! Start with [`mariadb`]. [`redis`] and [`seaweedfs`] examine a cluster and say what mends it.
 
+pub mod backup;
 pub mod mariadb;
 pub mod redis;
 pub mod seaweedfs;

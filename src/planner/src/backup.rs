@@ -1,0 +1,11 @@
+//! Decides which backup jobs start, run and end, and what is wrong with the backups.
+
+mod findings;
+mod jobs;
+mod schedule;
+#[cfg(test)]
+mod tests;
+
+pub use findings::{Problem, WORKER_DOWN, findings};
+pub use jobs::{blocker, outcome};
+pub use schedule::{due, is_covered, is_restoring, next_backup};

@@ -1,0 +1,105 @@
+//! Which jobs may run together, and when a job has ended. This replaces lock files in the repository.
+
+use std::time::Duration;
+
+use quorate_model::backup::{ATTEMPTS_MAX, Backup, JobOutcome, JobReport, OUTPUT_BYTES_MAX, Routine, Task};
+use quorate_model::cluster::{Job, JobId, JobState, Record};
+
+/// How long a job waits for a lost worker.
+const WORKER_TIMEOUT: Duration = Duration::from_mins(10);
+/// How long a cancellation waits for it.
+const CANCEL_TIMEOUT: Duration = Duration::from_secs(10);
+const DETAIL_BYTES_MAX: usize = 4000;
+
+/// Jobs of one queue run in turn. A restore has its own, so that it never waits for a backup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Queue {
+    Backup,
+    Restore,
+    List,
+}
+
+/// None if the job must run alone.
+fn queue(task: &Task) -> Option<Queue> {
+    match task {
+        Task::Prune { .. } => None,
+        Task::Restore(_) | Task::Find(_) => (task.routine() != Some(Routine::NewTier)).then_some(Queue::Restore),
+        Task::Create { .. } | Task::Verify | Task::Drill { .. } => Some(Queue::Backup),
+        Task::List => Some(Queue::List),
+    }
+}
+
+/// The earlier job that `job` waits for.
+#[must_use]
+pub fn blocker(record: &Record<Backup>, job: &Job<Task>) -> Option<JobId> {
+    let mut earlier = record.active_jobs().take_while(|it| it.id < job.id);
+    let found = earlier.find(|it| {
+        queue(&it.task)
+            .zip(queue(&job.task))
+            .is_none_or(|(one, other)| one == other)
+    });
+    found.map(|it| it.id)
+}
+
+/// The result of an active job, if it has ended. `absence` is the time since the active worker last reported.
+#[must_use]
+pub fn outcome(
+    record: &Record<Backup>,
+    job: &Job<Task>,
+    report: Option<&JobReport>,
+    absence: Duration,
+) -> Option<JobOutcome> {
+    if let Some(reported) = report
+        .and_then(|it| it.outcome.as_ref())
+        .filter(|it| !it.state.is_active())
+    {
+        return Some(bounded(reported.clone()));
+    }
+    let is_cancelling = job.state == JobState::Cancelling;
+    let restarts = record.state.activations.iter().filter(|index| **index > job.id).count();
+    let (state, detail) = if is_cancelling && blocker(record, job).is_some() {
+        (JobState::Cancelled, "it had not started".to_owned())
+    } else if is_cancelling && absence >= CANCEL_TIMEOUT {
+        (
+            JobState::Cancelled,
+            "the backup worker is unreachable; if it still runs the job, it stops when it reconnects".to_owned(),
+        )
+    } else if absence >= WORKER_TIMEOUT {
+        (
+            JobState::Failed,
+            format!(
+                "the backup worker has not reported for {} s; restart it and repeat the job",
+                WORKER_TIMEOUT.as_secs()
+            ),
+        )
+    } else if restarts >= ATTEMPTS_MAX {
+        (
+            JobState::Failed,
+            format!("the backup worker restarted {restarts} times during this job; check its log and memory limit"),
+        )
+    } else {
+        return None;
+    };
+    Some(JobOutcome {
+        state,
+        detail,
+        output: None,
+    })
+}
+
+fn bounded(mut outcome: JobOutcome) -> JobOutcome {
+    outcome
+        .detail
+        .truncate(outcome.detail.floor_char_boundary(DETAIL_BYTES_MAX));
+    if outcome
+        .output
+        .take_if(|output| output.len() > OUTPUT_BYTES_MAX)
+        .is_some()
+    {
+        outcome.detail = format!(
+            "{} (the full result exceeds {OUTPUT_BYTES_MAX} bytes and was dropped)",
+            outcome.detail
+        );
+    }
+    outcome
+}
