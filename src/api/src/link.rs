@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use quorate_model::cluster::Engine;
 use quorate_model::{
     AgentReport, ClusterId, Epoch, LeaseGrant, NodeId, Opinion, Order, RouteTable, RouterId, RouterReport,
-    SupervisorId, VoterView, redis, seaweedfs,
+    SupervisorId, VoterView, backup, redis, seaweedfs,
 };
 use serde::{Deserialize, Serialize};
 
@@ -50,6 +50,11 @@ pub enum Peer {
     Supervisor {
         /// Its id.
         supervisor: SupervisorId,
+    },
+    /// The backup worker.
+    Backup {
+        /// The name in its certificate.
+        worker: String,
     },
     /// The agent of a Redis server.
     RedisAgent {
@@ -131,6 +136,8 @@ pub enum ToSupervisor {
     RedisAgent(Box<redis::AgentReport>),
     /// From a SeaweedFS agent.
     SeaweedfsAgent(Box<seaweedfs::AgentReport>),
+    /// From the backup worker.
+    Backup(Box<backup::Report>),
 }
 
 /// The Redis and SeaweedFS clusters in one supervisor's configuration.
@@ -142,6 +149,9 @@ pub struct Declarations {
     pub redis: BTreeMap<String, <redis::Redis as Engine>::Spec>,
     /// SeaweedFS clusters by name.
     pub seaweedfs: BTreeMap<String, <seaweedfs::Seaweedfs as Engine>::Spec>,
+    /// The backup schedule.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<backup::Spec>,
 }
 
 /// Frames from a supervisor.
@@ -164,6 +174,8 @@ pub enum FromSupervisor {
     RedisOrder(Box<redis::AgentOrder>),
     /// To a SeaweedFS agent.
     SeaweedfsOrder(Box<seaweedfs::AgentOrder>),
+    /// To the backup worker.
+    BackupOrder(Box<backup::Order>),
 }
 
 impl RefusalCode {
@@ -250,6 +262,11 @@ pub enum Purpose {
     Backup {
         /// The node that is rebuilt.
         node: NodeId,
+    },
+    /// The backup worker reads base backups and binlogs. Agents without backup support close the connection.
+    Archive {
+        /// The name in its certificate.
+        worker: String,
     },
     /// A replica that has started wants the rows of the tables that only live in memory.
     MemoryTables {

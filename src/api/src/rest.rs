@@ -5,6 +5,8 @@
 //! generated from them.
 
 mod action;
+mod backup;
+mod backup_operation;
 mod doctor;
 mod epoch;
 mod error;
@@ -27,6 +29,11 @@ mod token;
 pub use action::{
     ActionReply, PauseRequest, ReasonRequest, RebuildPlan, RebuildRequest, SwitchoverPlan, SwitchoverRequest,
     TransferRequest,
+};
+pub use backup::{BackupClusterView, BackupRunView, BackupStatus};
+pub use backup_operation::{
+    AdoptEventRequest, BackupFindRequest, BackupListRequest, BackupPruneRequest, BackupRequest, BackupVerifyRequest,
+    RestoreRequest, RestoreScope,
 };
 pub use doctor::{DoctorView, FindingView, NodeFindings};
 pub use epoch::{EpochList, EpochView, EvidenceView};

@@ -86,6 +86,8 @@ pub enum Role {
     Redis,
     /// A master, volume server, filer or S3 gateway of SeaweedFS. These speak to each other only.
     Seaweedfs,
+    /// The backup worker. Agents let it read all MariaDB data.
+    Backup,
 }
 
 impl Role {
@@ -98,6 +100,7 @@ impl Role {
             Self::Router => "router.quorate",
             Self::Redis => "redis.quorate",
             Self::Seaweedfs => "seaweedfs.quorate",
+            Self::Backup => "backup.quorate",
         }
     }
 

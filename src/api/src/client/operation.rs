@@ -7,7 +7,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{Client, ClientError};
-use crate::rest::{JobList, JobView, MaintenanceRequest, OperationReply, ReasonRequest};
+use crate::rest::{
+    ActionReply, AdoptEventRequest, BackupStatus, JobList, JobView, MaintenanceRequest, OperationReply, ReasonRequest,
+};
 
 /// Further attempts after an uncertain outcome.
 const RETRIES_MAX: usize = 3;
@@ -22,7 +24,7 @@ impl Client {
         self.call(&Method::POST, path, Some(body)).await
     }
 
-    /// Submits a Redis or SeaweedFS operation. After an uncertain outcome it retries with the same idempotency key.
+    /// Submits a Redis, SeaweedFS or backup operation. After an uncertain outcome it retries with the same idempotency key.
     ///
     /// # Errors
     /// If it is refused or no leader answers. Once an attempt was uncertain, that is the error, whatever the retries return.
@@ -61,6 +63,26 @@ impl Client {
             ..request.clone()
         };
         self.post("/v1/maintenance", &request).await
+    }
+
+    /// The status of backups.
+    ///
+    /// # Errors
+    /// If no supervisor answers, or backups are not configured.
+    pub async fn backup_status(&self) -> Result<BackupStatus, ClientError> {
+        self.read("/v1/backup").await
+    }
+
+    /// Records a step of a migration as an audit event.
+    ///
+    /// # Errors
+    /// If it is refused or no leader answers.
+    pub async fn adopt_event(&self, request: &AdoptEventRequest) -> Result<ActionReply, ClientError> {
+        let request = AdoptEventRequest {
+            cluster: self.meant(&request.cluster),
+            ..request.clone()
+        };
+        self.post("/v1/adopt/events", &request).await
     }
 
     /// Running and recent jobs.

@@ -94,6 +94,8 @@ fn select(view: &mut StatusView, selector: &str) {
     view.clusters.retain(|it| keeps(EngineView::Mariadb, &it.name));
     view.redis.retain(|it| keeps(EngineView::Redis, &it.name));
     view.seaweedfs.retain(|it| keeps(EngineView::Seaweedfs, &it.name));
+    view.backup
+        .take_if(|_| !keeps(EngineView::Backup, quorate_model::backup::NAME));
     view.overview = view.overview.take().map(|mut all| {
         all.clusters.retain(|it| keeps(it.engine, &it.name));
         Overview::new(all.quorum, all.supervisors, all.clusters)

@@ -1,5 +1,6 @@
 //! `GET /v1/doctor`: which guarantee is weaker than declared, in words.
 
+use quorate_model::Finding;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -42,4 +43,16 @@ pub struct FindingView {
     pub lost_guarantee: String,
     /// What to do.
     pub remedy: String,
+}
+
+impl From<&Finding> for FindingView {
+    fn from(finding: &Finding) -> Self {
+        Self {
+            code: finding.code.clone(),
+            severity: finding.severity.into(),
+            problem: finding.problem.clone(),
+            lost_guarantee: finding.lost_guarantee.clone(),
+            remedy: finding.remedy.clone(),
+        }
+    }
 }

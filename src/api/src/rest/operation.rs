@@ -61,6 +61,9 @@ pub struct JobView {
     pub total: u64,
     /// The current step, or the result.
     pub detail: String,
+    /// The result of a backup job as data. Only `GET /v1/jobs/{id}` returns it, and only for the last eight such jobs.
+    #[serde(default, skip_serializing_if = "serde_json::Value::is_null")]
+    pub result: serde_json::Value,
 }
 
 /// The state of a job.

@@ -17,6 +17,8 @@ pub enum EngineView {
     Redis,
     /// SeaweedFS.
     Seaweedfs,
+    /// The tier's backups. Their jobs, events and pause have the cluster name `backup`.
+    Backup,
 }
 
 impl EngineView {
@@ -27,6 +29,17 @@ impl EngineView {
             Self::Mariadb => "mariadb",
             Self::Redis => "redis",
             Self::Seaweedfs => "seaweedfs",
+            Self::Backup => "backup",
+        }
+    }
+
+    /// The heading of a cluster, such as `Redis cache`.
+    #[must_use]
+    pub fn title(self, name: &str) -> String {
+        if self == Self::Backup {
+            "Backups".to_owned()
+        } else {
+            format!("{self} {name}")
         }
     }
 
@@ -43,6 +56,7 @@ impl fmt::Display for EngineView {
             Self::Mariadb => "MariaDB",
             Self::Redis => "Redis",
             Self::Seaweedfs => "SeaweedFS",
+            Self::Backup => "Backup",
         })
     }
 }

@@ -1,9 +1,10 @@
 //! `GET /v1/status`.
 
+use quorate_model::Pause;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::{Overview, RedisStatus, SeaweedfsStatus};
+use super::{BackupStatus, Overview, RedisStatus, SeaweedfsStatus};
 use crate::BuildInfo;
 
 /// Which cluster.
@@ -34,6 +35,9 @@ pub struct StatusView {
     /// The SeaweedFS clusters.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub seaweedfs: Vec<SeaweedfsStatus>,
+    /// The backups, if they are configured and the token is valid for all clusters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<BackupStatus>,
     /// Routers that serve no MariaDB cluster; at most 100.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub routers: Vec<RouterStatus>,
@@ -286,6 +290,17 @@ pub struct PauseView {
     /// When it ends by itself, in milliseconds since 1970; none waits for somebody to resume.
     #[serde(default)]
     pub until_unix_ms: Option<u64>,
+}
+
+impl From<&Pause> for PauseView {
+    fn from(pause: &Pause) -> Self {
+        Self {
+            by: pause.by.clone(),
+            why: pause.why.clone(),
+            at_unix_ms: pause.at.0,
+            until_unix_ms: pause.until.map(|until| until.0),
+        }
+    }
 }
 
 /// Something that is not done yet.

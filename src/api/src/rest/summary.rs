@@ -54,7 +54,7 @@ impl Overview {
             causes.push((Health::Critical, "the supervisors have no quorum".to_owned()));
         }
         let unhealthy = clusters.iter().filter(|it| it.state != Health::Healthy);
-        causes.extend(unhealthy.map(|it| (it.state, format!("{} {}: {}", it.engine, it.name, it.summary))));
+        causes.extend(unhealthy.map(|it| (it.state, format!("{}: {}", it.engine.title(&it.name), it.summary))));
         causes.sort_by_key(|(state, _)| Reverse(*state));
         let named: Vec<&str> = causes.iter().take(CAUSES_MAX).map(|(_, text)| text.as_str()).collect();
         let summary = match causes.len() {

@@ -16,12 +16,13 @@ const RENEWAL_SUFFIX: &str = ".renews.quorate";
 /// Whoever gives a certificate longer than this means that it never ends.
 const ENDLESS_S: u64 = 100 * 365 * 86_400;
 
-const ROLES: [Role; 5] = [
+const ROLES: [Role; 6] = [
     Role::Supervisor,
     Role::Agent,
     Role::Router,
     Role::Redis,
     Role::Seaweedfs,
+    Role::Backup,
 ];
 
 /// DNS name of a cluster in the certificates of its parts.

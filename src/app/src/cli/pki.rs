@@ -53,6 +53,9 @@ struct Certificates {
     /// SeaweedFS servers, for their `security.toml` (`quorate storage security`): w1
     #[arg(long, value_name = "ID[=HOST,..]")]
     seaweedfs: Vec<String>,
+    /// A backup worker. Its certificate must name all clusters
+    #[arg(long, value_name = "ID")]
+    backup: Vec<String>,
 }
 
 #[derive(Debug, Clone, Copy, clap::Args)]
@@ -94,6 +97,9 @@ struct RevokeOptions {
     /// Revoke all existing certificates of this Redis server
     #[arg(long, value_name = "ID")]
     redis: Vec<String>,
+    /// Revoke all existing certificates of this backup worker
+    #[arg(long, value_name = "ID")]
+    backup: Vec<String>,
     /// The certificate with this serial number, in hexadecimal
     #[arg(long, value_name = "HEX")]
     serial: Vec<String>,
@@ -129,6 +135,7 @@ impl Certificates {
             (Role::Router, &self.router),
             (Role::Redis, &self.redis),
             (Role::Seaweedfs, &self.seaweedfs),
+            (Role::Backup, &self.backup),
         ] {
             for text in texts {
                 let (name, hosts) = text.split_once('=').unwrap_or((text, ""));
@@ -289,6 +296,7 @@ fn revoke(console: Console, options: &RevokeOptions) -> anyhow::Result<Exit> {
         (Role::Agent, &options.agent),
         (Role::Router, &options.router),
         (Role::Redis, &options.redis),
+        (Role::Backup, &options.backup),
     ];
     let named = named.into_iter().flat_map(|(role, names)| {
         names.iter().map(move |name| {

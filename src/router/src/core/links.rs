@@ -262,6 +262,7 @@ async fn receive(
                 | FromSupervisor::Lease(_)
                 | FromSupervisor::Doors(_)
                 | FromSupervisor::RedisOrder(_)
+                | FromSupervisor::BackupOrder(_)
                 | FromSupervisor::SeaweedfsOrder(_),
             ) => {
                 return Broken::NotForUs;
