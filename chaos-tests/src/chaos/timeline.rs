@@ -142,7 +142,7 @@ impl Timeline {
             Some(EngineView::Mariadb) => Target::Mariadb,
             Some(EngineView::Redis) => Target::Redis,
             Some(EngineView::Seaweedfs) => Target::Seaweedfs,
-            None => Target::Supervisors,
+            Some(EngineView::Backup) | None => Target::Supervisors,
         };
         let at = self.began.after(Duration::from_millis(
             event.at_unix_ms.saturating_sub(self.began_unix_ms),

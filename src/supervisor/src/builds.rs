@@ -62,6 +62,10 @@ impl Builds {
                 cluster: format!("seaweedfs/{cluster}"),
                 id: node.clone(),
             },
+            Peer::Backup { worker } => Component::Agent {
+                cluster: format!("backup/{cluster}"),
+                id: worker.clone(),
+            },
             Peer::Router { router } => Component::Router {
                 cluster,
                 id: router.to_string(),

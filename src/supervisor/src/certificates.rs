@@ -96,7 +96,9 @@ impl Certificates {
         for certificate in self.all() {
             let holder = match certificate.holder.role {
                 Role::Router => "routers".to_owned(),
-                Role::Agent | Role::Supervisor | Role::Redis | Role::Seaweedfs => certificate.holder.to_string(),
+                Role::Agent | Role::Supervisor | Role::Redis | Role::Seaweedfs | Role::Backup => {
+                    certificate.holder.to_string()
+                }
             };
             let life = lives.entry(holder).or_insert(certificate.life);
             if certificate.life.ends < life.ends {

@@ -10,12 +10,14 @@ use quorate_model::{ClusterSpec, NodeId, NodeSpec, SupervisorId};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+mod backup;
 mod check;
 mod kubernetes;
 mod policy;
 mod redis;
 mod seaweedfs;
 
+pub use backup::BackupConfig;
 pub use check::ConfigError;
 pub use kubernetes::{KubernetesConfig, RouterCertificatesConfig};
 pub use policy::{EmptyAckSetConfig, PolicyConfig, ReadFenceConfig};
@@ -46,6 +48,13 @@ pub struct Config {
     /// Supervised SeaweedFS clusters, by name. All supervisors should have the same ones.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub seaweedfs: BTreeMap<String, SeaweedfsConfig>,
+    /// The schedule and retention of backups; `{}` uses the defaults. They also need a worker: `quorate backup serve`.
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "backup::section"
+    )]
+    pub backup: Option<BackupConfig>,
     /// All supervisors, this one included.
     pub peers: Vec<PeerConfig>,
     /// Where to listen.

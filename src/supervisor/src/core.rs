@@ -376,7 +376,8 @@ impl Core {
             ToSupervisor::Redis(_)
             | ToSupervisor::Seaweedfs(_)
             | ToSupervisor::RedisAgent(_)
-            | ToSupervisor::SeaweedfsAgent(_) => {}
+            | ToSupervisor::SeaweedfsAgent(_)
+            | ToSupervisor::Backup(_) => {}
         }
     }
 }

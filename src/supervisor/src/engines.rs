@@ -1,4 +1,4 @@
-//! The Redis and SeaweedFS clusters of this supervisor's configuration.
+//! The Redis and SeaweedFS clusters and the backup schedule of this supervisor's configuration.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -6,11 +6,12 @@ use std::io;
 use quorate_api::clock::Clock;
 use quorate_api::link::{Declarations, ToSupervisor};
 use quorate_api::tls::{PeerName, Role};
-use quorate_model::Tier;
 use quorate_model::redis::{PublishedMaps, Step};
 use quorate_model::seaweedfs::Fence;
+use quorate_model::{Tier, backup};
 use tokio::sync::watch;
 
+use crate::backup::{BackupController, BackupDriver};
 use crate::config::{Config, RedisConfig};
 use crate::metric;
 use crate::redis::{self, RedisController};
@@ -22,6 +23,7 @@ use crate::seaweedfs::{self, SeaweedfsController};
 pub(crate) struct Engines {
     pub(crate) redis: BTreeMap<String, Handle<RedisController>>,
     pub(crate) seaweedfs: BTreeMap<String, Handle<SeaweedfsController>>,
+    pub(crate) backup: Option<Handle<BackupController>>,
     pub(crate) redis_config: BTreeMap<String, RedisConfig>,
     pub(crate) declarations: Declarations,
     pub(crate) redis_votes: watch::Sender<Votes<Step>>,
@@ -50,6 +52,22 @@ impl Engines {
             let runner = Runner::new(settings.clone(), name, spec, controller, Clock.now());
             let handle = spawn(runner, driver, engines.seaweedfs_votes.clone(), environment.clone())?;
             engines.seaweedfs.insert(name.clone(), handle);
+        }
+        if let Some(section) = &config.backup {
+            engines.declarations.backup = Some(section.spec());
+            let runner = Runner::new(
+                settings.clone(),
+                backup::NAME,
+                section.spec(),
+                BackupController::new(config),
+                Clock.now(),
+            );
+            engines.backup = Some(spawn(
+                runner,
+                BackupDriver,
+                watch::Sender::default(),
+                environment.clone(),
+            )?);
         }
         Ok(engines)
     }
@@ -85,11 +103,13 @@ impl Engines {
             ToSupervisor::Seaweedfs(vote) => self.seaweedfs.get(&vote.cluster)?.deliver(Event::Vote(vote)),
             ToSupervisor::RedisAgent(report) => self.redis.get(cluster)?.deliver(reported(peer, *report)),
             ToSupervisor::SeaweedfsAgent(report) => self.seaweedfs.get(cluster)?.deliver(reported(peer, *report)),
+            ToSupervisor::Backup(report) => self.backup.as_ref()?.deliver(reported(peer, *report)),
             ToSupervisor::Declarations(theirs) => {
                 let Declarations {
                     voter,
                     mut redis,
                     mut seaweedfs,
+                    backup,
                 } = theirs.clone();
                 for (name, handle) in &self.redis {
                     handle.deliver(Event::Declared {
@@ -103,6 +123,9 @@ impl Engines {
                         spec: seaweedfs.remove(name),
                     });
                 }
+                if let Some(handle) = &self.backup {
+                    handle.deliver(Event::Declared { voter, spec: backup });
+                }
                 return Some(ToSupervisor::Declarations(theirs));
             }
             ToSupervisor::Agent(_) | ToSupervisor::Router(_) | ToSupervisor::Voter(_) | ToSupervisor::Tier(_) => {
@@ -112,11 +135,16 @@ impl Engines {
         None
     }
 
-    /// The link of a Redis or SeaweedFS agent has closed.
+    /// The link of a Redis or SeaweedFS agent, or of the backup worker, has closed.
     pub(crate) fn disconnected(&self, cluster: &str, peer: PeerName) {
         match (peer.role, self.redis.get(cluster), self.seaweedfs.get(cluster)) {
             (Role::Redis, Some(handle), _) => handle.deliver(Event::AgentDisconnected { node: peer.name }),
             (Role::Seaweedfs, _, Some(handle)) => handle.deliver(Event::AgentDisconnected { node: peer.name }),
+            (Role::Backup, ..) => {
+                if let Some(handle) = &self.backup {
+                    handle.deliver(Event::AgentDisconnected { node: peer.name });
+                }
+            }
             _ => {}
         }
     }

@@ -18,6 +18,7 @@ pub mod rest;
 pub mod runner;
 pub mod seaweedfs;
 
+mod backup;
 mod builds;
 mod certificates;
 mod core;

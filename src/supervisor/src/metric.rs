@@ -99,6 +99,7 @@ fn describe() {
         "1 while enough supervisors are there to decide; at 0 no failover is possible"
     );
     describe_other_engines();
+    crate::backup::describe_metrics();
     describe_gauge!("quorate_links", "Open links to agents, routers and supervisors");
     describe_gauge!(
         "quorate_audit_violations",

@@ -11,6 +11,7 @@ mod acceptor;
 mod act;
 mod api;
 mod auth;
+mod backup;
 mod clusters;
 mod control;
 mod document;

@@ -8,6 +8,7 @@ use quorate_api::link::Declarations;
 use quorate_model::cluster::{EngineKind, RECORD_FORMAT, RecordChange};
 use quorate_model::{
     Change, ClusterId, Finding, Moment, PLANNER, RouterId, RouterReport, Seen, Severity, SupervisorId, Tier, VoterView,
+    backup,
 };
 
 use crate::machine::{Done, Effect, Event};
@@ -153,8 +154,11 @@ impl TierMachine {
             .seaweedfs
             .into_keys()
             .map(|name| (EngineKind::Seaweedfs, name));
+        let backup = declarations
+            .backup
+            .map(|_| (EngineKind::Backup, backup::NAME.to_owned()));
         self.declared
-            .insert(declarations.voter, redis.chain(seaweedfs).collect());
+            .insert(declarations.voter, redis.chain(seaweedfs).chain(backup).collect());
     }
 
     pub(crate) fn request(&mut self, now: Moment, id: RequestId, by: String, request: TierRequest) -> Effect {

@@ -186,7 +186,7 @@ fn print(console: Console, page: &Page, follow: bool) -> anyhow::Result<()> {
 fn line(event: &EventView) -> String {
     let source = match (event.engine, &event.cluster) {
         (Some(EngineView::Mariadb), Some(name)) => format!("MariaDB {name}, epoch {}", event.epoch),
-        (Some(engine), Some(name)) => format!("{engine} {name}"),
+        (Some(engine), Some(name)) => engine.title(name),
         _ if event.epoch == 0 => "supervisors".to_owned(),
         _ => format!("epoch {}", event.epoch),
     };

@@ -168,7 +168,7 @@ fn show(console: Console, job: &JobView) -> anyhow::Result<()> {
     let started = format!("{} by {}: {}", time::moment(job.started_unix_ms), job.by, job.why);
     let rows = [
         ("job", job.id.to_string(), Tone::Strong),
-        ("cluster", format!("{} {}", job.engine, job.cluster), Tone::Plain),
+        ("cluster", job.engine.title(&job.cluster), Tone::Plain),
         ("task", job.what.clone(), Tone::Plain),
         ("state", job.state.to_string(), tone(job.state)),
         ("progress", fraction(job), Tone::Plain),

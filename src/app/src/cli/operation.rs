@@ -182,7 +182,7 @@ fn failure(error: ClientError) -> anyhow::Error {
 
 fn members<'a>(status: &'a StatusView, engine: EngineView, name: &str) -> &'a [ServerView] {
     let found = match engine {
-        EngineView::Mariadb => None,
+        EngineView::Mariadb | EngineView::Backup => None,
         EngineView::Redis => status.redis.iter().find(|it| it.name == name).map(|it| &it.members),
         EngineView::Seaweedfs => status.seaweedfs.iter().find(|it| it.name == name).map(|it| &it.members),
     };

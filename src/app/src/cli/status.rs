@@ -12,6 +12,7 @@ use super::global::Global;
 use super::time;
 use crate::output::{Console, Exit, Tone, table};
 
+mod backup;
 mod engines;
 
 /// What was seen longer ago than this may have changed since.
@@ -82,6 +83,9 @@ pub(crate) fn print(console: Console, view: &StatusView) {
     view.seaweedfs
         .iter()
         .for_each(|it| engines::print_seaweedfs(console, it));
+    if let Some(status) = &view.backup {
+        backup::print(console, status);
+    }
     print_supervisors(console, &overview.supervisors);
     if !view.routers.is_empty() {
         let rows = view.routers.iter().map(|it| {

@@ -56,6 +56,9 @@ pub enum ConfigError {
     /// Nobody may lead.
     #[error("{0}: every priority is 0, so no node can become primary; give one a higher priority")]
     NoCandidate(String),
+    /// The `backup` section is wrong.
+    #[error("{0}")]
+    Backup(String),
     /// A duration makes no sense.
     #[error("clusters: policy.{field} is {value}; {rule}")]
     Policy {
@@ -98,7 +101,20 @@ impl Config {
         }
         self.check_mariadb()?;
         self.check_redis()?;
-        self.check_seaweedfs()
+        self.check_seaweedfs()?;
+        self.check_backup().map_err(ConfigError::Backup)
+    }
+
+    fn check_backup(&self) -> Result<(), String> {
+        let Some(backup) = &self.backup else { return Ok(()) };
+        let exists =
+            |name: &str| self.has_mariadb(name) || self.redis.contains_key(name) || self.seaweedfs.contains_key(name);
+        match backup.exclude.iter().find(|name| !exists(name)) {
+            Some(name) => Err(format!(
+                "backup.exclude: there is no cluster `{name}`; use a key of `clusters`, `redis` or `seaweedfs`"
+            )),
+            None => backup.check(),
+        }
     }
 
     fn check_mariadb(&self) -> Result<(), ConfigError> {

@@ -55,6 +55,19 @@ impl Rules {
                 }
                 select(EngineKind::Seaweedfs, cluster.as_deref(), self.engines.seaweedfs.keys())?
             }
+            Peer::Backup { .. } if self.engines.backup.is_none() => {
+                let why = "backups are not configured; add `backup: {}` to the supervisors' configuration";
+                return Err((RefusalCode::UnknownPeer, why.to_owned()));
+            }
+            // It receives the addresses and jobs of all clusters.
+            Peer::Backup { .. } => match self.clusters.load().keys().find(|id| !certificate.is_for(id.as_str())) {
+                None => self.tier.clone(),
+                Some(id) => {
+                    let why =
+                        format!("the backup worker's certificate lacks cluster `{id}`; issue it for all clusters");
+                    return Err((RefusalCode::ForeignCluster, why));
+                }
+            },
             Peer::Agent { .. } | Peer::Router { .. } | Peer::Supervisor { .. } => hello.cluster.clone(),
         };
         Ok(Identity {
@@ -115,7 +128,7 @@ impl Rules {
             Role::Router => listed
                 .and_then(|listed| listed.routers.as_ref())
                 .is_none_or(|them| them.contains(&name.name)),
-            Role::Redis | Role::Seaweedfs => true,
+            Role::Redis | Role::Seaweedfs | Role::Backup => true,
             Role::Supervisor => false,
         })
     }
@@ -145,6 +158,7 @@ fn claimed(peer: &Peer) -> PeerName {
         Peer::Agent { node } => (Role::Agent, node.as_str()),
         Peer::Router { router } => (Role::Router, router.as_str()),
         Peer::Supervisor { supervisor } => (Role::Supervisor, supervisor.as_str()),
+        Peer::Backup { worker } => (Role::Backup, worker.as_str()),
         Peer::RedisAgent { node, .. } => (Role::Redis, node.as_str()),
         Peer::SeaweedfsAgent { node, .. } => (Role::Seaweedfs, node.as_str()),
     };

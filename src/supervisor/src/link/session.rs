@@ -11,7 +11,7 @@ use futures_util::{FutureExt as _, StreamExt as _};
 use quorate_api::link::{FromSupervisor, LinkError, ToSupervisor, encode, receive_known};
 use quorate_api::tls::{PeerName, Role};
 use quorate_model::redis::PublishedMaps;
-use quorate_model::{ClusterId, LeaseGrant, Order, redis, seaweedfs};
+use quorate_model::{ClusterId, LeaseGrant, Order, backup, redis, seaweedfs};
 use tokio::io::{AsyncRead, AsyncWrite, split};
 use tokio::sync::watch;
 use tokio::time::{Instant, interval_at, sleep, timeout};
@@ -49,6 +49,8 @@ pub(super) enum Sources {
     Redis(watch::Receiver<BTreeMap<String, redis::AgentOrder>>),
     /// The same to a SeaweedFS agent.
     Seaweedfs(watch::Receiver<BTreeMap<String, seaweedfs::AgentOrder>>),
+    /// The same to a backup worker.
+    Backup(watch::Receiver<BTreeMap<String, backup::Order>>),
     /// Other supervisors are told on the links that are dialled to them.
     Nothing,
 }
@@ -86,6 +88,10 @@ pub(super) fn queues(role: Role, id: u64, cluster: &ClusterId, gate: &Gate) -> (
                 .get(cluster.as_str())
                 .map(|handle| handle.orders.clone());
             (None, orders.map_or(Sources::Nothing, Sources::Seaweedfs))
+        }
+        Role::Backup => {
+            let orders = engines.backup.as_ref().map(|handle| handle.orders.clone());
+            (None, orders.map_or(Sources::Nothing, Sources::Backup))
         }
         Role::Supervisor => (None, Sources::Nothing),
     }
@@ -156,6 +162,7 @@ fn speaks_for(peer: &PeerName, frame: &ToSupervisor) -> bool {
         ToSupervisor::Seaweedfs(opinion) => (Role::Supervisor, opinion.voter.as_str()),
         ToSupervisor::RedisAgent(report) => (Role::Redis, report.node.as_str()),
         ToSupervisor::SeaweedfsAgent(report) => (Role::Seaweedfs, report.node.as_str()),
+        ToSupervisor::Backup(report) => (Role::Backup, report.worker.as_str()),
         ToSupervisor::Declarations(declarations) => (Role::Supervisor, declarations.voter.as_str()),
         ToSupervisor::Voter(view) | ToSupervisor::Tier(view) => (Role::Supervisor, view.voter.as_str()),
     };
@@ -194,6 +201,7 @@ async fn write(to: &Arc<Outlet>, cluster: &ClusterId, node: &str, sources: Sourc
         Sources::Maps(maps) => return publish(to, maps).await.map_or_else(End::from, |()| End::stopping()),
         Sources::Redis(orders) => return forward(to, node, orders, FromSupervisor::RedisOrder).await,
         Sources::Seaweedfs(orders) => return forward(to, node, orders, FromSupervisor::SeaweedfsOrder).await,
+        Sources::Backup(orders) => return forward(to, node, orders, FromSupervisor::BackupOrder).await,
         Sources::Nothing => std::future::pending().await,
     }
     End::stopping()

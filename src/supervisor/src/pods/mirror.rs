@@ -139,8 +139,21 @@ impl Mirror {
                 failures.extend(self.take_out(&self.tier, self.tier.as_str(), pods, told).await.err());
             }
             if self.config.events {
-                failures.extend(self.publish_records(&self.engines.redis, pods, told).await.err());
-                failures.extend(self.publish_records(&self.engines.seaweedfs, pods, told).await.err());
+                failures.extend(
+                    self.publish_records(|all, name| all.redis.get(name), pods, told)
+                        .await
+                        .err(),
+                );
+                failures.extend(
+                    self.publish_records(|all, name| all.seaweedfs.get(name), pods, told)
+                        .await
+                        .err(),
+                );
+                failures.extend(
+                    self.publish_records(|all, _| all.backup.as_ref(), pods, told)
+                        .await
+                        .err(),
+                );
             }
             sleep(ROUND_EVERY).await;
         }
@@ -166,13 +179,13 @@ impl Mirror {
     /// Publishes an engine's committed events on the pods of its agents, or on the supervisors if no agent is linked.
     async fn publish_records<C: Controller>(
         &self,
-        clusters: &BTreeMap<String, Handle<C>>,
+        find: for<'a> fn(&'a Engines, &str) -> Option<&'a Handle<C>>,
         pods: &[PodView],
         told: &mut BTreeMap<ClusterId, Told>,
     ) -> Result<(), KubernetesError> {
         let (tier, me) = (self.node.state(), self.node.leader().map(|(_, member)| member.name));
         for (name, record) in C::Engine::records(&tier) {
-            let Some(handle) = clusters.get(name.as_str()) else {
+            let Some(handle) = find(&self.engines, name.as_str()) else {
                 continue;
             };
             let mut about: Vec<&PodView> = pods

@@ -6,7 +6,8 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use quorate_api::rest::{
-    ActionReply, ErrorBody, ErrorCode, RebuildPlan, RebuildRequest, SwitchoverPlan, SwitchoverRequest, TransferRequest,
+    ActionReply, AdoptEventRequest, ErrorBody, ErrorCode, RebuildPlan, RebuildRequest, SwitchoverPlan,
+    SwitchoverRequest, TransferRequest,
 };
 use quorate_model::{Epoch, NodeId};
 use quorate_raft::MemberError;
@@ -23,6 +24,9 @@ use crate::tier::TierRequest;
 const COPY_RATE: u64 = 64 * 1024 * 1024;
 /// What every rebuild takes, however small: the copy is prepared, and two servers start.
 const COPY_MIN_MS: u64 = 10_000;
+
+/// The longest step of a migration.
+const STEP_CHARS_MAX: usize = 500;
 
 pub(super) type Answer = Result<(StatusCode, Json<ActionReply>), ApiError>;
 
@@ -98,6 +102,29 @@ pub(super) async fn rebuild(
             why,
             dry_run: asked.dry_run,
         },
+    };
+    answer(api.ask(cluster, caller.name, request).await?)
+}
+
+/// Record a step of `quorate adopt --from` as an audit event.
+#[utoipa::path(post, path = "/v1/adopt/events", tag = "act", security(("bearer" = [])), request_body = AdoptEventRequest, responses(
+    (status = 202, body = ActionReply), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
+    (status = 404, body = ErrorBody), (status = 413, body = ErrorBody), (status = 415, body = ErrorBody), (status = 421, body = ErrorBody),
+    (status = 422, body = ErrorBody), (status = 503, body = ErrorBody)))]
+pub(super) async fn adopt_event(
+    caller: Operator,
+    State(api): State<Arc<Api>>,
+    Body(event): Body<AdoptEventRequest>,
+) -> Answer {
+    let cluster = api.cluster(&caller, event.cluster.as_deref())?;
+    let step = event.what.trim();
+    if !(1..=STEP_CHARS_MAX).contains(&step.chars().count()) || step.contains(char::is_control) {
+        let message = format!("`what` must be one line of 1 to {STEP_CHARS_MAX} characters");
+        return Err(ApiError::new(ErrorCode::Invalid, message, "describe the step briefly"));
+    }
+    let request = Request::Note {
+        what: format!("adopt: {step}"),
+        why: reason(event.why)?,
     };
     answer(api.ask(cluster, caller.name, request).await?)
 }

@@ -1,7 +1,7 @@
 //! Resolves the cluster that a request names, among those that its token may use.
 
 use quorate_api::rest::{EngineView, ErrorCode};
-use quorate_model::ClusterId;
+use quorate_model::{ClusterId, backup};
 
 use super::api::Api;
 use super::error::ApiError;
@@ -39,9 +39,11 @@ impl Api {
             ..ClusterRef::named(EngineView::Mariadb, &listed.name)
         });
         let (redis, seaweedfs) = (self.engines.redis.keys(), self.engines.seaweedfs.keys());
+        let has_backup = self.engines.backup.is_some() && !caller.is_restricted();
         mariadb
             .chain(redis.map(|name| ClusterRef::named(EngineView::Redis, name)))
             .chain(seaweedfs.map(|name| ClusterRef::named(EngineView::Seaweedfs, name)))
+            .chain(has_backup.then(|| ClusterRef::named(EngineView::Backup, backup::NAME)))
             .filter(|cluster| caller.may_see(&cluster.name))
             .collect()
     }
@@ -76,6 +78,8 @@ impl Api {
         let mut found = self.select(caller, wanted)?;
         if found.iter().any(ClusterRef::is_mariadb) {
             found.retain(ClusterRef::is_mariadb);
+        } else if found.len() > 1 {
+            found.retain(|it| it.engine != EngineView::Backup);
         }
         only(&found, "cluster")
     }

@@ -60,6 +60,7 @@ pub(super) async fn pause(caller: Operator, State(api): State<Arc<Api>>, Body(as
         EngineView::Mariadb => "while paused, a failed primary is not replaced and no node is rebuilt",
         EngineView::Redis => "while paused, Quorate does not fail over or repair; Redis's own elections continue",
         EngineView::Seaweedfs => "while paused, repairs and jobs wait, and frozen servers are not restarted",
+        EngineView::Backup => "while paused, no scheduled job starts; running jobs and binlog archiving continue",
     };
     respond(reply, &target, effect)
 }
@@ -80,7 +81,12 @@ pub(super) async fn resume(caller: Operator, State(api): State<Arc<Api>>, Body(a
         let envelope = Envelope { cluster, why, dry_run };
         from_runner(submit_shared(&api, caller, &target, envelope, Operation::Resume).await)?
     };
-    respond(reply, &target, "failovers and repairs that are due start at once")
+    let effect = if target.engine == EngineView::Backup {
+        "jobs that are due start at once"
+    } else {
+        "failovers and repairs that are due start at once"
+    };
+    respond(reply, &target, effect)
 }
 
 /// Stop supervising a cluster. Its data is kept.
@@ -101,6 +107,14 @@ pub(super) async fn remove(caller: Admin, State(api): State<Arc<Api>>, Body(aske
     let engine = match target.engine {
         EngineView::Redis => EngineKind::Redis,
         EngineView::Seaweedfs => EngineKind::Seaweedfs,
+        EngineView::Backup => {
+            let hint = "to stop backups, delete `backup` from the supervisors' configuration and stop the worker";
+            return Err(ApiError::new(
+                ErrorCode::Invalid,
+                "the backup schedule is not a cluster",
+                hint,
+            ));
+        }
         EngineView::Mariadb => {
             let reply = ask_mariadb(&api, &target.id, caller.name, Request::Remove { why }, asked.dry_run).await?;
             let effect =
@@ -146,6 +160,7 @@ pub(super) async fn maintenance(
     let why = reason(why)?;
     let mut candidates = api.select(&caller, cluster.as_deref())?;
     api.must_lead()?;
+    candidates.retain(|it| it.engine != EngineView::Backup || cluster.is_some());
     if candidates.len() > 1 {
         candidates.retain(|it| has_node(&api, it, &node));
     }
@@ -232,6 +247,10 @@ fn from_runner(result: Result<Accepted, ApiError>) -> Result<ActionReply, ApiErr
 }
 
 fn respond(mut reply: ActionReply, cluster: &ClusterRef, effect: &str) -> Answer {
-    reply.effect = Some(format!("{} cluster `{}`: {effect}", cluster.engine, cluster.name));
+    reply.effect = Some(if cluster.engine == EngineView::Backup {
+        format!("backups: {effect}")
+    } else {
+        format!("{} cluster `{}`: {effect}", cluster.engine, cluster.name)
+    });
     Ok((operation::status(reply.committed), Json(reply)))
 }

@@ -11,7 +11,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::api::Api;
-use super::{act, control, health, jobs, read, redis, seaweedfs, sign, watch};
+use super::{act, backup, control, health, jobs, read, redis, seaweedfs, sign, watch};
 
 #[derive(OpenApi)]
 #[openapi(
@@ -63,6 +63,8 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
         .routes(routes!(control::maintenance))
         .merge(redis::routes())
         .merge(seaweedfs::routes())
+        .merge(backup::routes())
+        .routes(routes!(act::adopt_event))
         .routes(routes!(jobs::jobs))
         .routes(routes!(jobs::job))
         .routes(routes!(jobs::cancel_job))

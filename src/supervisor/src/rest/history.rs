@@ -42,7 +42,8 @@ struct Reading {
 impl History {
     pub(super) async fn of(&self, clusters: Vec<ClusterRef>) -> Vec<SeriesView> {
         let all = self.0.lock().await;
-        let views = clusters.into_iter().map(|ClusterRef { engine, name, .. }| {
+        let sampled = clusters.into_iter().filter(|it| it.engine != EngineView::Backup);
+        let views = sampled.map(|ClusterRef { engine, name, .. }| {
             let series = all.get(&(engine, name.clone()));
             let samples = series.into_iter().flat_map(|it| &it.samples).copied().collect();
             SeriesView { engine, name, samples }

@@ -42,7 +42,9 @@ pub(super) async fn job(
     Path(id): Path<u64>,
 ) -> Result<Json<JobView>, ApiError> {
     api.must_not_follow()?;
-    find(&api, &api.select(&caller, None)?, id).map(Json)
+    let mut job = find(&api, &api.select(&caller, None)?, id)?;
+    job.result = views::job_result(&api.node.state(), id).unwrap_or_default();
+    Ok(Json(job))
 }
 
 /// Stop a job after its current step. Completed steps are not undone.

@@ -13,7 +13,7 @@ use super::api::Api;
 use super::auth::Caller;
 use super::clusters::ClusterRef;
 use super::error::ApiError;
-use super::views;
+use super::{backup, views};
 use crate::redis::RedisController;
 use crate::runner::{Accepted, Controller, Handle, Operation, Submission};
 use crate::seaweedfs::SeaweedfsController;
@@ -79,7 +79,7 @@ pub(super) async fn submit_seaweedfs<const ROLE: u8>(
     reply(api, cluster, accepted)
 }
 
-/// Submits an operation that is the same for Redis and SeaweedFS.
+/// Submits an operation that is the same for Redis, SeaweedFS and backups.
 pub(super) async fn submit_shared<const ROLE: u8>(
     api: &Api,
     caller: Caller<ROLE>,
@@ -90,6 +90,10 @@ pub(super) async fn submit_shared<const ROLE: u8>(
     if cluster.engine == EngineView::Redis {
         let submission = submission(caller, envelope, for_engine(operation))?;
         submit(api, &api.engines.redis, cluster, submission).await
+    } else if cluster.engine == EngineView::Backup {
+        let handle = backup::handle(api, &caller)?;
+        let submission = submission(caller, envelope, for_engine(operation))?;
+        api.outcome(handle.submit(submission)).await
     } else {
         let submission = submission(caller, envelope, for_engine(operation))?;
         submit(api, &api.engines.seaweedfs, cluster, submission).await
@@ -106,7 +110,7 @@ fn for_engine<R>(operation: Operation<Infallible>) -> Operation<R> {
     }
 }
 
-fn submission<R, const ROLE: u8>(
+pub(super) fn submission<R, const ROLE: u8>(
     caller: Caller<ROLE>,
     envelope: Envelope,
     operation: Operation<R>,

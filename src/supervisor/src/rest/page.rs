@@ -42,6 +42,7 @@ pub(super) async fn part(Path(name): Path<String>, uri: Uri) -> Response {
     match name.as_str() {
         "style.css" => file(CSS, include_str!("page/style.css")),
         "activity.js" => file(SCRIPT, include_str!("page/activity.js")),
+        "backup.js" => file(SCRIPT, include_str!("page/backup.js")),
         "clusters.js" => file(SCRIPT, include_str!("page/clusters.js")),
         "dialog.js" => file(SCRIPT, include_str!("page/dialog.js")),
         "dom.js" => file(SCRIPT, include_str!("page/dom.js")),

@@ -24,7 +24,7 @@ mod status;
 pub(super) use doctor::{add_removed, add_undeclared, doctor, extend, finding};
 pub(super) use engines::EngineClusters;
 pub(super) use events::EventSources;
-pub(super) use jobs::jobs;
+pub(super) use jobs::{job_result, jobs};
 pub(super) use overview::{status, with_overview};
 
 pub(super) fn epoch(record: &EpochRecord) -> EpochView {
@@ -56,12 +56,7 @@ pub(super) fn epoch(record: &EpochRecord) -> EpochView {
 }
 
 fn pause(pause: &Pause) -> PauseView {
-    PauseView {
-        by: pause.by.clone(),
-        why: pause.why.clone(),
-        at_unix_ms: pause.at.0,
-        until_unix_ms: pause.until.map(|until| until.0),
-    }
+    pause.into()
 }
 
 pub(super) fn route(table: &RouteTable) -> RouteView {
@@ -133,7 +128,7 @@ pub(super) fn explain_supervisors(voter: &impl Voter, now: Moment, group: Group)
 
 pub(super) fn paused_reason(cluster: &ClusterSummary) -> Option<ReasonView> {
     cluster.paused.as_ref().map(|pause| ReasonView {
-        about: format!("{} {}", cluster.engine, cluster.name),
+        about: cluster.engine.title(&cluster.name),
         because: format!("automatic actions are paused by {}: {}", pause.by, pause.why),
     })
 }
@@ -181,7 +176,9 @@ fn change(change: &Change) -> String {
         Change::Noted { what, why } => format!("note {what}: {why}"),
         Change::Maintenance { node, on: true, why } => format!("start maintenance of {node}: {why}"),
         Change::Maintenance { node, on: false, why } => format!("end maintenance of {node}: {why}"),
-        Change::Redis { .. } | Change::Seaweedfs { .. } => "update the record of another cluster".to_owned(),
+        Change::Redis { .. } | Change::Seaweedfs { .. } | Change::Backup { .. } => {
+            "update the record of another cluster".to_owned()
+        }
     }
 }
 

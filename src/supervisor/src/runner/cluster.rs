@@ -294,9 +294,10 @@ impl<C: Controller> Runner<C> {
                 }
             }
             Effect::Propose(change) if in_term => commits.enqueue(change),
-            Effect::Commit(change) if in_term => commits.enqueue_other(change),
+            Effect::Commit(change) if in_term => commits.enqueue_other(commits.name.clone(), change),
+            Effect::CommitTo { cluster, change } if in_term => commits.enqueue_other(cluster, change),
             Effect::Order { node, order } if in_term => return peers.order(node, order),
-            Effect::Propose(_) | Effect::Commit(_) | Effect::Order { .. } => {}
+            Effect::Propose(_) | Effect::Commit(_) | Effect::CommitTo { .. } | Effect::Order { .. } => {}
             Effect::Vote(steps) => {
                 let (voter, cluster) = (authority.settings.me.clone(), commits.name.to_string());
                 return peers.vote(Opinion { voter, cluster, steps });
@@ -327,7 +328,7 @@ impl<C: Controller> Runner<C> {
         }
         Some(match commits.queue.pop_front()? {
             Queued::Record(change) => commits.propose(now, Author::planner(), change, None),
-            Queued::Other(change) => commits.propose_other(now, *change),
+            Queued::Other(cluster, change) => commits.propose_other(now, cluster, *change),
             Queued::Request(id, submission) => self.commit_request(now, id, submission),
         })
     }

@@ -18,7 +18,7 @@ const REQUESTS_MAX: usize = 128;
 pub(super) enum Queued<C: Controller> {
     Record(RecordChange<C::Engine>),
     /// A change outside the record.
-    Other(Box<Change>),
+    Other(ClusterId, Box<Change>),
     /// Planned only when its turn comes, on a record that has all earlier changes.
     Request(RequestId, Submission<C::Request>),
 }
@@ -84,7 +84,7 @@ impl<C: Controller> Commits<C> {
     pub(super) fn pending(&self) -> impl Iterator<Item = &RecordChange<C::Engine>> {
         let queued = self.queue.iter().filter_map(|queued| match queued {
             Queued::Record(change) => Some(change),
-            Queued::Other(_) | Queued::Request(..) => None,
+            Queued::Other(..) | Queued::Request(..) => None,
         });
         let in_flight = self
             .proposals
@@ -100,14 +100,14 @@ impl<C: Controller> Commits<C> {
     }
 
     /// A change computed while another one is in flight is stale, and is dropped.
-    pub(super) fn enqueue_other(&mut self, change: Change) {
+    pub(super) fn enqueue_other(&mut self, cluster: ClusterId, change: Change) {
         if self
             .proposals
             .in_flight()
             .is_none_or(|flight| flight.data.change.is_some())
         {
-            self.queue.retain(|queued| !matches!(queued, Queued::Other(_)));
-            self.queue.push_back(Queued::Other(Box::new(change)));
+            self.queue.retain(|queued| !matches!(queued, Queued::Other(..)));
+            self.queue.push_back(Queued::Other(cluster, Box::new(change)));
         }
     }
 
@@ -172,10 +172,11 @@ impl<C: Controller> Commits<C> {
         Output::Propose(Box::new(self.proposals.start(now, draft, flight)))
     }
 
-    pub(super) fn propose_other(&mut self, now: Moment, change: Change) -> Output<C> {
+    pub(super) fn propose_other(&mut self, now: Moment, cluster: ClusterId, change: Change) -> Output<C> {
         let draft = Draft {
-            key: None,
-            cluster: self.name.clone(),
+            // Generated keys are unique only within one cluster.
+            key: (cluster != self.name).then(|| OperationId::new(format!("{}-{}", self.name, self.tier.index))),
+            cluster,
             by: PLANNER.to_owned(),
             change,
         };

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 
 use quorate_model::cluster::{Engine, Record, RecordChange, Shared};
-use quorate_model::{Change, Moment, Opinion, SupervisorId, Tier, UnixMillis};
+use quorate_model::{Change, ClusterId, Moment, Opinion, SupervisorId, Tier, UnixMillis};
 
 use super::Denied;
 
@@ -145,6 +145,13 @@ pub enum Effect<C: Controller> {
     Propose(RecordChange<C::Engine>),
     /// Commits a change outside the record, if this supervisor leads. It replaces an earlier one that is still queued.
     Commit(Change),
+    /// The same for another cluster.
+    CommitTo {
+        /// Its name.
+        cluster: ClusterId,
+        /// The change.
+        change: Change,
+    },
     /// Sends a vote to the other supervisors. It expires unless repeated.
     Vote(Vec<C::Vote>),
     /// Directs the driver's observations. The latest value counts.

@@ -22,7 +22,7 @@ pub(crate) fn differs<'a>(
     let unlike: Vec<&str> = unlike.map(SupervisorId::as_str).collect();
     let section = match engine {
         EngineKind::Mariadb => "clusters",
-        EngineKind::Redis | EngineKind::Seaweedfs => engine.as_str(),
+        EngineKind::Redis | EngineKind::Seaweedfs | EngineKind::Backup => engine.as_str(),
     };
     (!unlike.is_empty()).then(|| Finding {
         code: "config.differs".to_owned(),

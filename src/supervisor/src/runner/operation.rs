@@ -73,7 +73,7 @@ fn prepare<C: Controller>(
     cx: &Context<'_, C>,
     operation: &Operation<C::Request>,
 ) -> Result<Prepared<C::Engine>, Denied> {
-    let cluster = format!("{} cluster `{}`", C::Engine::KIND, cx.name);
+    let cluster = C::Engine::KIND.subject(cx.name);
     let until = |lasts: Option<Duration>| lasts.map(|lasts| deadline(cx.unix, lasts));
     let (step, change) = match operation {
         Operation::Engine(request) => return controller.request(cx, request),

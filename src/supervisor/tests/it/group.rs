@@ -97,6 +97,7 @@ impl Group {
                 raft_profile: RaftProfile::Balanced,
                 upgrade_patience_s: 600,
                 tier: None,
+                backup: None,
                 cluster: None,
                 kubernetes: None,
                 renewal: None,

@@ -7,6 +7,7 @@
     reason = "tests: a failure shall end the test and say where"
 )]
 
+mod backup;
 mod certificates;
 mod clusters;
 mod engine_api;

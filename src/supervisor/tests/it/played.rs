@@ -163,6 +163,7 @@ impl Agent {
                             | FromSupervisor::Doors(_)
                             | FromSupervisor::Redis(_)
                             | FromSupervisor::RedisOrder(_)
+                            | FromSupervisor::BackupOrder(_)
                             | FromSupervisor::SeaweedfsOrder(_) => {}
                         }
                     }

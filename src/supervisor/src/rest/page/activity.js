@@ -1,14 +1,14 @@
 // Jobs and events.
 
 import { details, dim, el, rich, state, table } from "./dom.js";
-import { ENGINES, time } from "./format.js";
+import { time, title } from "./format.js";
 import { button, mayRun } from "./operations.js";
 
 const EVENTS_SHOWN = 100;
 // A job that has ended stays unfolded for this long.
 const RECENT_MS = 60000;
 
-const source = it => it.engine ? `${ENGINES[it.engine]} ${it.cluster}` : "Supervisors";
+const source = it => it.engine ? title(it.engine, it.cluster) : "Supervisors";
 const nowrap = content => el("span", { class: "time" }, content);
 
 function jobTable(list, caller) {

@@ -1,5 +1,6 @@
 // One card per cluster, and one for the supervisors.
 
+import { backupCard } from "./backup.js";
 import { details, dim, el, rich, state, table } from "./dom.js";
 import { ENGINES, span, time } from "./format.js";
 import { graphs } from "./graphs.js";
@@ -9,6 +10,7 @@ import { mariadbMembers, topology } from "./topology.js";
 /** Joins each cluster's summary with its status, members, samples and epochs. `status` is undefined before the first poll. */
 export function collectClusters({ status: all, history, epochs }) {
   return all.overview.clusters.map(summary => {
+    if (summary.engine === "backup") return { ...summary, status: all.backup };
     const isMariadb = summary.engine === "mariadb", named = it => it.name === summary.name;
     const status = (isMariadb ? all.clusters : all[summary.engine])?.find(named);
     return {
@@ -90,6 +92,7 @@ function work({ running = [], held_back: waiting = [] } = {}) {
 
 export function clusterCard(cluster, caller) {
   const { engine, name, paused, status } = cluster;
+  if (engine === "backup") return backupCard(cluster, caller);
   const { facts, more } = status ? { mariadb, redis, seaweedfs }[engine](cluster) : { facts: cluster.summary };
   return el("section", { class: "card", id: "cluster-" + name },
     el("div", { class: "title" }, el("h2", {}, `${ENGINES[engine]} ${name}`), state(cluster.state), buttons(cluster, caller)),

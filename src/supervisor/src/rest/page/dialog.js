@@ -1,7 +1,7 @@
 // The confirmation dialog. It submits only the request whose dry run it shows.
 
 import { byId, dim, el, render, rich, show } from "./dom.js";
-import { ENGINES } from "./format.js";
+import { title } from "./format.js";
 import { Refusal } from "./supervisors.js";
 
 const TYPING_PAUSE_MS = 300;
@@ -35,7 +35,7 @@ export class Dialog {
     this.fields = (operation.fields?.(cluster) ?? []).map(field => ({ ...field, control: control(field) }));
     byId("fields").replaceChildren(...this.fields.map(it =>
       it.type === "checkbox" ? el("label", { class: "check" }, it.control, it.label) : el("label", {}, it.label, it.control)));
-    render("dialog-title", operation.label, job && " " + job, cluster.name && `: ${ENGINES[cluster.engine]} ${cluster.name}`);
+    render("dialog-title", operation.label, job && " " + job, cluster.name && ": " + title(cluster.engine, cluster.name));
     render("about", operation.about);
     render("confirm", operation.confirm ?? operation.label);
     byId("why").value = "";
@@ -61,7 +61,7 @@ export class Dialog {
 
   schedulePreview(delay) {
     const { operation, cluster } = this.target, values = this.values();
-    const body = { ...operation.body?.(values) ?? values, cluster: cluster.name };
+    const body = { ...operation.body?.(values) ?? values, cluster: operation.wholeTier ? undefined : cluster.name };
     // A second click after a lost reply reuses the key, and so starts no second job.
     const request = this.request = { ...this.target, body, key: crypto.randomUUID() };
     const isComplete = byId("operation").checkValidity();

@@ -1,6 +1,7 @@
 // Times, sizes and names for people.
 
 export const ENGINES = { mariadb: "MariaDB", redis: "Redis", seaweedfs: "SeaweedFS" };
+export const title = (engine, name) => engine === "backup" ? "Backups" : `${ENGINES[engine]} ${name}`;
 
 export function time(millis) {
   const moment = new Date(millis), clock = moment.toLocaleTimeString();

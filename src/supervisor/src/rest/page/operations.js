@@ -5,6 +5,7 @@ import { bytes, span } from "./format.js";
 
 const ROLES = ["viewer", "operator", "admin"];
 const ALL = ["mariadb", "redis", "seaweedfs"];
+const PAUSABLE = [...ALL, "backup"];
 
 // A field's name is its key in the request. Empty fields are omitted.
 const text = (name, label, more) => ({ name, label, type: "text", ...more });
@@ -24,7 +25,7 @@ const rate = number("rate_mib", "Rate limit in MiB/s", { placeholder: "As config
 
 /**
  * `body` adapts the form's values, `preview` words the dry run's reply, and `pin` takes from that reply what ties the request to it.
- * An operation with `effect` has no dry run.
+ * An operation with `effect` has no dry run, and one with `wholeTier` names no cluster.
  */
 export const OPERATIONS = {
   switchover: {
@@ -125,6 +126,18 @@ export const OPERATIONS = {
     about: "Moves all volumes off a volume server.",
     fields: it => [node("server", "Volume server", having(it, "volume")), rate, flag("undo", "Return a drained server to service instead")],
   },
+  backUp: {
+    engines: ["backup"], wholeTier: true, label: "Back up", path: "/v1/backup/create",
+    about: "Backs up all clusters now.",
+  },
+  verifyBackups: {
+    engines: ["backup"], wholeTier: true, label: "Verify", path: "/v1/backup/verify",
+    about: "Reads every file in the repository and verifies its checksum.",
+  },
+  drill: {
+    engines: ["backup"], wholeTier: true, label: "Run drill", path: "/v1/backup/drill",
+    about: "Restores into a scratch server and checks the result. The clusters are not changed.",
+  },
   startMaintenance: {
     engines: ALL, label: "Maintenance", confirm: "Start maintenance", path: "/v1/maintenance",
     about: "Takes one node out of service. Stop it only after it has handed its role over.",
@@ -138,12 +151,12 @@ export const OPERATIONS = {
     body: values => ({ ...values, on: false }),
   },
   pause: {
-    engines: ALL, label: "Pause", path: "/v1/pause", when: it => !it.paused,
+    engines: PAUSABLE, label: "Pause", path: "/v1/pause", when: it => !it.paused,
     about: "Stops automatic actions in this cluster.",
     fields: () => [choice("for_ms", "Duration",
       [[1800000, "30 minutes"], [7200000, "2 hours"], [28800000, "8 hours"], ["", "Until resumed"]], { parse: Number })],
   },
-  resume: { engines: ALL, label: "Resume", path: "/v1/resume", when: it => it.paused, about: "Enables automatic actions again." },
+  resume: { engines: PAUSABLE, label: "Resume", path: "/v1/resume", when: it => it.paused, about: "Enables automatic actions again." },
   cancelJob: {
     engines: [], label: "Cancel job", path: "/v1/jobs/{id}/cancel",
     about: "Stops the job after its current step. Completed steps are not undone.",

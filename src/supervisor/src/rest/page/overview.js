@@ -1,7 +1,7 @@
 // The top of the page: overall state and findings.
 
 import { details, dim, el, rich, state, tone } from "./dom.js";
-import { ENGINES, capitalize } from "./format.js";
+import { capitalize, title } from "./format.js";
 
 const SEVERITIES = ["critical", "warning", "notice"];
 // More findings are folded, so that they do not push the clusters off the screen.
@@ -16,6 +16,7 @@ export function collectFindings({ status, doctor }) {
     : [
       ...status.clusters.flatMap(it => it.alarms.map(problem => named(it.name, { severity: "critical", problem }))),
       ...others.flatMap(cluster => cluster.troubles.map(it => named(cluster.name, { ...it, remedy: it.repair }))),
+      ...status.backup?.findings ?? [],
     ];
   // Each cluster lists its own waiting actions.
   const rank = it => SEVERITIES.indexOf(it.severity);
@@ -35,7 +36,7 @@ export function headline(overview) {
     el("p", { class: "headline " + tone(overview.state), role: "status" }, capitalize(overview.state)),
     el("p", { class: "causes" }, rich(overview.state === "healthy" ? capitalize(overview.summary) + "." : overview.summary)),
     el("nav", { "aria-label": "Clusters" },
-      overview.clusters.map(it => link("cluster-" + it.name, `${ENGINES[it.engine]} ${it.name}`, it.state)),
+      overview.clusters.map(it => link("cluster-" + it.name, title(it.engine, it.name), it.state)),
       link("supervisors", "Supervisors", overview.quorum ? (allVote ? "healthy" : "degraded") : "critical")),
   ];
 }

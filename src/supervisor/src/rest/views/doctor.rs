@@ -343,11 +343,5 @@ pub(super) fn found(code: &str, severity: SeverityView, problem: String, lost: &
 }
 
 pub(in crate::rest) fn finding(finding: &Finding) -> FindingView {
-    FindingView {
-        code: finding.code.clone(),
-        severity: finding.severity.into(),
-        problem: finding.problem.clone(),
-        lost_guarantee: finding.lost_guarantee.clone(),
-        remedy: finding.remedy.clone(),
-    }
+    finding.into()
 }

@@ -1,13 +1,14 @@
-//! Status, summaries and findings of Redis and SeaweedFS clusters, from their runners' snapshots.
+//! Status, summaries and findings of Redis and SeaweedFS clusters and of backups, from their runners' snapshots.
 
 use quorate_api::rest::{
-    ClusterSummary, EngineView, FindingView, Health, RedisStatus, SeaweedfsStatus, ServerView, SeverityView,
-    TroubleView,
+    BackupStatus, ClusterSummary, EngineView, FindingView, Health, RedisStatus, SeaweedfsStatus, ServerView,
+    SeverityView, TroubleView,
 };
 use quorate_model::redis::SLOTS;
 
 use super::doctor::{finding, found, of_maintenance};
 use super::pause;
+use crate::backup::BackupController;
 use crate::engines::Engines;
 use crate::rest::clusters::ClusterRef;
 use crate::runner::{Controller, Snapshot};
@@ -17,6 +18,7 @@ use crate::runner::{Controller, Snapshot};
 pub(in crate::rest) struct EngineClusters {
     pub(in crate::rest) redis: Vec<RedisStatus>,
     pub(in crate::rest) seaweedfs: Vec<SeaweedfsStatus>,
+    pub(in crate::rest) backup: Option<BackupStatus>,
     /// Also of clusters that have no status yet.
     pub(in crate::rest) summaries: Vec<ClusterSummary>,
     pub(in crate::rest) findings: Vec<FindingView>,
@@ -46,7 +48,36 @@ impl EngineClusters {
             all.add(cluster, &snapshot, members.unwrap_or_default(), observed);
             all.seaweedfs.extend(snapshot.status.clone());
         }
+        if let Some((cluster, handle)) = of(EngineView::Backup).next().zip(engines.backup.as_ref()) {
+            all.add_backup(cluster, &handle.snapshot());
+        }
         all
+    }
+
+    /// Backups affect no client, so their state is never worse than degraded.
+    fn add_backup(&mut self, cluster: &ClusterRef, snapshot: &Snapshot<BackupController>) {
+        let status = snapshot.status.clone().unwrap_or_default();
+        let worst = status.findings.first();
+        let text = worst.map_or("all clusters are restorable", |it| it.problem.as_str());
+        let mut summary = ClusterSummary::new(cluster.engine, &cluster.name, text.to_owned());
+        if worst.is_some_and(|it| it.severity > SeverityView::Notice) {
+            summary.state = Health::Degraded;
+        }
+        summary.paused.clone_from(&status.paused);
+        if let Some(pause) = &status.paused {
+            summary.worsen(Health::Degraded, "the schedule is paused");
+            self.findings.push(found(
+                "paused",
+                SeverityView::Warning,
+                format!("the backup schedule is paused by {}: {}", pause.by, pause.why),
+                "recovery: no new backups are taken",
+                "run `quorate resume --cluster backup` when the work is done",
+            ));
+        }
+        self.findings.extend(status.findings.iter().cloned());
+        self.findings.extend(snapshot.findings.iter().map(finding));
+        self.summaries.push(summary);
+        self.backup = Some(status);
     }
 
     /// Whether a member has this name or address, or is in maintenance under it.

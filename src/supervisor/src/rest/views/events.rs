@@ -29,6 +29,7 @@ impl EventSources {
                 EngineView::Mariadb => &tier.mariadb(&cluster.id)?.journal,
                 EngineView::Redis => &tier.redis_records.get(&cluster.id)?.events,
                 EngineView::Seaweedfs => &tier.seaweedfs_records.get(&cluster.id)?.events,
+                EngineView::Backup => &tier.backup_records.get(&cluster.id)?.events,
             };
             let cluster = Some(cluster);
             Some(Journal { cluster, entries })

@@ -14,7 +14,17 @@ pub(in crate::rest) fn jobs(tier: &Tier, cluster: &ClusterRef, ids: impl RangeBo
         EngineView::Mariadb => Vec::new(),
         EngineView::Redis => of_engine(&tier.redis_records, cluster, ids),
         EngineView::Seaweedfs => of_engine(&tier.seaweedfs_records, cluster, ids),
+        EngineView::Backup => of_engine(&tier.backup_records, cluster, ids),
     }
+}
+
+/// The result of a recent backup job.
+pub(in crate::rest) fn job_result(tier: &Tier, id: JobId) -> Option<serde_json::Value> {
+    let outcome = tier
+        .backup_records
+        .values()
+        .find_map(|record| record.state.result(id))?;
+    serde_json::from_str(outcome.output.as_deref()?).ok()
 }
 
 fn of_engine<E: Engine>(records: &Records<E>, cluster: &ClusterRef, ids: impl RangeBounds<JobId>) -> Vec<JobView> {
@@ -43,6 +53,7 @@ fn of_engine<E: Engine>(records: &Records<E>, cluster: &ClusterRef, ids: impl Ra
         done: job.done,
         total: job.total,
         detail: job.detail.clone(),
+        result: serde_json::Value::Null,
     });
     views.collect()
 }

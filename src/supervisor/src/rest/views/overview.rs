@@ -27,6 +27,7 @@ pub(in crate::rest) fn status(
         clusters: clusters.collect(),
         redis: Vec::new(),
         seaweedfs: Vec::new(),
+        backup: None,
         routers: routers(lanes, now),
         overview: None,
         answered_by: group.view.answered_by.clone(),
@@ -80,6 +81,7 @@ pub(in crate::rest) fn with_overview(
         overview: Some(overview),
         redis: engines.redis,
         seaweedfs: engines.seaweedfs,
+        backup: engines.backup,
         ..status
     }
 }
