@@ -158,3 +158,27 @@ groups:
           summary: "{{ $value }} volumes of SeaweedFS cluster {{ $labels.cluster }} have too few or too many copies"
           description: "`quorate explain` shows which repairs run and what the others wait for."
           runbook_url: docs/runbooks/seaweedfs-volumes-incomplete.md
+      - alert: QuorateBackupArchiveBehind
+        expr: min by (cluster) (quorate_backup_archive_lag_seconds) > 60
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The binlog archive of MariaDB cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }} behind"
+          description: "Newer transactions cannot be restored. `quorate doctor` names the cause."
+          runbook_url: docs/runbooks/backup-failing.md
+      - alert: QuorateBackupUnhealthy
+        expr: max(quorate_backup_healthy) == 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Backups are failing, stale or suspended"
+          description: "`quorate status` shows the restorable windows and the findings."
+          runbook_url: docs/runbooks/backup-failing.md
+      - alert: QuorateBackupDrillFailed
+        expr: max(quorate_backup_drill_passed) == 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "The last restore drill failed"
+          description: "The backups may not be restorable. `quorate doctor` shows the error."
+          runbook_url: docs/runbooks/backup-failing.md

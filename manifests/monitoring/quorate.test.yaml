@@ -171,6 +171,23 @@ tests:
       - expr: count(ALERTS{alertname="QuorateFrequentElections"})
         eval_time: 35m
         exp_samples: [{ labels: "{}", value: 1 }]
+  - name: backup alerts need a fault that every supervisor sees
+    interval: 1m
+    input_series:
+      - { series: 'quorate_backup_healthy{instance="s1"}', values: "1x20 0x20" }
+      - { series: 'quorate_backup_healthy{instance="s3"}', values: "0x41" }
+      - { series: 'quorate_backup_archive_lag_seconds{instance="s1",cluster="main"}', values: "4x20 64+60x20" }
+      - { series: 'quorate_backup_archive_lag_seconds{instance="s3",cluster="main"}', values: "4+60x41" }
+      - { series: 'quorate_backup_drill_passed{instance="s1"}', values: "NaN NaN NaN NaN NaN NaN NaN NaN 1x12 0x20" }
+    promql_expr_test:
+      - { expr: count(ALERTS), eval_time: 7m, exp_samples: [] }
+      - { expr: count(ALERTS), eval_time: 20m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples:
+          - { labels: '{alertname="QuorateBackupArchiveBehind"}', value: 1 }
+          - { labels: '{alertname="QuorateBackupUnhealthy"}', value: 1 }
+          - { labels: '{alertname="QuorateBackupDrillFailed"}', value: 1 }
   - name: an alert of each engine names its cluster and links its runbook
     interval: 1m
     input_series:
