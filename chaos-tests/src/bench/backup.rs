@@ -40,7 +40,7 @@ pub fn backup_speed(binary: &Path, mib: u32, stop: &AtomicBool, figures: &mut Ve
     sql(
         &lab,
         &primary,
-        "CREATE TABLE app.bench (id INT AUTO_INCREMENT PRIMARY KEY, payload VARBINARY(1000))",
+        "CREATE DATABASE app; CREATE TABLE app.bench (id INT AUTO_INCREMENT PRIMARY KEY, payload VARBINARY(1000))",
     )?;
     let mut loaded = 0;
     for size in [mib / 10, mib] {

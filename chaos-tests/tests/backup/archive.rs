@@ -34,7 +34,7 @@ fn restored_rows(tier: &Tier) -> String {
 fn a_cancelled_commit_is_never_archived() {
     let tier = Tier::up(&[]);
     let lab = &tier.lab;
-    tier.sql("CREATE TABLE app.t (id INT PRIMARY KEY); INSERT INTO app.t VALUES (1), (2), (3); DELETE FROM app.t WHERE id = 3");
+    tier.sql("CREATE DATABASE app; CREATE TABLE app.t (id INT PRIMARY KEY); INSERT INTO app.t VALUES (1), (2), (3); DELETE FROM app.t WHERE id = 3");
     let before = lab.wait_healthy(RECOVERY).unwrap();
     let primary = before.primary.unwrap();
     for replica in &before.ack_set {
@@ -81,7 +81,7 @@ fn unarchived_binlogs_outlive_their_expiry_and_a_purge_starts_a_new_base() {
     })
     .unwrap();
     tier.ok(&["lab", "freeze", "b1"]);
-    tier.sql("CREATE TABLE app.t (id INT PRIMARY KEY); INSERT INTO app.t VALUES (1)");
+    tier.sql("CREATE DATABASE app; CREATE TABLE app.t (id INT PRIMARY KEY); INSERT INTO app.t VALUES (1)");
     let in_gap = tier.gtid();
     assert_eq!(
         query(
