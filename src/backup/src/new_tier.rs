@@ -17,8 +17,10 @@ pub async fn source(repository: &Repository, id: Option<&str>, time: Option<Unix
     if id.is_some() {
         return Ok(chosen);
     }
-    for other in repository.lineages().await? {
-        if other.created() < chosen.created() && last_write(&other).await? > chosen.created() {
+    let mut earlier = repository.lineages().await?;
+    earlier.retain(|it| it.created() < chosen.created());
+    for other in &earlier {
+        if last_write(other).await? > chosen.created() {
             return Err(Error::invalid(format!(
                 "two tiers have written to this repository at the same time: lineage {} continued after {} began at {}. See \
                  `quorate backup list`, and select one with --lineage",
@@ -27,8 +29,25 @@ pub async fn source(repository: &Repository, id: Option<&str>, time: Option<Unix
                 rfc3339(chosen.created())
             )));
         }
+        refuse_incomplete(&chosen, other).await?;
     }
     Ok(chosen)
+}
+
+/// A restored tier can be lost during its first backup, which then lacks some clusters.
+async fn refuse_incomplete(chosen: &Lineage, earlier: &Lineage) -> Result<()> {
+    for kind in [Kind::Mariadb, Kind::Redis, Kind::Seaweedfs] {
+        let (saved, before) = (chosen.clusters(kind).await?, earlier.clusters(kind).await?);
+        if let Some(cluster) = before.iter().find(|it| !saved.contains(it)) {
+            return Err(Error::invalid(format!(
+                "the newest lineage, {}, has no backup of {kind}/{cluster}, but lineage {} has. See `quorate backup list`, and \
+                 select one with --lineage",
+                chosen.id(),
+                earlier.id()
+            )));
+        }
+    }
+    Ok(())
 }
 
 async fn last_write(lineage: &Lineage) -> Result<UnixMillis> {
@@ -72,8 +91,8 @@ mod tests {
     use super::*;
     use crate::repository::RepositoryConfig;
 
-    async fn snapshot(lineage: &Lineage, time: UnixMillis) {
-        let mut manifest = lineage.draft(Kind::Redis, "cache");
+    async fn snapshot(lineage: &Lineage, cluster: &str, time: UnixMillis) {
+        let mut manifest = lineage.draft(Kind::Redis, cluster);
         manifest.time = time;
         lineage
             .put(&mut manifest, "shard", &b"keys"[..], &Progress::default())
@@ -83,20 +102,23 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_rehearsal_does_not_become_the_source_of_a_real_restore() {
+    async fn a_partial_backup_or_a_rehearsal_is_never_the_default_source() {
         let folder = tempfile::tempdir().unwrap();
         let repository = Repository::create(&RepositoryConfig::folder(folder.path()))
             .await
             .unwrap();
         let original = repository.begin_lineage("1", "main").await.unwrap();
-        snapshot(&original, original.created()).await;
+        snapshot(&original, "cache", original.created()).await;
         tokio::time::sleep(std::time::Duration::from_millis(2)).await;
         let restored = repository.begin_lineage("2", "main").await.unwrap();
         assert_eq!(source(&repository, None, None).await.unwrap().id(), "1");
-        snapshot(&restored, restored.created()).await;
+        snapshot(&restored, "another", restored.created()).await;
+        let error = source(&repository, None, None).await.unwrap_err();
+        assert!(error.to_string().contains("redis/cache"), "{error}");
+        snapshot(&restored, "cache", restored.created()).await;
         assert_eq!(source(&repository, None, None).await.unwrap().id(), "2");
 
-        snapshot(&original, UnixMillis(restored.created().0 + 1)).await;
+        snapshot(&original, "cache", UnixMillis(restored.created().0 + 1)).await;
         let error = source(&repository, None, None).await.unwrap_err();
         assert!(error.to_string().contains("--lineage"), "{error}");
         assert_eq!(source(&repository, Some("1"), None).await.unwrap().id(), "1");

@@ -162,7 +162,7 @@ async fn whole_tier(job: &JobContext, restore: &Restore) -> Result<Done> {
         ));
     }
     let source = new_tier::source(own.repository(), restore.point.lineage.as_deref(), time).await?;
-    let mut lines = vec![format!("lineage {}", source.id())];
+    let mut lines = vec![format!("{} from lineage {}", verb(restore), source.id())];
     job.progress.run(wait_for_mariadb(job)).await?;
     let manifests = snapshots(job, &source, time, &mut lines).await?;
     let mut restored: BTreeSet<String> = own.record(RESTORED).await?.unwrap_or_default();
