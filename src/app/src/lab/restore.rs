@@ -146,7 +146,6 @@ impl Restore {
     pub(super) async fn finish(&self, console: Console, dir: &LabDir, progress: &mut Progress) -> anyhow::Result<()> {
         progress.stage("completing the restore");
         let inventory = Inventory::require(dir)?;
-        reset_app_password(&inventory).await?;
         let request = RestoreRequest {
             scope: RestoreScope::NewTier,
             lineage: Some(self.lineage.id().to_owned()),
@@ -158,6 +157,7 @@ impl Restore {
         };
         if let Some(job) = finish(console, &show::client(&inventory)?, &request).await? {
             progress.milestone(job.detail);
+            reset_app_password(&inventory).await?;
         }
         Ok(())
     }
