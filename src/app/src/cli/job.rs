@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_api::client::Client;
-use quorate_api::rest::{ErrorCode, JobStateView, JobView};
+use quorate_api::rest::{EngineView, ErrorCode, JobStateView, JobView};
 use tokio::time::{Instant, sleep};
 
 use super::connect::{client, problem};
@@ -120,7 +120,10 @@ pub(super) fn describe(job: &JobView) -> String {
 fn fraction(job: &JobView) -> String {
     match job.total {
         0 => String::new(),
-        total => format!("{} of {total}", job.done),
+        total if job.engine != EngineView::Backup => format!("{} of {total}", job.done),
+        // A backup job counts only its current step, in varying units.
+        _ if job.state.has_ended() => String::new(),
+        total => format!("{}%", (job.done.saturating_mul(100) / total).min(100)),
     }
 }
 
@@ -165,7 +168,8 @@ fn show(console: Console, job: &JobView) -> anyhow::Result<()> {
     if console.json {
         return console.document(job);
     }
-    let started = format!("{} by {}: {}", time::moment(job.started_unix_ms), job.by, job.why);
+    let colon = if job.why.is_empty() { "" } else { ": " };
+    let started = format!("{} by {}{colon}{}", time::moment(job.started_unix_ms), job.by, job.why);
     let rows = [
         ("job", job.id.to_string(), Tone::Strong),
         ("cluster", job.engine.title(&job.cluster), Tone::Plain),

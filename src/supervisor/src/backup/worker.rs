@@ -39,10 +39,10 @@ impl Presence {
     pub(super) fn observe(&mut self, cx: &Context<'_>) {
         let report = active(cx);
         self.absent_since = (report.is_none() && cx.leads).then_some(self.absent_since.unwrap_or(cx.now));
-        if let Some(report) = report {
+        if let Some(agent) = report.and_then(|it| cx.agents.get(&it.worker)) {
             self.last = Some(Seen {
-                at: cx.now,
-                value: report.clone(),
+                at: agent.at,
+                value: agent.report.clone(),
             });
         }
     }

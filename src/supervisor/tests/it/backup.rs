@@ -283,6 +283,32 @@ async fn migration_steps_are_audited_in_a_tier_without_backups() {
     group.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_archive_lag_grows_while_a_frozen_worker_is_still_connected() {
+    let group = tier(1);
+    until(&group, "no worker", |doctor| {
+        doctor.cluster.iter().any(|it| it.code == "backup.worker_down")
+    })
+    .await;
+    let (tls, peer) = (
+        group.issue(Role::Backup, "b1"),
+        Peer::Backup {
+            worker: "b1".to_owned(),
+        },
+    );
+    let (mut link, _) = greet(&tls, &group.links()[0], "test", peer).await.unwrap();
+    let cluster = json!({"engine": "mariadb", "cluster": "main", "backups": 1, "archive": {"lag_ms": 0}});
+    send(&mut link, &json!({"backup": {"worker": "b1", "clusters": [cluster]}}))
+        .await
+        .unwrap();
+    let lagging = group.until("a growing lag", |status| {
+        let backup = status.backup.as_ref().unwrap();
+        backup.connected && backup.clusters.iter().any(|it| it.archive_lag_ms > Some(1000))
+    });
+    lagging.await;
+    group.stop().await;
+}
+
 #[test]
 fn an_empty_backup_section_has_defaults_and_a_wrong_one_names_its_key() {
     let mut file = serde_json::to_value(&Group::new(1).configs["s1"]).unwrap();

@@ -11,14 +11,21 @@ const RECENT_MS = 60000;
 const source = it => it.engine ? title(it.engine, it.cluster) : "Supervisors";
 const nowrap = content => el("span", { class: "time" }, content);
 
+/** A backup job counts only its current step, in varying units. */
+function progress({ engine, done, total, ended_unix_ms: ended }) {
+  if (!total || (engine === "backup" && ended)) return null;
+  const text = engine === "backup" ? `${Math.min(100, Math.floor(100 * done / total))}%` : `${done} of ${total}`;
+  return nowrap([el("progress", { max: total, value: done, "aria-label": "Progress" }), " " + text]);
+}
+
 function jobTable(list, caller) {
   return table(["Job", "Cluster", "Task", "State", "Progress", ""], list.map(job => [
     el("b", {}, job.id),
     nowrap(source(job)),
-    [rich(job.what), el("div", {}, dim(`${time(job.started_unix_ms)} by ${job.by}: ${job.why}`))],
+    [rich(job.what), el("div", {}, dim(`${time(job.started_unix_ms)} by ${job.by}`, job.why && ": " + job.why))],
     state(job.state),
     [
-      job.total > 0 && nowrap([el("progress", { max: job.total, value: job.done, "aria-label": "Progress" }), ` ${job.done} of ${job.total}`]),
+      progress(job),
       el("div", {}, dim(rich(job.detail))),
     ],
     job.state === "running" && mayRun("cancelJob", caller) && button("cancelJob", job.cluster, job.id),
