@@ -125,3 +125,47 @@ fn unarchived_binlogs_outlive_their_expiry_and_a_purge_starts_a_new_base() {
     let refusal = tier.fails(&["restore", "--table", "app.t", "--as", "app.early", "--to-gtid", &in_gap]);
     assert!(refusal.contains("outside the restorable window"), "{refusal}");
 }
+
+/// Scenario: A row is archived and backed up while one replica is frozen. The other two nodes are lost, and an operator accepts the
+/// data loss. Restores then follow the new primary's history, without that row.
+#[test]
+fn a_failover_with_data_loss_removes_the_lost_transactions() {
+    let tier = Tier::up(&[]);
+    let lab = &tier.lab;
+    tier.sql("CREATE DATABASE app; CREATE TABLE app.t (id INT PRIMARY KEY); INSERT INTO app.t VALUES (1)");
+    let before = lab.wait_healthy(RECOVERY).unwrap();
+    let (lost, survivor) = (
+        [&before.ack_set[0], before.primary.as_ref().unwrap()],
+        &before.ack_set[1],
+    );
+    let applied = format!("SELECT MASTER_GTID_WAIT('{}', 60)", tier.gtid());
+    assert_eq!(query(&tier, survivor, &applied), "0");
+    nemesis::freeze(lab, survivor).unwrap();
+    tier.sql("INSERT INTO app.t VALUES (2)");
+    let discarded = tier.gtid();
+    tier.ok(&["backup", "create"]);
+    for node in lost {
+        nemesis::freeze(lab, node).unwrap();
+    }
+    // This also drops the events that wait in its socket.
+    nemesis::kill_agent(lab, survivor).unwrap();
+    for node in lost {
+        let give_up = ["rebuild", node.as_str(), "--accept-loss", "--why", "test"];
+        until("the node is given up", || lab.must(&give_up).map(|_| true)).unwrap();
+    }
+    let promoted = |status: &ClusterStatus| status.phase == "open" && status.primary.as_ref() == Some(survivor);
+    lab.wait("the last node is the primary", RECOVERY, promoted).unwrap();
+    tier.sql("INSERT INTO app.t VALUES (3)");
+    assert_eq!(restored_rows(&tier), "1,3");
+    let refusal = tier.fails(&[
+        "restore",
+        "--table",
+        "app.t",
+        "--as",
+        "app.lost",
+        "--to-gtid",
+        &discarded,
+    ]);
+    assert!(refusal.contains("discarded"), "{refusal}");
+    tier.ok(&["backup", "verify"]);
+}
