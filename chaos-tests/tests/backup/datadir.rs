@@ -164,7 +164,7 @@ fn a_prepared_backup_becomes_a_cluster() {
     let lab = lab_from(&prepared);
 
     let status = lab.status().unwrap();
-    let replica = status.followers()[0];
+    let replica = status.ack_set[0].as_str();
     let settings = fs::read_to_string(lab.dir().join(format!("conf/{replica}.yaml"))).unwrap();
     let mut settings: serde_json::Value = serde_saphyr::from_str(&settings).unwrap();
     nemesis::kill_agent(&lab, replica).unwrap();

@@ -44,14 +44,14 @@ pub struct Adoption<'a> {
 /// # Errors
 /// The copy is of no use.
 pub async fn adopt(adoption: Adoption<'_>) -> Result<(), BackupError> {
-    let (server, mut session) = adoption.open(true).await?;
+    let (server, mut session) = adoption.open(true, &[]).await?;
     position(&mut session, adoption.state).await?;
     Adoption::close(server, session).await
 }
 
 impl Adoption<'_> {
     /// Starts the server on the copy. Prepared transactions are rolled back in a backup, and are an error elsewhere.
-    pub(crate) async fn open(&self, is_backup: bool) -> Result<(Server, Session), BackupError> {
+    pub(crate) async fn open(&self, is_backup: bool, options: &[&str]) -> Result<(Server, Session), BackupError> {
         let layout = &self.launch.layout;
         let datadir = layout.datadir();
         let files = |source| BackupError::Files {
@@ -61,11 +61,11 @@ impl Adoption<'_> {
         self.config.write().map_err(files)?;
         hand_over(self.launch.run_as.as_deref(), &datadir).map_err(files)?;
         let connector = Connector::new(layout, self.account);
-        Ok(match start(self, &connector).await {
+        Ok(match start(self, &connector, options).await {
             Err(error) if is_backup && error.has_prepared() => {
                 // A replica prepares transactions ahead of their turn. None of them is in the binlog state of the copy: they come again.
                 Server::roll_back_prepared(self.launch, self.limit).await?;
-                start(self, &connector).await?
+                start(self, &connector, options).await?
             }
             started => started?,
         })
@@ -83,8 +83,12 @@ impl Adoption<'_> {
     }
 }
 
-async fn start(adoption: &Adoption<'_>, connector: &Connector) -> Result<(Server, Session), ProcessError> {
-    let server = Server::start(adoption.launch)?;
+async fn start(
+    adoption: &Adoption<'_>,
+    connector: &Connector,
+    options: &[&str],
+) -> Result<(Server, Session), ProcessError> {
+    let server = Server::start_with(adoption.launch, options)?;
     let session = server.ready(connector, adoption.limit).await?;
     Ok((server, session))
 }

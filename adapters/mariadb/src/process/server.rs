@@ -50,7 +50,7 @@ impl Server {
         })
     }
 
-    fn start_with(launch: &Launch, options: &[&str]) -> Result<Self, ProcessError> {
+    pub(crate) fn start_with(launch: &Launch, options: &[&str]) -> Result<Self, ProcessError> {
         if !launch.layout.socket_fits() {
             return Err(ProcessError::SocketPath {
                 path: launch.layout.socket().to_owned(),

@@ -14,8 +14,6 @@ use crate::sql::literal;
 /// Has all privileges, and exists only during the conversion.
 pub(super) const SETUP_USER: &str = "quorate_setup";
 const OPERATION: &str = "convert the accounts";
-/// `ER_PASSWORD_NO_MATCH`
-const NO_SUCH_ACCOUNT: u16 = 1133;
 const NATIVE: &str = "mysql_native_password";
 const HASH: &str = "authentication_string";
 /// READ ONLY ADMIN, and SUPER, which implies it in accounts that were created before 10.11.
@@ -84,11 +82,7 @@ pub(super) async fn convert(session: &mut Session, secrets: &Secrets) -> Result<
     });
     let changes = plan(&rows.collect::<Vec<_>>(), secrets);
     for sql in [changes.updates, vec!["FLUSH PRIVILEGES".to_owned()], changes.statements].concat() {
-        match session.execute(OPERATION, &sql, STATEMENT_MAX).await {
-            // With `skip_name_resolve`, the server does not load accounts at host names.
-            Err(error) if error.server_code() == Some(NO_SUCH_ACCOUNT) => {}
-            result => result?,
-        }
+        session.execute(OPERATION, &sql, STATEMENT_MAX).await?;
     }
     Ok(changes.notes)
 }
@@ -170,7 +164,8 @@ impl Changes {
 /// The account without `unix_socket` and, if it is local, without an empty password. None if it has neither.
 fn without_local_logins(row: &Row) -> Option<Value> {
     let mut privileges = row.privileges.clone();
-    if row.is_role() || privileges["account_locked"] == true {
+    // Other locked accounts may be unlocked later.
+    if row.is_role() || row.user == "mariadb.sys" {
         return None;
     }
     let is_local = ["localhost", "127.0.0.1", "::1"].contains(&row.host.as_str());

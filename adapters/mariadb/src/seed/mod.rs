@@ -45,7 +45,8 @@ pub async fn convert(adoption: &Adoption<'_>, secrets: &Secrets, is_backup: bool
         account: &account,
         ..*adoption
     };
-    let (server, mut session) = setup.open(is_backup).await?;
+    // Otherwise the server would not load accounts at host names, and could not alter them.
+    let (server, mut session) = setup.open(is_backup, &["--skip-name-resolve=0"]).await?;
     let obstacles = obstacles(&mut session).await?;
     reset_own_tables(&mut session).await?;
     let mut notes = accounts::convert(&mut session, secrets).await?;

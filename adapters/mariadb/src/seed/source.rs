@@ -95,6 +95,10 @@ impl SourceDirectory {
         for entry in fs::read_dir(&path).map_err(at(&path))? {
             let entry = entry.map_err(at(&path))?;
             let (name, path) = (entry.file_name(), entry.path());
+            // A link to the stopped server's socket dangles. Any other dangling link may be an unmounted schema, and is an error.
+            if path.extension().is_some_and(|it| it == "sock") {
+                continue;
+            }
             let metadata = fs::metadata(&path).map_err(at(&path))?;
             let relative = directory.join(&name);
             // A dot in a schema's name is encoded, so such a directory holds snapshots or a home directory's files.
