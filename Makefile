@@ -34,7 +34,7 @@ RELEASE ?= 419b4bb8
 SELECT = $(if $(ONLY),--only $(ONLY)) $(if $(TEST),--test $(TEST)) $(if $(SEED),--seed $(SEED)) $(if $(FRESH),--fresh) $(ARGS)
 IGNORED_LAB_TESTS = QUORATE_LAB_RAFT_PROFILE=tolerant $(CARGO) test --locked --workspace --test lab -- --ignored
 
-.PHONY: help setup demo check debian13 test test-upgrade test-valkey test-kubernetes soak bundle verify bench bench-router bench-redis bench-s3 chaos compat compat-redis fuzz fix clean
+.PHONY: help setup demo check debian13 test test-upgrade test-valkey test-kubernetes soak bundle verify bench bench-router bench-redis bench-s3 bench-backup chaos compat compat-redis fuzz fix clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -56,7 +56,7 @@ debian13: ## The essential tests on Debian 13 and its MariaDB 11.8, in a folder 
 
 test: ## The same, the simulation, and chaos for each engine on real servers (ONLY=redis TEST=name)
 	@scripts/setup.sh --dev
-	@[ -d "$(CARGO_TARGET_DIR)/debug" ] || echo "test: first run, up to 40 minutes on two cores, most of it building"
+	@[ -d "$(CARGO_TARGET_DIR)/debug" ] || echo "test: first run, up to 50 minutes on two cores, most of it building"
 	@$(CARGO) xtask test $(SELECT)
 
 test-upgrade: ## Upgrade all three engines from the last release under load, and roll back; then the same with a simulated next version
@@ -79,7 +79,7 @@ verify: ## Everything, optimised, with fresh seeds; skips what passed on this tr
 	@scripts/setup.sh --dev
 	@$(CARGO) xtask verify $(SELECT)
 
-test-kubernetes: ## Install the bundle on a real three-node Kubernetes on this machine and take machines away (SUITES="tier engines gitops" ONLY=drain KEEP=1); needs root
+test-kubernetes: ## Install the bundle on a real three-node Kubernetes on this machine and take machines away (SUITES="tier engines gitops restore" ONLY=drain KEEP=1); needs root
 	@CARGO="$(CARGO)" chaos-tests/kubernetes/test.sh $(SUITES)
 
 soak: ## `make verify` and the runs that take hours: other server versions, compatibility suites, random faults, fuzzing
@@ -92,6 +92,11 @@ bench: setup ## Measure write gaps and overheads on real servers; table, and JSO
 	@$(CARGO) run --locked --release --package quorate-chaos --features bench --bin bench -- $(ARGS)
 	@$(CARGO) bench --locked --package quorate-raft --bench failover -- --json "$(CARGO_TARGET_DIR)/bench/raft.json"
 	@$(CARGO) bench --locked --package quorate-supervisor --bench scale -- --json "$(CARGO_TARGET_DIR)/bench/scale.json"
+
+bench-backup: ## Compare backup and restore with a mariadb-backup and zstd pipeline; table, and JSON in target/bench (MIB=1024)
+	@scripts/setup.sh --dev
+	@$(CARGO) build --locked --release --package quorate
+	@$(CARGO) run --locked --release --package quorate-chaos --bin chaos -- --bench-backup $(or $(MIB),1024) $(ARGS)
 
 bench-router: ## Measure the router beside HAProxy and beside nothing; table, and JSON in target/bench (ARGS=...)
 	@scripts/setup.sh --bench
