@@ -57,7 +57,18 @@ fn content(router: &str) -> BTreeMap<Vec<u8>, Vec<Value>> {
     let keys: Vec<Vec<u8>> = run(router, "KEYS t:*");
     let mut pipeline = redis::pipe();
     for key in &keys {
-        pipeline.cmd("DUMP").arg(key).cmd("PEXPIRETIME").arg(key);
+        if key == b"t:stream" {
+            // Its DUMP differs between master and replica: Redis 7.0 does not replicate a group's entries-read.
+            pipeline
+                .cmd("XRANGE")
+                .arg(key)
+                .arg(&["-", "+"])
+                .cmd("XPENDING")
+                .arg(key)
+                .arg("g");
+        } else {
+            pipeline.cmd("DUMP").arg(key).cmd("PEXPIRETIME").arg(key);
+        }
     }
     let replies: Vec<Value> = pipeline.query(&mut connect(router)).unwrap();
     keys.into_iter().zip(replies.chunks(2).map(<[Value]>::to_vec)).collect()

@@ -83,6 +83,10 @@ fn a_table_is_replaced_only_on_confirmation_and_a_failed_run_resumes() {
     let error = tier.fails(&["restore", "--table", "shop.typo"]);
     assert!(error.contains("does not exist"), "{error}");
     tier.ok(&with(&["--overwrite", "--dry-run"]));
+    tier.sql("USE shop; ALTER TABLE `it``ems` DROP FOREIGN KEY owner; CREATE TABLE other (id INT PRIMARY KEY, CONSTRAINT owner FOREIGN KEY (id) REFERENCES parent (id))");
+    let error = tier.fails(&with(&["--overwrite"]));
+    assert!(error.contains("foreign key named `owner`"), "{error}");
+    tier.sql("DROP TABLE shop.other");
     assert_eq!(tier.sql("SELECT n FROM shop.a_count"), "1");
 
     let error = tier.fails(&with(&["--overwrite"]));

@@ -75,6 +75,12 @@ impl Export {
         session.execute(&format!("USE {staging}")).await?;
         let mut tables = Vec::new();
         for [name, kind, engine] in &found {
+            if kind == "SEQUENCE" && !selection.is_copy() {
+                outcome.note(format!(
+                    "sequence {} is rewound and can repeat values that other tables hold",
+                    identifier(name)
+                ));
+            }
             tables.push(Table::describe(session, &staging, selection.new_name(name), kind, engine, outcome).await?);
         }
         Ok(Self {

@@ -166,7 +166,30 @@ impl<'a> Destination<'a> {
                     .with_context(|| format!("cannot load {name}"))?;
             }
         }
+        self.check_foreign_keys(export).await?;
         Ok(count)
+    }
+
+    /// Constraint names are unique in a schema. A collision would fail the rename after the old tables were dropped.
+    async fn check_foreign_keys(&mut self, export: &Export) -> Result<()> {
+        let query = |schema: &str| {
+            format!(
+                "SELECT TABLE_NAME, LOWER(CONSTRAINT_NAME) FROM information_schema.REFERENTIAL_CONSTRAINTS WHERE CONSTRAINT_SCHEMA = {}",
+                literal(schema)
+            )
+        };
+        let staged = self.session.texts::<2>(&query(&self.staging)).await?;
+        for [owner, name] in self.session.texts(&query(&self.request.selection.to.schema)).await? {
+            if staged.iter().any(|[_, other]| *other == name) && !export.tables.iter().any(|table| table.name == owner)
+            {
+                return Err(Error::exists(format!(
+                    "table {} now has a foreign key named {}; drop it, or restore with --as",
+                    identifier(&owner),
+                    identifier(&name)
+                )));
+            }
+        }
+        Ok(())
     }
 
     async fn publish(&mut self, export: &Export) -> Result<()> {
