@@ -48,6 +48,8 @@ impl Keys {
                 continue;
             };
             let name = name.trim().trim_start_matches("export ").to_ascii_uppercase();
+            let comment = [" #", "\t#", " ;"].iter().filter_map(|mark| value.find(mark)).min();
+            let value = comment.map_or(value, |start| &value[..start]);
             let value = value.trim().trim_matches(['"', '\'']).to_owned();
             if [ACCESS, SECRET, TOKEN].contains(&name.as_str()) && values.insert(name.clone(), value).is_some() {
                 return Err(format!("{name} is set twice"));
@@ -72,7 +74,7 @@ mod tests {
 
     #[test]
     fn both_file_formats_are_read_and_two_profiles_are_refused() {
-        let profile = "[default]\naws_access_key_id = a\naws_secret_access_key = b=\n";
+        let profile = "[default]\naws_access_key_id = a  # backups\naws_secret_access_key = b=\n";
         for text in [
             profile,
             "\u{feff}AWS_ACCESS_KEY_ID=a\r\nexport AWS_SECRET_ACCESS_KEY=\"b=\"",
