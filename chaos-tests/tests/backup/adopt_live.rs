@@ -117,6 +117,12 @@ impl Site {
         succeeded(&client(&self.address, "mover", statements))
     }
 
+    #[track_caller]
+    fn assert_locked(&self, user: &str) {
+        let error = failed(&client(&self.router(), user, "DO 1"));
+        assert!(error.contains(ACCOUNT_LOCKED), "{error}");
+    }
+
     fn router(&self) -> String {
         self.lab.info().unwrap().routers[0].rw.clone()
     }
@@ -209,7 +215,7 @@ fn a_primary_is_adopted_under_load() {
     site.server.sql(CHANGES).unwrap();
     site.sync(&mut follower);
     for user in ["app", "late"] {
-        assert!(failed(&client(&site.router(), user, "DO 1")).contains(ACCOUNT_LOCKED));
+        site.assert_locked(user);
     }
     drop(follower);
     let mut follower = site.spawn(&[]);
@@ -249,7 +255,7 @@ fn a_primary_is_adopted_under_load() {
         assert!(failed(&client(&site.address, user, write)).contains(code), "{user}");
     }
     succeeded(&client(&site.router(), "app", write));
-    assert!(failed(&client(&site.router(), "retired", "DO 1")).contains(ACCOUNT_LOCKED));
+    site.assert_locked("retired");
     let grants = sql(&site.lab, "SHOW GRANTS FOR boss; SHOW GRANTS FOR root@localhost");
     assert!(
         !grants.contains("READ_ONLY") && !grants.contains("ALL PRIVILEGES"),
@@ -289,13 +295,16 @@ fn obstacles_and_differences_leave_the_source_writable() {
     let before = site.source(SOURCE_STATE);
     let mut follower = site.spawn(&["--maxscale=maxscale.cnf"]);
     site.sync(&mut follower);
+    let shared = connect(&site.address, "mover", "secret");
+    site.refuses(&CUTOVER, &["use the migration's account"]);
+    drop(shared);
     sql(&site.lab, "INSERT INTO shop.audit VALUES (1)");
     site.refuses(&CUTOVER, &["checksum of `shop`.`audit`"]);
     // A non-transactional table is compared behind the fence.
     sql(&site.lab, "DELETE FROM shop.audit; UPDATE shop.legacy SET n=2");
     site.refuses(&CUTOVER, &["checksum of `shop`.`legacy`", "the source is unfenced"]);
     assert_eq!(site.source(SOURCE_STATE), before);
-    assert!(failed(&client(&site.router(), "app", "DO 1")).contains(ACCOUNT_LOCKED));
+    site.assert_locked("app");
     drop(follower);
     site.source("SET binlog_format=STATEMENT; INSERT INTO shop.audit VALUES (2)");
     site.refuses(&CUTOVER, &["statement format", "--restart"]);

@@ -87,7 +87,7 @@ impl Account {
         if self.entry["is_role"] == true {
             return notes;
         }
-        let local = self.host == "localhost";
+        let local = matches!(self.host.as_str(), "localhost" | "::1") || self.host.starts_with("127.");
         let mut disabled = disable_passwordless(&mut self.entry, local);
         let alternatives = self.entry.get_mut("auth_or").and_then(Value::as_array_mut);
         // An empty alternative refers to the main method.
@@ -102,7 +102,7 @@ impl Account {
             notes
                 .push("lose their unix_socket or passwordless login, because every client of a router counts as local");
         }
-        if !local && self.host != "%" {
+        if !matches!(self.host.as_str(), "localhost" | "%") {
             notes.push("match only if the routers set server.proxy_protocol and the host is the client's IP address");
         }
         if self.entry["ssl_type"].as_u64().is_some_and(|kind| kind > 0) {
@@ -166,6 +166,14 @@ pub(crate) async fn copy(source: &mut Session, tier: &mut Session, state: &mut S
         "User IN ({users}) AND CONCAT(User, '@', Host) <> {}",
         literal(&administrator)
     );
+    // Routers check logins against this table, so an account that stays is replaced, never absent.
+    let kept = list(
+        accounts
+            .iter()
+            .map(Account::name)
+            .chain([administrator])
+            .map(|name| literal(&name)),
+    );
     let mut entries = Vec::new();
     for mut account in accounts {
         account.adapt();
@@ -176,9 +184,11 @@ pub(crate) async fn copy(source: &mut Session, tier: &mut Session, state: &mut S
             [account.host, account.user, account.entry.to_string()].map(|text| literal(&text)),
         ));
     }
-    tier.run(format!("DELETE FROM mysql.global_priv WHERE {copied}"))
-        .await?;
-    insert(tier, "global_priv (Host, User, Priv)", &entries).await?;
+    tier.run(format!(
+        "DELETE FROM mysql.global_priv WHERE {copied} AND CONCAT(User, '@', Host) NOT IN ({kept})"
+    ))
+    .await?;
+    replace(tier, "global_priv (Host, User, Priv)", &entries).await?;
     for table in GRANT_TABLES {
         let rows: Vec<Row> = source
             .all(&format!("SELECT * FROM mysql.{table} WHERE {copied}"))
@@ -203,9 +213,9 @@ pub(crate) async fn copy(source: &mut Session, tier: &mut Session, state: &mut S
     tier.run("FLUSH PRIVILEGES").await
 }
 
-async fn insert(tier: &mut Session, table: &str, rows: &[String]) -> Result<()> {
+async fn replace(tier: &mut Session, table: &str, rows: &[String]) -> Result<()> {
     for chunk in rows.chunks(500) {
-        tier.run(format!("INSERT INTO mysql.{table} VALUES ({})", chunk.join("), (")))
+        tier.run(format!("REPLACE INTO mysql.{table} VALUES ({})", chunk.join("), (")))
             .await?;
     }
     Ok(())

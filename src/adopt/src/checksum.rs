@@ -27,6 +27,7 @@ pub(crate) async fn compare_live(
         if snapshot.covers(follower.applied()) {
             break;
         }
+        position::end_snapshot(source).await?;
         sleep(Duration::from_millis(100)).await;
         snapshot = position::snapshot(source).await?;
     }
@@ -59,7 +60,7 @@ pub(crate) async fn compare_live(
             }
         }
     }
-    source.run("COMMIT").await?;
+    position::end_snapshot(source).await?;
     if !different.is_empty() {
         return Err(mismatch(&sample(&different)));
     }

@@ -77,7 +77,7 @@ pub(crate) async fn copy(
             position::release_tables(&mut reader).await?;
         }
     }
-    reader.run("COMMIT").await?;
+    position::end_snapshot(&mut reader).await?;
     tools::load(&migration.tier, triggers).await?;
     tier.run(SETTINGS).await?;
     let progress = Progress {

@@ -67,6 +67,7 @@ impl Cutover<'_> {
         self.follower.accounts_changed = false;
         accounts::copy(&mut self.source, &mut self.follower.tier, &mut self.state).await?;
         self.catch_up().await?;
+        Fence::require_dedicated_account(&mut self.source).await?;
         Ok((Fence::plan(&mut self.source).await?, unsettled))
     }
 
@@ -146,7 +147,13 @@ pub(crate) async fn resume(
     state: &mut State,
     fence: Fence,
 ) -> Result<Outcome> {
-    let mut source = Session::open("source", &migration.source).await?;
+    let mut source = Session::open("source", &migration.source).await.map_err(|error| {
+        let accounts = state.unlock.join(", ");
+        Error::refused(
+            format!("cannot finish opening the tier: {error}"),
+            format!("repeat the command. If the source is lost, recreate its events in the tier and run ALTER USER {accounts} ACCOUNT UNLOCK"),
+        )
+    })?;
     let (applied, current) = (
         Progress::load(tier).await?.applied,
         position::current(&mut source).await?,

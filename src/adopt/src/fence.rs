@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use crate::accounts::Account;
 use crate::error::{Error, Result, tolerate};
-use crate::session::{Endpoint, Session};
+use crate::session::{Endpoint, Session, sample};
 
 /// Held on the source by the session that fences it.
 const LOCK: &str = "quorate_adopt_fence";
@@ -41,6 +41,23 @@ impl Fence {
             tx_read_only,
             event_scheduler,
         })
+    }
+
+    /// The migration's account stays unlocked, and a client that shares it could override `tx_read_only`.
+    pub(crate) async fn require_dedicated_account(source: &mut Session) -> Result<()> {
+        let shared: Vec<String> = source
+            .all(&format!("{CLIENTS} AND user = REGEXP_REPLACE(USER(), '@[^@]*$', '')"))
+            .await?;
+        if shared.is_empty() {
+            return Ok(());
+        }
+        Err(Error::refused(
+            format!(
+                "other connections to the source use the migration's account, which cannot be locked (ids {})",
+                sample(&shared)
+            ),
+            "close them, or pass a dedicated account with --source-user",
+        ))
     }
 
     /// Whether all other accounts were already locked.

@@ -135,7 +135,12 @@ impl Migration {
         let Some(mut tier) = self.interruptible(self.lock_tier()).await? else {
             return Ok(None);
         };
-        let mut state = State::load(&mut tier).await?.unwrap_or_default();
+        let stored = State::load(&mut tier).await?;
+        if stored.is_none() {
+            // The operator may have dropped the state after a cutover, while this process was suspended.
+            self.check().await?.require_clear()?;
+        }
+        let mut state = stored.unwrap_or_default();
         match state.phase.clone() {
             Phase::Done(fence) => return Outcome::read(&mut tier, &fence).await.map(Some),
             Phase::Opening(fence) => return cutover::resume(self, &mut tier, &mut state, fence).await.map(Some),

@@ -41,3 +41,8 @@ pub(crate) async fn snapshot(session: &mut Session) -> Result<GtidSet> {
 pub(crate) async fn release_tables(session: &mut Session) -> Result<()> {
     session.run("ROLLBACK TO unlocked").await
 }
+
+/// COMMIT would write the savepoint to the source's binlog.
+pub(crate) async fn end_snapshot(session: &mut Session) -> Result<()> {
+    session.run("ROLLBACK").await
+}
