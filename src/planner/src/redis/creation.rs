@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::redis::{NodeId, NodeLine, SLOTS, Sight, Sights, SlotSet, Step, View};
+use quorate_model::redis::{Examination, Map, NodeId, NodeLine, Repair, SLOTS, Sight, Sights, SlotSet, Step, View};
 
 /// Fewer masters cannot elect anybody.
 const MASTERS_MIN: usize = 3;
@@ -55,6 +55,17 @@ pub fn create(addresses: &[String], sights: &Sights, masters: usize) -> Result<V
     });
     steps.extend(meetings);
     Ok(steps)
+}
+
+/// Leaves the slots of a cluster that has never had any to [`create`]. The usual repair would give them all to one server, which
+/// `create` then refuses.
+pub fn await_creation(found: &mut Examination, committed: Option<&Map>) {
+    let is_new = found.members.is_none() && committed.is_some_and(|map| map.members.is_empty());
+    if is_new && let Some(finding) = found.troubles.iter_mut().find(|it| it.code == "slots.unowned") {
+        finding.repair = Repair::Person {
+            remedy: "form the cluster with `quorate redis create`".to_owned(),
+        };
+    }
 }
 
 /// The first ones on different machines, as far as there are so many: they get the slots.

@@ -1,7 +1,7 @@
 //! What goes into the committed map.
 
-use quorate_model::redis::masters;
-use quorate_planner::redis::{examine, is_still_there};
+use quorate_model::redis::{Map, Replication, Role, SlotSet, Step, masters};
+use quorate_planner::redis::{await_creation, examine, is_still_there};
 
 use crate::scene::{Scene, address, id};
 
@@ -27,6 +27,30 @@ fn servers_that_all_came_back_empty_make_no_map() {
     let mut scene = Scene::whole();
     (1..=6).for_each(|nth| scene.loses_its_disk(nth));
     assert_eq!(examine(&scene.sights).members, None);
+}
+
+#[test]
+fn a_cluster_that_was_never_formed_gets_no_slots_from_a_repair() {
+    let mut scene = Scene::whole();
+    let formed = Map {
+        members: examine(&scene.sights).members.unwrap(),
+        ..Map::default()
+    };
+    scene.each(|view| {
+        view.nodes.retain(|_, line| line.myself);
+        let own = view.nodes.get_mut(&view.id).unwrap();
+        (own.role, own.slots) = (Role::Master, SlotSet::default());
+        (view.keys, view.replication) = (0, Replication::default());
+    });
+    for (committed, is_repaired) in [(Map::default(), false), (formed, true)] {
+        let mut found = examine(&scene.sights);
+        await_creation(&mut found, Some(&committed));
+        assert_eq!(
+            found.steps().any(|step| matches!(step, Step::Claim { .. })),
+            is_repaired,
+            "{found:?}"
+        );
+    }
 }
 
 #[test]

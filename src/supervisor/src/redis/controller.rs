@@ -9,7 +9,7 @@ use quorate_model::cluster::{Note, RecordChange};
 use quorate_model::redis::{
     AgentOrder, AgentReport, Change, Examination, Map, Members, NodeId, Redis, Sights, Step, name_of,
 };
-use quorate_planner::redis::{PollHistory, assess, find, switchover_target};
+use quorate_planner::redis::{PollHistory, assess, await_creation, find, switchover_target};
 
 use super::jobs::{self, Jobs};
 use super::journal::{Journal, has_room, report_outage};
@@ -205,7 +205,9 @@ impl RedisController {
         let mut eligibility = cx.record.eligibility();
         eligibility.lagging.extend(self.unrecorded.iter().cloned());
         self.polls.offsets.exclude(sights, &eligibility);
-        assess(cx.record, sights)
+        let mut found = assess(cx.record, sights);
+        await_creation(&mut found, committed_map(cx).as_deref());
+        found
     }
 
     /// No step may be planned under an older record than the one in force.
