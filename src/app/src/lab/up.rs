@@ -159,6 +159,7 @@ async fn open(
     progress: &mut Progress,
 ) -> anyhow::Result<()> {
     let deadline = Instant::now() + limit;
+    let mut has_formed = spec.redis == 0;
     while Instant::now() < deadline {
         if let Some(status) = runner.try_wait().context("waiting for the lab's runner")? {
             return Err(Problem::new(
@@ -169,6 +170,12 @@ async fn open(
         }
         if let Some(inventory) = Inventory::load(dir)? {
             progress.stage(stage(&inventory).await);
+            // Redis need not wait for MariaDB, whose replicas can take long to copy.
+            if !has_formed && all_vote(&inventory).await {
+                progress.stage("forming the Redis Cluster");
+                form::form(dir, &inventory).await?;
+                has_formed = true;
+            }
             // In existing data, `app` may have a password that the lab does not know.
             let accounts = &inventory.accounts;
             let account = if spec.origin.is_some() {
@@ -176,14 +183,11 @@ async fn open(
             } else {
                 &accounts.app
             };
-            if database::are_writable(&inventory, account, LOOK_MAX).await
+            if has_formed
+                && database::are_writable(&inventory, account, LOOK_MAX).await
                 && all_vote(&inventory).await
                 && routers_listen(&inventory).await
             {
-                if !inventory.redis.is_empty() {
-                    progress.stage("forming the Redis Cluster");
-                    form::form(dir, &inventory).await?;
-                }
                 if inventory.seaweedfs.is_some() {
                     progress.stage("waiting for SeaweedFS");
                 }
@@ -223,7 +227,15 @@ async fn routers_listen(inventory: &Inventory) -> bool {
 }
 
 async fn stage(inventory: &Inventory) -> String {
-    if let Some(id) = inventory.missing().first() {
+    // Filers are started only once MariaDB is open.
+    let is_filer = |id: &str| {
+        inventory
+            .seaweedfs
+            .iter()
+            .flat_map(|it| &it.filers)
+            .any(|filer| filer.id == id)
+    };
+    if let Some(id) = inventory.missing().into_iter().find(|id| !is_filer(id)) {
         return format!("starting {id}; if this lasts, its log says why");
     }
     let servers = inventory.mariadb.iter().filter(|node| node.pid.is_some()).count();
