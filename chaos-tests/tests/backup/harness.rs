@@ -27,6 +27,7 @@ pub(crate) struct Tier {
 impl Tier {
     /// Starts a lab with these further arguments, and returns after its first backup.
     pub(crate) fn up(arguments: &[&str]) -> Self {
+        let _installed_before = rustls::crypto::aws_lc_rs::default_provider().install_default();
         let tier = set_up_test(|| {
             let vault = Arc::new(tempfile::Builder::new().prefix("quorate-vault-").tempdir()?);
             succeeded(&quorate(&["backup", "keygen", text(&vault.path().join("key"))]));

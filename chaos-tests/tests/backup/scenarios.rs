@@ -165,12 +165,12 @@ fn runs_backup(agent: i32) -> bool {
 /// restored from the repository and the key alone.
 #[tokio::test(flavor = "multi_thread")]
 async fn all_three_engines_are_restored_after_every_disk_is_lost() {
-    let tier = Tier::up(&["--redis", "6", "--seaweedfs", "3"]);
+    let tier = Tier::up(&["--mariadb", "2", "--redis", "6", "--seaweedfs", "3"]);
     let workload = load(&tier, 1).await;
-    let keys = Vec::from_iter((0..40).map(|number| format!("key:{number}")));
-    for key in &keys {
-        tier.redis(&["SET", key, key]);
-    }
+    let keys = Vec::from_iter((0..200).map(|number| format!("key:{number}")));
+    let keys = Vec::from_iter(keys.iter().map(String::as_str));
+    let pairs = keys.iter().flat_map(|key| [*key, *key]);
+    tier.redis(&Vec::from_iter(["MSET"].into_iter().chain(pairs)));
     let content = Vec::from_iter((0..300_000_u32).flat_map(u32::to_le_bytes));
     assert!(bucket(&tier).create_bucket().await.unwrap().is_success());
     bucket(&tier).put("saved", content.clone()).await.unwrap();
@@ -181,13 +181,11 @@ async fn all_three_engines_are_restored_after_every_disk_is_lost() {
     let password = tier.lab.info().unwrap().accounts["app"].password.clone();
     tier.wait_archived();
 
-    let tier = tier.destroy_and_restore(&["--redis", "8", "--redis-shards", "4"]);
+    let tier = tier.destroy_and_restore(&["--mariadb", "2", "--redis", "8", "--redis-shards", "4"]);
     assert_eq!(tier.lab.info().unwrap().accounts["app"].password, password);
     assert_eq!(checksum(&tier, "app.set_writes"), expected);
     assert_nothing_lost(&tier, &history).await;
-    for key in &keys {
-        assert_eq!(tier.redis(&["GET", key]), *key);
-    }
+    assert_eq!(tier.redis(&[&["MGET"][..], &keys].concat()), keys.join("\n"));
     assert_eq!(bucket(&tier).get("saved").await.unwrap(), content);
     // Its metadata is in the binlog archive, but its content is lost. It must not exist by name alone.
     assert_eq!(
