@@ -75,8 +75,6 @@ missing_packages() { # missing_packages [--dev|--bench|--compat]
     # Backups must be readable with the stock tools.
     have age || printf 'age\n'
     have zstd || printf 'zstd\n'
-    # To verify the units that `quorate init` generates.
-    have systemd-analyze || printf 'systemd\n'
     have ss || printf 'iproute2\n'
     # For the supervisors' page.
     have chromedriver || printf 'chromium-driver\n'

@@ -83,7 +83,8 @@ END
 quorate init tier
 cp -r tier/secrets passwords
 export QUORATE_API=https://10.0.0.1:7003 QUORATE_CA=tier/secrets/pki/ca.crt QUORATE_TOKEN_FILE=passwords/token
-systemd-analyze verify --man=no --recursive-errors=no tier/hosts/db1/etc/systemd/system/* tier/hosts/db3/etc/systemd/system/*backup*
+# This needs the systemd package, which `make test` does not install.
+[ "$SCOPE" != all ] || systemd-analyze verify --man=no --recursive-errors=no tier/hosts/db1/etc/systemd/system/* tier/hosts/db3/etc/systemd/system/*backup*
 
 for host in "${HOSTS[@]}"; do
   boot "$host"

@@ -205,5 +205,5 @@ fn the_units_for_systemd_start_roles_that_exist() {
         assert!(code == 2 && err.contains("none.yaml"), "{args:?}: {err}");
         started += 1;
     }
-    assert_eq!(started, 3);
+    assert_eq!(started, 4);
 }
