@@ -203,7 +203,7 @@ pub(crate) async fn copy(source: &mut Session, tier: &mut Session, state: &mut S
                     .map(|value| value.as_sql(false)),
             )
         };
-        insert(
+        replace(
             tier,
             &format!("{table} ({columns})"),
             &rows.iter().map(values).collect::<Vec<_>>(),
