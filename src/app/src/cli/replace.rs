@@ -195,6 +195,6 @@ mod tests {
                 .contains("too few other pods")
         );
         let nothing = Machine::default();
-        assert!(why(&nothing).unwrap().contains("nothing"));
+        assert!(why(&nothing).unwrap().contains("no pod in the namespace"));
     }
 }

@@ -25,7 +25,7 @@ fn volumes_without_any_copy_are_remembered() {
         "{}",
         told.problem
     );
-    assert!(told.remedy.starts_with("start 3 again"), "{}", told.remedy);
+    assert!(told.remedy.starts_with("restart 3 with its data"), "{}", told.remedy);
     assert_eq!(
         memory.note(&Topology::default(), at(4)),
         None,
