@@ -33,6 +33,33 @@ fn fill_and_drop(tier: &Tier) -> (String, String) {
     point
 }
 
+/// Holds the load at its first statement with a lock in the staging schema, and kills its connection there.
+fn restore_with_lost_connection(tier: &Tier, command: &[&str]) -> String {
+    // The staging schema of this table and new name.
+    const STAGING: &str = "quorate_restore_1fcd4910";
+    let connection = |statement: &str| {
+        let mut id = String::new();
+        let found = until(statement, || {
+            id = tier.sql(&format!(
+                "SELECT id FROM information_schema.processlist WHERE info LIKE '{statement}%'"
+            ));
+            Ok(!id.is_empty())
+        });
+        found.map(|()| id).unwrap()
+    };
+    std::thread::scope(|scope| {
+        let locker = scope.spawn(|| tier.sql(&format!("CREATE DATABASE {STAGING}; USE {STAGING}; CREATE TABLE t (id INT PRIMARY KEY); BEGIN; SELECT * FROM t; DO SLEEP(90)")));
+        let holder = connection("DO SLEEP");
+        let restore = scope.spawn(|| tier.ok(command));
+        tier.sql(&format!(
+            "KILL {}; KILL QUERY {holder}",
+            connection("CREATE OR REPLACE DATABASE")
+        ));
+        let _interrupted = locker.join();
+        restore.join().unwrap()
+    })
+}
+
 /// Scenario: a database is dropped. It is restored with exact values, foreign keys, history, triggers, views and events.
 /// A copy under another name does not refer to the original.
 #[test]
@@ -96,7 +123,7 @@ fn a_table_is_replaced_only_on_confirmation_and_a_failed_run_resumes() {
     assert_eq!(tier.sql("DELETE FROM shop.`it``ems` WHERE id = 77 RETURNING id"), "77");
     assert_eq!(content(&tier, "shop"), expected);
 
-    let report = tier.ok(&with(&["--as", "copy"]));
+    let report = restore_with_lost_connection(&tier, &with(&["--as", "copy"]));
     assert!(
         report.contains("foreign key `owner`") && report.contains("trigger `stamp`"),
         "{report}"

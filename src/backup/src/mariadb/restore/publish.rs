@@ -1,5 +1,7 @@
 //! Restores a table or database into the running cluster. Applications never see a partly loaded table.
 
+use std::time::Duration;
+
 use super::export::Export;
 use super::scratch::Scratch;
 use super::session::{Session, identifier, literal, qualified};
@@ -8,6 +10,8 @@ use crate::{Context as _, Error, Progress, Result};
 
 /// An empty table in the staging schema. The statement that publishes the tables renames it too, so a repeated run knows that they are its own.
 const MARKER: &str = "quorate_restore_marker";
+/// Together they outlast a failover.
+const RETRY_DELAYS_S: [u64; 5] = [1, 2, 4, 8, 16];
 
 /// Loads the selection into a staging schema, verifies it, and renames it into place. An interrupted run can be repeated.
 pub async fn into_tier(source: &Source<'_>, request: &Request, tier: &Tier, progress: &Progress) -> Result<Outcome> {
@@ -51,7 +55,7 @@ async fn restore(source: &Source<'_>, request: &Request, tier: &Tier, progress: 
             }
         }
     } else {
-        let loaded = Box::pin(destination.load(&mut scratch.session, &export, progress)).await;
+        let loaded = Box::pin(destination.load_with_retries(tier, &mut scratch.session, &export, progress)).await;
         if loaded.is_err() {
             let _dropped_by_next_run = destination.drop_staging().await;
         }
@@ -140,6 +144,29 @@ impl<'a> Destination<'a> {
             .filter(|[name, kind, _]| kind != "VIEW" && to.includes(name))
             .map(|[name, ..]| name)
             .collect())
+    }
+
+    /// Starts the load again if the connection is lost, as it is at every failover.
+    async fn load_with_retries(
+        &mut self,
+        tier: &Tier,
+        scratch: &mut Session,
+        export: &Export,
+        progress: &Progress,
+    ) -> Result<u64> {
+        let mut loaded = self.load(scratch, export, progress).await;
+        for delay in RETRY_DELAYS_S {
+            if loaded.is_ok() || self.session.execute("DO 1").await.is_ok() {
+                break;
+            }
+            progress.step("reconnecting to the primary");
+            tokio::time::sleep(Duration::from_secs(delay)).await;
+            if let Ok(session) = Session::to_tier(tier).await {
+                self.session = session;
+                loaded = self.load(scratch, export, progress).await;
+            }
+        }
+        loaded
     }
 
     async fn load(&mut self, scratch: &mut Session, export: &Export, progress: &Progress) -> Result<u64> {

@@ -97,7 +97,9 @@ impl Rows {
     /// Fills the empty table on `target`, and returns the number of rows.
     pub(super) async fn copy(&self, source: &mut Session, target: &mut Session, progress: &Progress) -> Result<u64> {
         self.transfer(source, target, progress).await?;
-        let (expected, found) = tokio::try_join!(self.checksum(source), self.checksum(target))?;
+        // An abandoned query would break the scratch session, which a retry needs.
+        let (expected, found) = tokio::join!(self.checksum(source), self.checksum(target));
+        let (expected, found) = (expected?, found?);
         if expected != found {
             return Err(Error::failed(format!(
                 "the copy has {} rows with checksum {}, but the backup has {} with checksum {}",
