@@ -79,18 +79,17 @@ fn a_dropped_database_returns_with_its_definitions() {
     );
     assert_eq!(content(&tier, "shop"), expected);
     assert_eq!(event_status(&tier, "shop"), "ENABLED");
+    assert!(tier.fails(&restore).contains("--overwrite"));
+    assert!(!tier.sql("SHOW DATABASES").contains("quorate_restore"));
+    // The replicas have applied the restore.
+    tier.fail_over();
+    assert_eq!(content(&tier, "shop"), expected);
     for schema in ["shop", "shop_copy"] {
         let inserted = tier.sql(&format!(
             "INSERT INTO {schema}.`it``ems` () VALUES () RETURNING id, HEX(latin)"
         ));
         assert_eq!(inserted, "1001\tE4275C", "{schema}");
     }
-    assert!(tier.fails(&restore).contains("--overwrite"));
-    assert!(!tier.sql("SHOW DATABASES").contains("quorate_restore"));
-    // The replicas have applied the restore.
-    let expected = content(&tier, "shop");
-    tier.fail_over();
-    assert_eq!(content(&tier, "shop"), expected);
 }
 
 /// Scenario: one table is restored in place, and the run stops halfway. Repeating it finishes the job and keeps the writes made in between.
