@@ -5,6 +5,7 @@
 
 mod address;
 mod call;
+mod chunks;
 mod client;
 mod cluster_status;
 mod error;

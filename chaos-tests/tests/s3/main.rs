@@ -34,6 +34,7 @@ mod load;
 mod lost;
 mod masters;
 mod metadata;
+mod old_filers;
 mod outage;
 mod pacing;
 mod reply;
@@ -60,6 +61,7 @@ fn main() -> ExitCode {
             requests::CASES,
             hazards::CASES,
             metadata::QUIET,
+            old_filers::CASES,
             pacing::CASES,
             libraries::CASES,
         ],

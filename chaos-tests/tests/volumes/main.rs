@@ -16,6 +16,7 @@
 
 mod absence;
 mod agents;
+mod chunks;
 mod copying;
 mod damage;
 mod default_policy;

@@ -3,7 +3,6 @@
 pub(crate) mod endpoints;
 pub(crate) mod error;
 pub(crate) mod health;
-pub(crate) mod links;
 pub(crate) mod memory;
 pub(crate) mod node;
 pub(crate) mod options;

@@ -14,6 +14,7 @@
 //!
 //! Start with [`machine::Machine`], then `shell.rs`, which carries out its effects, and `run.rs`, which puts an agent together.
 
+mod adopt;
 mod config;
 mod error;
 mod host;
@@ -25,6 +26,7 @@ pub mod seaweedfs;
 mod shell;
 mod tuning;
 
+pub use adopt::{AdoptError, Adopted, adopt_datadir, adopt_scratch_datadir};
 pub use config::{Config, Door, Metrics, Rebuild, Relay, Server, Sizes, Supervisor, Timing};
 pub use error::{Error, MemoryError};
 pub use host::error::ServeError;

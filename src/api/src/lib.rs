@@ -30,6 +30,7 @@ pub mod redis;
 pub mod rest;
 pub mod strangers;
 pub mod tls;
+pub mod uplink;
 
 pub use build_info::BuildInfo;
 pub use chain::chain;

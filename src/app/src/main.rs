@@ -10,6 +10,8 @@
 
 mod cli;
 mod config;
+mod credentials;
+mod init;
 mod lab;
 mod manifests;
 mod output;

@@ -3,6 +3,7 @@
 //! The truth about copies is what the masters' leader says ([`Topology`]); it hears it from the volume servers themselves.
 
 mod agent;
+mod broken;
 mod busy;
 mod filer;
 mod master;
@@ -18,6 +19,7 @@ mod topology;
 mod volume_map;
 
 pub use agent::{AgentOrder, AgentReport, DataDisk, ServerRole};
+pub use broken::BrokenObjects;
 pub use busy::Busy;
 pub use filer::{FilerConfig, FilerUpdate, PathRule, RuleChanges};
 pub use master::MasterRole;

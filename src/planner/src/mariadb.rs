@@ -40,6 +40,7 @@ mod revoke;
 mod routers;
 mod routes;
 mod safe;
+mod seed;
 mod service;
 mod source;
 mod stale;

@@ -80,7 +80,7 @@ fn reload(tls: &Tls) {
     match tls.reload() {
         Ok(changed) => tracing::info!(changed, "certificates reloaded"),
         Err(error) => {
-            tracing::error!(error = %chain(&error), "cannot reload the certificates; the old ones stay in use")
+            tracing::error!(error = %chain(&error), "cannot reload the certificates; the old ones stay in use");
         }
     }
 }

@@ -1,5 +1,7 @@
 //! The command line: one file per verb.
 
+pub(crate) mod backup;
+mod adopt;
 mod cluster;
 mod completions;
 pub(crate) mod connect;
@@ -10,6 +12,7 @@ mod events;
 mod explain;
 mod generate;
 mod global;
+mod init;
 mod job;
 mod lab;
 mod maintenance;
@@ -20,6 +23,7 @@ mod pki;
 mod rebuild;
 pub(crate) mod redis;
 mod replace;
+pub(crate) mod restore;
 mod role;
 mod route;
 mod secrets;
@@ -92,10 +96,18 @@ enum Verb {
     Redis(redis::RedisOptions),
     /// Run, check and repair SeaweedFS, and set replication policies
     Storage(storage::StorageOptions),
+    /// Create, list, verify, prune and search backups
+    Backup(backup::BackupOptions),
+    /// Restore a table, database, bucket or Redis cluster to a point in time, or rebuild a lost tier
+    Restore(Box<restore::RestoreOptions>),
+    /// Move an existing MariaDB server into a tier, running or stopped
+    Adopt(Box<Within<adopt::AdoptOptions>>),
     /// Issue, renew and revoke certificates
     Pki(pki::PkiOptions),
     /// Create API tokens
     Token(token::TokenOptions),
+    /// Generate configuration, credentials and systemd units for plain hosts
+    Init(init::InitOptions),
     /// Generate Kubernetes manifests for `kubectl apply -k`
     Manifests(manifests::ManifestsOptions),
     /// Add a router sidecar to the workloads in Kubernetes manifests
@@ -161,6 +173,7 @@ fn dispatch(console: Console, cli: Cli, build: BuildInfo) -> anyhow::Result<Exit
         Verb::Gen(options) => generate::run(console, &options, Cli::command()),
         Verb::Pki(options) => pki::run(console, &options),
         Verb::Token(options) => token::run(console, &options),
+        Verb::Init(options) => init::run(console, &options),
         Verb::Manifests(options) => manifests::manifests(console, &options),
         Verb::Inject(options) => manifests::inject(console, &options),
         Verb::CopyTo(options) => manifests::copy_to(&options),
@@ -171,9 +184,12 @@ fn dispatch(console: Console, cli: Cli, build: BuildInfo) -> anyhow::Result<Exit
         Verb::Lab(options) => block_on(lab::run(console, &global, options)),
         Verb::Redis(options) => block_on(redis::run(console, &global, options)),
         Verb::Storage(options) => block_on(storage::run(console, &global, options)),
+        Verb::Backup(options) => backup::run(console, &global, options, build),
+        Verb::Restore(options) => block_on(restore::run(console, &global, options)),
         Verb::Cluster(options) => block_on(cluster::run(console, &global, options)),
         Verb::Job(options) => block_on(job::run(console, &global, options)),
         Verb::Maintenance(options) => block_on(maintenance::run(console, &global, options)),
+        Verb::Adopt(it) => block_on(adopt::run(console, &it.global(&global), it.options)),
         Verb::Status(it) => block_on(status::run(console, &it.global(&global), it.options)),
         Verb::Explain(it) => block_on(explain::run(console, &it.global(&global), it.options)),
         Verb::Switchover(it) => block_on(switchover::run(console, &it.global(&global), it.options)),

@@ -10,6 +10,7 @@ mod configuration;
 mod demo;
 mod generated;
 mod guides;
+mod init;
 mod lab;
 mod metrics;
 mod operations;

@@ -5,6 +5,7 @@ mod findings;
 mod orders;
 mod rebuilds;
 mod safety;
+mod seed;
 
 use quorate_model::{Moment, Observations, Plan, State};
 

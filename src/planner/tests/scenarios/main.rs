@@ -39,6 +39,7 @@ mod room;
 mod routing;
 #[cfg(test)]
 mod scene;
+mod seed;
 #[cfg(test)]
 mod service;
 #[cfg(test)]

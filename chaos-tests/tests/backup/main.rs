@@ -1,0 +1,12 @@
+//! Backup, restore and adoption on real servers, driven through the `quorate` binary.
+
+#![expect(clippy::unwrap_used, reason = "a test that cannot continue stops")]
+
+mod datadir;
+mod archive;
+mod adopt_live;
+mod harness;
+mod init;
+mod redis_snapshots;
+mod scenarios;
+mod tables;
