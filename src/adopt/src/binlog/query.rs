@@ -154,7 +154,12 @@ fn settings(seconds: u32, mut status: &[u8]) -> Option<String> {
             }
             1 => assign(&["sql_mode"], 8)?,
             3 => assign(&["auto_increment_increment", "auto_increment_offset"], 2)?,
-            4 => assign(&["character_set_client", "collation_connection", "collation_server"], 2)?,
+            4 => set.push(format!(
+                "character_set_client={}, collation_connection={}, collation_server={}",
+                client_character_set(status.try_get_u16_le().ok()?),
+                status.try_get_u16_le().ok()?,
+                status.try_get_u16_le().ok()?
+            )),
             5 => set.push(format!("time_zone={}", literal(&counted(&mut status, 1)?))),
             // The catalog.
             6 => drop(counted(&mut status, 1)?),
@@ -172,6 +177,15 @@ fn settings(seconds: u32, mut status: &[u8]) -> Option<String> {
     }
     set.push(format!("timestamp={seconds}.{micros:06}"));
     Some(set.join(", "))
+}
+
+/// Events give the client's character set as a collation id, but the variable rejects the ids of UCA 14 collations.
+fn client_character_set(collation: u16) -> String {
+    match collation {
+        2048..2304 => "utf8mb3".to_owned(),
+        2304..2560 => "utf8mb4".to_owned(),
+        id => id.to_string(),
+    }
 }
 
 /// Reads a one-byte count and that many units.
