@@ -42,7 +42,7 @@ pub(super) async fn job(
     Path(id): Path<u64>,
 ) -> Result<Json<JobView>, ApiError> {
     api.must_not_follow()?;
-    let mut job = find(&api, &api.select(&caller, None)?, id)?;
+    let mut job = find(&api, &api.select(&caller, None)?, id).await?;
     job.result = views::job_result(&api.node.state(), id).unwrap_or_default();
     Ok(Json(job))
 }
@@ -57,7 +57,7 @@ pub(super) async fn cancel_job(
     Body(ReasonRequest { cluster, why, dry_run }): Body<ReasonRequest>,
 ) -> Answer {
     api.must_lead()?;
-    let job = find(&api, &api.select(&caller, cluster.as_deref())?, id)?;
+    let job = find(&api, &api.select(&caller, cluster.as_deref())?, id).await?;
     let target = ClusterRef::named(job.engine, &job.cluster);
     let envelope = Envelope { cluster, why, dry_run };
     let mut accepted = submit_shared(&api, caller, &target, envelope, Operation::CancelJob(id)).await?;
@@ -65,10 +65,21 @@ pub(super) async fn cancel_job(
     reply(&api, target, accepted)
 }
 
-fn find(api: &Api, clusters: &[ClusterRef], id: u64) -> Result<JobView, ApiError> {
-    let tier = api.node.state();
-    let found = clusters.iter().find_map(|it| views::jobs(&tier, it, id..=id).pop());
-    found.ok_or_else(|| {
+async fn find(api: &Api, clusters: &[ClusterRef], id: u64) -> Result<JobView, ApiError> {
+    let look_up = || {
+        clusters
+            .iter()
+            .find_map(|it| views::jobs(&api.node.state(), it, id..=id).pop())
+    };
+    if let Some(job) = look_up() {
+        return Ok(job);
+    }
+    // During a change of leader, the job may be committed but not applied here yet.
+    api.node
+        .read_index()
+        .await
+        .map_err(|_| ApiError::not_leader(api.leader()))?;
+    look_up().ok_or_else(|| {
         ApiError::new(
             ErrorCode::Unknown,
             format!("there is no job {id}"),
