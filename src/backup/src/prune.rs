@@ -7,6 +7,7 @@ use std::time::Duration;
 use quorate_model::UnixMillis;
 use serde::{Deserialize, Serialize};
 
+use crate::mariadb::archive::Chain;
 use crate::repository::{BINLOG, DATA, Entry, Kind, Lineage, Manifest, SegmentRange};
 use crate::seaweedfs::content::{ContentSet, OBJECTS};
 use crate::seaweedfs::listing;
@@ -78,8 +79,8 @@ pub async fn prune(
 struct Snapshot {
     path: String,
     manifest: Manifest,
-    /// Whether all its files exist. Otherwise it does not replace an older snapshot.
-    is_complete: bool,
+    /// Whether all its files exist and it holds no discarded transaction. Otherwise it does not replace an older snapshot.
+    is_restorable: bool,
 }
 
 /// Splits snapshots, given oldest first, into the kept and the expired.
@@ -90,13 +91,13 @@ fn partition(
     now: UnixMillis,
 ) -> (Vec<Snapshot>, Vec<Snapshot>) {
     let start = before(now, retention.keep);
-    // For each cluster: the number of newer complete snapshots, and whether one of them reaches the window's start.
+    // For each cluster: the number of newer restorable snapshots, and whether one of them reaches the window's start.
     let mut newer = BTreeMap::<(Kind, String), (usize, bool)>::new();
     snapshots.into_iter().rev().partition(|snapshot| {
         let manifest = &snapshot.manifest;
         let (count, is_covered) = newer.entry((manifest.kind, manifest.cluster.clone())).or_default();
         let is_kept = !*is_covered || *count < retention.minimum || protected.contains(&manifest.id);
-        if snapshot.is_complete {
+        if snapshot.is_restorable {
             *count += 1;
             *is_covered |= manifest.time <= start;
         }
@@ -125,17 +126,28 @@ impl Pruner<'_> {
             .files(DATA, |entry: Entry| Some((format!("{DATA}/{}", entry.name), entry)))
             .await?;
         let data = BTreeMap::from_iter(data);
+        let mut bases = BTreeSet::new();
+        for cluster in self.lineage.clusters(Kind::Mariadb).await? {
+            bases.extend(
+                Chain::load(self.lineage, &cluster)
+                    .await?
+                    .bases()
+                    .map(|base| base.id.clone()),
+            );
+        }
         let mut snapshots = Vec::new();
         for entry in self.lineage.catalog().await? {
             let manifest = self.lineage.load(&entry).await?;
-            let is_complete = manifest.files.values().all(|file| {
-                data.get(&file.path)
-                    .is_some_and(|found| found.bytes == file.stored_bytes)
-            });
+            let is_discarded = manifest.kind == Kind::Mariadb && !bases.contains(&manifest.id);
+            let is_restorable = !is_discarded
+                && manifest.files.values().all(|file| {
+                    data.get(&file.path)
+                        .is_some_and(|found| found.bytes == file.stored_bytes)
+                });
             snapshots.push(Snapshot {
                 path: entry.path,
                 manifest,
-                is_complete,
+                is_restorable,
             });
         }
         let (kept, expired) = partition(snapshots, retention, protected, self.now);

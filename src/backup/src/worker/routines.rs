@@ -10,7 +10,7 @@ use serde_json::json;
 use super::access;
 use super::jobs::{Done, JobContext};
 use super::tier::unknown_cluster;
-use crate::mariadb::archive::{self, Chain, Target};
+use crate::mariadb::archive::{self, Target};
 use crate::mariadb::restore::{self, Source};
 use crate::prune::Retention;
 use crate::repository::{Kind, Lineage};
@@ -181,14 +181,6 @@ pub(super) async fn prune(job: &JobContext, dry_run: bool) -> Result<Done> {
     // Without scheduled drills, one old drill would keep all later binlogs for ever.
     if spec.interval_s > 0 && spec.drill_interval_s > 0 {
         protected.extend(drilled(lineage).await?.into_values());
-    }
-    for cluster in lineage.clusters(Kind::Mariadb).await? {
-        protected.extend(
-            Chain::load(lineage, &cluster)
-                .await?
-                .newest_base()
-                .map(|base| base.id.clone()),
-        );
     }
     let retention = Retention {
         keep: DAY * spec.retention.keep_days,

@@ -166,9 +166,9 @@ impl Chain {
         self.spans.iter().filter_map(Span::window).collect()
     }
 
-    /// The newest base backup that is part of the cluster's history.
-    pub fn newest_base(&self) -> Option<&Manifest> {
-        self.bases.last().map(|(_, manifest)| manifest)
+    /// The base backups that are part of the cluster's history, oldest first.
+    pub fn bases(&self) -> impl Iterator<Item = &Manifest> {
+        self.bases.iter().map(|(_, manifest)| manifest)
     }
 
     /// Describes the gaps after the oldest base backup. Base backups taken while the archive was off are not gaps.

@@ -4,6 +4,7 @@ use std::io::Write as _;
 use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
 use std::process::Command;
+use std::time::Duration;
 
 use quorate_mariadb::active_binlog::Position;
 use quorate_mariadb::archive::{Cursor, GtidPosition, Jump, Next, oldest_unarchived};
@@ -16,6 +17,7 @@ use super::base::Details;
 use super::segment::locate;
 use super::store::{Head, Store};
 use super::{BASE_FILE, Chain, ChangeKind, Filter, Point, Target, find, plan};
+use crate::prune::{Retention, prune};
 use crate::repository::{Kind, Repository, RepositoryConfig};
 use crate::{Progress, Result};
 
@@ -267,7 +269,17 @@ async fn a_discarded_tail_leaves_the_archive_and_missing_files_are_detected() {
     assert!(matches!(fixture.next(&tail, Position::MAX), Next::Discarded(found) if found == jump));
     fixture.store.record_jumps(&[jump]).await.unwrap();
     let chain = fixture.chain().await;
-    assert_eq!(chain.newest_base().unwrap().gtid, Some(base.point.gtid));
+    assert_eq!(chain.bases().last().unwrap().gtid, Some(base.point.gtid));
+    // The discarded base does not make the older one expire.
+    let (retention, progress) = (
+        Retention {
+            keep: Duration::ZERO,
+            minimum: 1,
+        },
+        Progress::default(),
+    );
+    let pruned = prune(&fixture.store.lineage, retention, &[], time(9000), true, &progress);
+    assert!(Box::pin(pruned).await.unwrap().snapshots.is_empty());
     fixture.store.truncate(chain.discarded[0].0, jump).await.unwrap();
     assert!(fixture.chain().await.discarded.is_empty());
     fixture.run(&[insert(3), beat(2200)].concat());
