@@ -62,7 +62,7 @@ pub(crate) async fn copy(
             "DDL ran on the source while its definitions were dumped",
         ));
     }
-    tools::load(&migration.tier, schema).await?;
+    tools::load(&migration.tier, tier, schema).await?;
     reader.run("SET character_set_results=binary").await?;
     let mut rows = 0;
     for (index, (name, table)) in catalog.tables.iter().enumerate() {
@@ -78,7 +78,7 @@ pub(crate) async fn copy(
         }
     }
     position::end_snapshot(&mut reader).await?;
-    tools::load(&migration.tier, triggers).await?;
+    tools::load(&migration.tier, tier, triggers).await?;
     tier.run(SETTINGS).await?;
     let progress = Progress {
         applied,

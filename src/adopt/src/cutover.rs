@@ -196,7 +196,7 @@ async fn finish(
     ));
     let events = async {
         let dump = tools::dump(&migration.source, &databases(source).await?, tools::EVENTS).await?;
-        tools::load(&migration.tier, dump).await
+        tools::load(&migration.tier, tier, dump).await
     };
     events
         .await

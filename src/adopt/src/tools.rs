@@ -43,11 +43,18 @@ pub(crate) async fn dump(server: &Endpoint, databases: &BTreeSet<String>, kind: 
     Ok(file)
 }
 
-pub(crate) async fn load(server: &Endpoint, dump: File) -> Result<()> {
-    run(client("mariadb", server)
-        .args(["--binary-mode", "--comments"])
-        .stdin(dump))
-    .await
+/// Loads a dump only into the server on which `writer` is still connected. After a failover, another process may own the migration.
+pub(crate) async fn load(server: &Endpoint, writer: &mut Session, dump: File) -> Result<()> {
+    let lock = format!("'quorate_adopt_{:032x}'", rand::random::<u128>());
+    writer.run(format!("DO GET_LOCK({lock}, 0)")).await?;
+    let mut command = client("mariadb", server);
+    command.args(["--binary-mode", "--comments", "--skip-reconnect"]).arg(format!(
+        "--init-command=IF IS_FREE_LOCK({lock}) THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT='the primary has changed'; END IF"
+    ));
+    let loaded = run(command.stdin(dump)).await;
+    // Reports a failover as a lost connection, which is retried.
+    writer.run(format!("DO RELEASE_LOCK({lock})")).await?;
+    loaded
 }
 
 pub(crate) async fn require(program: &str) -> Result<()> {
@@ -197,5 +204,35 @@ impl BackupServer {
             _child: child,
             _directory: directory,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_testkit::{Mariadb, scratch};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_dump_is_loaded_only_where_the_writer_is_connected() {
+        let directories = [scratch().unwrap(), scratch().unwrap()];
+        let [old, new] = directories.each_ref().map(|directory| {
+            let mut server = Mariadb::start(directory.path(), &["--skip-networking"]).unwrap();
+            server.wait_until_ready().unwrap();
+            server
+        });
+        let endpoint = |server: &Mariadb| Endpoint {
+            address: Address::Socket(server.socket().display().to_string()),
+            user: "root".to_owned(),
+            password: String::new(),
+        };
+        let dump = directories[0].path().join("dump.sql");
+        fs::write(&dump, "CREATE DATABASE loaded;").unwrap();
+        let mut writer = Session::open("tier", &endpoint(&old)).await.unwrap();
+        for (server, expected) in [(&new, false), (&old, true)] {
+            let loaded = load(&endpoint(server), &mut writer, File::open(&dump).unwrap()).await;
+            assert_eq!(loaded.is_ok(), expected, "{loaded:?}");
+            assert_eq!(server.sql("SHOW DATABASES").unwrap().contains("loaded"), expected);
+        }
     }
 }
