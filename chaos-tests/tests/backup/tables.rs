@@ -33,27 +33,44 @@ fn fill_and_drop(tier: &Tier) -> (String, String) {
     point
 }
 
+/// Waits for a statement to run, and returns its connection ID.
+fn connection(tier: &Tier, statement: &str) -> String {
+    let mut id = String::new();
+    let found = until(statement, || {
+        id = tier.sql(&format!(
+            "SELECT id FROM information_schema.processlist WHERE info LIKE '{statement}%'"
+        ));
+        Ok(!id.is_empty())
+    });
+    found.map(|()| id).unwrap()
+}
+
+/// Takes the trigger's name after the restore has checked it, so that the restore fails once the rows are published.
+fn restore_with_late_clash(tier: &Tier, command: &[&str]) -> String {
+    std::thread::scope(|scope| {
+        let locker = scope.spawn(|| tier.sql("BEGIN; SELECT id FROM shop.`it``ems`; DO SLEEP(90)"));
+        let holder = connection(tier, "DO SLEEP");
+        let restore = scope.spawn(|| tier.fails(command));
+        connection(tier, "DROP TABLE");
+        tier.sql(&format!(
+            "USE shop; CREATE TRIGGER stamp BEFORE DELETE ON prices FOR EACH ROW DO 1; KILL QUERY {holder}"
+        ));
+        let _interrupted = locker.join();
+        restore.join().unwrap()
+    })
+}
+
 /// Holds the load at its first statement with a lock in the staging schema, and kills its connection there.
 fn restore_with_lost_connection(tier: &Tier, command: &[&str]) -> String {
     // The staging schema of this table and new name.
     const STAGING: &str = "quorate_restore_1fcd4910";
-    let connection = |statement: &str| {
-        let mut id = String::new();
-        let found = until(statement, || {
-            id = tier.sql(&format!(
-                "SELECT id FROM information_schema.processlist WHERE info LIKE '{statement}%'"
-            ));
-            Ok(!id.is_empty())
-        });
-        found.map(|()| id).unwrap()
-    };
     std::thread::scope(|scope| {
         let locker = scope.spawn(|| tier.sql(&format!("CREATE DATABASE {STAGING}; USE {STAGING}; CREATE TABLE t (id INT PRIMARY KEY); BEGIN; SELECT * FROM t; DO SLEEP(90)")));
-        let holder = connection("DO SLEEP");
+        let holder = connection(tier, "DO SLEEP");
         let restore = scope.spawn(|| tier.ok(command));
         tier.sql(&format!(
             "KILL {}; KILL QUERY {holder}",
-            connection("CREATE OR REPLACE DATABASE")
+            connection(tier, "CREATE OR REPLACE DATABASE")
         ));
         let _interrupted = locker.join();
         restore.join().unwrap()
@@ -101,13 +118,15 @@ fn a_table_is_replaced_only_on_confirmation_and_a_failed_run_resumes() {
     let (gtid, expected) = (tier.gtid(), content(&tier, "shop"));
     let restore = ["restore", "--table", "shop.`it``ems`", "--to-gtid", &gtid];
     let with = |flags: &[&'static str]| [&restore[..], flags].concat();
-    // The trigger's name is now taken, so the restore fails after it has published the rows.
     tier.sql("USE shop; DELETE FROM `it``ems` WHERE id > 1; DROP TRIGGER stamp; CREATE TRIGGER stamp BEFORE DELETE ON child FOR EACH ROW DO 1");
 
     assert!(tier.fails(&restore).contains("--overwrite"));
     assert!(tier.fails(&with(&["--as", "seaweedfs.t"])).contains("--bucket"));
     let error = tier.fails(&["restore", "--table", "shop.typo"]);
     assert!(error.contains("does not exist"), "{error}");
+    let error = tier.fails(&with(&["--overwrite"]));
+    assert!(error.contains("`child` now has a trigger named `stamp`"), "{error}");
+    tier.sql("DROP TRIGGER shop.stamp");
     tier.ok(&with(&["--overwrite", "--dry-run"]));
     tier.sql("USE shop; ALTER TABLE `it``ems` DROP FOREIGN KEY owner; CREATE TABLE other (id INT PRIMARY KEY, CONSTRAINT owner FOREIGN KEY (id) REFERENCES parent (id))");
     let error = tier.fails(&with(&["--overwrite"]));
@@ -115,7 +134,7 @@ fn a_table_is_replaced_only_on_confirmation_and_a_failed_run_resumes() {
     tier.sql("DROP TABLE shop.other");
     assert_eq!(tier.sql("SELECT n FROM shop.a_count"), "1");
 
-    let error = tier.fails(&with(&["--overwrite"]));
+    let error = restore_with_late_clash(&tier, &with(&["--overwrite"]));
     assert!(error.contains("trigger `stamp`"), "{error}");
     tier.sql("USE shop; DROP TRIGGER stamp; INSERT INTO `it``ems` (id) VALUES (77)");
     tier.ok(&restore);

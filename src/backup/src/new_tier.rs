@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_model::UnixMillis;
 
+use crate::mariadb::archive::{self, Target};
 use crate::repository::{Kind, Lineage, Repository};
 use crate::{Error, Progress, Result, files, rfc3339, seaweedfs};
 
@@ -69,7 +70,11 @@ pub async fn check(lineage: &Lineage, time: Option<UnixMillis>) -> Result<BTreeS
         for cluster in lineage.clusters(kind).await? {
             let manifest = lineage.latest(kind, &cluster, time).await?;
             for file in manifest.files.values() {
-                lineage.check(file, &progress).await?;
+                let checked = lineage.check(file, &progress).await;
+                if checked.is_err() && kind == Kind::Mariadb && has_fallback(lineage, &cluster, time).await {
+                    break;
+                }
+                checked?;
             }
             if kind == Kind::Seaweedfs {
                 seaweedfs::drill(lineage, &manifest, &progress).await?;
@@ -78,6 +83,13 @@ pub async fn check(lineage: &Lineage, time: Option<UnixMillis>) -> Result<BTreeS
         }
     }
     Ok(clusters)
+}
+
+/// Whether a MariaDB restore reaches `time` from an older, intact base backup.
+async fn has_fallback(lineage: &Lineage, cluster: &str, time: Option<UnixMillis>) -> bool {
+    let (target, spool) = (time.map_or(Target::Latest, Target::Time), std::env::temp_dir());
+    let planned = Box::pin(archive::plan(lineage, cluster, target, &spool, &Progress::default())).await;
+    planned.is_ok_and(|plan| !plan.skipped.is_empty())
 }
 
 /// Writes the saved configuration files and secrets into a directory, and returns their paths.

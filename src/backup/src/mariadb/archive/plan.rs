@@ -12,7 +12,7 @@ use super::chain::{Chain, Point, Span};
 use super::segment::{Scanner, Splicer, blocking, download, downloads, locate, locate_all};
 use super::store::Index;
 use crate::repository::{Kind, Lineage, Manifest, Segment, SegmentRange};
-use crate::{Context as _, Error, Progress, Result, rfc3339};
+use crate::{Context as _, Error, ErrorKind, Progress, Result, rfc3339};
 
 /// The number of windows that an error message lists.
 const WINDOWS_SHOWN: usize = 5;
@@ -41,8 +41,10 @@ impl fmt::Display for Target {
 /// The inputs of a restore.
 #[derive(Debug, Clone)]
 pub struct Plan {
-    /// The newest base backup at or before the target.
+    /// The newest intact base backup at or before the target.
     pub base: Manifest,
+    /// Why newer base backups are unusable, newest first.
+    pub skipped: Vec<Error>,
     /// Its position: the last GTID of each replicated domain.
     pub start: GtidSet,
     /// The resolved target.
@@ -116,11 +118,10 @@ pub async fn plan(
         (Target::Time(time), Some(found)) if found.gtid.seq < oldest.gtid.seq && oldest.time <= time => oldest,
         (_, found) => found.unwrap_or(span.end),
     };
-    let usable = chain
-        .bases
-        .iter()
-        .rfind(|(base, _)| span.contains(base.gtid) && base.gtid.seq <= point.gtid.seq);
-    let (base, manifest) = usable.ok_or_else(outside)?;
+    let mut usable = chain.bases.clone();
+    usable.retain(|(base, _)| span.contains(base.gtid) && base.gtid.seq <= point.gtid.seq);
+    let skipped = Box::pin(skip_damaged(lineage, &mut usable, progress)).await?;
+    let (base, manifest) = usable.last().ok_or_else(outside)?;
     let start = manifest.details::<Details>()?.position;
     let mut needed = Vec::new();
     if base.gtid != point.gtid {
@@ -138,10 +139,34 @@ pub async fn plan(
     }
     Ok(Plan {
         base: manifest.clone(),
+        skipped,
         start: start.into(),
         target: point,
         segments: needed,
     })
+}
+
+/// Removes damaged backups from the end of `bases` and returns their errors. Fails with the first one if no backup is intact.
+async fn skip_damaged(
+    lineage: &Lineage,
+    bases: &mut Vec<(Point, Manifest)>,
+    progress: &Progress,
+) -> Result<Vec<Error>> {
+    let mut skipped = Vec::new();
+    if bases.len() == 1 {
+        // There is no alternative, and unpacking checks it anyway.
+        return Ok(skipped);
+    }
+    while let Some((_, manifest)) = bases.last() {
+        progress.step(format!("checking base backup {}", manifest.id));
+        match lineage.check(manifest.file(super::BASE_FILE)?, progress).await {
+            Ok(()) => return Ok(skipped),
+            Err(error) if matches!(error.kind(), ErrorKind::Damaged | ErrorKind::Missing) => skipped.push(error),
+            Err(error) => return Err(error),
+        }
+        bases.pop();
+    }
+    skipped.into_iter().next().map_or(Ok(Vec::new()), Err)
 }
 
 fn holds(span: &Span, target: Target) -> bool {

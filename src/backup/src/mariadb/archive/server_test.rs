@@ -244,6 +244,39 @@ async fn targets_resolve_exactly_despite_forged_timestamps_other_domains_and_ove
 }
 
 #[tokio::test]
+async fn an_older_base_replaces_a_damaged_or_missing_one() {
+    let fixture = Fixture::start().await;
+    let lineage = &fixture.store.lineage;
+    let base = fixture.base(0).await;
+    for (id, ms) in [(1, 100), (2, 200)] {
+        fixture.run(&[insert(id), beat(ms)].concat());
+        fixture.base(ms).await;
+    }
+    fixture.run(&[insert(3), beat(300)].concat());
+    fixture.archive(&base, u64::MAX).await;
+    assert_eq!(fixture.rows(Target::Latest).await.unwrap(), [3]);
+    let bases = fixture.chain().await.bases;
+    let name = |index: usize| bases[index].1.file(BASE_FILE).unwrap().path.clone();
+    let path = |index: usize| {
+        fixture
+            .directory
+            .path()
+            .join("repository")
+            .join(lineage.path(&name(index)))
+    };
+
+    std::fs::write(path(2), "damaged").unwrap();
+    assert_eq!(fixture.rows(Target::Latest).await.unwrap(), [2, 3]);
+    std::fs::remove_file(path(1)).unwrap();
+    assert_eq!(fixture.rows(Target::Latest).await.unwrap(), [1, 2, 3]);
+    Box::pin(crate::new_tier::check(lineage, None)).await.unwrap();
+
+    std::fs::remove_file(path(0)).unwrap();
+    assert!(fixture.refusal(Target::Latest).await.contains(&name(2)));
+    Box::pin(crate::new_tier::check(lineage, None)).await.unwrap_err();
+}
+
+#[tokio::test]
 async fn a_discarded_tail_leaves_the_archive_and_missing_files_are_detected() {
     let fixture = Fixture::start().await;
     let base = fixture.base(0).await;

@@ -13,6 +13,8 @@ const CONTEXT: [&str; 4] = ["sql_mode", "time_zone", "character_set_client", "co
 /// An idempotent statement that runs in the destination schema once the tables are there.
 pub(super) struct Definition {
     label: String,
+    /// Its name, if it is a trigger.
+    trigger: Option<String>,
     /// `SET` assignments.
     context: Vec<String>,
     sql: Vec<u8>,
@@ -32,10 +34,15 @@ impl Definition {
     pub(super) fn optional(label: String, sql: String) -> Self {
         Self {
             label,
+            trigger: None,
             context: Vec::new(),
             sql: sql.into_bytes(),
             optional: true,
         }
+    }
+
+    pub(super) fn is_trigger(&self, name: &str) -> bool {
+        self.trigger.as_deref() == Some(name)
     }
 
     async fn show(session: &mut Session, kind: &str, name: &str) -> Result<Self> {
@@ -50,6 +57,7 @@ impl Definition {
         let rest = rest.ok_or_else(|| Error::damaged(format!("cannot read the definition of {label}")))?;
         Ok(Self {
             label,
+            trigger: (kind == "TRIGGER").then(|| name.to_owned()),
             context: context(&row),
             sql: [b"CREATE OR REPLACE ".as_slice(), rest].concat(),
             optional: kind == "VIEW",

@@ -13,6 +13,9 @@ use crate::{Context as _, Error, Progress, Result};
 
 /// Restores into a scratch server, and runs `CHECK TABLE` on its InnoDB, Aria and MyISAM tables.
 pub async fn drill(source: &Source<'_>, progress: &Progress) -> Result<Outcome> {
+    if let Some(error) = source.plan.skipped.first() {
+        return Err(error.clone());
+    }
     progress.run(check(source, progress)).await
 }
 
@@ -79,18 +82,30 @@ async fn empty_filer_stores(session: &mut Session, source: &Source<'_>, outcome:
     schemas.retain(|schema| schema != store::SCHEMA && (has_objects || schema.starts_with(store::SCHEMA)));
     schemas.push(store::SCHEMA.to_owned());
     for schema in schemas {
-        let Some(options) = session.schema_options(&schema).await? else { continue };
+        let Some(options) = session.schema_options(&schema).await? else {
+            continue;
+        };
         if schema.starts_with(store::SCHEMA) {
-            session.execute(&format!("CREATE OR REPLACE DATABASE {} {options}", identifier(&schema))).await?;
+            session
+                .execute(&format!("CREATE OR REPLACE DATABASE {} {options}", identifier(&schema)))
+                .await?;
         } else {
             // The schema may be shared with an application.
-            let sql = format!("SELECT TABLE_NAME FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = {} \
-                GROUP BY 1 HAVING SUM(COLUMN_NAME IN ('dirhash', 'name', 'directory', 'meta')) = 4", literal(&schema));
+            let sql = format!(
+                "SELECT TABLE_NAME FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = {} \
+                GROUP BY 1 HAVING SUM(COLUMN_NAME IN ('dirhash', 'name', 'directory', 'meta')) = 4",
+                literal(&schema)
+            );
             for [table] in session.texts(&sql).await? {
-                session.execute(&format!("TRUNCATE TABLE {}", qualified(&schema, &table))).await?;
+                session
+                    .execute(&format!("TRUNCATE TABLE {}", qualified(&schema, &table)))
+                    .await?;
             }
         }
-        outcome.note(format!("the SeaweedFS metadata in {} starts empty", identifier(&schema)));
+        outcome.note(format!(
+            "the SeaweedFS metadata in {} starts empty",
+            identifier(&schema)
+        ));
     }
     Ok(())
 }

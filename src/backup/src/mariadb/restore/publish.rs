@@ -36,6 +36,7 @@ async fn restore(source: &Source<'_>, request: &Request, tier: &Tier, progress: 
 
     let mut destination = Destination::connect(tier, request, &published).await?;
     let resumed = destination.check().await?;
+    destination.check_triggers(&export).await?;
     let existing = destination.tables().await?;
     let complete = resumed && export.tables.iter().all(|table| existing.contains(&table.name));
     for name in &existing {
@@ -195,6 +196,26 @@ impl<'a> Destination<'a> {
         }
         self.check_foreign_keys(export).await?;
         Ok(count)
+    }
+
+    /// Trigger names are unique in a schema, and a renamed table keeps its triggers.
+    async fn check_triggers(&mut self, export: &Export) -> Result<()> {
+        let sql = format!(
+            "SELECT EVENT_OBJECT_TABLE, TRIGGER_NAME FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = {}",
+            literal(&self.request.selection.to.schema)
+        );
+        for [owner, name] in self.session.texts::<2>(&sql).await? {
+            if export.definitions.iter().any(|it| it.is_trigger(&name))
+                && !export.tables.iter().any(|table| table.name == owner)
+            {
+                return Err(Error::exists(format!(
+                    "table {} now has a trigger named {}; drop that trigger, or restore with --as",
+                    identifier(&owner),
+                    identifier(&name)
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// Constraint names are unique in a schema. A collision would fail the rename after the old tables were dropped.

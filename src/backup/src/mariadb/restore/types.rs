@@ -73,13 +73,17 @@ pub struct Outcome {
 
 impl Outcome {
     pub(super) fn new(plan: &Plan) -> Self {
-        Self {
+        let mut outcome = Self {
             gtid: plan.target.gtid,
             time: plan.target.time,
             tables: 0,
             rows: 0,
             notes: Vec::new(),
+        };
+        for error in &plan.skipped {
+            outcome.note(format!("used the older base backup {}: {error}", plan.base.id));
         }
+        outcome
     }
 
     pub(super) fn note(&mut self, text: impl AsRef<str>) {
