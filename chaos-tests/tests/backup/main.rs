@@ -2,9 +2,9 @@
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot continue stops")]
 
-mod datadir;
-mod archive;
 mod adopt_live;
+mod archive;
+mod datadir;
 mod harness;
 mod init;
 mod redis_snapshots;

@@ -387,4 +387,3 @@ async fn probe_binlog(source: &Endpoint, start: &quorate_model::GtidSet) -> Resu
     while !matches!(stream.next().await?, Event::Format(_)) {}
     Ok(())
 }
-

@@ -1,7 +1,7 @@
 //! The command line: one file per verb.
 
-pub(crate) mod backup;
 mod adopt;
+pub(crate) mod backup;
 mod cluster;
 mod completions;
 pub(crate) mod connect;

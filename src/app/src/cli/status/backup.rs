@@ -9,7 +9,7 @@ pub(super) fn print(console: Console, status: &BackupStatus) {
     console.line("");
     match (&status.worker, &status.repository) {
         (Some(worker), Some(repository)) if status.connected => {
-            console.line(format_args!("Backups: worker {worker} writes to {repository}"))
+            console.line(format_args!("Backups: worker {worker} writes to {repository}"));
         }
         _ => console.line("Backups: no worker is connected"),
     }

@@ -31,13 +31,19 @@ pub struct Selection {
 impl Selection {
     /// Selects a table. `to` equals `from` for a restore in place.
     pub fn table(from: &TableName, to: &TableName) -> Result<Self> {
-        let name = |name: &TableName| Name { schema: name.database.clone(), table: Some(name.table.clone()) };
+        let name = |name: &TableName| Name {
+            schema: name.database.clone(),
+            table: Some(name.table.clone()),
+        };
         Self::new(name(from), name(to))
     }
 
     /// Selects a database with its views, routines, triggers and events.
     pub fn database(from: &str, to: &str) -> Result<Self> {
-        let name = |schema: &str| Name { schema: schema.to_owned(), table: None };
+        let name = |schema: &str| Name {
+            schema: schema.to_owned(),
+            table: None,
+        };
         Self::new(name(from), name(to))
     }
 
@@ -46,7 +52,10 @@ impl Selection {
             return Err(to.filer_metadata_error());
         }
         for name in [&from, &to] {
-            name.table.iter().chain([&name.schema]).try_for_each(|part| validate(part))?;
+            name.table
+                .iter()
+                .chain([&name.schema])
+                .try_for_each(|part| validate(part))?;
             let schema = name.schema.to_ascii_lowercase();
             if SYSTEM_SCHEMAS.contains(&schema.as_str()) || schema.starts_with(STAGING_PREFIX) {
                 return Err(Error::invalid(format!(
@@ -75,7 +84,9 @@ impl Selection {
 
 impl Name {
     pub(super) fn filer_metadata_error(&self) -> Error {
-        Error::invalid(format!("cannot restore {self}: rewinding SeaweedFS metadata breaks objects; use --bucket, or --as with another database"))
+        Error::invalid(format!(
+            "cannot restore {self}: rewinding SeaweedFS metadata breaks objects; use --bucket, or --as with another database"
+        ))
     }
 
     /// Whether a table of its schema is selected.
@@ -106,7 +117,9 @@ impl fmt::Display for Selection {
 fn validate(name: &str) -> Result<()> {
     let is_forbidden = |c: char| c.is_control() || c > '\u{ffff}';
     if !(1..=NAME_CHARS_MAX).contains(&name.chars().count()) || name.ends_with(' ') || name.contains(is_forbidden) {
-        return Err(Error::invalid(format!("{name:?} is not a valid MariaDB name: use 1 to {NAME_CHARS_MAX} printable characters up to U+FFFF, without a trailing space")));
+        return Err(Error::invalid(format!(
+            "{name:?} is not a valid MariaDB name: use 1 to {NAME_CHARS_MAX} printable characters up to U+FFFF, without a trailing space"
+        )));
     }
     Ok(())
 }
