@@ -135,8 +135,7 @@ fn spawn_runner(dir: &LabDir, until: Until) -> anyhow::Result<Child> {
     // In this order: `lab down` knows a runner by these four words.
     command.args(["lab", "run", "--dir"]).arg(dir.path());
     if until != Until::Stopped {
-        // Ctrl-C on the terminal is for this process, which then stops the runner in good order.
-        command.arg("--attached").process_group(0);
+        command.arg("--attached");
     }
     command
         .current_dir(dir.path())

@@ -142,6 +142,8 @@ fn a_lab_lives_survives_a_kill_and_leaves_nothing_behind() {
     let inventory = lab.inventory();
     let mode = fs::metadata(lab.path().join("lab.json")).unwrap().permissions().mode() & 0o777;
     assert_eq!(mode, 0o600);
+    let runner = rustix::process::Pid::from_raw(inventory["runner_pid"].as_i64().unwrap().try_into().unwrap());
+    assert_eq!(rustix::process::getsid(runner).ok(), runner, "the runner's session");
     for (list, count) in [("supervisors", 3), ("mariadb", 3), ("routers", 1)] {
         assert_eq!(inventory[list].as_array().unwrap().len(), count, "{inventory:#}");
     }

@@ -41,10 +41,9 @@ pub(crate) async fn run(dir: LabDir, attached: bool) -> anyhow::Result<()> {
             "use `quorate lab up`, which prepares the folder and starts the runner",
         )
     })?;
-    if !attached {
-        // A session of its own: the terminal's Ctrl-C and hang-up are not meant for it.
-        rustix::process::setsid().context("leaving the terminal's session")?;
-    }
+    // The terminal's Ctrl-C and hang-up are not meant for the lab. A new process group is not enough: in init's session, each
+    // exit of an orphaned server makes the kernel send SIGHUP and SIGCONT to the group, which resumes all frozen nodes.
+    rustix::process::setsid().context("leaving the terminal's session")?;
     let mut starter = starter(attached)?;
     let mut registry = Registry::new(&dir, &spec)?;
     let control = control::listen(&dir)?;
