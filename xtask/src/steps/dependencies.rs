@@ -14,7 +14,7 @@ use crate::context::Context;
 use crate::outcome::Outcome;
 
 /// A crate of the workspace and the crates of the workspace it may depend on.
-const ARROWS: [(&str, &[&str]); 17] = [
+const ARROWS: [(&str, &[&str]); 19] = [
     (TEST_KIT, &[]),
     ("quorate-model", &[]),
     ("quorate-fs", &[]),
@@ -87,9 +87,13 @@ const ARROWS: [(&str, &[&str]); 17] = [
             "quorate-model",
         ],
     ),
+    ("quorate-registry", &["quorate-api", "quorate-fs", "quorate-model"]),
+    ("quorate-platform", &[]),
     (
         "quorate",
         &[
+            "quorate-platform",
+            "quorate-registry",
             "quorate-adopt",
             "quorate-backup",
             "quorate-agent",
@@ -121,14 +125,14 @@ const PURE: [(&str, &[&str]); 2] = [
     ("quorate-planner", &["serde", "thiserror"]),
 ];
 
-/// Foreign crates that one crate alone may name.
-const OWNED: [(&str, &str); 6] = [
-    ("openraft", "quorate-raft"),
-    ("redb", "quorate-raft"),
-    ("redis", "quorate-redis"),
-    ("tonic", "quorate-seaweedfs"),
-    ("kube", "quorate-kubernetes"),
-    ("k8s-openapi", "quorate-kubernetes"),
+/// Foreign crates and the only crates that may name them.
+const OWNED: [(&str, &[&str]); 6] = [
+    ("openraft", &["quorate-raft"]),
+    ("redb", &["quorate-raft"]),
+    ("redis", &["quorate-redis"]),
+    ("tonic", &["quorate-seaweedfs", "quorate-registry"]),
+    ("kube", &["quorate-kubernetes"]),
+    ("k8s-openapi", &["quorate-kubernetes", "quorate-platform"]),
 ];
 
 /// Of these, what the tests of any crate may name too: they are clients.
@@ -235,11 +239,11 @@ fn check_package(links: &Links) -> Vec<String> {
 fn owned(links: &Links) -> Vec<String> {
     OWNED
         .iter()
-        .filter(|(foreign, owner)| {
+        .filter(|(foreign, owners)| {
             let in_tests = links.foreign_in_tests.contains(*foreign) && !CLIENTS.contains(foreign);
-            links.name != *owner && (links.foreign.contains(*foreign) || in_tests)
+            !owners.contains(&links.name.as_str()) && (links.foreign.contains(*foreign) || in_tests)
         })
-        .map(|(foreign, owner)| format!("{} -> {foreign}: only {owner} may name it", links.name))
+        .map(|(foreign, owners)| format!("{} -> {foreign}: only {} may name it", links.name, owners.join(" or ")))
         .collect()
 }
 

@@ -1,0 +1,1 @@
+//! Kubernetes objects and preflight checks of the inference platform.

@@ -1,0 +1,1 @@
+//! The model registry, its client and the Triton syncer.
