@@ -4,11 +4,13 @@
 #   scripts/setup.sh          for `make demo`: compiler, MariaDB, Redis and, if it can be downloaded, SeaweedFS
 #   scripts/setup.sh --dev    for `make test` as well: rustfmt, clippy, strace, a browser, SeaweedFS, and the languages of the clients that the
 #                             router is tested with; cargo-nextest, cargo-deny and the script linters (install-tools.sh)
+#   scripts/setup.sh --triton for `quorate lab up --triton` as well: SeaweedFS, and Triton for CPUs (--dev includes both)
 #   scripts/setup.sh --bench  for `make bench-router`, `bench-redis` and `bench-s3` as well: sysbench, HAProxy, nginx, nutcracker, Envoy
 #   scripts/setup.sh --valkey for `make test-valkey` as well: Valkey
 #   scripts/setup.sh --compat for `make compat` as well: MariaDB's own regression suite
 #   scripts/setup.sh --compat-redis  for `make compat-redis` as well: Tcl, and Redis's own test suite
 #   scripts/setup.sh --kubernetes  for `make test-kubernetes` as well: Kubernetes, Helm, etcd, containerd
+#   scripts/setup.sh --kubernetes-site  for its suites `platform` and `scheduling`: Kubernetes 1.29, Traefik
 #
 # Safe to run again: with everything in place it changes nothing and needs no privilege.
 set -euo pipefail
@@ -78,8 +80,12 @@ missing_packages() { # missing_packages [--dev|--bench|--compat]
     have ss || printf 'iproute2\n'
     # For the supervisors' page.
     have chromedriver || printf 'chromium-driver\n'
-    # Of it only promtool is used, for the alert rules.
+    # For the alert rules and dashboards.
     have promtool || printf 'prometheus\n'
+    have prometheus-alertmanager || printf 'prometheus-alertmanager\n'
+  fi
+  if [[ ${1:-} =~ ^--(dev|triton)$ ]] && ! "$SCRIPTS/install-triton.sh" --check-python; then
+    dpkg -s python3-venv libpython3-dev >/dev/null 2>&1 || printf 'python3-venv libpython3-dev\n'
   fi
   if [ "${1:-}" = --kubernetes ]; then
     local pair
@@ -148,6 +154,7 @@ valkey() {
 }
 
 seaweedfs() { "$SCRIPTS/install-weed.sh"; }
+triton() { "$SCRIPTS/install-triton.sh"; }
 
 # Building these from their sources takes twelve minutes.
 kubernetes() {
@@ -156,6 +163,14 @@ kubernetes() {
     kubernetes-node=1.34.3 kubernetes-client=1.34.3 kubernetes-helm=3.18 coredns=1.8.4 argocd-cli=3.1.9 kustomize=5
   # Another C library than Debian 12's, for the image that stands for MariaDB's.
   [ -d "$folder/glibc/conda-meta" ] || from_conda "$folder/glibc" sysroot_linux-64=2.39 "$remedy"
+}
+
+# The version nearest to 1.28 that conda-forge has.
+kubernetes_site() {
+  local folder=${K8S_HOME:-$HOME/.cache/kubernetes-lab}/site-programs
+  [ -x "$folder/bin/traefik" ] || from_conda "$folder" kubernetes-server=1.29.4 "See https://mamba.readthedocs.io." \
+    kubernetes-node=1.29.4 kubernetes-client=1.29.4 traefik=3.7.1
+  have age || install age
 }
 
 install() {
@@ -173,6 +188,7 @@ install() {
   local policy=/usr/sbin/policy-rc.d fresh=no unused=()
   have mariadbd || fresh=yes
   have prometheus || unused+=(prometheus.service)
+  [[ " $* " != *" prometheus-alertmanager "* ]] || unused+=(prometheus-alertmanager.service)
   [[ " $* " != *" etcd-server "* ]] || unused+=(etcd.service)
   have redis-server || unused+=(redis-server.service)
   if [ "$fresh${#unused[@]}" != no0 ] && [ ! -e "$policy" ]; then
@@ -216,10 +232,13 @@ main() {
   [ -n "${1:-}" ] || seaweedfs || say "continuing without SeaweedFS: the demo will show MariaDB and Redis only"
   [ "${1:-}" != --dev ] || seaweedfs
   [ "${1:-}" != --dev ] || dev_tools
+  [ "${1:-}" != --dev ] || triton || say "continuing without Triton: the platform's tests will fail"
+  [ "${1:-}" != --triton ] || { seaweedfs; triton; }
   [ "${1:-}" != --bench ] || envoy
   [ "${1:-}" != --compat-redis ] || redis_suite
   [ "${1:-}" != --valkey ] || valkey
   [ "${1:-}" != --kubernetes ] || { seaweedfs; kubernetes; }
+  [ "${1:-}" != --kubernetes-site ] || kubernetes_site
   mariadb_version
 }
 
