@@ -22,7 +22,7 @@ pub(super) struct LabOptions {
 
 #[derive(Debug, Clone, clap::Subcommand)]
 enum LabVerb {
-    /// Start a lab: three supervisors, a router, and any combination of MariaDB, Redis and SeaweedFS
+    /// Start a lab: three supervisors, a router, and any combination of MariaDB, Redis, SeaweedFS and Triton
     Up {
         #[command(flatten)]
         options: Box<UpOptions>,
@@ -37,7 +37,7 @@ enum LabVerb {
     Status,
     /// Stop a lab
     Down(DownOptions),
-    /// Kill a process with SIGKILL: m1's server, s1, r1
+    /// Kill a process with SIGKILL: m1's server, s1, r1, registry, t1, sync1
     Kill {
         /// Which
         id: String,

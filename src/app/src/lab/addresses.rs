@@ -185,6 +185,18 @@ impl RedisPorts {
     }
 }
 
+/// The ports of a Triton server and its syncer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct TritonPorts {
+    pub(crate) id: String,
+    pub(crate) syncer_id: String,
+    pub(crate) http: u16,
+    pub(crate) grpc: u16,
+    pub(crate) metrics: u16,
+    /// The syncer's probes.
+    pub(crate) syncer: u16,
+}
+
 /// Every address of a lab is on this machine.
 pub(super) fn loopback(port: u16) -> String {
     format!("127.0.0.1:{port}")

@@ -124,7 +124,7 @@ pub(super) fn configure(dir: &LabDir, spec: &LabSpec, tls: TlsFiles) -> anyhow::
     let roles = spec
         .processes()
         .into_iter()
-        .filter(|(_, kind)| !matches!(kind, Kind::Redis | Kind::Weed(_)));
+        .filter(|(_, kind)| !matches!(kind, Kind::Redis | Kind::Weed(_) | Kind::Triton));
     Ok(Config {
         id: WORKER.to_owned(),
         tier: first.cluster.id.clone(),

@@ -39,6 +39,7 @@ pub(super) fn composition(spec: &LabSpec) -> Result<(), Problem> {
         return Err(Problem::usage(format!("two clusters are named `{name}`"), remedy));
     }
     let (what, remedy) = match (spec.mariadb, &spec.engines.filer_store) {
+        (0, _) if spec.registry => ("the model registry needs MariaDB", "leave out --mariadb 0"),
         (0, _) if !spec.clusters.is_empty() => (
             "--cluster names a MariaDB cluster, but --mariadb is 0",
             "use --redis-cluster or --seaweedfs-cluster",

@@ -186,6 +186,7 @@ impl<'a> Configs<'a> {
             }),
             server: quorate_router::ServerSide::default(),
             local_infile: true,
+            self_signed_tls: true,
             enrolment: None,
             redis: self.redis_sides(own)?,
             s3: self.s3_sides(own)?,

@@ -21,6 +21,7 @@ use super::configs::Configs;
 use super::dir::{LabDir, TOKEN, TOKENS};
 use super::inventory::replace_private;
 use super::options::UpOptions;
+use super::platform;
 use super::ports;
 use super::redis;
 use super::restore::{Restore, adopt, origin};
@@ -53,7 +54,8 @@ pub(crate) async fn create(
         _ => Some(check_programs().await?),
     };
     redis::check(options.redis, options.engines.redis_shards)?;
-    seaweedfs::check(options.seaweedfs)?;
+    seaweedfs::check(spec.seaweedfs)?;
+    platform::check(&spec)?;
     Box::pin(backup::check(dir, &spec)).await?;
     progress.stage("making certificates, secrets and configurations");
     dir.create()?;
@@ -75,6 +77,9 @@ pub(crate) async fn create(
             Kind::Redis => drop(tls(Role::Redis)?),
             Kind::Weed(_) => drop(tls(Role::Seaweedfs)?),
             Kind::Backup => write(dir, &id, &backup::configure(dir, &spec, tls(Role::Backup)?)?)?,
+            Kind::Registry => write(dir, &id, &platform::configure_registry(dir, &spec)?)?,
+            Kind::Triton => platform::create_repository(dir, &id)?,
+            Kind::Syncer => write(dir, &id, &platform::syncer_config(dir, &spec, &id)?)?,
         }
     }
     redis::configure(dir, &spec)?;
@@ -146,6 +151,7 @@ async fn make_template(dir: &LabDir, spec: &LabSpec, binaries: &Binaries) -> any
 /// A lab that exists keeps its id, nodes and, if they are free, ports.
 fn layout(dir: &LabDir, options: &UpOptions, restore: Option<&Restore>) -> anyhow::Result<LabSpec> {
     let before = LabSpec::load(dir)?;
+    let registry = options.registry || options.triton > 0;
     let mut spec = LabSpec {
         cluster: format!(
             "lab-{}",
@@ -157,9 +163,14 @@ fn layout(dir: &LabDir, options: &UpOptions, restore: Option<&Restore>) -> anyho
         routers: options.routers,
         redis: options.redis,
         redis_tls: options.redis_tls,
-        seaweedfs: options.seaweedfs,
+        seaweedfs: match options.seaweedfs {
+            0 if registry => seaweedfs::VOLUMES_MIN,
+            count => count,
+        },
         seaweedfs_tls: options.seaweedfs_tls,
         encrypt_content: options.encrypt_content,
+        registry,
+        triton: options.triton,
         engines: options.engines.clone(),
         restart: options.restart_delay,
         raft_profile: options.raft_profile,

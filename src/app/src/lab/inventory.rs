@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::addresses::Listener;
 use super::dir::LabDir;
 use super::process;
+use super::spec::REGISTRY;
 use crate::output::Problem;
 
 /// Version of the file's layout.
@@ -44,6 +45,30 @@ pub(crate) struct Inventory {
     /// The backup worker, if the lab has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) backup: Option<WorkerEntry>,
+    /// The model registry, the Triton servers and their syncers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) platform: Vec<PlatformEntry>,
+}
+
+/// A process of the inference platform.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct PlatformEntry {
+    pub(crate) id: String,
+    pub(crate) pid: Option<u32>,
+    /// Its base URL.
+    pub(crate) url: String,
+    /// `host:port` of Triton's gRPC API.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) grpc: Option<String>,
+    /// URL of its metrics.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) metrics: Option<String>,
+}
+
+impl PlatformEntry {
+    pub(crate) const fn is_triton(&self) -> bool {
+        self.grpc.is_some()
+    }
 }
 
 /// The backup worker.
@@ -246,6 +271,16 @@ impl Inventory {
     /// Base URLs of the supervisors' REST API.
     pub(crate) fn apis(&self) -> Vec<String> {
         self.supervisors.iter().map(|it| it.api.clone()).collect()
+    }
+
+    /// The model registry, if the lab has one.
+    pub(crate) fn registry(&self) -> Option<&PlatformEntry> {
+        self.platform.iter().find(|it| it.id == REGISTRY)
+    }
+
+    /// The registry's URLs, and the file with a token for it.
+    pub(crate) fn registry_access(&self) -> Option<(Vec<String>, PathBuf)> {
+        Some((vec![self.registry()?.url.clone()], self.token_file.clone()))
     }
 
     /// Processes that do not run now, servers aside.

@@ -26,6 +26,7 @@ mod form;
 pub(crate) mod inventory;
 mod logs;
 mod options;
+mod platform;
 mod play;
 mod ports;
 pub(crate) mod process;

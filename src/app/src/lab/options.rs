@@ -6,6 +6,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use quorate_model::UnixMillis;
 use quorate_supervisor::config::RaftProfile;
 
+use super::platform::TRITONS_MAX;
 use super::redis::REDIS_MAX;
 use super::seaweedfs::VOLUMES_MAX;
 use super::spec::{EngineOptions, MARIADB_MAX, RestartDelay};
@@ -40,6 +41,12 @@ pub(crate) struct UpOptions {
     /// The same for the content of objects, at gateways and volume servers
     #[arg(long, requires = "seaweedfs_tls")]
     pub(crate) encrypt_content: bool,
+    /// Run a model registry; adds --seaweedfs 3 if the lab has no SeaweedFS
+    #[arg(long)]
+    pub(crate) registry: bool,
+    /// How many Triton servers to run, each with a syncer: 0 to 4; implies --registry
+    #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u16).range(0..=i64::from(TRITONS_MAX)))]
+    pub(crate) triton: u16,
     #[command(flatten)]
     pub(crate) engines: EngineOptions,
     #[command(flatten)]

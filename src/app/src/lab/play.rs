@@ -123,6 +123,7 @@ fn pids(inventory: &Inventory, deed: Deed, id: &str) -> Result<Vec<u32>, Problem
     supervisors
         .chain(routers)
         .chain(inventory.backup.iter().map(|it| (&it.id, it.pid)))
+        .chain(inventory.platform.iter().map(|it| (&it.id, it.pid)))
         .find(|(name, _)| *name == id)
         .map(|(_, pid)| pid.into_iter().collect())
         .ok_or_else(|| Problem::usage(format!("there is no process `{id}` in this lab"), names(inventory)))
@@ -139,6 +140,7 @@ fn names(inventory: &Inventory) -> String {
         .chain(routers)
         .chain(servers)
         .chain(worker)
+        .chain(inventory.platform.iter().map(|it| it.id.as_str()))
         .collect();
     format!("there are: {}", all.join(", "))
 }

@@ -12,7 +12,14 @@ use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use super::dir::LabDir;
 
 /// Programs of servers, and what starts them.
-const SERVERS: [&str; 5] = ["mariadbd", "redis-server", "valkey-server", "weed", "setpriv"];
+const SERVERS: [&str; 6] = [
+    "mariadbd",
+    "redis-server",
+    "valkey-server",
+    "weed",
+    "tritonserver",
+    "setpriv",
+];
 
 /// A process of a lab.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -134,7 +141,7 @@ fn names_runner(words: &[String], dir: &LabDir) -> bool {
 
 fn names_role(words: &[String], dir: &LabDir) -> bool {
     let conf = within(&dir.conf_dir());
-    let is_role = |verb: &str| matches!(verb, "supervise" | "agent" | "route" | "serve");
+    let is_role = |verb: &str| matches!(verb, "supervise" | "agent" | "route" | "serve" | "sync");
     let keeps_server = words
         .windows(2)
         .any(|window| matches!(window, [engine, serve] if matches!(engine.as_str(), "redis" | "storage") && serve == "serve"));

@@ -68,6 +68,15 @@ pub(crate) fn print_addresses(console: Console, dir: &LabDir, inventory: &Invent
         let token = inventory.token_file.display();
         console.line(format_args!("look:    {api}/ in a browser, with the token in {token}"));
     }
+    if let Some(registry) = inventory.registry() {
+        console.line(format_args!(
+            "models:  {}/ in a browser, with the same token",
+            registry.url
+        ));
+    }
+    for triton in inventory.platform.iter().filter(|it| it.is_triton()) {
+        console.line(format_args!("infer:   {}/v2/models/NAME/infer", triton.url));
+    }
     console.line(format_args!("ask:     quorate --lab {} status", dir.path().display()));
     let nodes = inventory.mariadb.iter().map(|it| &it.id);
     if let Some(id) = nodes.chain(inventory.servers().map(|it| &it.id)).next() {
@@ -142,11 +151,16 @@ fn rows(inventory: &Inventory) -> Vec<Vec<(String, Tone)>> {
         .backup
         .iter()
         .map(|it| row(&it.id, it.pid, format!("backups in {}", it.repository)));
+    let platform = inventory.platform.iter().map(|it| match &it.grpc {
+        Some(grpc) => row(&it.id, it.pid, format!("{}  grpc {grpc}", it.url)),
+        None => row(&it.id, it.pid, it.url.clone()),
+    });
     supervisors
         .chain(nodes)
         .chain(routers)
         .chain(servers)
         .chain(worker)
+        .chain(platform)
         .collect()
 }
 

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use self::engines::{EngineOptions, RedisCluster};
 use self::layout::Layout;
 pub(crate) use super::addresses::{
-    LabCluster, ListenerKind, NodePorts, RedisPorts, RouterPorts, SupervisorPorts, WeedPorts, WeedRole,
+    LabCluster, ListenerKind, NodePorts, RedisPorts, RouterPorts, SupervisorPorts, TritonPorts, WeedPorts, WeedRole,
 };
 use super::dir::LabDir;
 use super::ports;
@@ -23,6 +23,8 @@ use crate::output::Problem;
 pub(crate) const MARIADB_MAX: u16 = 9;
 /// The id of the backup worker.
 pub(crate) const WORKER: &str = "b1";
+/// The id of the model registry.
+pub(crate) const REGISTRY: &str = "registry";
 
 /// When a process that died is started again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,6 +82,12 @@ pub(crate) struct LabSpec {
     /// Whether the content of objects has it too.
     #[serde(default)]
     pub(crate) encrypt_content: bool,
+    /// Whether it has a model registry.
+    #[serde(default)]
+    pub(crate) registry: bool,
+    /// How many Triton servers it has.
+    #[serde(default)]
+    pub(crate) triton: u16,
     #[serde(flatten)]
     pub(crate) engines: EngineOptions,
     /// When the dead are restarted.
@@ -119,6 +127,12 @@ pub(crate) enum Kind {
     Weed(WeedRole),
     /// `quorate backup serve`
     Backup,
+    /// `quorate model serve`
+    Registry,
+    /// `tritonserver`
+    Triton,
+    /// `quorate model sync`
+    Syncer,
 }
 
 impl LabSpec {
@@ -169,6 +183,16 @@ impl LabSpec {
     /// The address of the backup worker's metrics.
     pub(crate) fn worker_metrics(&self) -> Option<String> {
         Layout::of(self).worker_metrics
+    }
+
+    /// `host:port` of the model registry.
+    pub(crate) fn registry_address(&self) -> Option<String> {
+        Layout::of(self).registry
+    }
+
+    /// The Triton servers and their syncers.
+    pub(crate) fn triton_ports(&self) -> Vec<TritonPorts> {
+        Layout::of(self).tritons
     }
 
     /// The routers.
@@ -228,12 +252,15 @@ impl LabSpec {
         let routers = self.router_ports().into_iter().map(|it| (it.id, Kind::Router));
         let redis = self.redis_ports().into_iter().map(|it| (it.id, Kind::Redis));
         let weed = self.weed_ports().into_iter().map(|it| (it.id, Kind::Weed(it.role)));
+        let tritons = self.triton_ports().into_iter();
         supervisors
             .chain(agents)
             .chain(routers)
             .chain(redis)
             .chain(weed)
             .chain(self.backup.iter().map(|_| (WORKER.to_owned(), Kind::Backup)))
+            .chain(self.registry.then(|| (REGISTRY.to_owned(), Kind::Registry)))
+            .chain(tritons.flat_map(|it| [(it.id, Kind::Triton), (it.syncer_id, Kind::Syncer)]))
             .collect()
     }
 

@@ -14,7 +14,7 @@ use super::options::UpOptions;
 use super::restore::Restore;
 use super::seaweedfs::{self};
 use super::spec::LabSpec;
-use super::{backup, create, database, down, form, logs, show};
+use super::{backup, create, database, down, form, logs, platform, show};
 use crate::output::Progress;
 use crate::output::{Console, Exit, Problem};
 
@@ -109,6 +109,7 @@ pub(crate) async fn start(console: Console, dir: &LabDir, options: &UpOptions, u
         if let Some(restore) = &restore {
             restore.finish(console, dir, &mut progress).await?;
         }
+        platform::open(dir, &spec, limit, &mut progress).await?;
         backup::first_backup(dir, &spec, limit, &mut progress).await
     });
     let opened = tokio::select! {

@@ -2,15 +2,17 @@
 //!
 //! [`writers`] write through the router as any application would and note each outcome; [`account`] reads everything
 //! back from the new primary and compares. Where Redis is installed, one of its masters dies as well ([`redis`]),
-//! and where SeaweedFS is, one of its volume servers ([`seaweedfs`]).
+//! and where SeaweedFS is, one of its volume servers ([`seaweedfs`]). With `--model`, it shows the inference [`platform`] instead.
 
 mod account;
 mod bucket;
+mod inference;
+mod platform;
 mod redis;
 mod seaweedfs;
 mod writers;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -47,11 +49,17 @@ const REJOIN_MAX: Duration = Duration::from_secs(30);
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 /// How the demo runs.
-#[derive(Debug, Clone, Copy, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 pub(crate) struct DemoOptions {
     /// Tear everything down at the end; ends with 0 only if nothing was lost
     #[arg(long)]
     once: bool,
+    /// Show the inference platform with this Triton model directory, which needs a samples.json; repeat it to roll out further versions
+    #[arg(long, value_name = "DIR")]
+    model: Vec<PathBuf>,
+    /// Finally deploy this version, which must fail its checks and be rolled back
+    #[arg(long, value_name = "DIR", requires = "model")]
+    broken_model: Option<PathBuf>,
 }
 
 /// Shows a failover; in `dir` if one is named, else in a temporary folder that is deleted afterwards.
@@ -62,7 +70,10 @@ pub(crate) async fn demo(console: Console, dir: Option<&Path>, options: DemoOpti
         Path::to_path_buf,
     );
     let dir = LabDir::at(&path)?;
-    let outcome = perform(console, &dir, options).await;
+    let outcome = match options.model.first() {
+        Some(first) => Box::pin(platform::perform(console, &dir, first, &options)).await,
+        None => perform(console, &dir, &options).await,
+    };
     down::stop(&dir).await?;
     // A failed demo keeps its logs.
     if temporary && outcome.is_ok() {
@@ -71,7 +82,7 @@ pub(crate) async fn demo(console: Console, dir: Option<&Path>, options: DemoOpti
     outcome
 }
 
-async fn perform(console: Console, dir: &LabDir, options: DemoOptions) -> anyhow::Result<Exit> {
+async fn perform(console: Console, dir: &LabDir, options: &DemoOptions) -> anyhow::Result<Exit> {
     let servers = if lab_redis::check(redis::SERVERS, None).is_ok() {
         redis::SERVERS
     } else {
@@ -85,20 +96,9 @@ async fn perform(console: Console, dir: &LabDir, options: DemoOptions) -> anyhow
         dir.path().display()
     ));
     let up = UpOptions {
-        base_port: None,
-        cluster: Vec::new(),
-        mariadb: 3,
         redis: servers,
-        redis_tls: false,
         seaweedfs: volume_servers,
-        seaweedfs_tls: false,
-        encrypt_content: false,
-        engines: EngineOptions::default(),
-        backup: super::options::BackupOptions::default(),
-        routers: 1,
-        restart_delay: RestartDelay::After(Duration::from_secs(1)),
-        raft_profile: quorate_supervisor::config::RaftProfile::default(),
-        timeout: 180,
+        ..lab_options()
     };
     let runner = up::start(console, dir, &up, Until::WeEnd).await?;
     let failovers = async {
@@ -126,6 +126,28 @@ async fn perform(console: Console, dir: &LabDir, options: DemoOptions) -> anyhow
     } else {
         Exit::Failure
     })
+}
+
+/// A lab with MariaDB alone.
+fn lab_options() -> UpOptions {
+    UpOptions {
+        base_port: None,
+        cluster: Vec::new(),
+        mariadb: 3,
+        redis: 0,
+        redis_tls: false,
+        seaweedfs: 0,
+        seaweedfs_tls: false,
+        encrypt_content: false,
+        registry: false,
+        triton: 0,
+        engines: EngineOptions::default(),
+        backup: super::options::BackupOptions::default(),
+        routers: 1,
+        restart_delay: RestartDelay::After(Duration::from_secs(1)),
+        raft_profile: quorate_supervisor::config::RaftProfile::default(),
+        timeout: 180,
+    }
 }
 
 /// Writes, kills, writes on, counts.

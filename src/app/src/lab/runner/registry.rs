@@ -9,6 +9,7 @@ use crate::lab::dir::TOKEN;
 use crate::lab::inventory::{
     Accounts, Inventory, NodeEntry, RouterEntry, SeaweedEntry, ServerEntry, SupervisorEntry, WorkerEntry,
 };
+use crate::lab::platform;
 use crate::lab::process;
 use crate::lab::spec::{LabSpec, ListenerKind, RouterPorts, WORKER, WeedPorts, WeedRole};
 
@@ -65,6 +66,7 @@ impl Registry {
             routers: routers.collect(),
             redis: redis.collect(),
             seaweedfs: seaweedfs(spec),
+            platform: platform::entries(spec),
             backup: spec
                 .backup
                 .as_ref()
@@ -94,6 +96,9 @@ impl Registry {
             if router.id == event.id {
                 router.pid = event.pid;
             }
+        }
+        if let Some(entry) = self.inventory.platform.iter_mut().find(|it| it.id == event.id) {
+            entry.pid = event.pid;
         }
         if let Some(worker) = self.inventory.backup.as_mut().filter(|it| it.id == event.id) {
             worker.pid = event.pid;

@@ -17,6 +17,7 @@ use tokio_util::task::TaskTracker;
 use crate::lab::backup;
 use crate::lab::dir::LabDir;
 use crate::lab::logs::LogFile;
+use crate::lab::platform;
 use crate::lab::process;
 use crate::lab::redis;
 use crate::lab::seaweedfs;
@@ -157,7 +158,8 @@ impl Slot {
         match self.kind {
             Kind::Weed(role) => seaweedfs::ready(&self.dir, role, &self.id).await,
             Kind::Backup => backup::ready(&self.dir).await,
-            Kind::Supervisor | Kind::Agent | Kind::Router | Kind::Redis => {}
+            Kind::Registry => platform::wait_for_engines(&self.dir).await,
+            Kind::Supervisor | Kind::Agent | Kind::Router | Kind::Redis | Kind::Triton | Kind::Syncer => {}
         }
     }
 
@@ -169,6 +171,9 @@ impl Slot {
             Kind::Agent => self.own(&["agent"])?,
             Kind::Router => self.own(&["route"])?,
             Kind::Backup => self.own(&["backup", "serve"])?,
+            Kind::Registry => self.own(&["model", "serve"])?,
+            Kind::Triton => platform::triton_command(&self.dir, &self.id)?,
+            Kind::Syncer => self.own(&["model", "sync"])?,
         };
         command
             .stdin(Stdio::null())

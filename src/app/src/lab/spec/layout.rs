@@ -4,7 +4,8 @@
 
 use super::LabSpec;
 use crate::lab::addresses::{
-    Listener, ListenerKind, NodePorts, RedisPorts, RouterPorts, SupervisorPorts, WeedPorts, WeedRole, loopback,
+    Listener, ListenerKind, NodePorts, RedisPorts, RouterPorts, SupervisorPorts, TritonPorts, WeedPorts, WeedRole,
+    loopback,
 };
 
 const SUPERVISORS: u16 = 3;
@@ -22,6 +23,8 @@ pub(super) struct Layout {
     pub(super) redis: Vec<RedisPorts>,
     pub(super) weed: Vec<WeedPorts>,
     pub(super) worker_metrics: Option<String>,
+    pub(super) registry: Option<String>,
+    pub(super) tritons: Vec<TritonPorts>,
     pub(super) port_count: u16,
 }
 
@@ -101,6 +104,15 @@ impl Layout {
             redis,
             weed,
             worker_metrics: spec.backup.as_ref().map(|_| next.address()),
+            registry: spec.registry.then(|| next.address()),
+            tritons: Vec::from_iter((1..=spec.triton).map(|number| TritonPorts {
+                id: format!("t{number}"),
+                syncer_id: format!("sync{number}"),
+                http: next.port(),
+                grpc: next.port(),
+                metrics: next.port(),
+                syncer: next.port(),
+            })),
             port_count: next.0.wrapping_sub(spec.base_port),
         }
     }
@@ -146,6 +158,7 @@ mod tests {
             "cluster": "lab", "clusters": ["main", "billing"], "base_port": 17_000, "mariadb": 3, "routers": 2, "redis": 6,
             "seaweedfs": 4, "restart": "Never", "redis_replicated": true, "seaweedfs_clusters": ["a", "b"],
             "redis_clusters": [{"name": "a", "policy": "store"}, {"name": "b", "policy": "cache"}],
+            "registry": true, "triton": 2,
         });
         let layout = Layout::of(&serde_json::from_value(spec).unwrap());
         assert_eq!((layout.redis.len(), layout.weed.len()), (12, 22));
@@ -169,6 +182,10 @@ mod tests {
                 .into_iter()
                 .flat_map(|it| [it.address(), loopback(it.grpc), it.metrics]),
         );
+        all.extend(layout.registry);
+        for it in layout.tritons {
+            all.extend([it.http, it.grpc, it.metrics, it.syncer].map(loopback));
+        }
         all.sort();
         assert_eq!(all, Vec::from_iter((17_000..17_000 + layout.port_count).map(loopback)));
     }
