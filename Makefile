@@ -17,9 +17,12 @@ CARGO_TARGET_DIR ?= $(CURDIR)/target
 export CARGO_TARGET_DIR
 
 DEMO := $(CARGO_TARGET_DIR)/demo/quorate
+DEMO_MODELS := $(CARGO_TARGET_DIR)/demo/models
 # The program with the features that its dependencies have in the tests, so that none is compiled twice.
 AS_TESTED := --workspace --bin quorate --examples
 ONCE ?=
+# Not taken from the environment, where this name is common.
+MODEL :=
 ARGS ?=
 ROUNDS ?= 20
 SEED ?=
@@ -34,7 +37,7 @@ RELEASE ?= 419b4bb8
 SELECT = $(if $(ONLY),--only $(ONLY)) $(if $(TEST),--test $(TEST)) $(if $(SEED),--seed $(SEED)) $(if $(FRESH),--fresh) $(ARGS)
 IGNORED_LAB_TESTS = QUORATE_LAB_RAFT_PROFILE=tolerant $(CARGO) test --locked --workspace --test lab -- --ignored
 
-.PHONY: help setup demo check debian13 test test-upgrade test-valkey test-kubernetes soak bundle verify bench bench-router bench-redis bench-s3 bench-backup chaos compat compat-redis fuzz fix clean
+.PHONY: help setup demo demo-platform check debian13 test test-upgrade test-valkey test-kubernetes soak bundle verify bench bench-router bench-redis bench-s3 bench-backup chaos compat compat-redis fuzz fix clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -46,6 +49,15 @@ demo: setup ## Start all three engines, kill a server of each under load, and co
 	@[ -x "$(DEMO)" ] || echo "demo: first build, up to ten minutes on two cores; later runs take seconds"
 	@$(CARGO) build --locked --profile demo --package quorate
 	@"$(DEMO)" lab demo $(if $(ONCE),--once)
+
+demo-platform: ## Push and roll out a pretrained model on two Tritons, and fail over MariaDB, under inference load (MODEL=folder ONCE=1)
+	@scripts/setup.sh --triton
+	@scripts/install-triton.sh --onnx
+	@"$(HOME)/.cache/quorate-triton/bin/python" -B scripts/demo-model/prepare.py "$(DEMO_MODELS)" $(if $(MODEL),"$$MODEL")
+	@[ -x "$(DEMO)" ] || echo "demo: first build, up to ten minutes on two cores; later runs take seconds"
+	@$(CARGO) build --locked --profile demo --package quorate
+	@"$(DEMO)" lab demo --model "$(DEMO_MODELS)/first" --model "$(DEMO_MODELS)/second" \
+		--broken-model "$(DEMO_MODELS)/broken" $(if $(ONCE),--once)
 
 check: ## Format, lints and every test that needs no server (ONLY=clippy TEST=name)
 	@scripts/setup.sh --dev
@@ -79,7 +91,7 @@ verify: ## Everything, optimised, with fresh seeds; skips what passed on this tr
 	@scripts/setup.sh --dev
 	@$(CARGO) xtask verify $(SELECT)
 
-test-kubernetes: ## Install the bundle on a real three-node Kubernetes on this machine and take machines away (SUITES="tier engines gitops restore" ONLY=drain KEEP=1); needs root
+test-kubernetes: ## Install the bundle on a real three-node Kubernetes on this machine and take machines away (SUITES="tier engines gitops restore platform scheduling" ONLY=drain KEEP=1); needs root
 	@CARGO="$(CARGO)" chaos-tests/kubernetes/test.sh $(SUITES)
 
 soak: ## `make verify` and the runs that take hours: other server versions, compatibility suites, random faults, fuzzing
@@ -142,6 +154,7 @@ fix: ## Fix formatting and simple lints, and regenerate the reference pages and 
 	@$(CARGO) fmt --all
 	@$(CARGO) build --locked $(AS_TESTED)
 	@"$(CARGO_TARGET_DIR)/debug/quorate" gen docs/reference
+	@"$(CARGO_TARGET_DIR)/debug/quorate" manifests manifests/overlays/ai-platform >/dev/null
 	@"$(CARGO_TARGET_DIR)/debug/quorate" manifests manifests/overlays/three-node >/dev/null
 
 clean: ## Remove build output
