@@ -1,0 +1,12 @@
+//! The inference platform on real servers: the model registry, syncers and Triton, driven through the `quorate` binary.
+
+#![expect(clippy::unwrap_used, reason = "a test that cannot go on stops")]
+
+mod collector;
+mod harness;
+mod inference;
+mod registry;
+mod monitoring;
+mod prometheus;
+mod rollout;
+mod smoke;
