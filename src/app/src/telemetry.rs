@@ -1,11 +1,15 @@
-//! Logs: for people on a terminal, as JSON for machines.
+//! Logs: for people on a terminal, as JSON for machines. Optionally also traces.
+
+mod otlp;
 
 use std::io::{self, IsTerminal as _};
 
 use anyhow::Context as _;
-use tracing_subscriber::EnvFilter;
 use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
+use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::util::SubscriberInitExt as _;
+use tracing_subscriber::{EnvFilter, Layer as _};
 
 use crate::output::{Problem, escape};
 
@@ -34,6 +38,9 @@ pub(crate) struct LogOptions {
     /// Log format
     #[arg(long, value_enum, default_value_t)]
     log_format: LogFormat,
+    /// Send traces of failovers, jobs and rollouts to this OTLP/HTTP receiver
+    #[arg(long, env = "QUORATE_OTLP_ENDPOINT", value_name = "URL", hide_env_values = true)]
+    otlp_endpoint: Option<String>,
 }
 
 /// Keeps each event on one line, whatever its message and fields contain.
@@ -56,18 +63,33 @@ pub(crate) fn start(options: &LogOptions) -> anyhow::Result<()> {
         )
         .because(error)
     })?;
-    let log = tracing_subscriber::fmt()
-        .with_env_filter(filter)
+    let endpoint = options.otlp_endpoint.as_deref().filter(|text| !text.is_empty());
+    let endpoint = endpoint
+        .map(otlp::endpoint)
+        .transpose()
+        .map_err(|hint| Problem::usage("invalid --otlp-endpoint", hint))?;
+    let traces = endpoint.as_ref().map(otlp::tracer).transpose()?.map(|tracer| {
+        tracing_opentelemetry::layer()
+            .with_tracer(tracer)
+            .with_target(true)
+            .with_location(false)
+            .with_threads(false)
+            .with_tracked_inactivity(false)
+    });
+    // Traces do not depend on the log level.
+    let level = if traces.is_some() { "info" } else { "off" };
+    let filter = filter.add_directive(format!("{}={level}", otlp::TARGET).parse()?);
+    let log = tracing_subscriber::fmt::layer()
         // Reporting a failed write to stderr on stderr would panic, and an agent takes its server with it.
         .log_internal_errors(false)
         .with_writer(io::stderr);
-    match options.log_format {
+    let log = match options.log_format {
         LogFormat::Human => log
             .with_ansi(io::stderr().is_terminal())
             .fmt_fields(EscapedFields)
-            .try_init(),
-        LogFormat::Json => log.json().flatten_event(true).try_init(),
-    }
-    .map_err(anyhow::Error::from_boxed)
-    .context("starting the log")
+            .boxed(),
+        LogFormat::Json => log.json().flatten_event(true).boxed(),
+    };
+    let subscriber = tracing_subscriber::registry().with(traces).with(log).with(filter);
+    subscriber.try_init().context("starting the log")
 }

@@ -32,6 +32,7 @@ mod pods;
 mod run;
 mod stragglers;
 mod tier;
+mod traces;
 
 pub use config::Config;
 pub use error::Error;

@@ -241,7 +241,9 @@ fn start_clusters(config: &Config, environment: &Environment) -> Result<Lanes, E
             routers: cluster.routers,
         }
     });
-    Ok(Lanes::new(tier, declared.collect(), Arc::new(engines), Clock.now()))
+    let lanes = Lanes::new(tier, declared.collect(), Arc::new(engines), Clock.now());
+    crate::traces::start(environment, &lanes);
+    Ok(lanes)
 }
 
 /// Tells two declarations apart.
