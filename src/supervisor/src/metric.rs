@@ -45,6 +45,10 @@ fn describe_other_engines() {
         "quorate_redis_shards_unprotected",
         "Masters of a Redis Cluster without a replica that could take over"
     );
+    describe_gauge!(
+        "quorate_redis_replica_lag_bytes",
+        "Replication lag of the slowest replica of a Redis Cluster; NaN without a replica"
+    );
     describe_counter!(
         "quorate_redis_takeovers_total",
         "Masters of a Redis Cluster that were replaced"
@@ -313,6 +317,9 @@ pub(crate) fn redis(status: &quorate_api::rest::RedisStatus) {
     let unprotected = status.shards.iter().filter(|shard| shard.successor.is_none());
     gauge!("quorate_redis_slots_served", &cluster).set(status.served);
     gauge!("quorate_redis_shards_unprotected", &cluster).set(count(unprotected.count()));
+    #[expect(clippy::cast_precision_loss, reason = "a gauge needs no single bytes")]
+    let lag = status.vitals.lag.map_or(f64::NAN, |bytes| bytes as f64);
+    gauge!("quorate_redis_replica_lag_bytes", &cluster).set(lag);
     // The counters must exist before their first increase.
     redis_takeovers(&status.name, &[]);
 }

@@ -18,6 +18,22 @@ pub(super) fn run(context: &Context) -> anyhow::Result<Outcome> {
         let unknown = metrics(&text).filter(|name| !code.contains(&format!("\"{name}\"")));
         findings.extend(unknown.map(|name| format!("{FOLDER}/{file}: no supervisor has a metric `{name}`")));
     }
+    let mut exporters = String::new();
+    for component in [
+        "src/supervisor/src",
+        "src/agent/src",
+        "src/router/src",
+        "src/registry/src",
+    ] {
+        let files = source::files(&context.root().join(component), ".rs")?;
+        exporters.extend(files.into_iter().map(|file| file.text));
+    }
+    for file in ["platform.rules.yaml", "platform.dashboard.json"] {
+        let text = std::fs::read_to_string(folder.join(file))?;
+        let names = metrics(&text).map(|name| name.trim_end_matches("_sum").trim_end_matches("_count"));
+        let unknown = names.filter(|name| !exporters.contains(&format!("\"{name}\"")));
+        findings.extend(unknown.map(|name| format!("{FOLDER}/{file}: no component has a metric `{name}`")));
+    }
     let promtool = |args: &[&str]| {
         let mut command = Command::new("promtool");
         command.current_dir(&folder).args(args).stdin(Stdio::null());
@@ -26,6 +42,8 @@ pub(super) fn run(context: &Context) -> anyhow::Result<Outcome> {
     for args in [
         ["check", "rules", "quorate.rules.yaml"],
         ["test", "rules", "quorate.test.yaml"],
+        ["check", "rules", "platform.rules.yaml"],
+        ["test", "rules", "platform.test.yaml"],
     ] {
         if !context.run(promtool(&args))?.success() {
             findings.push(format!("`promtool {}` failed, see above", args.join(" ")));
@@ -36,7 +54,7 @@ pub(super) fn run(context: &Context) -> anyhow::Result<Outcome> {
 
 /// Every word that is the name of one of our metrics.
 fn metrics(text: &str) -> impl Iterator<Item = &str> {
-    let words = text.split(|letter: char| !(letter.is_ascii_lowercase() || letter == '_'));
+    let words = text.split(|letter: char| !(letter.is_ascii_alphanumeric() || letter == '_'));
     words.filter(|word| word.starts_with("quorate_"))
 }
 
