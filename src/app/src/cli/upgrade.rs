@@ -3,18 +3,19 @@
 //! `kubectl apply -k` starts all parts anew at once. Nothing is lost then either, but two parts that change at the same moment cannot help each
 //! other, and nobody stops when the first one does not come back.
 
-mod kubectl;
-mod preflight;
+pub(super) mod preflight;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use quorate_platform::COMPONENT;
+use quorate_platform::inspect::Readiness;
 use serde::Serialize;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
-use self::kubectl::Kubectl;
+use super::kubectl::Kubectl;
 use crate::manifests::{self, Answers, Backup};
 use crate::output::{Console, Exit, Problem, Progress};
 
@@ -35,24 +36,26 @@ pub(super) struct UpgradeOptions {
 
 /// Pods that are made from one template.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-struct Part {
+pub(super) struct Part {
     /// For example `statefulset/mariadb`.
     name: String,
     /// Its pods in the order in which they are started anew.
     pods: Vec<String>,
     /// What changes; nothing if it goes on as it is.
-    changes: Vec<String>,
+    pub(super) changes: Vec<String>,
     /// Of a database the last of them. It is made the primary beforehand: Kubernetes goes by number, and replicas shall come first.
     primary: Option<String>,
     #[serde(skip)]
-    object: Value,
+    pub(super) object: Value,
 }
 
 /// When a part's turn is. Supervisors first: they understand older agents and routers. Routers before databases, since they must understand
 /// the agents' doors. SeaweedFS's own order is masters, volumes, filers.
-fn turn(answers: &Answers, object: &Value) -> usize {
+pub(super) fn turn(answers: &Answers, object: &Value) -> usize {
     let name = object["metadata"]["name"].as_str().unwrap_or_default();
     match (object["kind"].as_str(), name) {
+        _ if object["metadata"]["labels"][COMPONENT] == "registry" => 8,
+        _ if !is_in_tier(object) => 9,
         (_, "supervisor") => 0,
         // The backup worker is a client of all the others.
         (Some("Deployment"), Backup::NAME) => 7,
@@ -65,6 +68,11 @@ fn turn(answers: &Answers, object: &Value) -> usize {
     }
 }
 
+/// Whether the object belongs to the data tier rather than the inference platform.
+pub(super) fn is_in_tier(object: &Value) -> bool {
+    object["metadata"]["labels"][COMPONENT].is_null()
+}
+
 pub(super) async fn run(console: Console, options: UpgradeOptions) -> anyhow::Result<Exit> {
     let answers = manifests::written(&options.dir)?;
     let kubectl = Kubectl::new(&answers.namespace);
@@ -73,7 +81,7 @@ pub(super) async fn run(console: Console, options: UpgradeOptions) -> anyhow::Re
         return Err(Problem::usage("the manifests are older than quorate.yaml", remedy).into());
     }
     let mut objects = kubectl.render(&options.dir).await?;
-    preflight::prepare(&kubectl, &mut objects).await?;
+    preflight::prepare(&kubectl, &answers, &mut objects).await?;
     let secrets = preflight::secrets(&kubectl, &options.dir, &answers).await?;
     let (mut sets, others): (Vec<Value>, Vec<Value>) = objects
         .into_iter()
@@ -86,6 +94,9 @@ pub(super) async fn run(console: Console, options: UpgradeOptions) -> anyhow::Re
     let changed = parts.iter().filter(|part| !part.changes.is_empty()).count();
     if !options.dry_run {
         whole(&kubectl, &parts).await?;
+        let (namespaces, others): (Vec<Value>, Vec<Value>) =
+            others.into_iter().partition(|it| it["kind"] == "Namespace");
+        kubectl.apply(&namespaces).await?;
         for secret in secrets {
             secret.apply().await?;
         }
@@ -117,13 +128,18 @@ pub(super) async fn run(console: Console, options: UpgradeOptions) -> anyhow::Re
     Ok(Exit::Ok)
 }
 
-async fn roll(console: Console, kubectl: &Kubectl, parts: &[Part], patience: Duration) -> anyhow::Result<()> {
+pub(super) async fn roll(
+    console: Console,
+    kubectl: &Kubectl,
+    parts: &[Part],
+    patience: Duration,
+) -> anyhow::Result<()> {
     let mut progress = Progress::new(console);
     for part in parts {
         let is_changed = !part.changes.is_empty();
         if let Some(primary) = &part.primary {
             // It may be refused, in a pause for instance. That only costs switchovers.
-            progress.milestone(match kubectl.switch_over(primary).await {
+            progress.milestone(match kubectl.switch_over(primary, "upgrade").await {
                 Ok(()) => format!("{primary} is the primary, so the replicas come first"),
                 Err(error) => format!("the primary hands over when its turn comes, since {error}"),
             });
@@ -132,7 +148,7 @@ async fn roll(console: Console, kubectl: &Kubectl, parts: &[Part], patience: Dur
             kubectl.apply(std::slice::from_ref(&part.object)).await?;
         }
         // Also for one that an earlier attempt has changed and not waited for.
-        until_new(kubectl, part, patience, &mut progress).await?;
+        until_new(&Kubectl::of(&part.object), part, patience, &mut progress).await?;
         if is_changed {
             progress.milestone(format!("{}: all pods are new and ready", part.name));
         }
@@ -142,10 +158,10 @@ async fn roll(console: Console, kubectl: &Kubectl, parts: &[Part], patience: Dur
 }
 
 /// What would become of a part.
-async fn part(kubectl: &Kubectl, answers: &Answers, object: Value) -> anyhow::Result<Part> {
+pub(super) async fn part(kubectl: &Kubectl, answers: &Answers, object: Value) -> anyhow::Result<Part> {
     let kind = object["kind"].as_str().unwrap_or_default().to_lowercase();
     let name = object["metadata"]["name"].as_str().unwrap_or_default().to_owned();
-    let (changes, restarts) = match kubectl.get(&kind, &name).await? {
+    let (changes, restarts) = match Kubectl::of(&object).get(&kind, &name).await? {
         None => (vec!["is new".to_owned()], false),
         Some(present) => {
             let next = kubectl.rehearse(&object).await?;
@@ -164,7 +180,7 @@ async fn part(kubectl: &Kubectl, answers: &Answers, object: Value) -> anyhow::Re
     Ok(Part {
         name: format!("{kind}/{name}"),
         pods,
-        primary: (restarts && answers.clusters.contains_key(&name)).then(|| format!("{name}-0")),
+        primary: (restarts && is_in_tier(&object) && answers.clusters.contains_key(&name)).then(|| format!("{name}-0")),
         changes,
         object,
     })
@@ -204,8 +220,8 @@ fn images(template: &Value) -> BTreeMap<&str, &str> {
 }
 
 /// Refuses to begin while anything is missing that no upgrade took away: the pods that are there may be the last ones.
-async fn whole(kubectl: &Kubectl, parts: &[Part]) -> anyhow::Result<()> {
-    for part in parts {
+pub(super) async fn whole(kubectl: &Kubectl, parts: &[Part]) -> anyhow::Result<()> {
+    for part in parts.iter().filter(|part| is_in_tier(&part.object)) {
         let (kind, name) = part.name.split_once('/').unwrap_or_default();
         let Some(present) = kubectl.get(kind, name).await? else {
             continue;
@@ -236,10 +252,7 @@ fn is_settled(set: &Value) -> bool {
 
 /// Whether every pod is made from the newest template and ready.
 fn is_new(set: &Value) -> bool {
-    is_settled(set)
-        && ["replicas", "readyReplicas", "availableReplicas"]
-            .into_iter()
-            .all(|field| count(set, field) == replicas(set))
+    Readiness::of(set).complete
 }
 
 /// Whether what Kubernetes says of the pods is about the newest template.

@@ -2,18 +2,23 @@
 
 use std::path::Path;
 
+use quorate_platform::COMPONENT;
 use serde_json::Value;
 
-use super::kubectl::Kubectl;
+use crate::cli::kubectl::Kubectl;
 use crate::cli::manifests::kubernetes;
 use crate::manifests::{Answers, Custody, PART_OF, custody};
 use crate::output::{Exit, Problem};
 
 /// Refuses a folder that does not fit what runs. If Helm has installed the tier, the objects become its own, or it would refuse them later.
-pub(super) async fn prepare(kubectl: &Kubectl, objects: &mut [Value]) -> anyhow::Result<()> {
-    let present = kubectl
+pub(in crate::cli) async fn prepare(kubectl: &Kubectl, answers: &Answers, objects: &mut [Value]) -> anyhow::Result<()> {
+    let mut present = kubectl
         .list("statefulsets,deployments", &format!("{PART_OF}=quorate"))
         .await?;
+    if let Some(platform) = &answers.platform {
+        let kubectl = Kubectl::new(&platform.namespace);
+        present.extend(kubectl.list("statefulsets,deployments", COMPONENT).await?);
+    }
     let secret = kubectl.get("secret", "quorate-supervisors").await?;
     for present in secret.iter().chain(&present) {
         if let Some((why, remedy)) = misfit(present, objects) {
