@@ -20,7 +20,7 @@ pub(crate) mod tests;
 pub(crate) use codec::{hex, sha256};
 pub use config::RepositoryConfig;
 pub use file::StoredFile;
-pub use key::generate_key;
+pub use key::{Key, generate_key};
 pub use lineage::Lineage;
 pub use manifest::{Kind, Manifest};
 pub use root::Repository;

@@ -25,8 +25,9 @@ pub fn generate_key() -> String {
     )
 }
 
+/// A key that encrypts and decrypts backups.
 #[derive(Clone)]
-pub(super) struct Key {
+pub struct Key {
     identity: Identity,
     recipient: Recipient,
 }
@@ -37,18 +38,22 @@ impl fmt::Debug for Key {
     }
 }
 
+fn invalid(origin: &str, problem: &str) -> Error {
+    let message =
+        format!("backup key {origin}: {problem}. Use the file that `quorate backup keygen` or age-keygen wrote");
+    Error::new(ErrorKind::Key, message)
+}
+
 impl Key {
-    pub(super) fn read(path: &Path) -> Result<Self> {
-        let fail = |problem: &str| {
-            Error::new(
-                ErrorKind::Key,
-                format!(
-                    "backup key {}: {problem}. Use the file that `quorate backup keygen` or age-keygen wrote",
-                    path.display()
-                ),
-            )
-        };
-        let text = std::fs::read_to_string(path).map_err(|error| fail(&error.to_string()))?;
+    /// Reads a key file.
+    pub fn read(path: &Path) -> Result<Self> {
+        let origin = path.display().to_string();
+        let text = std::fs::read_to_string(path).map_err(|error| invalid(&origin, &error.to_string()))?;
+        Self::parse(&origin, &text)
+    }
+
+    /// Parses the content of a key file. Errors name `origin`.
+    pub fn parse(origin: &str, text: &str) -> Result<Self> {
         let lines = text.trim_start_matches('\u{feff}').split(['\n', '\r']).map(str::trim);
         let mut lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
         match (lines.next().map(str::parse::<Identity>), lines.next()) {
@@ -56,15 +61,17 @@ impl Key {
                 recipient: identity.to_public(),
                 identity,
             }),
-            _ => Err(fail("expected exactly one valid AGE-SECRET-KEY-1... line")),
+            _ => Err(invalid(origin, "expected exactly one valid AGE-SECRET-KEY-1... line")),
         }
     }
 
-    pub(super) fn public(&self) -> String {
+    /// The public key.
+    pub fn public(&self) -> String {
         self.recipient.to_string()
     }
 
-    pub(super) fn encrypt<W: Write>(&self, output: W) -> io::Result<StreamWriter<W>> {
+    /// Encrypts what is written. The caller must call `finish`.
+    pub fn encrypt<W: Write>(&self, output: W) -> io::Result<StreamWriter<W>> {
         let recipient: &dyn age::Recipient = &self.recipient;
         age::Encryptor::with_recipients(once(recipient))
             .map_err(io::Error::other)?
