@@ -24,9 +24,11 @@ use crate::image;
 
 /// The version that everything in the bundle has.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
+/// The ready folders in `manifests/overlays`.
+const OVERLAYS: [&str; 2] = ["three-node", "ai-platform"];
 /// Taken over as they are, for people: from the repository to the bundle.
 const GUIDES: [(&str, &str); 8] = [
-    ("manifests/overlays/three-node", "overlays/three-node"),
+    ("manifests/node", "node"),
     ("manifests/examples", "examples"),
     ("manifests/argocd", "argocd"),
     ("docs", "docs"),
@@ -44,9 +46,9 @@ pub(crate) struct BundleOptions {
     /// Cargo profile; `quick` builds in half the time, and `tested` only links the unoptimised program of the tests again
     #[arg(long, default_value = "release")]
     profile: String,
-    /// Also fetch the third-party images, and list their digests in images/DIGESTS; needs a way to their registries
-    #[arg(long)]
-    with_images: bool,
+    /// Also fetch an overlay's third-party images, and list their digests in images/DIGESTS; needs a way to their registries
+    #[arg(long, value_name = "OVERLAY", num_args = 0..=1, default_missing_value = OVERLAYS[0], value_parser = OVERLAYS)]
+    with_images: Option<String>,
 }
 
 /// Builds the program and writes the bundle.
@@ -57,7 +59,7 @@ pub(crate) fn bundle(context: &Context, options: &BundleOptions) -> anyhow::Resu
     let work = tempfile::tempdir().context("making a folder for the bundle")?;
     let name = format!("quorate-{VERSION}");
     let dir = work.path().join(&name);
-    fill(context, &dir, &program, options.with_images)?;
+    fill(context, &dir, &program, options.with_images.as_deref())?;
     let output = options.output.clone();
     let output = output.unwrap_or_else(|| target.join(format!("{name}-{}.tar.gz", std::env::consts::ARCH)));
     let mut tar = Command::new("tar");
@@ -80,7 +82,7 @@ pub(crate) fn bundle(context: &Context, options: &BundleOptions) -> anyhow::Resu
 }
 
 /// Everything that goes into the archive.
-fn fill(context: &Context, dir: &Path, program: &[u8], with_images: bool) -> anyhow::Result<()> {
+fn fill(context: &Context, dir: &Path, program: &[u8], with_images: Option<&str>) -> anyhow::Result<()> {
     let root = context.root();
     put(&dir.join("quorate"), program, 0o755)?;
     let tag = format!("localhost/quorate:{VERSION}");
@@ -91,12 +93,11 @@ fn fill(context: &Context, dir: &Path, program: &[u8], with_images: bool) -> any
     for (from, to) in GUIDES {
         copy(&root.join(from), &dir.join(to))?;
     }
-    let overlay = dir.join("overlays/three-node");
-    if overlay.join("secrets").exists() {
-        bail!("manifests/overlays/three-node has a folder `secrets`, which would be given away; move it elsewhere");
+    for name in OVERLAYS {
+        add_overlay(root, dir, name)?;
     }
-    if with_images {
-        succeed(Command::new(dir.join("fetch-images")).arg(&overlay))?;
+    if let Some(overlay) = with_images {
+        succeed(Command::new(dir.join("fetch-images")).arg(dir.join("overlays").join(overlay)))?;
     }
     let parts = serde_json::to_vec_pretty(&parts::list(context)?)?;
     put(&dir.join("sbom.cdx.json"), &parts, 0o644)?;
@@ -106,6 +107,26 @@ fn fill(context: &Context, dir: &Path, program: &[u8], with_images: bool) -> any
         sums.push_str(&format!("{}  {name}\n", image::hex(&fs::read(&file)?)));
     }
     put(&dir.join("SHA256SUMS"), sums.as_bytes(), 0o644)
+}
+
+/// Copies an overlay, and lists its images in `images/NAME.txt`.
+fn add_overlay(root: &Path, dir: &Path, name: &str) -> anyhow::Result<()> {
+    let overlay = dir.join("overlays").join(name);
+    copy(&root.join("manifests/overlays").join(name), &overlay)?;
+    if let Some(secret) = ["secrets", "backup.key"].iter().find(|it| overlay.join(it).exists()) {
+        bail!("manifests/overlays/{name} has `{secret}`, which would be given away; move it elsewhere");
+    }
+    let listed = Command::new(dir.join("quorate"))
+        .args(["manifests", "--images"])
+        .arg(&overlay)
+        .output()?;
+    if !listed.status.success() {
+        bail!(
+            "listing the images of {name}: {}",
+            String::from_utf8_lossy(&listed.stderr)
+        );
+    }
+    put(&dir.join(format!("images/{name}.txt")), &listed.stdout, 0o644)
 }
 
 /// Writes a file and the folders above it.
