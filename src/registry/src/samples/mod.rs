@@ -1,0 +1,8 @@
+//! Sample requests: the `samples.json` of a version, which each pod runs before it serves that version.
+
+mod datatype;
+mod sample;
+#[cfg(test)]
+mod tests;
+
+pub use sample::{Sample, parse};
