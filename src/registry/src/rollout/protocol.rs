@@ -1,0 +1,126 @@
+//! The messages between a syncer and the registry. Both carry complete state, so either can be lost or repeated.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// Triton's errors can include a whole stack trace, and reports are stored in the pool's row.
+const DETAIL_CHARS_MAX: usize = 600;
+
+/// What a pod currently serves.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Report {
+    /// Whether Triton answers.
+    pub triton_up: bool,
+    /// Whether Triton serves some version of every ordered model.
+    pub ready: bool,
+    /// The version that answers requests, by model.
+    pub serving: BTreeMap<String, u64>,
+    /// Why the ordered version is not served, by model.
+    pub errors: BTreeMap<String, Failure>,
+    /// The pod's last finished trial.
+    pub trial: Option<TrialResult>,
+}
+
+/// What a pod should serve.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Orders {
+    /// The version to serve, or `None` to unload. A model that is not listed stays as it is, so an empty database
+    /// unloads nothing.
+    pub models: BTreeMap<String, Option<u64>>,
+    /// Present while it is this pod's turn in a rollout.
+    pub trial: Option<Trial>,
+}
+
+/// One pod's step of a rollout: download a version, check its samples, serve it and watch its error rate.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Trial {
+    /// The rollout's id.
+    pub rollout: u64,
+    /// The model's name.
+    pub model: String,
+    /// The candidate version.
+    pub version: u64,
+    /// The pod should stop at the next step and report.
+    pub cancelled: bool,
+}
+
+/// A finished trial.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TrialResult {
+    /// The rollout's id.
+    pub rollout: u64,
+    /// A pass becomes a failure if Triton goes down afterwards.
+    pub outcome: Outcome,
+}
+
+/// How a trial ended.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Outcome {
+    /// The pod serves the candidate.
+    Passed,
+    /// The pod returns to the stable version.
+    Failed(Failure),
+}
+
+/// Why a version is not served.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Failure {
+    /// The step that failed.
+    pub cause: Cause,
+    /// One line for the operator.
+    pub detail: String,
+}
+
+/// The kinds of [`Failure`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Cause {
+    /// The files could not be downloaded, verified or stored.
+    Download,
+    /// Triton refused to load the version.
+    Load,
+    /// A sample request failed or returned other values.
+    Sample,
+    /// Clients' requests failed more often than with the previous version.
+    ErrorRate,
+    /// Triton stopped answering.
+    Crash,
+    /// The pod stopped reporting.
+    PodLost,
+    /// An operator ended the rollout.
+    Cancelled,
+    /// A cause that a later release added.
+    #[serde(other)]
+    Other,
+}
+
+impl Failure {
+    /// Shortens `detail` to one line without control characters.
+    #[must_use]
+    pub fn new(cause: Cause, detail: impl fmt::Display) -> Self {
+        let detail: String = detail.to_string().chars().take(DETAIL_CHARS_MAX).collect();
+        let detail = detail.replace(char::is_control, " ").trim().to_owned();
+        Self { cause, detail }
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let summary = match self.cause {
+            Cause::Download => "download failed",
+            Cause::Load => "load failed",
+            Cause::Sample => "sample request failed",
+            Cause::ErrorRate => "error rate rose",
+            Cause::Crash => "Triton went down",
+            Cause::PodLost => "pod lost",
+            Cause::Cancelled => "cancelled",
+            Cause::Other => "failed",
+        };
+        write!(formatter, "{summary}: {}", self.detail)
+    }
+}
