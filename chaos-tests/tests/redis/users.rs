@@ -11,6 +11,7 @@ pub(crate) const CASES: &[Case] = &[
     ("s46_users_are_limited_to_their_prefixes", prefixes),
     ("s63_a_user_is_changed_and_deleted", changed),
     ("s63_a_new_password_holds_for_new_clients", password_set),
+    ("the_cache_port_accepts_its_password_during_an_outage", cache_login),
     ("s50_odd_transactions_and_scripts_get_true_errors", true_errors),
 ];
 
@@ -168,6 +169,32 @@ fn password_set(_: &World) -> Result<()> {
         client.must_fail("GET red:0", "NOAUTH")?;
         client.must("AUTH new", "OK")?;
         client.must("GET red:0", "red")?;
+    }
+    Ok(())
+}
+
+/// Scenario: Triton starts while Redis is down: the cache port accepts the router's own password, and no other.
+fn cache_login(_: &World) -> Result<()> {
+    let masters = Masters::start(3, &[])?;
+    let set_user =
+        |rules: &str| (0..3).try_for_each(|nth| masters.open(nth)?.must(&format!("ACL SETUSER own {rules}"), "OK"));
+    set_user("on >own-secret ~* +@all")?;
+    let password = tempfile::NamedTempFile::new()?;
+    std::fs::write(password.path(), "own-secret\n")?;
+    let router = Router::start(&binary()?, &masters.addresses, |side| {
+        side.user = Some("own".to_owned());
+        side.password_file = Some(password.path().to_owned());
+    })?;
+    set_user("off")?;
+    until("a live server's refusal", || {
+        Ok(Connection::open(&router.cache)?
+            .must_fail("AUTH own own-secret", "WRONGPASS")
+            .is_ok())
+    })?;
+    drop(masters);
+    log_in(&router.cache, "own")?.must("PING triton", "triton")?;
+    for command in ["AUTH own other", "AUTH own-secret"] {
+        Connection::open(&router.cache)?.must_fail(command, "CLUSTERDOWN")?;
     }
     Ok(())
 }

@@ -7,12 +7,14 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use quorate_api::redis::RedisTls;
 use quorate_redis::{Account, AskError, Client, Tls};
+use subtle::ConstantTimeEq as _;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use zeroize::Zeroizing;
 
 use super::cluster::Cluster;
+use super::dial::Login;
 use crate::Error;
 use crate::config::RedisSide;
 
@@ -80,6 +82,16 @@ impl Access {
             tls,
             source,
         })
+    }
+
+    /// Whether `login` has the router's own user and password.
+    pub(crate) fn is_own(&self, login: &Login) -> bool {
+        let (Some(own), Some(given)) = (&self.source.password, &login.password) else {
+            return false;
+        };
+        let user = self.source.user.as_deref().unwrap_or("default");
+        let own = own.trim_end_matches(['\r', '\n']).as_bytes();
+        login.user.as_deref().unwrap_or(b"default") == user.as_bytes() && bool::from(own.ct_eq(given.as_slice()))
     }
 
     /// As [`Access::load`], if anything differs from this one.

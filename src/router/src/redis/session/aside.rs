@@ -6,8 +6,8 @@ use bytes::Bytes;
 use tokio::time::timeout;
 use zeroize::Zeroizing;
 
-use super::Session;
 use super::local::wrong_number;
+use super::{Manner, Session};
 use crate::redis::commands::{Special, lowered};
 use crate::redis::dial::{Alone, Login, Lost};
 use crate::redis::wire::compose::{OK, Protocol, error};
@@ -22,7 +22,8 @@ const BUSY_MAX: Duration = Duration::from_secs(3);
 impl Session {
     /// Does it, and answers. An error: the client has left.
     pub(super) async fn aside(&mut self, request: Request) -> Result<(), ()> {
-        if self.hub.cluster.commands().is_none() {
+        let is_cache_login = matches!(self.manner, Manner::Cache { .. }) && request.says(0, "auth");
+        if self.hub.cluster.commands().is_none() && !is_cache_login {
             if self.wait_for_cluster().await {
                 self.next = Some(request);
             } else {
@@ -141,6 +142,19 @@ impl Session {
     async fn log_in(&mut self, login: Login) -> Result<(), Bytes> {
         // A password may have been changed since it was checked.
         if login == self.hub.login && login.password.is_none() {
+            return Ok(());
+        }
+        // Triton exits if its cache refuses AUTH, so an outage must not fail a password that the router can check itself.
+        if let Manner::Cache { wait, .. } = self.manner
+            && self.hub.cluster.access().is_own(&login)
+        {
+            if let Some(node) = self.hub.node(&self.anybody()) {
+                let opened = Alone::open(self.hub.cluster.tls().as_ref(), &node, &login, wait.min(LOGIN_MAX)).await;
+                if let Err(Lost::Refused(reason)) = opened {
+                    return Err(error(&reason));
+                }
+            }
+            self.hub = self.hubs.of(&login);
             return Ok(());
         }
         let until = self.until(self.hub.clock.now());
