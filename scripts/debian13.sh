@@ -97,13 +97,15 @@ test_program() { # test_program NAME: builds it and prints its path
 }
 
 run_tests() {
-  local lab backup
+  local lab backup router
   "$CARGO" build --locked --workspace --bin quorate --examples
   lab=$(test_program lab)
   backup=$(test_program backup)
+  router=$(test_program router)
   as_parent "$ROOT" mariadbd --version
   as_parent "$ROOT" "$TARGET/debug/quorate" lab demo --once
   as_parent "$ROOT" "$lab" --exact --test-threads 1 "${TESTS[@]}"
+  as_parent "$ROOT" "$router" the_stock_client_gets_tls_on_every_port
   as_parent "$ROOT" "$backup" --test-threads 1 "${BACKUP_TESTS[@]}"
   "$lab" --exact --ignored mixed::a_tier_is_upgraded_node_by_node_under_load_and_loses_nothing
 }

@@ -82,9 +82,12 @@ pub struct Config {
     /// JSON file `{"user": "password"}` for `ed25519` accounts. Other users must not have access. Reloaded when it changes.
     #[serde(default)]
     pub credentials_file: Option<PathBuf>,
-    /// TLS towards clients; none unless set.
+    /// Your certificate for MySQL and Redis clients.
     #[serde(default)]
     pub client_tls: Option<ClientTls>,
+    /// Without `client_tls`, offer MySQL clients TLS with a self-signed certificate. MariaDB's clients require TLS from 11.4. True unless set.
+    #[serde(default = "yes", skip_serializing_if = "Clone::clone")]
+    pub self_signed_tls: bool,
     /// Settings for connections to servers.
     #[serde(default)]
     pub server: ServerSide,

@@ -283,6 +283,10 @@ impl Parts {
 
     /// The listeners for applications.
     pub(crate) fn start_mysql(&self, files: ClientFiles, sockets: impl Iterator<Item = (Port, TcpListener)>) {
+        let tls = files.tunnel_tls.clone();
+        if let Some(tls) = &tls {
+            self.tasks.spawn(tls.clone().keep_fresh(self.stop.clone()));
+        }
         let split = self.start_split(files);
         let room = Arc::new(Room::default());
         let balance = Arc::new(Balance::default());
@@ -306,6 +310,8 @@ impl Parts {
                 metrics: self.metrics.clone(),
                 clock: self.clock,
                 dials: dials(),
+                tls: tls.clone(),
+                accounts: self.accounts.get().cloned(),
                 stopping: self.stopping.clone(),
                 stopped: self.stopped.clone(),
                 config: self.config.clone(),

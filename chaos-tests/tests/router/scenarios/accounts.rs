@@ -21,6 +21,7 @@ pub(super) const CASES: &[Case] = &[
     ("s71_a_role_ends_with_its_session", s71_roles),
     ("s71_refusals_read_as_the_servers_own", s71_refusals),
     ("s71_compression_and_tls_by_the_command_line_client", s71_client),
+    ("the_stock_client_gets_tls_on_every_port", stock_client),
 ];
 
 /// The error of a login that must fail.
@@ -363,6 +364,41 @@ fn says(login: &Login, extra: &[&str]) -> Result<String> {
             .replace(&login.address, "there")
             .replace(port, "port")
     ))
+}
+
+/// Scenario: MariaDB's client connects to each port with default options and gets TLS, which it requires from 11.4.
+fn stock_client(world: &World) -> Result<()> {
+    let router = world.router("r1")?;
+    world.make(&[])?;
+    // Larger than a TLS record in both directions.
+    let sql = format!("SELECT '{}'; status", "x".repeat(50_000));
+    for address in [&router.tunnel, &router.ro, &router.rw] {
+        let login = World::login(address);
+        let (_, port) = address.rsplit_once(':').context("no port")?;
+        let run = |password: &str, options: &[&str]| {
+            let mut client = Command::new("mariadb");
+            client.args(["--no-defaults", "-N", "-P", port, "-u", &login.user, "-e", &sql]);
+            client.arg(format!("-p{password}")).args(options).arg("compat").output()
+        };
+        // The client takes 127.1 for a remote host, and verifies the certificate. The last options cause an authentication switch.
+        for options in [
+            &["-h127.0.0.1"][..],
+            &["-h127.1"],
+            &["-h127.1", "--default-auth=client_ed25519"],
+        ] {
+            let output = run(&login.password, options)?;
+            let (rows, error) = (String::from_utf8(output.stdout)?, String::from_utf8(output.stderr)?);
+            let status = rows.trim_start_matches('x');
+            ensure!(
+                status.contains("Cipher in use is"),
+                "{address} {options:?}: {error}{status}"
+            );
+            ensure!(rows.len() - status.len() == 50_000);
+        }
+        let error = String::from_utf8(run("wrong", &["-h127.0.0.1"])?.stderr)?;
+        ensure!(error.contains("ERROR 1045"), "{address}: {error}");
+    }
+    Ok(())
 }
 
 fn s71_client(world: &World) -> Result<()> {

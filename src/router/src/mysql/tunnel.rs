@@ -17,16 +17,21 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;
+use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::{Live, ProxyProtocol, ReadPrimary};
 use crate::core::balance::{Balance, Share};
+use crate::core::client_tls::ClientTls;
 use crate::core::connections::{Connections, Seat};
 use crate::core::hold::{Hold, Ticket};
 use crate::core::listener::{Port, Slot};
 use crate::core::metrics::{Metrics, Refused};
 use crate::core::route::{Access, Route, seconds};
+use crate::mysql::auth::accounts::Accounts;
+use crate::mysql::auth::pattern::Origin;
 use crate::mysql::auth::proxy_protocol::{Proxies, announcement};
+use crate::mysql::auth::tunnel_tls::{self, Upgrade};
 use crate::mysql::door::{DoorStream, Visitor};
 use crate::mysql::refusal::{Code, packet};
 use crate::mysql::relay::{Closed, relay};
@@ -59,6 +64,10 @@ pub(crate) struct Tunnel {
     pub(crate) config: Live,
     /// Who puts a PROXY header before everything else; nobody on `tunnel`.
     pub(crate) proxies: Proxies,
+    /// Offered to clients, and terminated here.
+    pub(crate) tls: Option<Arc<ClientTls>>,
+    /// For the proof of a self-signed certificate; none without `service`.
+    pub(crate) accounts: Option<Accounts>,
 }
 
 /// A passed door, with everything that counts it.
@@ -107,7 +116,7 @@ impl Tunnel {
         match passage {
             Ok(passage) => {
                 let announcement = self.announcement(origin, local);
-                self.carry(&mut client, passage, &announcement).await;
+                self.carry(&mut client, passage, &announcement, origin).await;
             }
             Err(refusal) => {
                 self.metrics.refused(refusal.limit);
@@ -216,18 +225,37 @@ impl Tunnel {
 
     /// Relays until something ends it. The server's side is dropped at once, then the seat, so that an ended epoch is
     /// drained without waiting for the client.
-    async fn carry(&self, client: &mut TcpStream, passage: Passage, announcement: &[u8]) {
+    async fn carry(&self, client: &mut TcpStream, passage: Passage, announcement: &[u8], from: SocketAddr) {
         let Passage {
             mut server,
             _share,
             seat,
         } = passage;
+        let mut encrypted: Option<Box<TlsStream<&mut TcpStream>>> = None;
         let carrying = async {
             if !announcement.is_empty() {
                 server.write_all(announcement).await?;
                 server.flush().await?;
             }
-            relay(client, &mut server, &self.metrics.bytes_up, &self.metrics.bytes_down).await
+            let (up, down) = (&self.metrics.bytes_up, &self.metrics.bytes_down);
+            if let Some(tls) = &self.tls
+                && let Some(hello) = Box::pin(tunnel_tls::offer(client, &mut server, up, down)).await?
+            {
+                let upgrade = Upgrade {
+                    tls,
+                    accounts: self.accounts.as_ref(),
+                    origin: if announcement.is_empty() {
+                        Origin::socket()
+                    } else {
+                        Origin::address(from.ip())
+                    },
+                    hello,
+                };
+                let limit = self.config.load().limits.handshake();
+                let stream = timeout(limit, Box::pin(upgrade.log_in(client, &mut server))).await??;
+                return relay(encrypted.insert(stream), &mut server, up, down).await;
+            }
+            relay(client, &mut server, up, down).await
         };
         let closed = tokio::select! {
             biased;
@@ -245,6 +273,10 @@ impl Tunnel {
         }
         drop(server);
         drop(seat);
+        if let Some(mut stream) = encrypted {
+            // Without close_notify, clients report a TLS error instead of a lost connection.
+            let _ = timeout(LINGER, stream.shutdown()).await;
+        }
     }
 
     /// What a server is told of its client.

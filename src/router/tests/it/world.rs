@@ -112,6 +112,7 @@ impl World {
             client_tls: None,
             server: ServerSide::default(),
             local_infile: true,
+            self_signed_tls: true,
             mariadb: true,
             redis: quorate_router::OneOrMany::default(),
             s3: quorate_router::OneOrMany::default(),

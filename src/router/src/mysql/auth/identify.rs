@@ -183,7 +183,8 @@ async fn attempt<S: AsyncRead + AsyncWrite + Unpin>(
             let (scramble, answer) = match answers.native.take() {
                 Some(given) => given,
                 None => {
-                    let scramble = scramble();
+                    // As at a server: the client keeps this one for the certificate proof and for COM_CHANGE_USER.
+                    let scramble = *claim.scramble;
                     (
                         scramble,
                         ask(packets, native::PLUGIN, &closed(&scramble), patience).await?,

@@ -37,6 +37,7 @@ pub(crate) mod server_error;
 pub(crate) mod service;
 pub(crate) mod stream;
 pub(crate) mod switch;
+pub(crate) mod tunnel_tls;
 mod withheld;
 
 #[cfg(test)]

@@ -60,6 +60,15 @@ impl Secret {
         Ok(Zeroizing::new(answer))
     }
 
+    /// The hash or public key that the server stores for a client who logged in with this secret.
+    pub(crate) fn stored_hash(&self) -> Option<Vec<u8>> {
+        match self {
+            Self::Empty => None,
+            Self::Native(stage1) => Some(native::stage2(stage1).to_vec()),
+            Self::Password(password) => Some(ed25519::public_key(password).to_vec()),
+        }
+    }
+
     /// Equal for equal secrets, and of no use to anybody else.
     pub(crate) fn identity(&self) -> Box<[u8]> {
         let mut hash = Sha256::new();

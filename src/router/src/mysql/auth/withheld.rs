@@ -33,7 +33,7 @@ pub(super) struct Withheld {
 }
 
 impl Verifier {
-    fn accepts(&self, Proof { scramble, answer }: &Proof) -> bool {
+    pub(super) fn accepts(&self, Proof { scramble, answer }: &Proof) -> bool {
         let (scramble, answer) = (scramble.as_slice(), answer.as_slice());
         match self {
             Self::Native(hash) => {

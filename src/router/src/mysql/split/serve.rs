@@ -182,7 +182,10 @@ impl Session {
         }
         self.begin_anew();
         let mut out = BytesMut::new();
+        let tls = self.split.front.tls.as_ref().filter(|_| self.client.stream.is_tls());
+        let proof = tls.and_then(|tls| tls.proof(&self.login.secret.stored_hash()?, &self.scramble));
         let ok = OkFields {
+            info: proof.as_deref().unwrap_or_default(),
             status: self.state.status,
             ..OkFields::default()
         };

@@ -63,6 +63,8 @@ pub(crate) struct Around<'a> {
 #[derive(Debug)]
 pub(crate) struct ClientFiles {
     tls: Option<Arc<ClientTls>>,
+    /// For tunnels. They accept plain text, so they request no client certificate either.
+    pub(crate) tunnel_tls: Option<Arc<ClientTls>>,
     credentials: Option<Credentials>,
 }
 
@@ -76,10 +78,23 @@ impl ClientFiles {
             field: field.to_owned(),
             problem: problem.to_string(),
         };
-        let tls = config.client_tls.as_ref().map(ClientTls::load).transpose();
+        let (tls, tunnel_tls) = match config.client_tls.clone() {
+            Some(mut files) => {
+                let tls = ClientTls::load(&files).map_err(|error| wrong("client_tls", &error))?;
+                files.ca = None;
+                let tunnel = ClientTls::load(&files).map_err(|error| wrong("client_tls", &error))?;
+                (Some(Arc::new(tls)), Some(Arc::new(tunnel)))
+            }
+            None if config.self_signed_tls => {
+                let tls = Arc::new(ClientTls::self_signed().map_err(|error| wrong("self_signed_tls", &*error))?);
+                (Some(tls.clone()), Some(tls))
+            }
+            None => (None, None),
+        };
         let credentials = config.credentials_file.as_deref().map(Credentials::open).transpose();
         Ok(Self {
-            tls: tls.map_err(|error| wrong("client_tls", &error))?.map(Arc::new),
+            tls,
+            tunnel_tls,
             credentials: credentials.map_err(|error| wrong("credentials_file", &error))?,
         })
     }
