@@ -124,11 +124,11 @@ pub(super) fn inject(console: Console, options: &InjectOptions) -> anyhow::Resul
         let shown = options.filename.display();
         Problem::usage(format!("cannot read `{shown}`"), "check the file given to --filename").because(error)
     })?;
-    console.verbatim(&manifests::inject(
-        &options.manifests,
-        options.cluster.as_deref(),
-        &text,
-    )?);
+    let (injected, warnings) = manifests::inject(&options.manifests, options.cluster.as_deref(), &text)?;
+    console.verbatim(&injected);
+    for warning in warnings {
+        console.remark(format_args!("warning: {warning}"));
+    }
     if manifests::written(&options.manifests)?.secrets == Custody::Cluster {
         console.remark(format_args!(
             "once for each namespace: quorate secrets share {} NAMESPACE",

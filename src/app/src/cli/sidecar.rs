@@ -1,15 +1,18 @@
-//! `sidecar`: the hooks of a router's container, whose image has no shell.
+//! `sidecar`: hooks and entrypoints of sidecar containers, whose images may have no shell.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::Ipv4Addr;
+use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::redis_modules::Modules;
 use crate::manifests::ADMIN;
 use crate::output::Exit;
 
@@ -21,7 +24,7 @@ const QUIET: Duration = Duration::from_secs(3);
 /// Within this time every node's kube-proxy knows that a pod leaves its Services.
 const ENDPOINTS_LAG: Duration = Duration::from_secs(3);
 
-#[derive(Debug, Clone, Copy, clap::Subcommand)]
+#[derive(Debug, Clone, clap::Subcommand)]
 pub(super) enum Hook {
     /// Wait until the router accepts connections
     #[command(name = "await-router")]
@@ -32,6 +35,14 @@ pub(super) enum Hook {
     /// Wait until Services send no new connections here
     #[command(name = "await-service")]
     Service,
+    /// Run the backup worker's scratch Redis server
+    RedisServer {
+        #[command(flatten)]
+        modules: Modules,
+        /// The arguments of redis-server
+        #[arg(last = true)]
+        arguments: Vec<String>,
+    },
 }
 
 pub(super) async fn run(hook: Hook) -> anyhow::Result<Exit> {
@@ -59,6 +70,13 @@ pub(super) async fn run(hook: Hook) -> anyhow::Result<Exit> {
             }
         }
         Hook::Service => sleep(ENDPOINTS_LAG).await,
+        Hook::RedisServer { modules, arguments } => {
+            let error = Command::new("redis-server")
+                .args(arguments)
+                .args(modules.arguments()?)
+                .exec();
+            return Err(error).context("starting redis-server");
+        }
     }
     Ok(Exit::Ok)
 }

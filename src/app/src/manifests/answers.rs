@@ -4,10 +4,14 @@ mod backup;
 mod check;
 mod composition;
 mod engines;
+mod response_cache;
+mod tuning;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use quorate_platform::Platform;
+use quorate_platform::placement::{Placement, Resources};
 use quorate_router::OneOrMany;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -50,8 +54,20 @@ pub(crate) struct Answers {
     /// Backups of all clusters; none unless set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) backup: Option<Backup>,
+    /// Triton, the model registry and optional site components; none unless set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) platform: Option<Platform>,
     /// The disk of each supervisor.
     pub(crate) supervisor_disk: Disk,
+    /// Node selector, tolerations and resources of the supervisors.
+    #[serde(skip_serializing_if = "Placement::is_empty")]
+    pub(crate) supervisor_pod: Placement,
+    /// Node selector, tolerations and resources of the routers behind Services.
+    #[serde(skip_serializing_if = "Placement::is_empty")]
+    pub(crate) router_pod: Placement,
+    /// Requests and limits of sidecars.
+    #[serde(skip_serializing_if = "Resources::is_empty")]
+    pub(crate) sidecar_resources: Resources,
     /// Routers behind the Services `NAME-rw` and `NAME-ro`, for applications without a sidecar. 0: none.
     pub(crate) routers: u32,
     /// Service accounts whose pods may have a router beside them: `NAMESPACE/NAME`, or `NAMESPACE/*`.
@@ -109,6 +125,12 @@ pub(crate) struct Database {
     pub(crate) memory_mib: u32,
     /// The disk of each pod.
     pub(crate) disk: Disk,
+    /// Node selector, tolerations and resources of the pods.
+    #[serde(skip_serializing_if = "Placement::is_empty")]
+    pub(crate) pod: Placement,
+    /// Server options, such as `max_connections: 1000`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) settings: BTreeMap<String, String>,
 }
 
 /// A persistent volume.
@@ -133,11 +155,15 @@ impl Default for Answers {
             redis: OneOrMany::default(),
             seaweedfs: OneOrMany::default(),
             backup: None,
+            platform: None,
             renew_certificates: false,
             secrets: Custody::Folder,
             cert_manager: None,
             sidecar: Sidecar::Native,
             supervisor_disk: Disk::default(),
+            supervisor_pod: Placement::default(),
+            router_pod: Placement::default(),
+            sidecar_resources: Resources::default(),
             routers: 2,
             applications: vec!["default/*".to_owned()],
         }
@@ -150,6 +176,8 @@ impl Default for Database {
             image: "mariadb:10.11".to_owned(),
             nodes: 3,
             memory_mib: 4096,
+            pod: Placement::default(),
+            settings: BTreeMap::new(),
             disk: Disk {
                 size: "100Gi".to_owned(),
                 storage_class: None,
@@ -181,6 +209,7 @@ impl Answers {
         databases
             .chain(self.redis.iter().map(|it| it.image.as_str()))
             .chain(self.seaweedfs.iter().map(|it| it.image.as_str()))
+            .chain(self.platform.iter().flat_map(Platform::images))
             .chain([self.image.as_str()])
             .collect()
     }
@@ -239,6 +268,7 @@ pub(crate) fn warnings(dir: &Path) -> anyhow::Result<Vec<String>> {
     let files = files
         .chain(answers.redis.iter().map(|it| it.secret_file(redis::PASSWORD)))
         .chain(answers.seaweedfs.iter().flat_map(of_store))
+        .chain(super::platform::secrets::originals(&answers))
         .chain([format!("secrets/{ADMIN_TOKEN}")])
         .map(|name| dir.join(name))
         .filter(|path| path.exists());
@@ -262,6 +292,7 @@ fn read(dir: &Path) -> anyhow::Result<(Answers, Vec<String>)> {
         match key.as_str() {
             "redis" => answers.redis.push(Redis::default()),
             "seaweedfs" => answers.seaweedfs.push(Seaweedfs::default()),
+            "platform" => answers.platform = Some(Platform::default()),
             "backup" => {
                 let remedy = "set `claim` or `s3` below it, or remove the line";
                 return Err(Problem::usage(format!("{FILE}: backup has no value"), remedy).into());
@@ -277,6 +308,7 @@ fn read(dir: &Path) -> anyhow::Result<(Answers, Vec<String>)> {
             "{FILE}: `{key}:` without a value installs it with the defaults. Write `{key}: {{}}` to confirm, or remove the line"
         ));
     }
+    super::platform::settings::resolve(&mut answers)?;
     answers.check()?;
     Ok((answers, warnings))
 }

@@ -16,7 +16,8 @@ use super::objects::{
     MYSQL, SETTINGS, container_security, digest, labels, network_policy, on_gpu_nodes, pod_security, probe,
     secrets_volume, selector,
 };
-use super::routers;
+use super::placement::place;
+use super::{redis, routers};
 
 /// Not below `/etc/quorate`, where routers mount a read-only Secret.
 const CONFIG: &str = "/etc/quorate-backup";
@@ -72,7 +73,7 @@ fn pod(answers: &Answers, backup: &Backup) -> Value {
         add_router(&mut pod, answers, index, group);
     }
     add_redis(&mut pod, answers);
-    pod
+    place(pod, &backup.pod)
 }
 
 /// A pod that runs `quorate ARGUMENTS --config backup.yaml` in `image`, with access to the repository.
@@ -180,15 +181,27 @@ fn add_redis(pod: &mut Value, answers: &Answers) {
     let Some(first) = answers.redis.first() else { return };
     let memory_mib = answers.redis.iter().map(|it| it.memory_mib).fold(64, u32::max);
     mount(pod, REDIS_DIR, json!({"name": "redis", "emptyDir": {}}));
+    let mut command = vec![
+        format!("{PROGRAM}/quorate"),
+        "sidecar".to_owned(),
+        "redis-server".to_owned(),
+    ];
+    command.extend(
+        answers
+            .redis
+            .iter()
+            .any(|it| it.modules)
+            .then(|| redis::MODULES.to_owned()),
+    );
     let server = json!({
-        "name": "redis", "image": first.image,
-        "command": [
-            "redis-server", "--port", "0", "--unixsocket", format!("{REDIS_DIR}/redis.sock"), "--unixsocketperm", "770",
+        "name": "redis", "image": first.image, "command": command,
+        "args": [
+            "--", "--port", "0", "--unixsocket", format!("{REDIS_DIR}/redis.sock"), "--unixsocketperm", "770",
             "--dir", REDIS_DIR, "--dbfilename", "dump.rdb", "--save", "", "--appendonly", "no", "--enable-debug-command", "local",
         ],
         "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}, "limits": {"memory": format!("{memory_mib}Mi")}},
         "securityContext": container_security(),
-        "volumeMounts": [{"name": "redis", "mountPath": REDIS_DIR}],
+        "volumeMounts": [{"name": "redis", "mountPath": REDIS_DIR}, {"name": "program", "mountPath": PROGRAM}],
     });
     push(&mut pod["containers"], server);
 }

@@ -143,6 +143,10 @@ pub(super) fn agent(
         address: supervisors::address(answers, &name, LINK),
     });
     let pool = database.buffer_pool_mib();
+    let sets_redo_log = database
+        .settings
+        .keys()
+        .any(|name| name.replace('-', "_").ends_with("innodb_log_file_size"));
     agent::Config {
         node: node.to_owned(),
         cluster: cluster.to_owned(),
@@ -162,11 +166,11 @@ pub(super) fn agent(
             mariadbd: None,
             install_db: None,
             run_as: None,
-            include: None,
+            include: databases::option_file(cluster, database).map(|file| Path::new("/etc/quorate/config").join(file)),
             template: None,
             sizes: agent::Sizes {
                 buffer_pool_mib: Some(pool),
-                redo_log_mib: Some((pool / 4).clamp(32, 4096)),
+                redo_log_mib: (!sets_redo_log).then(|| (pool / 4).clamp(32, 4096)),
                 ..agent::Sizes::default()
             },
         },
@@ -234,6 +238,7 @@ pub(super) fn router(answers: &Answers, cluster: &str, beside: bool) -> quorate_
         service: mariadb.then(|| quorate_router::ServiceAccount::usual(given(ROUTER))),
         credentials_file: None,
         client_tls: None,
+        self_signed_tls: true,
         server: quorate_router::ServerSide::default(),
         local_infile: true,
         redis: redis.collect(),

@@ -26,7 +26,8 @@ pub(super) fn configs(answers: &Answers) -> Vec<Generated> {
     for (cluster, database) in &answers.clusters {
         configs.push(Generated::new(
             format!("quorate-{cluster}"),
-            of(databases::names(cluster, database)),
+            of(databases::names(cluster, database))
+                .chain(databases::option_file(cluster, database).map(|file| format!("config/{file}"))),
         ));
     }
     if answers.backup.is_some() {
@@ -70,6 +71,7 @@ pub(super) fn secrets(answers: &Answers) -> Vec<Generated> {
         files.extend(backup::files::secret_entries(answers, settings));
         secrets.push(Generated::new(Backup::FILES, files));
     }
+    secrets.extend(super::platform::secrets::generated(answers));
     secrets
 }
 

@@ -1,9 +1,13 @@
 //! With `secrets: cluster`: the Job that makes the Secrets at every installation, and the `CronJob` that renews their certificates.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 
 use super::answers::Answers;
+use super::chart::Generated;
 use super::objects::{container_security, digest, granted, job, labels, pod_security, rule};
+use super::placement::on_nodes_of;
 
 /// Name of both, and of their service account.
 const NAME: &str = "quorate-secrets";
@@ -13,8 +17,8 @@ pub(super) const ANSWERS: &str = "quorate-answers";
 pub(super) const ROOT: &str = "quorate-root";
 const USER: u32 = 65_532;
 
-/// Their objects. `secrets`: the names of those that they make; they can read no other.
-pub(super) fn objects(answers: &Answers, mut secrets: Vec<String>) -> Vec<Value> {
+/// Their objects. `secrets`: those that they make; they can read no other.
+pub(super) fn objects(answers: &Answers, secrets: &[Generated]) -> Vec<Value> {
     let pod = json!({
         "serviceAccountName": NAME,
         "restartPolicy": "OnFailure",
@@ -29,7 +33,7 @@ pub(super) fn objects(answers: &Answers, mut secrets: Vec<String>) -> Vec<Value>
         }],
         "volumes": [{"name": "answers", "configMap": {"name": ANSWERS}}, {"name": "tmp", "emptyDir": {"medium": "Memory"}}],
     });
-    let mut once = job(NAME, &pod);
+    let mut once = job(NAME, &on_nodes_of(pod, &answers.supervisor_pod));
     let daily = json!({
         "apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": NAME, "labels": labels(NAME)},
         "spec": {"schedule": "17 3 * * *", "concurrencyPolicy": "Replace", "successfulJobsHistoryLimit": 1, "jobTemplate": {"spec": once["spec"]}},
@@ -37,18 +41,35 @@ pub(super) fn objects(answers: &Answers, mut secrets: Vec<String>) -> Vec<Value>
     // It goes when it is done, so that it runs again when former answers come back. Argo CD must not miss it then.
     once["spec"]["ttlSecondsAfterFinished"] = 30.into();
     once["metadata"]["annotations"] = json!({"argocd.argoproj.io/hook": "Sync"});
-    secrets.push(ROOT.to_owned());
-    let mut own = rule("", "secrets", &["get", "update"]);
-    own["resourceNames"] = secrets.into();
     let mut objects =
         vec![json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": NAME, "labels": labels(NAME)}})];
-    // Kubernetes cannot limit `create` by name.
-    objects.extend(granted(
-        "Role",
-        NAME,
-        (&answers.namespace, NAME),
-        &[own, rule("", "secrets", &["create"])],
-    ));
+    objects.extend(roles(answers, secrets));
     objects.extend([once, daily]);
+    objects
+}
+
+/// A Role and its binding in each namespace that has some of the Secrets.
+fn roles(answers: &Answers, secrets: &[Generated]) -> Vec<Value> {
+    let mut namespaces: BTreeMap<Option<&str>, Vec<&str>> = BTreeMap::new();
+    for secret in secrets {
+        namespaces
+            .entry(secret.namespace.as_deref())
+            .or_default()
+            .push(&secret.name);
+    }
+    namespaces.entry(None).or_default().push(ROOT);
+    let mut objects = Vec::new();
+    for (namespace, names) in namespaces {
+        let mut own = rule("", "secrets", &["get", "update"]);
+        own["resourceNames"] = names.into();
+        // Kubernetes cannot limit `create` by name.
+        let rules = [own, rule("", "secrets", &["create"])];
+        for mut object in granted("Role", NAME, (&answers.namespace, NAME), &rules) {
+            if let Some(namespace) = namespace {
+                object["metadata"]["namespace"] = namespace.into();
+            }
+            objects.push(object);
+        }
+    }
     objects
 }

@@ -7,6 +7,7 @@ use super::objects::{
     MYSQL, container_security, disruption_budget, network_policy, pod_host, pod_name, pod_security, probe,
     secrets_volume, service, stateful_set,
 };
+use super::placement::place;
 
 /// Port of the agents' doors.
 pub(super) const DOOR: u16 = 3306;
@@ -25,6 +26,20 @@ pub(super) fn door(answers: &Answers, cluster: &str, node: &str) -> String {
     format!("{}:{DOOR}", pod_host(answers, node, cluster))
 }
 
+/// The name of the option file in the cluster's ConfigMap, if it has `settings`.
+pub(super) fn option_file(cluster: &str, database: &Database) -> Option<String> {
+    (!database.settings.is_empty()).then(|| format!("{cluster}.cnf"))
+}
+
+/// The content of that file.
+pub(super) fn options(database: &Database) -> String {
+    let mut text = "[mariadbd]\n".to_owned();
+    for (name, value) in &database.settings {
+        text += &format!("{name} = \"{}\"\n", value.replace('\\', "\\\\").replace('"', "\\\""));
+    }
+    text
+}
+
 /// Its objects.
 pub(super) fn objects(answers: &Answers, name: &str, database: &Database) -> Vec<Value> {
     vec![
@@ -36,7 +51,13 @@ pub(super) fn objects(answers: &Answers, name: &str, database: &Database) -> Vec
         ),
         disruption_budget(name),
         network_policy(name, &["door", "metrics"]),
-        stateful_set(name, name, database.nodes, &database.disk, pod(answers, name, database)),
+        stateful_set(
+            name,
+            name,
+            database.nodes,
+            &database.disk,
+            place(pod(answers, name, database), &database.pod),
+        ),
     ]
 }
 

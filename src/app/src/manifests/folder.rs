@@ -16,7 +16,7 @@ use super::objects::{PART_OF, digest, labels, started_with, yaml};
 use super::previous::Previous;
 use super::secrets::Secrets;
 use super::{
-    backup, certificates, chart, configs, contents, custodian, databases, redis, routers, seaweedfs, sidecar,
+    backup, certificates, chart, configs, contents, custodian, databases, platform, redis, routers, seaweedfs, sidecar,
     supervisors,
 };
 use crate::lab::inventory::replace_private;
@@ -96,6 +96,14 @@ fn fill(dir: &Path, answers: &Answers) -> anyhow::Result<()> {
     if let Some(settings) = &answers.backup {
         folder.backup(settings)?;
     }
+    for (name, objects) in platform::files(answers) {
+        folder.make(platform::DIR)?;
+        folder.objects(&name, &objects)?;
+    }
+    for (name, objects) in super::addons::files(answers) {
+        folder.make(Path::new(name).with_file_name(""))?;
+        folder.objects(name, &objects)?;
+    }
     folder.kustomization()?;
     folder.chart()
 }
@@ -136,7 +144,7 @@ impl Folder<'_> {
         let namespace = json!({
             "apiVersion": "v1", "kind": "Namespace",
             "metadata": {"name": self.answers.namespace, "labels": {
-                PART_OF: "quorate", "pod-security.kubernetes.io/enforce": "restricted",
+                PART_OF: "quorate", "pod-security.kubernetes.io/enforce": "restricted", "istio-injection": "disabled",
             }},
         });
         self.put(NAMESPACE, &format!("{NOTE}{}", yaml(&[namespace])?))?;
@@ -145,8 +153,7 @@ impl Folder<'_> {
         objects.push(routers::account());
         objects.extend(certificates::requests(self.answers));
         if self.answers.secrets == Custody::Cluster {
-            let names = contents::secrets(self.answers).into_iter().map(|secret| secret.name);
-            objects.extend(custodian::objects(self.answers, names.collect()));
+            objects.extend(custodian::objects(self.answers, &contents::secrets(self.answers)));
         }
         self.objects("supervisors", &objects)
     }
@@ -159,8 +166,14 @@ impl Folder<'_> {
             let text = self.config(format!("config/{node}.yaml"), &config)?;
             settings.get_or_insert(text);
         }
+        let mut settings = settings.unwrap_or_default();
+        if let Some(file) = databases::option_file(cluster, database) {
+            let options = databases::options(database);
+            self.put(format!("config/{file}"), &options)?;
+            settings += &options;
+        }
         let mut objects = databases::objects(self.answers, cluster, database);
-        started_with(&mut objects, &settings.unwrap_or_default());
+        started_with(&mut objects, &settings);
         Ok(objects)
     }
 
@@ -248,7 +261,7 @@ impl Folder<'_> {
     fn kustomization(&self) -> anyhow::Result<()> {
         let mut resources = vec![NAMESPACE.to_owned()];
         resources.extend(self.resources());
-        let kustomization = json!({
+        let mut kustomization = json!({
             "apiVersion": "kustomize.config.k8s.io/v1beta1", "kind": "Kustomization",
             "namespace": self.answers.namespace,
             "resources": resources,
@@ -257,6 +270,7 @@ impl Folder<'_> {
             // Certificates, tokens and router settings are taken up without a restart; a new name would force one.
             "generatorOptions": {"disableNameSuffixHash": true, "labels": labels("quorate")},
         });
+        platform::extend_kustomization(&mut kustomization, self.answers)?;
         self.put(
             "kustomization.yaml",
             &format!("{NOTE}{}{}", yaml(&[kustomization])?, written_from(self.answers)),
@@ -269,7 +283,8 @@ impl Folder<'_> {
         self.config("Chart.yaml", &chart::description())?;
         self.put(".helmignore", chart::IGNORED)?;
         self.put("values.yaml", chart::VALUES)?;
-        let objects = chart::objects(&self.answers.namespace, &self.resources());
+        let objects =
+            chart::objects(&self.answers.namespace, &self.resources()) + &platform::chart_template(self.answers);
         self.put("templates/objects.yaml", &objects)?;
         let generated = chart::generated(&contents::configs(self.answers), &self.installed_secrets()?);
         self.put("templates/generated.yaml", &generated)

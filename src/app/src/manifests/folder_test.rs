@@ -25,7 +25,7 @@ fn files(dir: &Path) -> BTreeMap<PathBuf, String> {
 /// What is wrong with a configuration, and with the certificates that its pod will have.
 fn complaints<T: RoleConfig>(dir: &Path, name: &str) -> Vec<String> {
     let config: T = read_checked(&dir.join(format!("config/{name}.yaml"))).unwrap();
-    let (_, expected) = config.certificates();
+    let (_, expected) = config.certificates().unwrap();
     let secret = |file: String| dir.join("secrets").join(file);
     let files = TlsFiles::new(
         secret(CA.to_owned()),
@@ -263,7 +263,7 @@ apiVersion: v1
 kind: Service
 metadata: {name: web}
 ";
-    let once = inject(dir.path(), None, app).unwrap();
+    let once = inject(dir.path(), None, app).unwrap().0;
     let objects: Vec<Value> = serde_saphyr::from_multiple(&once).unwrap();
     let kinds: Vec<&str> = objects.iter().map(|it| it["kind"].as_str().unwrap()).collect();
     assert_eq!(kinds, ["Secret", "Deployment", "Service"]);
@@ -279,10 +279,10 @@ metadata: {name: web}
         "before what may need the database"
     );
     assert_eq!(names("containers"), ["web"]);
-    assert_eq!(inject(dir.path(), None, &once).unwrap(), once, "it has one");
+    assert_eq!(inject(dir.path(), None, &once).unwrap().0, once, "it has one");
 
     fs::write(dir.path().join(FILE), "{sidecar: classic, secrets: cluster}").unwrap();
-    let again: Vec<Value> = serde_saphyr::from_multiple(&inject(dir.path(), None, &once).unwrap()).unwrap();
+    let again: Vec<Value> = serde_saphyr::from_multiple(&inject(dir.path(), None, &once).unwrap().0).unwrap();
     let pod = &again[0]["spec"]["template"]["spec"];
     assert_eq!(pod["initContainers"], json!([{"name": "migrate"}]));
     assert!(pod["containers"][0]["lifecycle"]["postStart"].is_object());
@@ -333,15 +333,19 @@ fn with_classic_sidecars_no_init_container_keeps_running() {
 
 #[test]
 fn the_overlay_in_the_repository_is_what_its_answers_give_and_holds_no_secret() {
-    let overlay = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../manifests/overlays/three-node");
-    let home = tempfile::tempdir().unwrap();
-    fs::copy(overlay.join(FILE), home.path().join(FILE)).unwrap();
-    write(home.path()).unwrap();
-    assert!(
-        files(home.path()).values().eq(files(&overlay).values()),
-        "run `make fix`"
-    );
-    assert!(!home.path().join("secrets").exists());
+    for name in ["three-node", "ai-platform"] {
+        let overlay = Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("../../manifests/overlays")
+            .join(name);
+        let home = tempfile::tempdir().unwrap();
+        fs::copy(overlay.join(FILE), home.path().join(FILE)).unwrap();
+        write(home.path()).unwrap();
+        assert!(
+            files(home.path()).values().eq(files(&overlay).values()),
+            "run `make fix`"
+        );
+        assert!(!home.path().join("secrets").exists());
+    }
 }
 
 #[test]

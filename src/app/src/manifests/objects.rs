@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use super::answers::{Answers, Disk};
+use super::placement::tolerate;
 
 /// Label of every object.
 pub(crate) const PART_OF: &str = "app.kubernetes.io/part-of";
@@ -89,11 +90,14 @@ pub(super) fn stateful_set(name: &str, service: &str, replicas: u16, disk: &Disk
         {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": selector(name)}},
     ]}});
     let stays = |key: &str| json!({"key": key, "operator": "Exists", "effect": "NoExecute"});
-    pod["tolerations"] = json!([
-        stays("node.kubernetes.io/not-ready"),
-        stays("node.kubernetes.io/unreachable"),
-        on_gpu_nodes(),
-    ]);
+    tolerate(
+        &mut pod,
+        [
+            stays("node.kubernetes.io/not-ready"),
+            stays("node.kubernetes.io/unreachable"),
+            on_gpu_nodes(),
+        ],
+    );
     pod["priorityClassName"] = PRIORITY_CLASS.into();
     // The Service `s3` would set S3_PORT in every pod, which SeaweedFS takes for a setting of its own.
     pod["enableServiceLinks"] = false.into();
@@ -135,7 +139,7 @@ pub(super) fn started_with(objects: &mut [Value], settings: &str) {
 /// A pod that does something once. Kubernetes lets nobody change a Job, so one that shall do something else has another name.
 pub(super) fn job(name: &str, pod: &Value) -> Value {
     let mut pod = pod.clone();
-    pod["tolerations"] = json!([on_gpu_nodes()]);
+    tolerate(&mut pod, [on_gpu_nodes()]);
     let unique = format!("{name}-{}", digest(&pod.to_string()));
     json!({
         "apiVersion": "batch/v1", "kind": "Job",

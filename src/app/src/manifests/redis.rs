@@ -14,10 +14,15 @@ use super::objects::{
     MYSQL, container_security, disruption_budget, job, network_policy, pod_host, pod_security, secrets_volume,
     selector, service, stateful_set,
 };
+use super::placement::{on_nodes_of, place};
 
 /// For clients and for each other.
-const PORT: u16 = 6379;
+pub(super) const PORT: u16 = 6379;
 const BUS: u16 = 16_379;
+/// Loads the modules of the official image, whose entrypoint the pods bypass.
+pub(super) const MODULES: &str = "--module-dir=/usr/local/lib/redis/modules";
+/// More nodes than a cluster can have. With this `minDomains`, `maxSkew` is the number of pods that one node may run.
+const UNREACHABLE_DOMAINS: u32 = 100_000;
 /// File with the password, for whoever logs in.
 pub(super) const PASSWORD: &str = "redis";
 /// The same as settings of the servers.
@@ -69,13 +74,23 @@ pub(super) fn tls(ca: PathBuf, cert: &Path, key: &Path) -> RedisTls {
 pub(super) fn settings(redis: &Redis) -> String {
     let memory = redis.memory_mib.saturating_mul(KEYS_PERCENT) / 100;
     let backlog = (memory.saturating_mul(BACKLOG_PERCENT) / 100).max(1);
-    format!(
+    let mut text = format!(
         "port 0\ntls-port {PORT}\ntls-cluster yes\ntls-replication yes\n\
          tls-ca-cert-file /etc/quorate/secrets/ca.crt\ncluster-port {BUS}\nbind * -::*\nprotected-mode no\ndir /data\n\
          appendonly yes\ncluster-enabled yes\ncluster-require-full-coverage no\ncluster-node-timeout 5000\n\
          tcp-backlog 4096\nrepl-diskless-sync-delay 0\nrepl-backlog-size {backlog}mb\nmaxmemory {memory}mb\nmaxmemory-policy {}\ninclude /etc/quorate/secrets/{LOGIN}\n",
         redis.maxmemory_policy
-    )
+    );
+    for (name, value) in &redis.settings {
+        let value = match value.to_ascii_lowercase().as_str() {
+            "" => "\"\"",
+            "true" => "yes",
+            "false" => "no",
+            _ => value.as_str(),
+        };
+        text += &format!("{name} {value}\n");
+    }
+    text
 }
 
 /// Its objects.
@@ -86,14 +101,14 @@ pub(super) fn objects(answers: &Answers, redis: &Redis) -> Vec<Value> {
         ("bus", BUS, "bus"),
         ("metrics", METRICS, "metrics"),
     ];
-    let mut set = stateful_set(name, &peers, redis.nodes, &redis.disk, pod(answers, redis));
-    // More pods than machines: as even as can be, and never a master and its replica on one.
-    let spec = &mut set["spec"]["template"]["spec"];
-    spec["affinity"] = Value::Null;
-    spec["topologySpreadConstraints"] = json!([{
-        "maxSkew": 1, "topologyKey": "kubernetes.io/hostname", "whenUnsatisfiable": "DoNotSchedule",
-        "labelSelector": {"matchLabels": selector(name)},
-    }]);
+    let mut set = stateful_set(
+        name,
+        &peers,
+        redis.nodes,
+        &redis.disk,
+        place(pod(answers, redis), &redis.pod),
+    );
+    spread(&mut set["spec"]["template"]["spec"], redis);
     vec![
         service(&peers, name, true, &ports),
         disruption_budget(name),
@@ -101,6 +116,20 @@ pub(super) fn objects(answers: &Answers, redis: &Redis) -> Vec<Value> {
         set,
         create(answers, redis),
     ]
+}
+
+/// Prefers an even spread, and allows a node at most half of the pods, so that every master can have its replica elsewhere.
+///
+/// A required even spread would count tainted, full and new nodes, to which a pod with a local volume can never move.
+fn spread(pod: &mut Value, redis: &Redis) {
+    let (key, peers) = ("kubernetes.io/hostname", json!({"matchLabels": selector(&redis.name)}));
+    pod["affinity"] = json!({"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [
+        {"weight": 100, "podAffinityTerm": {"topologyKey": key, "labelSelector": peers}},
+    ]}});
+    pod["topologySpreadConstraints"] = json!([{
+        "maxSkew": redis.nodes / 2, "minDomains": UNREACHABLE_DOMAINS, "whenUnsatisfiable": "DoNotSchedule",
+        "topologyKey": key, "labelSelector": peers,
+    }]);
 }
 
 /// Certificates of all servers; each finds its own by its name.
@@ -145,6 +174,7 @@ fn pod(answers: &Answers, redis: &Redis) -> Value {
     if matches!(redis.policy, RedisPolicy::Cache) {
         command.extend(["--restart-timeout=0", "--quarantine-mib=0"].map(str::to_owned));
     }
+    command.extend(redis.modules.then(|| MODULES.to_owned()));
     command.extend(certificates("$(POD_NAME)"));
     let name = Role::Redis.dns_suffix();
     let password = format!("/etc/quorate/secrets/{PASSWORD}");
@@ -199,19 +229,17 @@ fn create(answers: &Answers, redis: &Redis) -> Value {
     let password = format!("/etc/quorate/secrets/{PASSWORD}");
     command.extend(["--tls-name", Role::Redis.dns_suffix(), "--password-file", &password].map(str::to_owned));
     command.extend(addresses(answers, redis));
-    job(
-        &format!("{}-create", redis.name),
-        &json!({
-            "restartPolicy": "OnFailure",
-            "automountServiceAccountToken": false,
-            "securityContext": pod_security(MYSQL),
-            "containers": [{
-                "name": "create", "image": answers.image, "args": command,
-                "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}, "limits": {"memory": "128Mi"}},
-                "securityContext": container_security(),
-                "volumeMounts": [{"name": "secrets", "mountPath": "/etc/quorate/secrets", "readOnly": true}],
-            }],
-            "volumes": [secrets_volume(answers, &secret(redis), names(redis))],
-        }),
-    )
+    let pod = json!({
+        "restartPolicy": "OnFailure",
+        "automountServiceAccountToken": false,
+        "securityContext": pod_security(MYSQL),
+        "containers": [{
+            "name": "create", "image": answers.image, "args": command,
+            "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}, "limits": {"memory": "128Mi"}},
+            "securityContext": container_security(),
+            "volumeMounts": [{"name": "secrets", "mountPath": "/etc/quorate/secrets", "readOnly": true}],
+        }],
+        "volumes": [secrets_volume(answers, &secret(redis), names(redis))],
+    });
+    job(&format!("{}-create", redis.name), &on_nodes_of(pod, &redis.pod))
 }

@@ -7,6 +7,7 @@ use super::answers::{Answers, Redis, Seaweedfs};
 use super::objects::{
     PRIORITY_CLASS, container_security, disruption_budget, labels, on_gpu_nodes, pod_security, probe, selector, service,
 };
+use super::placement::{place, resize};
 
 /// The audience of the tokens by which routers get their certificates.
 pub(super) const AUDIENCE: &str = "quorate";
@@ -92,6 +93,9 @@ pub(super) fn container(answers: &Answers, beside: bool) -> Value {
     if let (Some(_), Some(mounts)) = (answers.seaweedfs.first(), container["volumeMounts"].as_array_mut()) {
         mounts.push(json!({"name": "quorate-spool", "mountPath": SPOOL}));
         mounts.extend(caches(answers, beside).map(|(name, cache)| json!({"name": name, "mountPath": cache.dir})));
+    }
+    if beside {
+        resize(&mut container, &answers.sidecar_resources);
     }
     container
 }
@@ -187,7 +191,7 @@ pub(super) fn objects(answers: &Answers, cluster: &str) -> Vec<Value> {
             "spec": {
                 "replicas": answers.routers,
                 "selector": {"matchLabels": selector(&name)},
-                "template": {"metadata": {"labels": labels(&name)}, "spec": pod},
+                "template": {"metadata": {"labels": labels(&name)}, "spec": place(pod, &answers.router_pod)},
             },
         }),
     ]);

@@ -7,6 +7,7 @@ mod store;
 use std::path::Path;
 
 use quorate_api::tls::Role;
+use quorate_platform::placement::Placement;
 use quorate_seaweedfs::Tls;
 use quorate_supervisor::config::SeaweedfsTls;
 use serde_json::{Value, json};
@@ -20,6 +21,7 @@ use super::objects::{
     container_security, disruption_budget, network_policy, pod_host, pod_security, secrets_volume, selector, service,
     stateful_set,
 };
+use super::placement::place;
 use super::supervisors;
 
 /// File with the password of the filers' database account.
@@ -62,7 +64,19 @@ const FILER: Kind = Kind {
     port: 8888,
 };
 
+/// The ports to which routers connect.
+pub(super) const ROUTED_PORTS: [u16; 2] = [S3, FILER.port];
+
 impl Kind {
+    fn placement(self, config: &Seaweedfs) -> &Placement {
+        let own = match self {
+            MASTER => config.master_pod.as_ref(),
+            FILER => config.filer_pod.as_ref(),
+            _ => None,
+        };
+        own.unwrap_or(&config.pod)
+    }
+
     /// The name of its StatefulSet and Service.
     fn set(self, config: &Seaweedfs) -> String {
         format!("{}-{}", config.name, self.verb)
@@ -82,7 +96,7 @@ pub(super) fn masters(answers: &Answers, config: &Seaweedfs) -> Vec<String> {
 
 /// `host:port` of the S3 gateways, and of the filers that they are part of.
 pub(super) fn gateways(answers: &Answers, config: &Seaweedfs) -> [Vec<String>; 2] {
-    [S3, FILER.port].map(|port| addresses(answers, &FILER.set(config), FILERS, port))
+    ROUTED_PORTS.map(|port| addresses(answers, &FILER.set(config), FILERS, port))
 }
 
 /// The filers' Secret.
@@ -268,6 +282,12 @@ fn command(answers: &Answers, config: &Seaweedfs, kind: Kind, further: Vec<Strin
     if kind == FILER {
         command.extend(tls.iter().flat_map(|tls| tls.gateway_flags("-s3.")));
     }
+    for (name, value) in config.settings.get(kind.verb).into_iter().flatten() {
+        let flag = format!("-{name}=");
+        command.retain(|word| !word.starts_with(&flag));
+        // Kubernetes would expand `$(NAME)`.
+        command.push(flag + &value.replace('$', "$$"));
+    }
     command
 }
 
@@ -317,5 +337,5 @@ fn pod(answers: &Answers, config: &Seaweedfs, kind: Kind, further: Vec<String>) 
         state: if kind == FILER { "/tmp" } else { "/data" },
     };
     agents::connect(&mut pod["containers"][0], answers, &link);
-    pod
+    place(pod, kind.placement(config))
 }

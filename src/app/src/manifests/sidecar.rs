@@ -1,5 +1,8 @@
 //! A router beside an application: as a kustomize component, or written into given manifests.
 
+mod lint;
+
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -11,7 +14,7 @@ use super::chart::entry;
 use super::files::{CA, ROUTER};
 use super::objects::yaml;
 use super::routers::{container, secret, volumes};
-use super::{kubectl_yaml, redis};
+use super::{databases, kubectl_yaml, redis, seaweedfs, supervisors};
 use crate::output::Problem;
 
 /// Label by which the component finds the workloads that get a router; its value is the cluster.
@@ -51,6 +54,8 @@ const TEMPLATE: &str = "/spec/template";
 const PATCHES: [&str; 2] = ["patch.yaml", "patch-cronjob.yaml"];
 /// Annotation that tells `kubectl logs` and `exec` which container is meant.
 const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
+/// Istio's CNI plugin redirects all other ports to Envoy, which may start only after the router has its certificate.
+const MESH_BYPASS: &str = "traffic.sidecar.istio.io/excludeOutboundPorts";
 
 /// The workloads that can have a router.
 fn kinds(answers: &Answers) -> impl Iterator<Item = (&'static str, &'static str)> {
@@ -86,6 +91,37 @@ pub(super) fn add(pod: &mut Value, answers: &Answers, cluster: &str) {
     pod["volumes"] = [theirs, ours].concat().into();
 }
 
+/// As [`add`], for a pod template, which also gets the annotations for Istio and `kubectl`.
+pub(super) fn add_to_template(template: &mut Value, answers: &Answers, cluster: &str) {
+    add(&mut template["spec"], answers, cluster);
+    let application = template.pointer("/spec/containers/1/name").cloned();
+    let annotations = &mut template["metadata"]["annotations"];
+    if answers.sidecar == Sidecar::Classic
+        && annotations.get(DEFAULT_CONTAINER).is_none()
+        && let Some(application) = application
+    {
+        annotations[DEFAULT_CONTAINER] = application;
+    }
+    let mut upstream = vec![supervisors::LINK, supervisors::API];
+    upstream.extend(answers.clusters.get(cluster).map(|_| databases::DOOR));
+    upstream.extend(answers.redis.first().map(|_| redis::PORT));
+    upstream.extend(answers.seaweedfs.iter().flat_map(|_| seaweedfs::ROUTED_PORTS));
+    let present = match annotations[MESH_BYPASS].take() {
+        Value::Null => String::new(),
+        Value::String(list) => list,
+        number => number.to_string(),
+    };
+    let mut ports: BTreeSet<String> = upstream.iter().map(u16::to_string).collect();
+    ports.extend(
+        present
+            .split(',')
+            .map(str::trim)
+            .filter(|it| !it.is_empty())
+            .map(str::to_owned),
+    );
+    annotations[MESH_BYPASS] = Vec::from_iter(ports).join(",").into();
+}
+
 /// The component's kustomization.
 pub(super) fn component(answers: &Answers, cluster: &str) -> Value {
     let patches: Vec<Value> = kinds(answers)
@@ -101,9 +137,9 @@ pub(super) fn component(answers: &Answers, cluster: &str) -> Value {
 
 /// The component's patches by their files. Kustomize takes kind and name from the target.
 pub(super) fn patches(answers: &Answers, cluster: &str) -> impl Iterator<Item = (&'static str, Value)> {
-    let mut pod = json!({});
-    add(&mut pod, answers, cluster);
-    let (metadata, spec) = (json!({"name": "any"}), json!({"template": {"spec": pod}}));
+    let mut template = json!({});
+    add_to_template(&mut template, answers, cluster);
+    let (metadata, spec) = (json!({"name": "any"}), json!({"template": template}));
     PATCHES.into_iter().zip([
         json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata, "spec": spec}),
         json!({"apiVersion": "batch/v1", "kind": "CronJob", "metadata": metadata, "spec": {"jobTemplate": {"spec": spec}}}),
@@ -111,8 +147,8 @@ pub(super) fn patches(answers: &Answers, cluster: &str) -> impl Iterator<Item = 
 }
 
 /// Puts a router into every workload of some manifests, and adds the Secret that it needs if the folder has it. `dir` is the folder that
-/// `quorate manifests` has written.
-pub(crate) fn inject(dir: &Path, cluster: Option<&str>, manifests: &str) -> anyhow::Result<String> {
+/// `quorate manifests` has written. Returns the manifests and warnings.
+pub(crate) fn inject(dir: &Path, cluster: Option<&str>, manifests: &str) -> anyhow::Result<(String, Vec<String>)> {
     let answers = written(dir)?;
     let cluster = answers.cluster(cluster)?;
     let parsed = kubectl_yaml::parse(manifests).map_err(|error| {
@@ -127,10 +163,10 @@ pub(crate) fn inject(dir: &Path, cluster: Option<&str>, manifests: &str) -> anyh
         _ => vec![object],
     });
     let is_ours = |object: &Value| object["kind"] == "Secret" && object["metadata"]["name"] == secret(cluster, true);
-    let (mut objects, mut namespaces) = (Vec::new(), Vec::new());
+    let (mut objects, mut namespaces, mut warnings) = (Vec::new(), Vec::new(), Vec::new());
     for mut object in parsed.filter(|object| !is_ours(object)) {
         let namespace = object["metadata"]["namespace"].clone();
-        if equip(&mut object, &answers, cluster)? && !namespaces.contains(&namespace) {
+        if equip(&mut object, &answers, cluster, &mut warnings)? && !namespaces.contains(&namespace) {
             // Just before its first user: the namespace itself may stand further above.
             if answers.secrets == Custody::Folder {
                 objects.push(given(&answers, dir, cluster, &namespace)?);
@@ -144,11 +180,11 @@ pub(crate) fn inject(dir: &Path, cluster: Option<&str>, manifests: &str) -> anyh
         let remedy = format!("it is added to: {}", kinds.join(", "));
         return Err(Problem::usage("nothing in the manifests needs a router", remedy).into());
     }
-    yaml(&objects)
+    Ok((yaml(&objects)?, warnings))
 }
 
 /// False if the object is no workload.
-fn equip(object: &mut Value, answers: &Answers, cluster: &str) -> Result<bool, Problem> {
+fn equip(object: &mut Value, answers: &Answers, cluster: &str, warnings: &mut Vec<String>) -> Result<bool, Problem> {
     let Some((kind, template)) = KINDS.into_iter().find(|(kind, _)| object["kind"] == *kind) else {
         return Ok(false);
     };
@@ -163,18 +199,24 @@ fn equip(object: &mut Value, answers: &Answers, cluster: &str) -> Result<bool, P
             remedy,
         ));
     }
+    let namespace = object["metadata"]["namespace"].clone();
     let template = object
         .pointer_mut(template)
         .filter(|it| it["spec"]["containers"].is_array());
     let template = template.ok_or_else(|| Problem::usage(format!("{name} has no containers"), "check the file"))?;
-    add(&mut template["spec"], answers, cluster);
-    let application = template["spec"]["containers"][1]["name"].clone();
-    if answers.sidecar == Sidecar::Classic
-        && let Some(Value::Object(metadata)) = template.get_mut("metadata")
-        && let Value::Object(annotations) = metadata.entry("annotations").or_insert_with(|| json!({}))
-    {
-        annotations.entry(DEFAULT_CONTAINER).or_insert(application);
+    let is_map = |value: &Value| value.is_object() || value.is_null();
+    if !is_map(&template["metadata"]) || !is_map(&template["metadata"]["annotations"]) {
+        return Err(Problem::usage(
+            format!("{name} has malformed pod metadata"),
+            "write metadata and annotations as maps",
+        ));
     }
+    add_to_template(template, answers, cluster);
+    warnings.extend(
+        lint::warnings(answers, namespace.as_str(), &template["spec"])
+            .into_iter()
+            .map(|it| format!("{name} {it}")),
+    );
     Ok(true)
 }
 

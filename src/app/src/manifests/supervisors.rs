@@ -7,6 +7,7 @@ use super::objects::{
     PRIORITY_CLASS, container_security, disruption_budget, granted, labels, network_policy, pod_host, pod_name,
     pod_security, probe, rule, secrets_volume, service, stateful_set,
 };
+use super::placement::place;
 
 /// Name of the StatefulSet; its pods are `supervisor-0` to `supervisor-2`.
 pub(super) const SET: &str = "supervisor";
@@ -49,7 +50,13 @@ pub(super) fn objects(answers: &Answers) -> Vec<Value> {
         service("quorate-api", SET, false, &[("api", API, "api")]),
         disruption_budget(SET),
         network_policy(SET, &["raft", "link", "api"]),
-        stateful_set(SET, PEERS, COUNT, &answers.supervisor_disk, pod(answers)),
+        stateful_set(
+            SET,
+            PEERS,
+            COUNT,
+            &answers.supervisor_disk,
+            place(pod(answers), &answers.supervisor_pod),
+        ),
     ]);
     objects
 }
@@ -92,6 +99,10 @@ fn pod(answers: &Answers) -> Value {
         json!({"name": "QUORATE_TOKEN_FILE", "value": "/etc/quorate/secrets/token"}),
     ];
     environment.extend(super::seaweedfs::environment(answers));
+    if let Some(endpoint) = super::platform::otlp_endpoint(answers) {
+        environment.push(json!({"name": "QUORATE_OTLP_ENDPOINT", "value": endpoint}));
+        environment.push(json!({"name": "OTEL_SERVICE_NAME", "value": "quorate-supervisor"}));
+    }
     json!({
         "serviceAccountName": ACCOUNT,
         "terminationGracePeriodSeconds": 30,

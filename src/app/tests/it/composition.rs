@@ -1,6 +1,8 @@
 //! Manifests and lab options for any combination of engines, and for several clusters of each.
 
 mod backup;
+mod tuning;
+mod platform;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -57,7 +59,7 @@ impl Folder {
                     assert!(data[key].is_null(), "{key} is twice in {generator}");
                     data[key] = self.text(path).into();
                 }
-                all.push(json!({"kind": kind, "metadata": {"name": generator["name"]}, "data": data}));
+                all.push(json!({"kind": kind, "metadata": {"name": generator["name"], "namespace": generator["namespace"]}, "data": data}));
             }
         }
         all

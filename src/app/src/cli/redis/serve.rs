@@ -6,6 +6,7 @@ use clap::Args;
 use quorate_agent::redis::Options;
 
 use super::target::Login;
+use crate::cli::redis_modules::Modules;
 use crate::cli::serve::{AgentOptions, exit, host_and_port};
 use crate::output::Exit;
 
@@ -31,6 +32,8 @@ pub(super) struct ServeOptions {
     /// Do not persist ACL changes or copy them between nodes
     #[arg(long)]
     no_sync_users: bool,
+    #[command(flatten)]
+    modules: Modules,
     /// The server's command line, for example `redis-server /etc/redis/redis.conf`
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<String>,
@@ -41,7 +44,7 @@ pub(super) struct ServeOptions {
 pub(super) async fn serve(arguments: ServeOptions) -> anyhow::Result<Exit> {
     let (client, node) = (arguments.login.client()?, arguments.agent.init()?);
     let options = Options {
-        command: arguments.command,
+        command: [arguments.command, arguments.modules.arguments()?].concat(),
         nodes: arguments.nodes,
         start_empty: arguments.start_empty,
         fence_writes: arguments.fence_writes,

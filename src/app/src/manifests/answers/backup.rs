@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_backup::repository::RepositoryConfig;
+use quorate_platform::placement::Placement;
 use quorate_supervisor::config::BackupConfig;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -31,6 +32,9 @@ pub(crate) struct Backup {
     pub(crate) scratch: Disk,
     /// Memory limit of the worker and its scratch MariaDB servers, in MiB.
     pub(crate) memory_mib: u32,
+    /// Node selector, tolerations and resources of the worker.
+    #[serde(skip_serializing_if = "Placement::is_empty")]
+    pub(crate) pod: Placement,
 }
 
 /// A repository in an S3 store.
@@ -61,6 +65,7 @@ impl Default for Backup {
                 storage_class: None,
             },
             memory_mib: 1024,
+            pod: Placement::default(),
         }
     }
 }

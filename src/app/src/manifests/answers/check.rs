@@ -49,6 +49,8 @@ impl Answers {
         self.check_together()?;
         self.check_disks()?;
         self.check_pods()?;
+        crate::manifests::addons::check(self).or_else(|invalid| wrong(invalid.problem, &invalid.remedy))?;
+        self.check_tuning()?;
         self.backup.iter().try_for_each(|backup| backup.check(self))?;
         let label = |text: &str| {
             let letters = text.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-'));

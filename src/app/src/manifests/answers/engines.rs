@@ -2,6 +2,9 @@
 //!
 //! A cluster with its engine's default name keeps the object and file names that it had before a tier could have several.
 
+use std::collections::BTreeMap;
+
+use quorate_platform::placement::Placement;
 use quorate_router::Durability;
 use quorate_supervisor::config::{RedisPolicy, RepairConfig};
 use schemars::JsonSchema;
@@ -33,6 +36,15 @@ pub(crate) struct Redis {
     pub(crate) maxmemory_policy: String,
     /// The disk of each pod.
     pub(crate) disk: Disk,
+    /// Whether to load the modules that the image bundles, as the entrypoint of `redis:8` does.
+    #[serde(skip_serializing_if = "Clone::clone")]
+    pub(crate) modules: bool,
+    /// Node selector, tolerations and resources of the pods.
+    #[serde(skip_serializing_if = "Placement::is_empty")]
+    pub(crate) pod: Placement,
+    /// Directives of `redis.conf`, such as `appendfsync: always`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) settings: BTreeMap<String, String>,
 }
 
 /// A SeaweedFS with three masters and two filers.
@@ -70,6 +82,18 @@ pub(crate) struct Seaweedfs {
     pub(crate) encrypt_content: bool,
     /// The disk of each volume server.
     pub(crate) disk: Disk,
+    /// Node selector, tolerations and resources of the pods.
+    #[serde(skip_serializing_if = "Placement::is_empty")]
+    pub(crate) pod: Placement,
+    /// Replaces `pod` for the masters.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) master_pod: Option<Placement>,
+    /// Replaces `pod` for the filers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) filer_pod: Option<Placement>,
+    /// Flags of `weed master`, `volume` and `filer`, such as `volume: {compactionMBps: 50}`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) settings: BTreeMap<String, BTreeMap<String, String>>,
 }
 
 impl Default for Redis {
@@ -82,6 +106,9 @@ impl Default for Redis {
             image: "redis:7.2".to_owned(),
             policy: RedisPolicy::Store,
             nodes: 6,
+            modules: true,
+            pod: Placement::default(),
+            settings: BTreeMap::new(),
             memory_mib: 1024,
             maxmemory_policy: "noeviction".to_owned(),
             disk: Disk {
@@ -103,6 +130,10 @@ impl Default for Seaweedfs {
             repair: RepairConfig::Automatic,
             image: "chrislusf/seaweedfs:4.18".to_owned(),
             volumes: 3,
+            pod: Placement::default(),
+            master_pod: None,
+            filer_pod: None,
+            settings: BTreeMap::new(),
             volume_mib: 1024,
             cached_buckets: Vec::new(),
             tls: true,
@@ -122,6 +153,11 @@ impl Redis {
 
     pub(crate) fn has_default_name(&self) -> bool {
         self.name == Self::NAME
+    }
+
+    /// Whether a full server evicts keys that have no TTL.
+    pub(crate) fn evicts(&self) -> bool {
+        self.maxmemory_policy.starts_with("allkeys-")
     }
 
     /// The port of the routers' cache listener.

@@ -8,6 +8,7 @@ use super::{WORK, mount, repository_pod};
 use crate::manifests::answers::{Answers, FILE};
 use crate::manifests::configs::SECRETS;
 use crate::manifests::objects::{NAME, claim, labels};
+use crate::manifests::placement::on_nodes_of;
 use crate::output::Problem;
 
 const LABEL: &str = "quorate-restore";
@@ -34,7 +35,8 @@ pub(crate) fn restore_jobs(answers: &Answers, point: &[String]) -> Result<Vec<Va
         ]);
         arguments.extend_from_slice(point);
         let memory_mib = database.memory_mib.max(backup.memory_mib);
-        let mut pod = repository_pod(answers, backup, &database.image, &arguments, memory_mib);
+        let pod = repository_pod(answers, backup, &database.image, &arguments, memory_mib);
+        let mut pod = on_nodes_of(pod, &database.pod);
         pod["restartPolicy"] = "Never".into();
         // The volume binds to this pod's node, which must therefore have room for the database.
         pod["containers"][0]["resources"]["requests"]["memory"] = format!("{}Mi", database.memory_mib).into();

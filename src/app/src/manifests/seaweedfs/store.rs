@@ -3,9 +3,10 @@
 use quorate_seaweedfs::store::{SCHEMA, schema_of};
 use serde_json::{Value, json};
 
-use super::{DATABASE, PASSWORD, STORE, USER, secret};
+use super::{DATABASE, FILER, PASSWORD, STORE, USER, secret};
 use crate::manifests::answers::{Answers, Seaweedfs, Sidecar};
 use crate::manifests::objects::{container_security, job, labels, pod_security};
+use crate::manifests::placement::on_nodes_of;
 use crate::manifests::routers::TUNNEL;
 use crate::manifests::sidecar;
 
@@ -100,5 +101,8 @@ fn prepare(answers: &Answers, config: &Seaweedfs, cluster: &str) -> Value {
     if answers.sidecar == Sidecar::Native {
         add_router(&mut pod, answers, config, cluster);
     }
-    job(&format!("{}-database", config.name), &pod)
+    job(
+        &format!("{}-database", config.name),
+        &on_nodes_of(pod, FILER.placement(config)),
+    )
 }
