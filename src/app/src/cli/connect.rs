@@ -38,7 +38,7 @@ pub(super) fn client(global: &Global) -> anyhow::Result<Client> {
     })
 }
 
-fn read(path: &Path) -> Result<String, Problem> {
+pub(super) fn read(path: &Path) -> Result<String, Problem> {
     fs::read(path)
         .and_then(|bytes| crate::config::decode(&bytes))
         .map_err(|error| {

@@ -27,6 +27,11 @@ pub(super) fn run(console: Console, options: &GenOptions, command: Command) -> a
         ("config-agent.schema.json", schema::<quorate_agent::Config>()?),
         ("config-route.schema.json", schema::<quorate_router::Config>()?),
         ("config-backup.schema.json", schema::<quorate_backup::Config>()?),
+        ("config-registry.schema.json", schema::<quorate_registry::Config>()?),
+        (
+            "config-syncer.schema.json",
+            schema::<quorate_registry::syncer::Config>()?,
+        ),
     ];
     fs::create_dir_all(&options.dir).with_context(|| format!("creating `{}`", options.dir.display()))?;
     for (name, text) in files {

@@ -1,9 +1,10 @@
-//! `supervise`, `agent`, `route`, `backup serve`: a configuration, a runtime, the role's `run`.
+//! `supervise`, `agent`, `route`, `backup serve`, `model serve`, `model sync`: a configuration, a runtime, the role's `run`.
 
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
+use futures_util::TryFutureExt as _;
 use quorate_api::BuildInfo;
 use rustix::process::{Signal, set_parent_process_death_signal};
 use tokio::runtime::Builder;
@@ -51,6 +52,20 @@ pub(super) fn backup(console: Console, options: &RoleOptions, build: BuildInfo) 
     serve(console, options, "backup worker", WORKERS, |config, shutdown| {
         Box::pin(quorate_backup::worker::run(config, build, shutdown))
     })
+}
+
+pub(super) fn registry(console: Console, options: &RoleOptions) -> anyhow::Result<Exit> {
+    serve(console, options, "model registry", WORKERS, |config, shutdown| {
+        Box::pin(quorate_registry::server::run(config, shutdown)).map_err(super::model::problem)
+    })
+}
+
+pub(super) fn syncer(console: Console, options: &RoleOptions, pod: Option<String>) -> anyhow::Result<Exit> {
+    let run = |mut config: quorate_registry::syncer::Config, shutdown| {
+        config.pod = pod.or(config.pod);
+        Box::pin(quorate_registry::syncer::run(config, shutdown)).map_err(super::model::problem)
+    };
+    serve(console, options, "syncer", WORKERS, run)
 }
 
 pub(super) fn route_with<F>(

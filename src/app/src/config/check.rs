@@ -29,8 +29,7 @@ pub(crate) fn check<T: RoleConfig>(path: &Path) -> Result<Vec<String>, Problem> 
     let parsed: Parsed<T> = read(path)?;
     let config = &parsed.value;
     let (mut errors, mut warnings) = (mistakes(&parsed), config.deprecations());
-    if !config.enrols() {
-        let (files, expected) = config.certificates();
+    if let Some((files, expected)) = config.certificates().filter(|_| !config.enrols()) {
         errors.extend(inspect(files, &expected));
     }
     errors.extend(config.key_complaint());

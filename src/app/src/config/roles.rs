@@ -34,8 +34,10 @@ pub(crate) trait RoleConfig: DeserializeOwned + Serialize {
         Ok(Vec::new())
     }
 
-    /// Its certificate files, and whose they must be.
-    fn certificates(&self) -> (&TlsFiles, Expected<'_>);
+    /// Its certificate files, and whose they must be. None for a role that is no member of the tier.
+    fn certificates(&self) -> Option<(&TlsFiles, Expected<'_>)> {
+        None
+    }
 
     /// What is wrong with further keys.
     fn key_complaint(&self) -> Option<String> {
@@ -104,7 +106,7 @@ impl RoleConfig for quorate_supervisor::Config {
         Some(format!("renewal.ca_key: {}", quorate_api::chain(&error)))
     }
 
-    fn certificates(&self) -> (&TlsFiles, Expected<'_>) {
+    fn certificates(&self) -> Option<(&TlsFiles, Expected<'_>)> {
         let me = self.peers.iter().find(|peer| peer.id == self.id);
         let expected = Expected {
             role: Role::Supervisor,
@@ -112,7 +114,7 @@ impl RoleConfig for quorate_supervisor::Config {
             clusters: self.cluster_ids().collect(),
             host: me.and_then(|me| host(&me.api)),
         };
-        (&self.tls, expected)
+        Some((&self.tls, expected))
     }
 }
 
@@ -173,14 +175,14 @@ impl RoleConfig for quorate_agent::Config {
         }
     }
 
-    fn certificates(&self) -> (&TlsFiles, Expected<'_>) {
+    fn certificates(&self) -> Option<(&TlsFiles, Expected<'_>)> {
         let expected = Expected {
             role: Role::Agent,
             name: &self.node,
             clusters: vec![&self.cluster],
             host: None,
         };
-        (&self.tls, expected)
+        Some((&self.tls, expected))
     }
 }
 
@@ -243,14 +245,14 @@ impl RoleConfig for quorate_router::Config {
         supervisors.chain(redis).chain(s3).collect()
     }
 
-    fn certificates(&self) -> (&TlsFiles, Expected<'_>) {
+    fn certificates(&self) -> Option<(&TlsFiles, Expected<'_>)> {
         let expected = Expected {
             role: Role::Router,
             name: self.router.as_str(),
             clusters: vec![self.cluster.as_str()],
             host: None,
         };
-        (&self.tls, expected)
+        Some((&self.tls, expected))
     }
 }
 
@@ -318,14 +320,55 @@ impl RoleConfig for quorate_backup::Config {
         found
     }
 
-    fn certificates(&self) -> (&TlsFiles, Expected<'_>) {
+    fn certificates(&self) -> Option<(&TlsFiles, Expected<'_>)> {
         let expected = Expected {
             role: Role::Backup,
             name: &self.id,
             clusters: vec![&self.tier],
             host: None,
         };
-        (&self.tls, expected)
+        Some((&self.tls, expected))
+    }
+}
+
+impl RoleConfig for quorate_registry::Config {
+    fn complaints(&self) -> Vec<String> {
+        Self::complaints(self)
+    }
+
+    fn files(&self) -> Vec<NamedFile> {
+        let password = file(
+            "mariadb.password_file",
+            Some(&self.mariadb.password_file),
+            files::password,
+        );
+        let key = file("s3.secret_key_file", Some(&self.s3.secret_key_file), files::password);
+        password.into_iter().chain(key).collect()
+    }
+
+    fn addresses(&self) -> Vec<(String, &str)> {
+        vec![("mariadb.address".to_owned(), self.mariadb.address.as_str())]
+    }
+
+    fn key_complaint(&self) -> Option<String> {
+        let error = quorate_registry::server::check_credentials(self).err()?;
+        Some(format!("{error}; {}", error.hint))
+    }
+}
+
+impl RoleConfig for quorate_registry::syncer::Config {
+    fn complaints(&self) -> Vec<String> {
+        Self::complaints(self)
+    }
+
+    fn files(&self) -> Vec<NamedFile> {
+        let token = file("token_file", Some(&self.token_file), files::readable);
+        let ca = file("ca_file", self.ca_file.as_ref(), files::readable);
+        token.into_iter().chain(ca).collect()
+    }
+
+    fn addresses(&self) -> Vec<(String, &str)> {
+        vec![("triton".to_owned(), self.triton.as_str())]
     }
 }
 
