@@ -1,13 +1,13 @@
 #!/bin/bash
 # Installs the offline bundle on a real three-node Kubernetes and takes machines away under load. Each suite gets a new cluster.
 #
-#   test.sh [SUITE...]     tier (the default), engines, gitops, restore: the modules of proof/
+#   test.sh [SUITE...]     tier (the default), engines, gitops, restore, platform, scheduling: the modules of proof/
 #   ONLY=cut,drain         only the scenarios with one of these in their names
 #   SEED=7 ROUNDS=20       for the random faults
 #   PROFILE=release        Cargo profile; `quick` unless set. `tested`: the program of `make test`, which is slow and needs no second build
 #   BUNDLE=FILE            a bundle that is there, instead of building one
 #   KEEP=1                 leaves the last cluster running: lab/cluster.sh k get pods -A
-#   FROM=destroyed         resumes `restore` on that cluster, at the first scenario with this in its name; new pods get the new image
+#   FROM=destroyed         resumes `restore` or `platform` on that cluster, at the first scenario with this in its name; new pods get the new image
 set -euo pipefail
 proof=$(cd "$(dirname "$0")" && pwd)
 . "$proof/lab/lib.sh"
@@ -27,7 +27,12 @@ status=0
 for suite; do
   if [ -z "${FROM:-}" ]; then
     "$here/cluster.sh" destroy
-    "$here/cluster.sh" start
+    case $suite in
+      platform) shape=site ;;
+      scheduling) shape=control-plane ;;
+      *) shape=default ;;
+    esac
+    "$here/cluster.sh" start $shape
     mkdir "$STATE/bundle"
   fi
   tar --extract --file "$BUNDLE" --directory "$STATE/bundle" --strip-components 1

@@ -90,6 +90,13 @@ def pause():
     return image
 
 
+def coredns():
+    """Under the name that kubeadm uses."""
+    image = Image("registry.k8s.io/coredns/coredns:v1.11.1", 0).add(program := str(HOME / "programs/bin/coredns"))
+    image.files["/coredns"] = image.files.pop(program)
+    return image
+
+
 def database(version, root):
     programs = "mariadb mariadb-admin mariadb-install-db mariadb-upgrade mariadb-check mariadb-backup mbstream my_print_defaults resolveip"
     image = Image(f"docker.io/library/mariadb:{version}", 999, root)
@@ -145,8 +152,8 @@ def triton():
     server, stub = "/opt/site/pytriton/tritonserver", "triton_python_backend_stub"
     image.files[f"{server}/backends/python/{stub}"] = image.files[f"{server}/python_backend_stubs/{PYTHON[6:]}/{stub}"]
     image.files["/usr/bin/tritonserver"] = (
-        "#!/bin/sh\nexport LD_LIBRARY_PATH=/opt/site/nvidia_pytriton.libs\n"
-        f'exec {server}/bin/tritonserver --backend-directory={server}/backends --allow-gpu-metrics=false "$@"\n'
+        "#!/bin/sh\nexport AWS_EC2_METADATA_DISABLED=true LD_LIBRARY_PATH=/opt/site/nvidia_pytriton.libs\n"
+        f'exec {server}/bin/tritonserver --backend-directory={server}/backends --cache-directory={server}/caches --allow-gpu-metrics=false "$@"\n'
     ).encode()
     return image
 
@@ -154,4 +161,4 @@ def triton():
 for wanted in sys.argv[2:]:
     target = HOME / "img" / f"{wanted}.tar"
     if not target.exists() or target.stat().st_mtime < Path(__file__).stat().st_mtime:
-        globals()[wanted]().write(target, "/pause" if wanted == "pause" else "docker-entrypoint.sh")
+        globals()[wanted]().write(target, f"/{wanted}" if wanted in ("pause", "coredns") else "docker-entrypoint.sh")

@@ -28,7 +28,7 @@ done
 mount --make-rshared /
 
 # Names are looked up in the cluster or not at all.
-printf 'nameserver %s.1\nsearch default.svc.cluster.local svc.cluster.local cluster.local\noptions ndots:5 timeout:1\n' $NET > "$dir/resolv.conf"
+printf 'nameserver %s\nsearch default.svc.cluster.local svc.cluster.local cluster.local\noptions ndots:5 timeout:1\n' $DNS > "$dir/resolv.conf"
 mount --bind "$dir/resolv.conf" /etc/resolv.conf
 
 ip link set lo up
@@ -45,30 +45,46 @@ run() { # run NAME COMMAND...: started again when it ends
   echo "$1" > "/run/prog-$n"
 }
 
+apiserver=() controllers=() kubelet=() gates=() proxy_mode=nftables
+# Kubernetes 1.29 with the defaults of 1.28.
+[ "$SHAPE" = default ] || gates=(--feature-gates SidecarContainers=false) proxy_mode=iptables
+# Node objects without a kubelet must stay schedulable, and hundreds of pods and claims are created and deleted at once.
+[ "$SHAPE" != control-plane ] || apiserver=(--disable-admission-plugins 'TaintNodesByCondition,StorageObjectInUseProtection') \
+  controllers=(--controllers '*,-nodelifecycle,-pv-protection,-pvc-protection' --kube-api-qps 500 --kube-api-burst 500)
+[ "$name" != cp ] || kubelet=(--register-with-taints node-role.kubernetes.io/control-plane:NoSchedule)
+[ "$SHAPE" = site ] || kubelet+=(--node-labels "topology.kubernetes.io/zone=z${name#n}")
+
+if [ "$name" != $SWITCH ]; then
+  ip addr add "$(ip_of "$name")/24" dev eth0; ip link set eth0 up
+  ip route add default via "$(ip_of $SWITCH)"   # leads nowhere (the switch has no way out), but Service addresses need a route before they are rewritten
+  for o in $NODES; do [ "$o" = "$name" ] || ip route add "$POD.$(number_of "$o").0/24" via "$(ip_of "$o")"; done
+fi
+
 if [ "$name" = cp ]; then
-  mkdir -p /run/etcd; mount -t tmpfs -o size=1g etcd /run/etcd
+  mkdir -p /run/etcd "$dir/var/etcd"
+  # Only the site's control plane loses power and needs its data afterwards.
+  if [ "$SHAPE" = site ]; then mount --bind "$dir/var/etcd" /run/etcd; else mount -t tmpfs -o size=1g etcd /run/etcd; fi
   pki=$STATE/pki
   run etcd etcd --name cp --data-dir /run/etcd/data --listen-client-urls http://127.0.0.1:2379 --advertise-client-urls http://127.0.0.1:2379 \
     --listen-peer-urls http://127.0.0.1:2380 --initial-advertise-peer-urls http://127.0.0.1:2380 --initial-cluster cp=http://127.0.0.1:2380 --logger zap --log-level warn
-  run apiserver "$BIN/kube-apiserver" --etcd-servers http://127.0.0.1:2379 --bind-address 0.0.0.0 --advertise-address $NET.1 --secure-port 6443 \
+  run apiserver "$KUBE/kube-apiserver" "${gates[@]}" "${apiserver[@]}" --etcd-servers http://127.0.0.1:2379 --bind-address 0.0.0.0 --advertise-address $NET.1 --secure-port 6443 \
     --tls-cert-file $pki/api.crt --tls-private-key-file $pki/api.key --client-ca-file $pki/ca.crt --token-auth-file $pki/tokens.csv \
     --service-account-issuer https://kubernetes.default.svc --service-account-key-file $pki/sa.pub --service-account-signing-key-file $pki/sa.key \
     --service-cluster-ip-range $SVC.0/24 --authorization-mode Node,RBAC --allow-privileged --kubelet-preferred-address-types InternalIP \
     --endpoint-reconciler-type lease --enable-priority-and-fairness=false --watch-cache=true --event-ttl 1h
   until curl -sfk --max-time 2 https://127.0.0.1:6443/readyz >/dev/null 2>&1; do sleep 0.2; done
   log "api server ready"; touch /run/ready
-  run controller-manager "$BIN/kube-controller-manager" --kubeconfig $pki/controller-manager.conf --service-account-private-key-file $pki/sa.key \
+  run controller-manager "$KUBE/kube-controller-manager" "${controllers[@]}" --kubeconfig $pki/controller-manager.conf --service-account-private-key-file $pki/sa.key \
     --root-ca-file $pki/ca.crt --use-service-account-credentials --leader-elect=false --allocate-node-cidrs=false \
     --node-monitor-grace-period "${K8S_GRACE:-40s}" --node-monitor-period 2s --bind-address 127.0.0.1
-  run scheduler "$BIN/kube-scheduler" --kubeconfig $pki/scheduler.conf --leader-elect=false --bind-address 127.0.0.1
+  run scheduler "$KUBE/kube-scheduler" --kubeconfig $pki/scheduler.conf --leader-elect=false --bind-address 127.0.0.1
   : > "$dir/hosts"
   sed "s|KUBECONFIG|$pki/dns.conf|; s|HOSTS|$dir/hosts|" "$here/conf/Corefile" > "$dir/Corefile"
-  run dns "$BIN/coredns" -conf "$dir/Corefile"
-else
-  n=${name#n}
-  ip addr add "$(ip_of "$name")/24" dev eth0; ip link set eth0 up
-  ip route add default via $NET.1   # leads nowhere (cp has no way out), but Service addresses need a route before they are rewritten
-  for o in $NODES; do [ "$o" = "$name" ] || ip route add $POD.${o#n}.0/24 via "$(ip_of "$o")"; done
+  [ "$SHAPE" != default ] || run dns "$BIN/coredns" -conf "$dir/Corefile"
+fi
+
+if [ "$name" != $SWITCH ]; then
+  n=$(number_of "$name")
   mkdir -p /etc/cni/net.d
   cat > /etc/cni/net.d/10-pods.conflist <<X
 {"cniVersion":"1.0.0","name":"pods","plugins":[
@@ -92,7 +108,7 @@ authentication: {anonymous: {enabled: true}, webhook: {enabled: false}}
 authorization: {mode: AlwaysAllow}
 cgroupDriver: cgroupfs
 containerRuntimeEndpoint: unix:///run/containerd/containerd.sock
-clusterDNS: ["$NET.1"]
+clusterDNS: ["$DNS"]
 clusterDomain: cluster.local
 resolvConf: "$dir/resolv.pods"
 failSwapOn: false
@@ -110,12 +126,21 @@ fileCheckFrequency: 1m
 volumeStatsAggPeriod: 10m
 X
   : > "$dir/resolv.pods"
+  if [ "$SHAPE" = site ]; then
+    # CoreDNS's upstream server, which does not answer at an offline site.
+    echo "nameserver $(ip_of $SWITCH)" > "$dir/resolv.pods"
+    # The handler of the RuntimeClass `nvidia` is plain runc.
+    printf '[plugins."io.containerd.grpc.v1.cri".containerd.runtimes.%s]\n  runtime_type = "io.containerd.runc.v2"\n' runc nvidia >> "$dir/containerd.toml"
+    # A kubelet that starts with this directory empty sets the node's extended resources to zero.
+    mkdir -p /var/lib/kubelet/device-plugins; touch /var/lib/kubelet/device-plugins/keep
+  fi
   run containerd containerd --config "$dir/containerd.toml" --log-level warn
   until ctr version >/dev/null 2>&1; do sleep 0.1; done
   ctr -n k8s.io images import "$IMG/pause.tar" >> "$dir/import.log" 2>&1 || log "import of the pause image failed"
-  run kubelet "$BIN/kubelet" --kubeconfig "$STATE/pki/$name.conf" --config "$dir/kubelet.yaml" --node-ip "$(ip_of "$name")" --hostname-override "$name" \
-    --node-labels "topology.kubernetes.io/zone=z$n" --v=1
-  run proxy "$BIN/kube-proxy" --kubeconfig "$STATE/pki/proxy.conf" --hostname-override "$name" --proxy-mode nftables --conntrack-max-per-core 0 \
+  [ "$SHAPE" != site ] || ctr -n k8s.io images list -q | grep coredns >/dev/null || ctr -n k8s.io images import "$IMG/coredns.tar" >> "$dir/import.log" 2>&1
+  run kubelet "$KUBE/kubelet" --kubeconfig "$STATE/pki/$name.conf" --config "$dir/kubelet.yaml" --node-ip "$(ip_of "$name")" --hostname-override "$name" \
+    "${gates[@]}" "${kubelet[@]}" --v=1
+  run proxy "$KUBE/kube-proxy" --kubeconfig "$STATE/pki/proxy.conf" --hostname-override "$name" --proxy-mode $proxy_mode --conntrack-max-per-core 0 \
     --conntrack-tcp-timeout-established 0 --conntrack-tcp-timeout-close-wait 0 --metrics-bind-address 127.0.0.1:10249 --oom-score-adj 0
 fi
 while :; do wait -n || true; sleep 0.2; done
