@@ -11,7 +11,7 @@ import time
 import traceback
 from pathlib import Path
 
-from .cluster import NODES, diagnose, run
+from .cluster import diagnose, reload_quorate_image
 
 
 def keep(scenario, word):
@@ -24,13 +24,13 @@ def keep(scenario, word):
 
 
 suite = importlib.import_module(f"proof.{sys.argv[1]}")
-install, *others = suite.SCENARIOS
-chosen = [install] + [it for it in others if any(word in it.__name__ for word in os.environ.get("ONLY", "").split(","))]
+required = getattr(suite, "REQUIRED", 1)
+chosen = suite.SCENARIOS[:required] + [it for it in suite.SCENARIOS[required:] if any(word in it.__name__ for word in os.environ.get("ONLY", "").split(","))]
 if first := os.environ.get("FROM"):
     chosen = list(itertools.dropwhile(lambda it: first not in it.__name__, chosen))
     if not chosen:
         sys.exit(f"FROM={first} matches no scenario")
-    run("load-images", *NODES)
+    reload_quorate_image()
 passed = 0
 for scenario in chosen:
     begun = time.monotonic()
@@ -38,7 +38,7 @@ for scenario in chosen:
     try:
         scenario()
     except Exception:
-        diagnose()
+        getattr(suite, "diagnose", diagnose)()
         traceback.print_exc()
         keep(scenario, "FAILED")
         break

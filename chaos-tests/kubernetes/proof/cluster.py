@@ -1,4 +1,4 @@
-"""The cluster as the scenarios see it. They run in the control plane's network, from where every pod can be reached."""
+"""The cluster as the scenarios see it. They run in the network of the cluster's switch, from where every pod can be reached."""
 import json
 import os
 import ssl
@@ -97,10 +97,17 @@ def prepare(*images):
     """From bare machines to ones with images and disks, with the bundle's own scripts."""
     run("sha256sum", "--check", "SHA256SUMS", cwd=BUNDLE)
     for image in images:
+        (BUNDLE / f"images/{image}.tar").unlink(missing_ok=True)
         (BUNDLE / f"images/{image}.tar").symlink_to(HOME / f"img/{image}.tar")
     run("load-images", *NODES)
     apply(*parse(run("local-volumes", *NODES)))
     kubectl("create namespace apps")
+
+
+def reload_quorate_image():
+    """The other images of a kept cluster have not changed."""
+    for node in NODES:
+        lab("sh", node, "ctr", "--namespace", "k8s.io", "images", "import", *BUNDLE.glob("images/quorate-*.tar"))
 
 
 @contextmanager
@@ -118,6 +125,11 @@ def diagnose():
     commands = ["get pods -A -o wide", "events -A --types=Warning", "quorate status", "quorate explain", "quorate events"]
     commands += [f"logs -n quorate {part}-{nth} --tail 15" for part in ("supervisor", "mariadb") for nth in range(3)]
     commands += ["logs -n quorate deployment/backup --all-containers --tail 13"]
+    show(commands)
+
+
+def show(commands):
+    """Prints the last lines of each kubectl command."""
     for command in commands:
         said = subprocess.run(["timeout", "10", "kubectl", *command.split()], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         print(f"--- kubectl {command}", *(line[:300] for line in said.stdout.splitlines()[-40:]), sep="\n")

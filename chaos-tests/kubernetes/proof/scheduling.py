@@ -1,0 +1,189 @@
+"""The unchanged overlay `ai-platform` on clusters of several shapes.
+
+The API server, the controllers and the scheduler are real. The nodes are objects without a kubelet, so no pod starts.
+"""
+
+import json
+import os
+import shutil
+import subprocess
+from collections import Counter
+from functools import cache
+
+from . import schemas
+from .cluster import BUNDLE, STATE, api, apply, kubectl, parse, pods, run, show, until
+
+OVERLAY = BUNDLE / "overlays/ai-platform"
+WORKLOADS = ["Deployment", "StatefulSet", "DaemonSet", "Job"]
+GPU = "nvidia.com/gpu"
+CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
+
+
+def node(name, cpus=16, gpus=0, taint=None):
+    labels = {"kubernetes.io/hostname": name, "kubernetes.io/os": "linux"}
+    labels |= {"accelerator": "nvidia"} if gpus else {}
+    labels |= {CONTROL_PLANE: ""} if taint == CONTROL_PLANE else {}
+    capacity = {"cpu": cpus, "memory": f"{4 * cpus}Gi", "ephemeral-storage": "500Gi", "pods": 110, GPU: gpus}
+    return {
+        "apiVersion": "v1",
+        "kind": "Node",
+        "metadata": {"name": name, "labels": labels},
+        "spec": {"taints": [{"key": taint, "effect": "NoSchedule"}] if taint else []},
+        "status": {"capacity": capacity, "conditions": [{"type": "Ready", "status": "True"}]},
+    }
+
+
+MASTER = node("cp", taint=CONTROL_PLANE)
+GPU_WORKERS = [node("gpu-1", gpus=1), node("gpu-2", gpus=1)]
+REFERENCE = [MASTER, *GPU_WORKERS, node("cpu-1")]
+
+
+@cache
+def rendered(path):
+    return parse(kubectl("kustomize", path))
+
+
+def overlay():
+    return rendered(OVERLAY / "addons") + rendered(OVERLAY)
+
+
+def of_kinds(objects, *kinds):
+    return [it for it in objects if it["kind"] in kinds]
+
+
+def create(objects):
+    kubectl("create --validate=false -f -", stdin="\n".join(map(json.dumps, objects)))
+
+
+def join(*nodes):
+    """Adds nodes with the volumes of the bundle's script. They have no disks, so its `ssh` does nothing."""
+    (stubs := STATE / "stubs").mkdir(exist_ok=True)
+    shutil.copy("/bin/true", stubs / "ssh")
+    names = [it["metadata"]["name"] for it in nodes if CONTROL_PLANE not in it["metadata"]["labels"]]
+    storage_class, *volumes = parse(
+        run("local-volumes", *names, env=os.environ | {"PATH": f"{stubs}:{os.environ['PATH']}"})
+    )
+    apply(storage_class)
+    create([*nodes, *volumes])
+
+
+def all_pods():
+    return api("/api/v1/pods")["items"]
+
+
+def replace_cluster(nodes):
+    kubectl(f"delete {','.join(WORKLOADS)},replicasets --all -A --wait=false")
+
+    def is_empty():
+        kubectl("delete pods,pvc,pv,nodes --all -A --force --wait=false")
+        return not all_pods()
+
+    until("the previous shape is deleted", is_empty, 30)
+    join(*nodes)
+
+
+def placement(workload):
+    """Counts a workload's scheduled pods by node."""
+    wanted = workload["spec"]["template"]["metadata"]["labels"].items()
+    found = pods(workload["metadata"]["namespace"]).values()
+    names = (it["spec"].get("nodeName") for it in found if wanted <= it["metadata"]["labels"].items())
+    return Counter(filter(None, names))
+
+
+def schedule(objects):
+    """Waits until every pod is admitted and scheduled. Returns the placement of each workload by its name."""
+    # No pod becomes ready here, so an ordered StatefulSet would create only its first.
+    for it in of_kinds(objects, "StatefulSet"):
+        it["spec"]["podManagementPolicy"] = "Parallel"
+    create(of_kinds(objects, "PersistentVolume", "PersistentVolumeClaim", *WORKLOADS))
+    placed = {}
+    for workload in of_kinds(objects, *WORKLOADS):
+        name, replicas = workload["metadata"]["name"], workload["spec"].get("replicas", 1)
+        until(f"{name} is scheduled", lambda it=workload, count=replicas: placement(it).total() >= count, 60)
+        placed[name] = placement(workload)
+    until("no pod is pending", lambda: all("nodeName" in it["spec"] for it in all_pods()), 60)
+    return placed
+
+
+def blockers():
+    """The nodes have no images, and the cluster has neither DNS nor MetalLB."""
+    command = ["quorate", "platform", "check", OVERLAY, "--json", "--skip", "images,dns,dependencies"]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=120)
+    assert done.returncode in (0, 4), done.stderr
+    return {it["check"]: it["problem"] for it in json.loads(done.stdout) if it["severity"] == "blocker"}
+
+
+def install_on(nodes):
+    """`platform check` and the scheduler must both accept the shape."""
+    replace_cluster(nodes)
+    assert not (found := blockers()), found
+    placed = schedule(overlay())
+    for name in ["supervisor", "mariadb", "seaweedfs-master", "seaweedfs-volume", "triton-default", "model-registry"]:
+        assert max(placed[name].values()) == 1, (name, placed[name])
+    # A node with more than half of the pods would hold a master together with its replica.
+    assert all(max(placed[name].values()) <= 3 for name in ["redis", "triton-cache"]), placed
+    assert set(placed["triton-default"]) == {"gpu-1", "gpu-2"}
+    return placed
+
+
+def an_api_server_without_native_sidecars_accepts_every_object():
+    kubectl("create namespace apps")
+    for kinds in [["Namespace"], ["ServiceAccount", "PriorityClass", "RuntimeClass"]]:
+        apply(*of_kinds(overlay(), *kinds))
+    built_in = [it for it in overlay() + rendered(BUNDLE / "examples") if it["kind"] not in schemas.CUSTOM]
+    apply(*built_in, options="--server-side --dry-run=server --warnings-as-errors")
+
+
+def every_object_matches_the_schemas_of_kubernetes_1_28():
+    coredns = parse((OVERLAY / "addons/coredns/configmap.yaml").read_text())
+    schemas.validate(overlay() + coredns + rendered(BUNDLE / "examples"), "1.28")
+
+
+def the_reference_site_schedules_every_pod_also_after_a_node_joins():
+    before = install_on(REFERENCE)["redis"]
+    assert before == {"gpu-1": 2, "gpu-2": 2, "cpu-1": 2}, before
+    join(node("cpu-2"))
+    home = pods()["redis-0"]["spec"]["nodeName"]
+    kubectl("delete pod -n quorate redis-0 --force")
+    until("redis-0 returns to its volume", lambda: pods()["redis-0"]["spec"]["nodeName"] == home, 60)
+
+
+def the_examples_schedule_on_the_reference_site():
+    replace_cluster(REFERENCE)
+    assert set(schedule(rendered(BUNDLE / "examples"))["triton"]) == {"gpu-1", "gpu-2"}
+
+
+def three_untainted_nodes_schedule_every_pod():
+    install_on(REFERENCE[1:])
+
+
+def large_tainted_gpu_workers_and_a_small_cpu_worker_schedule_every_pod():
+    install_on([MASTER, node("gpu-1", 64, 4, GPU), node("gpu-2", 64, 4, GPU), node("cpu-1", 8)])
+
+
+def three_control_plane_nodes_and_six_workers_schedule_every_pod():
+    masters = [node(f"cp-{nth}", taint=CONTROL_PLANE) for nth in range(3)]
+    install_on([*masters, *GPU_WORKERS, *(node(f"cpu-{nth}") for nth in range(4))])
+
+
+def check_blocks_shapes_with_too_few_workers_or_gpus():
+    replace_cluster([MASTER, *GPU_WORKERS])
+    assert "nodes" in (found := blockers()), found
+    replace_cluster([MASTER, GPU_WORKERS[0], node("cpu-1"), node("cpu-2")])
+    assert "gpu" in (found := blockers()), found
+
+
+def diagnose():
+    show(["get pods -A --field-selector spec.nodeName=", "events -A --types=Warning"])
+
+
+SCENARIOS = [
+    an_api_server_without_native_sidecars_accepts_every_object,
+    every_object_matches_the_schemas_of_kubernetes_1_28,
+    the_reference_site_schedules_every_pod_also_after_a_node_joins,
+    the_examples_schedule_on_the_reference_site,
+    three_untainted_nodes_schedule_every_pod,
+    large_tainted_gpu_workers_and_a_small_cpu_worker_schedule_every_pod,
+    three_control_plane_nodes_and_six_workers_schedule_every_pod,
+    check_blocks_shapes_with_too_few_workers_or_gpus,
+]
