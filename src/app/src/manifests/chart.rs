@@ -45,11 +45,12 @@ pub(super) fn generated(configs: &[Generated], secrets: &[Generated]) -> String 
         ("ConfigMap", "toJson", "", configs),
         ("Secret", "b64enc", KEEP, secrets),
     ] {
-        for Generated { seal, name, files } in all {
+        for Generated { seal, name, namespace, files } in all {
+            let namespace = namespace.as_ref().map(|it| format!("  namespace: \"{it}\"\n")).unwrap_or_default();
             let seal = seal.as_ref().map(|seal| format!("type: {seal}\n")).unwrap_or_default();
             let _written = write!(
                 text,
-                "---\napiVersion: v1\nkind: {kind}\nmetadata:\n  name: {name}\n  labels: {{{PART_OF}: quorate, {NAME}: quorate}}\n{keep}{seal}data:\n"
+                "---\napiVersion: v1\nkind: {kind}\nmetadata:\n  name: {name}\n{namespace}  labels: {{{PART_OF}: quorate, {NAME}: quorate}}\n{keep}{seal}data:\n"
             );
             for file in files {
                 let (key, path) = entry(file);
@@ -67,6 +68,9 @@ pub(super) struct Generated {
     #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
     pub(super) seal: Option<String>,
     pub(super) name: String,
+    /// Its namespace, if that is not the tier's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) namespace: Option<String>,
     /// Each `PATH`, whose last part is the key, or `KEY=PATH`.
     pub(super) files: Vec<String>,
 }
@@ -76,6 +80,7 @@ impl Generated {
         Self {
             seal: None,
             name: name.into(),
+            namespace: None,
             files: files.into_iter().collect(),
         }
     }

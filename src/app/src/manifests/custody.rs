@@ -65,15 +65,22 @@ pub(crate) async fn make(kubernetes: &Kubernetes, dir: &Path, answers: &Answers)
     };
     let mut wanted = Vec::new();
     for secret in contents::secrets(answers) {
-        let present = kubernetes.secret(&secret.name).await?;
-        adopt(&mut known, &secret, &present.files)?;
-        wanted.push((secret, present));
+        let client = match &secret.namespace {
+            Some(namespace) => Kubernetes::of_user(namespace).await?,
+            None => kubernetes.clone(),
+        };
+        let present = client.secret(&secret.name).await?;
+        // Secrets in other namespaces are copies, which applications may be able to change.
+        if secret.namespace.is_none() {
+            adopt(&mut known, &secret, &present.files)?;
+        }
+        wanted.push((client, secret, present));
     }
     let work = tempfile::tempdir().context("making a temporary folder")?;
     unpack(&known, &work.path().join("secrets"))?;
     folder::write_secrets(work.path(), answers)?;
     let mut changes = Vec::from_iter(Change::of(kubernetes, ROOT, root, pack(&work.path().join("secrets"))?));
-    for (secret, present) in wanted {
+    for (client, secret, present) in wanted {
         let mut files = Files::new();
         for (key, path) in secret.files.iter().map(|file| entry(file)) {
             files.insert(
@@ -81,9 +88,18 @@ pub(crate) async fn make(kubernetes: &Kubernetes, dir: &Path, answers: &Answers)
                 fs::read(work.path().join(path)).with_context(|| format!("reading `{path}`"))?,
             );
         }
-        changes.extend(Change::of(kubernetes, &secret.name, present, files));
+        changes.extend(Change::of(&client, &secret.name, present, files));
     }
     Ok(changes)
+}
+
+/// The namespace and name of every generated Secret, in either mode.
+pub(crate) fn generated(answers: &Answers) -> Vec<(String, String)> {
+    let secrets = contents::secrets(answers).into_iter();
+    secrets
+        .map(|it| (it.namespace.unwrap_or_else(|| answers.namespace.clone()), it.name))
+        .chain([(answers.namespace.clone(), ROOT.to_owned())])
+        .collect()
 }
 
 /// Takes over what a Secret in use has and the root lacks: that may be a backup from before a cluster was added.

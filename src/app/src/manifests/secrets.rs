@@ -90,6 +90,7 @@ impl Secrets {
                 replace_private(&self.root.join(config.secret_file(name)), text.as_bytes())?;
             }
         }
+        super::platform::secrets::ensure(&self.root, answers)?;
         admin_token(&self.dir.join(ADMIN_TOKEN), &self.dir.join(ADMIN_TOKENS))
     }
 }

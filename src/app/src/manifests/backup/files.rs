@@ -144,6 +144,7 @@ fn saved(answers: &Answers, backup: &Backup) -> Vec<String> {
     }
     if backup.key_secret.is_some() {
         files.extend([ADMIN_TOKEN, ADMIN_TOKENS].map(|file| format!("secrets/{file}")));
+        files.extend(crate::manifests::platform::secrets::originals(answers));
         // `secrets: folder` promises that the CA key stays off the cluster; such a tier is restored with a new CA.
         if answers.secrets == Custody::Cluster {
             files.extend([CA_CERT, CA_KEY, ROUTERS_CERT, ROUTERS_KEY].map(|file| format!("secrets/pki/{file}")));
