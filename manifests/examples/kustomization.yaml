@@ -1,7 +1,8 @@
-# A model registry and NVIDIA Triton, each with a router beside it. docs/kubernetes.md says how to install them.
+# Two applications that use MariaDB through a sidecar: a small REST service, and a Triton model that reads its values. See docs/triton.md.
+# The model registry and Triton pools for production are in overlays/ai-platform.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: apps
 resources: [registry, triton]
-# That of your own tier's folder.
-components: [../overlays/three-node/sidecar-mariadb]
+# A classic sidecar, which works on every Kubernetes version and with both overlays. For another tier, use the component in its directory.
+components: [../overlays/ai-platform/sidecar-mariadb]

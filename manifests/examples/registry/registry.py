@@ -1,4 +1,4 @@
-"""A small model registry, as the pattern for services behind the sidecar.
+"""Stores one scale factor per model, as a pattern for services behind the sidecar. The model registry is `quorate model serve`.
 
     PUT /models/NAME {"scale": 2.5}        GET /models/NAME
 

@@ -10,7 +10,6 @@ spec:
     metadata: {labels: {app: triton}}
     spec:
       runtimeClassName: nvidia
-      nodeSelector: {nvidia.com/gpu.present: "true"}
       tolerations: [{key: nvidia.com/gpu, operator: Exists, effect: NoSchedule}]
       affinity:
         podAntiAffinity:
@@ -23,9 +22,9 @@ spec:
       - name: triton
         # nvcr.io/nvidia/tritonserver:24.10-py3, with `pip install PyMySQL`.
         image: localhost/tritonserver:pymysql
-        # With SeaweedFS in the tier: --model-repository=s3://127.0.0.1:8333/models/repository
-        # With Redis: --cache-config=redis,host=127.0.0.1 --cache-config=redis,port=6380
         command: [tritonserver, --model-repository=/models]
+        # Otherwise the AWS SDK in Triton calls the cloud metadata address.
+        env: [{name: AWS_EC2_METADATA_DISABLED, value: "true"}]
         ports: [{name: http, containerPort: 8000}, {name: grpc, containerPort: 8001}, {name: metrics, containerPort: 8002}]
         # Half an hour for the models.
         startupProbe: {httpGet: {path: /v2/health/ready, port: http}, periodSeconds: 2, failureThreshold: 900, timeoutSeconds: 5}
