@@ -169,3 +169,23 @@ fn a_failover_with_data_loss_removes_the_lost_transactions() {
     assert!(refusal.contains("discarded"), "{refusal}");
     tier.ok(&["backup", "verify"]);
 }
+
+/// Scenario: The newest base backup is truncated. A restore falls back to the previous one, replays the archive and reports it.
+#[test]
+fn a_restore_falls_back_to_an_intact_base() {
+    let tier = Tier::up(&[]);
+    tier.sql("CREATE DATABASE app; CREATE TABLE app.t (id INT PRIMARY KEY); INSERT INTO app.t VALUES (1)");
+    tier.ok(&["backup", "create"]);
+    tier.sql("INSERT INTO app.t VALUES (2)");
+    let mut find = Command::new("find");
+    find.arg(tier.repository()).args(["-name", "*mbstream*"]);
+    let bases = succeeded(&find.output().unwrap());
+    let modified = |path: &&str| std::fs::metadata(path).unwrap().modified().unwrap();
+    let newest = bases.lines().max_by_key(modified).unwrap();
+    let content = std::fs::read(newest).unwrap();
+    std::fs::write(newest, &content[..content.len() / 2]).unwrap();
+
+    let printed = tier.ok(&["restore", "--table", "app.t", "--as", "app.restored"]);
+    assert!(printed.contains("used the older base backup"), "{printed}");
+    assert_eq!(tier.sql("SELECT GROUP_CONCAT(id ORDER BY id) FROM app.restored"), "1,2");
+}

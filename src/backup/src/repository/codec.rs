@@ -6,6 +6,7 @@ use aws_lc_rs::digest::{Context, SHA256, digest};
 use bytes::{Buf as _, Bytes};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::task::JoinHandle;
+use zstd::stream::raw::CParameter;
 
 use super::key::Key;
 
@@ -14,6 +15,8 @@ pub(super) const CHUNK_BYTES: usize = 512 << 10;
 const QUEUE_CHUNKS: usize = 4;
 /// The default of the zstd program.
 const LEVEL: i32 = 3;
+/// The input of one compression thread. With the default of 8 MiB, the buffers would take about 60 MiB.
+const JOB_BYTES: u32 = 1 << 20;
 /// Starts a skippable zstd frame (RFC 8878, section 3.1.2).
 const INDEX_MAGIC: [u8; 4] = 0x184D_2A50_u32.to_le_bytes();
 pub(super) const INDEX_BYTES_MAX: usize = 4 << 20;
@@ -34,16 +37,18 @@ pub(super) enum Section {
 
 impl Codec {
     /// Compresses and encrypts. A non-empty `index` precedes the content in a frame that zstd skips.
-    pub(super) fn encoder(key: Option<Key>, index: Vec<u8>) -> Self {
+    ///
+    /// With 0 `threads`, the stream's own thread compresses.
+    pub(super) fn encoder(key: Option<Key>, index: Vec<u8>, threads: u32) -> Self {
         Self::start(move |input, output| {
             let mut output = BufWriter::with_capacity(CHUNK_BYTES, output);
             match key {
                 Some(key) => {
                     let mut encrypted = key.encrypt(&mut output)?;
-                    compress(&index, input, &mut encrypted)?;
+                    compress(&index, threads, input, &mut encrypted)?;
                     encrypted.finish()?;
                 }
-                None => compress(&index, input, &mut output)?,
+                None => compress(&index, threads, input, &mut output)?,
             }
             output.flush()
         })
@@ -88,7 +93,7 @@ impl Codec {
     }
 }
 
-fn compress(index: &[u8], mut input: Input, output: &mut dyn Write) -> io::Result<()> {
+fn compress(index: &[u8], threads: u32, mut input: Input, output: &mut dyn Write) -> io::Result<()> {
     if !index.is_empty() {
         output.write_all(&INDEX_MAGIC)?;
         output.write_all(&u32::try_from(index.len()).map_err(io::Error::other)?.to_le_bytes())?;
@@ -96,6 +101,8 @@ fn compress(index: &[u8], mut input: Input, output: &mut dyn Write) -> io::Resul
     }
     let mut encoder = zstd::Encoder::new(output, LEVEL)?;
     encoder.include_checksum(true)?;
+    encoder.multithread(threads)?;
+    encoder.set_parameter(CParameter::JobSize(JOB_BYTES))?;
     while let Some(chunk) = input.chunks.blocking_recv() {
         encoder.write_all(&chunk)?;
     }

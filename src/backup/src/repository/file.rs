@@ -29,7 +29,8 @@ pub struct StoredFile {
 
 /// Where encoded bytes go.
 pub(super) enum Destination<'a> {
-    Store(&'a mut Writer),
+    /// With the number of compression threads.
+    Store(&'a mut Writer, u32),
     /// For a file whose name depends on its checksum.
     Spool(&'a mut SpooledTempFile),
 }
@@ -77,9 +78,12 @@ impl Lineage {
     }
 
     /// Stores the content of `reader` as `stem` plus the repository's extension.
+    ///
+    /// Compression `threads` pay off for one large file. Use 0 for many files at a time.
     pub(crate) async fn write(
         &self,
         stem: &str,
+        threads: u32,
         mut reader: impl AsyncRead + Unpin + Send,
         progress: &Progress,
     ) -> Result<StoredFile> {
@@ -87,7 +91,7 @@ impl Lineage {
             let path = format!("{stem}{}", self.extension());
             let mut writer = self.store().create(&self.path(&path)).await?;
             let file = self
-                .encode(&[], &mut reader, Destination::Store(&mut writer), progress)
+                .encode(&[], &mut reader, Destination::Store(&mut writer, threads), progress)
                 .await?;
             writer.finish().await?;
             Ok(StoredFile { path, ..file })
@@ -111,17 +115,21 @@ impl Lineage {
         mut destination: Destination<'_>,
         progress: &Progress,
     ) -> Result<StoredFile> {
+        let threads = match destination {
+            Destination::Store(_, threads) => threads,
+            Destination::Spool(_) => 0,
+        };
         let Codec {
             input,
             mut output,
             result,
-        } = Codec::encoder(self.repository().key()?, index.to_vec());
+        } = Codec::encoder(self.repository().key()?, index.to_vec(), threads);
         let drain = async {
             let mut checksum = Checksum::new();
             while let Some(chunk) = output.recv().await {
                 checksum.update(&chunk);
                 match &mut destination {
-                    Destination::Store(writer) => writer.write(chunk).await?,
+                    Destination::Store(writer, _) => writer.write(chunk).await?,
                     Destination::Spool(spool) => {
                         std::io::Write::write_all(spool, &chunk).context("cannot write a temporary file in TMPDIR")?;
                     }

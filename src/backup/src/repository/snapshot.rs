@@ -14,6 +14,8 @@ use crate::{Error, ErrorKind, Progress, Result, now, rfc3339};
 const SNAPSHOTS: &str = "snapshots";
 /// The directory of the snapshots' files.
 pub(crate) const DATA: &str = "data";
+/// For base backups and RDB files, whose speed is limited by compression.
+const COMPRESSION_THREADS: u32 = 2;
 
 /// What the file name of a manifest says, so that a damaged one is still known to exist.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -72,7 +74,7 @@ impl Lineage {
         progress: &Progress,
     ) -> Result<StoredFile> {
         let stem = format!("{DATA}/{}_{}", escape(&manifest.id), escape(name));
-        let file = Box::pin(self.write(&stem, reader, progress)).await?;
+        let file = Box::pin(self.write(&stem, COMPRESSION_THREADS, reader, progress)).await?;
         manifest.files.insert(name.to_owned(), file.clone());
         Ok(file)
     }

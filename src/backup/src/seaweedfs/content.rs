@@ -85,7 +85,7 @@ pub(super) async fn save(lineage: &Lineage, id: &str, download: Download, progre
     // A failed download ends the join before the file is published.
     let (_, file) = try_join(
         Box::pin(receive(download, writer)),
-        Box::pin(lineage.write(&stem, reader, progress)),
+        Box::pin(lineage.write(&stem, 0, reader, progress)),
     )
     .await?;
     lineage.put_json(&format!("{stem}.json"), &Content { file }).await

@@ -65,7 +65,7 @@ async fn tables(job: &JobContext, restore: &Restore, selection: Selection) -> Re
         Target::Gtid(gtid) => archive::Target::Gtid(gtid),
     };
     job.tier.catch_up(lineage, cluster, target).await?;
-    let plan = &archive::plan(lineage, cluster, target, &workspace.directory, &job.progress).await?;
+    let plan = &archive::plan_unchecked(lineage, cluster, target, &workspace.directory, &job.progress).await?;
     let request = Request {
         selection,
         overwrite: restore.overwrite,

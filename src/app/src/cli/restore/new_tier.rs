@@ -170,7 +170,7 @@ pub(crate) async fn seed_node(
     let _lock =
         claim(&agent.server.home, &scratch).with_context(|| format!("cannot prepare `{}`", scratch.display()))?;
     let seeded = with_progress(display, async |progress| {
-        let plan = archive::plan(lineage, cluster, target, &scratch, progress).await?;
+        let plan = archive::plan_unchecked(lineage, cluster, target, &scratch, progress).await?;
         let (point, replayed) = (plan.target, scratch.join("data"));
         let workspace = Workspace {
             directory: scratch.clone(),

@@ -25,4 +25,4 @@ pub use chain::{Chain, Point, Window};
 pub use connection::Topology;
 pub use events::ChangeKind;
 pub use find::{Change, Filter, Found, find};
-pub use plan::{Extract, Plan, Target, plan};
+pub use plan::{Extract, Plan, Target, plan, plan_unchecked};

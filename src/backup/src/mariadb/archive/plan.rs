@@ -41,7 +41,7 @@ impl fmt::Display for Target {
 /// The inputs of a restore.
 #[derive(Debug, Clone)]
 pub struct Plan {
-    /// The newest intact base backup at or before the target.
+    /// The newest base backup at or before the target that is not known to be damaged.
     pub base: Manifest,
     /// Why newer base backups are unusable, newest first.
     pub skipped: Vec<Error>,
@@ -88,6 +88,28 @@ pub async fn plan(
     spool_dir: &Path,
     progress: &Progress,
 ) -> Result<Plan> {
+    Box::pin(select(lineage, cluster, target, spool_dir, true, progress)).await
+}
+
+/// As [`plan`], but does not read the base backup. A restore checks it while unpacking, and plans again if it is damaged.
+pub async fn plan_unchecked(
+    lineage: &Lineage,
+    cluster: &str,
+    target: Target,
+    spool_dir: &Path,
+    progress: &Progress,
+) -> Result<Plan> {
+    Box::pin(select(lineage, cluster, target, spool_dir, false, progress)).await
+}
+
+async fn select(
+    lineage: &Lineage,
+    cluster: &str,
+    target: Target,
+    spool_dir: &Path,
+    check_base: bool,
+    progress: &Progress,
+) -> Result<Plan> {
     if matches!(target, Target::Gtid(gtid) if gtid.domain != HISTORY_DOMAIN) {
         return Err(Error::invalid(format!(
             "cannot restore to {target}: the domain must be {HISTORY_DOMAIN}. Use a GTID from `quorate backup find`, or --to-time"
@@ -120,7 +142,11 @@ pub async fn plan(
     };
     let mut usable = chain.bases.clone();
     usable.retain(|(base, _)| span.contains(base.gtid) && base.gtid.seq <= point.gtid.seq);
-    let skipped = Box::pin(skip_damaged(lineage, &mut usable, progress)).await?;
+    let skipped = if check_base {
+        Box::pin(skip_damaged(lineage, &mut usable, progress)).await?
+    } else {
+        Vec::new()
+    };
     let (base, manifest) = usable.last().ok_or_else(outside)?;
     let start = manifest.details::<Details>()?.position;
     let mut needed = Vec::new();

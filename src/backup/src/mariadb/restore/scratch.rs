@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use super::session::{SCAN_MAX, STATEMENT_MAX, Session};
 use super::{Outcome, Source, replay};
-use crate::mariadb::archive::BASE_FILE;
+use crate::mariadb::archive::{self, BASE_FILE, Target};
 use crate::scratch_space::{private_directory, require_space};
 use crate::{Context as _, Error, Progress, Result};
 
@@ -37,8 +37,32 @@ pub(super) struct Scratch {
 }
 
 impl Scratch {
-    /// Starts a server below `parent` and brings it to exactly the target GTID.
+    /// Starts a server below `parent` and brings it to exactly the target GTID, from an older base backup if the plan's is damaged.
     pub(super) async fn recover(
+        source: &Source<'_>,
+        parent: &Path,
+        outcome: &mut Outcome,
+        progress: &Progress,
+    ) -> Result<Self> {
+        let error = match Box::pin(Self::recover_as_planned(source, parent, outcome, progress)).await {
+            Ok(scratch) => return Ok(scratch),
+            Err(error) => error,
+        };
+        // Damage can make `mbstream` fail before the checksum is known, so the error's kind proves nothing.
+        let (base, target) = (&source.plan.base, Target::Gtid(source.plan.target.gtid));
+        let checked = archive::plan(source.lineage, &base.cluster, target, parent, progress).await;
+        let plan = &checked.ok().filter(|plan| plan.base.id != base.id).ok_or(error)?;
+        outcome.note_skipped(plan);
+        Box::pin(Self::recover_as_planned(
+            &Source { plan, ..*source },
+            parent,
+            outcome,
+            progress,
+        ))
+        .await
+    }
+
+    async fn recover_as_planned(
         source: &Source<'_>,
         parent: &Path,
         outcome: &mut Outcome,

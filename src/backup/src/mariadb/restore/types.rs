@@ -80,10 +80,14 @@ impl Outcome {
             rows: 0,
             notes: Vec::new(),
         };
-        for error in &plan.skipped {
-            outcome.note(format!("used the older base backup {}: {error}", plan.base.id));
-        }
+        outcome.note_skipped(plan);
         outcome
+    }
+
+    pub(super) fn note_skipped(&mut self, plan: &Plan) {
+        for error in &plan.skipped {
+            self.note(format!("used the older base backup {}: {error}", plan.base.id));
+        }
     }
 
     pub(super) fn note(&mut self, text: impl AsRef<str>) {
