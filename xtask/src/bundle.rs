@@ -43,7 +43,7 @@ pub(crate) struct BundleOptions {
     /// Where to write the archive [default: quorate-VERSION-ARCH.tar.gz in the target directory]
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
-    /// Cargo profile; `quick` builds in half the time, and `tested` only links the unoptimised program of the tests again
+    /// Cargo profile; `quick` builds in half the time; `tested` and `verify` only relink the program of `make test` or `make verify`
     #[arg(long, default_value = "release")]
     profile: String,
     /// Also fetch an overlay's third-party images, and list their digests in images/DIGESTS; needs a way to their registries

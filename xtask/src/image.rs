@@ -27,7 +27,7 @@ pub(crate) struct ImageOptions {
     /// Where to write the archive [default: quorate-VERSION.tar in the target directory]
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
-    /// Cargo profile; `quick` builds in half the time, and `tested` only links the unoptimised program of the tests again
+    /// Cargo profile; `quick` builds in half the time; `tested` and `verify` only relink the program of `make test` or `make verify`
     #[arg(long, default_value = "release")]
     profile: String,
 }
@@ -56,7 +56,17 @@ pub(crate) fn image(context: &Context, options: &ImageOptions) -> anyhow::Result
 /// Builds the static program and tells where it is.
 pub(crate) fn build(context: &Context, profile: &str, target: &Path) -> anyhow::Result<PathBuf> {
     if profile == TESTED {
-        return link_tested(context, target);
+        relink(
+            context,
+            "dev",
+            &["--workspace", "--bin", "quorate", "--examples"],
+            target,
+        )?;
+        return Ok(target.join("debug/quorate"));
+    }
+    if profile == "verify" {
+        relink(context, profile, &["--package", "quorate"], target)?;
+        return Ok(target.join("verify/quorate"));
     }
     let triple = format!("{}-unknown-linux-gnu", std::env::consts::ARCH);
     let status = context
@@ -75,16 +85,21 @@ pub(crate) fn build(context: &Context, profile: &str, target: &Path) -> anyhow::
 
 /// Cargo has no flags for one crate of a workspace, and with flags for all it compiles everything again. So a wrapper adds the flag. Cargo
 /// does not notice a wrapper; `strip` makes it keep this program apart from the one of the tests.
-fn link_tested(context: &Context, target: &Path) -> anyhow::Result<PathBuf> {
-    let mut cargo = context.cargo(&["build", "--locked", "--workspace", "--bin", "quorate", "--examples"]);
+fn relink(context: &Context, profile: &str, selection: &[&str], target: &Path) -> anyhow::Result<()> {
+    let strip = if profile == "dev" { "symbols" } else { "debuginfo" };
+    let mut cargo = context.cargo(&["build", "--locked", "--profile", profile]);
     cargo
-        .args(["--config", "profile.dev.package.quorate.strip='symbols'"])
+        .args(selection)
+        .args([
+            "--config",
+            &format!("profile.{profile}.package.quorate.strip='{strip}'"),
+        ])
         .env("RUSTC_WRAPPER", context.root().join("scripts/link-static.sh"))
         .env("CARGO_TARGET_DIR", target);
     if !context.run(cargo)?.success() {
         bail!("the program does not build");
     }
-    Ok(target.join("debug/quorate"))
+    Ok(())
 }
 
 /// The archive: a layer, the image's configuration, and the list of both.
