@@ -4,5 +4,6 @@ kind: Namespace
 metadata:
   labels:
     app.kubernetes.io/part-of: quorate
+    istio-injection: disabled
     pod-security.kubernetes.io/enforce: restricted
   name: quorate

@@ -16,7 +16,11 @@ pub(super) fn kubernetes(context: &Context) -> anyhow::Result<Outcome> {
     let seed = format!("SEED={}", context.seed());
     make(
         context,
-        &["test-kubernetes", "SUITES=tier engines gitops restore", &seed],
+        &[
+            "test-kubernetes",
+            "SUITES=scheduling tier engines gitops restore platform",
+            &seed,
+        ],
     )
 }
 

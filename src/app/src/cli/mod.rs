@@ -14,14 +14,18 @@ mod generate;
 mod global;
 mod init;
 mod job;
+mod kubectl;
 mod lab;
 mod maintenance;
 mod manifests;
+mod model;
 mod operation;
 mod pause;
 mod pki;
+mod platform;
 mod rebuild;
 pub(crate) mod redis;
+mod redis_modules;
 mod replace;
 pub(crate) mod restore;
 mod role;
@@ -102,6 +106,8 @@ enum Verb {
     Restore(Box<restore::RestoreOptions>),
     /// Move an existing MariaDB server into a tier, running or stopped
     Adopt(Box<Within<adopt::AdoptOptions>>),
+    /// Push models to the registry and roll them out to Triton
+    Model(model::ModelOptions),
     /// Issue, renew and revoke certificates
     Pki(pki::PkiOptions),
     /// Create API tokens
@@ -110,6 +116,8 @@ enum Verb {
     Init(init::InitOptions),
     /// Generate Kubernetes manifests for `kubectl apply -k`
     Manifests(manifests::ManifestsOptions),
+    /// Check, install and operate the tier and the inference platform (Kubernetes)
+    Platform(platform::PlatformOptions),
     /// Add a router sidecar to the workloads in Kubernetes manifests
     Inject(manifests::InjectOptions),
     /// Create and share passwords and keys as Kubernetes Secrets
@@ -179,12 +187,14 @@ fn dispatch(console: Console, cli: Cli, build: BuildInfo) -> anyhow::Result<Exit
         Verb::CopyTo(options) => manifests::copy_to(&options),
         Verb::Secrets(options) => block_on(secrets::run(console, options)),
         Verb::Sidecar(hook) => block_on(sidecar::run(hook)),
+        Verb::Platform(options) => block_on(platform::run(console, options)),
         Verb::Upgrade(options) => block_on(upgrade::run(console, options)),
         Verb::ReplaceNode(options) => block_on(replace::run(console, options)),
         Verb::Lab(options) => block_on(lab::run(console, &global, options)),
         Verb::Redis(options) => block_on(redis::run(console, &global, options)),
         Verb::Storage(options) => block_on(storage::run(console, &global, options)),
         Verb::Backup(options) => backup::run(console, &global, options, build),
+        Verb::Model(options) => model::run(console, &global, options),
         Verb::Restore(options) => block_on(restore::run(console, &global, options)),
         Verb::Cluster(options) => block_on(cluster::run(console, &global, options)),
         Verb::Job(options) => block_on(job::run(console, &global, options)),

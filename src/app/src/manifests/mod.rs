@@ -12,6 +12,7 @@
 //!
 //! Start reading at [`mod@answers`]; [`folder`] writes the files.
 
+pub(crate) mod addons;
 mod agents;
 mod answers;
 mod backup;
@@ -26,6 +27,8 @@ mod files;
 mod folder;
 pub(crate) mod kubectl_yaml;
 mod objects;
+mod placement;
+mod platform;
 mod previous;
 mod redis;
 mod routers;

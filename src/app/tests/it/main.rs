@@ -16,6 +16,8 @@ mod metrics;
 mod operations;
 mod operator;
 mod page;
+mod platform_commands;
+mod prepare_node;
 mod redis;
 mod shown;
 mod user_input;

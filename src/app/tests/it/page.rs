@@ -1,4 +1,4 @@
-//! The supervisors' page, in a browser and on a real lab.
+//! The pages of the supervisors and the model registry, in a browser and on a real lab.
 
 use std::fs;
 
@@ -144,4 +144,32 @@ fn the_page_operates_every_engine_and_shows_the_worst_state_first() {
     assert_eq!(browser.texts(".headline.bad"), ["Unavailable"]);
     assert_eq!(browser.texts(".member").len(), members);
     until("a write gap", || !browser.texts("#cluster-cache .gaps rect").is_empty());
+}
+
+#[test]
+fn the_registry_page_lists_versions_and_starts_and_cancels_a_rollout() {
+    let lab = Lab::new();
+    let (code, _, err) = lab.lab(&["up", "--registry", "--mariadb", "2", "--detach", "--timeout", "180"]);
+    assert_eq!(code, 0, "{err}");
+    let (dir, model) = (lab.path(), tempfile::tempdir().unwrap());
+    fs::create_dir(model.path().join("1")).unwrap();
+    fs::write(model.path().join("config.pbtxt"), "platform: \"ensemble\"").unwrap();
+    let (dir, source) = (crate::text(&dir), crate::text(model.path()));
+    let (code, _, err) = crate::run(&["--lab", dir, "model", "push", "pipeline", source]);
+    assert_eq!(code, 0, "{err}");
+    let inventory = lab.inventory();
+    let token = fs::read_to_string(inventory["token_file"].as_str().unwrap()).unwrap();
+
+    let browser = Browser::open();
+    browser.visit(inventory["platform"][0]["url"].as_str().unwrap());
+    for (token, shown) in [("wrong", "The token is not valid."), (token.trim(), "pipeline")] {
+        browser.fill("#token", token);
+        browser.click("Sign in");
+        browser.until(shown);
+    }
+    browser.run("window.confirm = () => true", "");
+    browser.click("Deploy");
+    browser.until("rolling out");
+    browser.click("Cancel");
+    browser.until("pipeline version 1: rolled back");
 }

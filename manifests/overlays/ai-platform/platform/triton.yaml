@@ -1,0 +1,409 @@
+# Written by `quorate manifests`; change quorate.yaml and run it again.
+apiVersion: v1
+automountServiceAccountToken: false
+kind: ServiceAccount
+metadata:
+  labels:
+    app.kubernetes.io/name: triton
+    app.kubernetes.io/part-of: quorate
+    quorate.io/platform: triton
+  name: triton
+  namespace: ai-platform
+---
+apiVersion: v1
+kind: Service
+metadata:
+  labels:
+    app.kubernetes.io/name: triton
+    app.kubernetes.io/part-of: quorate
+    quorate.io/platform: triton
+  name: triton
+  namespace: ai-platform
+spec:
+  ports:
+  - name: http
+    port: 8000
+  - name: grpc
+    port: 8001
+  - name: metrics
+    port: 8002
+  selector:
+    app.kubernetes.io/name: triton-default
+    app.kubernetes.io/part-of: quorate
+---
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata:
+  annotations:
+    nginx.ingress.kubernetes.io/proxy-body-size: 64m
+    nginx.ingress.kubernetes.io/use-regex: "true"
+    nginx.org/client-max-body-size: 64m
+    nginx.org/path-regex: case_sensitive
+    traefik.ingress.kubernetes.io/router.pathmatcher: PathRegexp
+  labels:
+    app.kubernetes.io/name: triton
+    app.kubernetes.io/part-of: quorate
+    quorate.io/platform: triton
+  name: triton
+  namespace: ai-platform
+spec:
+  ingressClassName: nginx
+  rules:
+  - http:
+      paths:
+      - backend:
+          service:
+            name: triton
+            port:
+              name: http
+        path: >-
+          /v2/(health/(live|ready)|models/[A-Za-z0-9_.-]+(/versions/[0-9]+)?(/(infer|generate|generate_stream|ready))?)$
+        pathType: ImplementationSpecific
+---
+apiVersion: v1
+kind: Service
+metadata:
+  labels:
+    app.kubernetes.io/name: triton-default
+    app.kubernetes.io/part-of: quorate
+    quorate.io/platform: triton
+  name: triton-default
+  namespace: ai-platform
+spec:
+  ports:
+  - name: http
+    port: 8000
+  - name: grpc
+    port: 8001
+  - name: metrics
+    port: 8002
+  selector:
+    app.kubernetes.io/name: triton-default
+    app.kubernetes.io/part-of: quorate
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  labels:
+    app.kubernetes.io/name: triton-default
+    app.kubernetes.io/part-of: quorate
+    quorate.io/platform: triton
+  name: triton-default
+  namespace: ai-platform
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: triton-default
+      app.kubernetes.io/part-of: quorate
+  unhealthyPodEvictionPolicy: AlwaysAllow
+---
+apiVersion: v1
+data:
+  config.yaml: |
+    {
+      "directory": "/models",
+      "listen": "0.0.0.0:8003",
+      "pool": "default",
+      "registry": [
+        "http://model-registry.ai-platform.svc.cluster.local:7020",
+        "http://model-registry-pods.ai-platform.svc.cluster.local:7020"
+      ],
+      "token_file": "/etc/quorate/secrets/syncer"
+    }
+kind: ConfigMap
+metadata:
+  labels:
+    app.kubernetes.io/name: triton-default
+    app.kubernetes.io/part-of: quorate
+    quorate.io/platform: triton
+  name: triton-default
+  namespace: ai-platform
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  labels:
+    app.kubernetes.io/name: triton-default
+    app.kubernetes.io/part-of: quorate
+    quorate.io/platform: triton
+  name: triton-default
+  namespace: ai-platform
+spec:
+  progressDeadlineSeconds: 3600
+  replicas: 2
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: triton-default
+      app.kubernetes.io/part-of: quorate
+  strategy:
+    rollingUpdate:
+      maxSurge: 0
+      maxUnavailable: 1
+    type: RollingUpdate
+  template:
+    metadata:
+      annotations:
+        kubectl.kubernetes.io/default-container: triton
+        quorate.io/settings: 7b16f5c5
+        traffic.sidecar.istio.io/excludeOutboundPorts: 3306,6379,7002,7003,8334,8888
+      labels:
+        app.kubernetes.io/component: triton
+        app.kubernetes.io/name: triton-default
+        app.kubernetes.io/part-of: quorate
+        quorate.io/pool: default
+    spec:
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/name: triton-default
+                  app.kubernetes.io/part-of: quorate
+              topologyKey: kubernetes.io/hostname
+            weight: 100
+      automountServiceAccountToken: false
+      containers:
+      - args:
+        - route
+        - --config
+        - /etc/quorate/router.yaml
+        - --log-format
+        - json
+        image: localhost/quorate:0.2.0
+        lifecycle:
+          postStart:
+            exec:
+              command:
+              - /quorate
+              - sidecar
+              - await-router
+          preStop:
+            exec:
+              command:
+              - /quorate
+              - sidecar
+              - await-application
+        name: quorate
+        ports:
+        - containerPort: 9105
+          name: quorate-admin
+        resources:
+          limits:
+            memory: 256Mi
+          requests:
+            cpu: 20m
+            memory: 32Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+          runAsUser: 65532
+          seccompProfile:
+            type: RuntimeDefault
+        startupProbe:
+          failureThreshold: 300
+          httpGet:
+            path: /healthz
+            port: quorate-admin
+            scheme: HTTP
+          periodSeconds: 1
+          timeoutSeconds: 3
+        volumeMounts:
+        - mountPath: /etc/quorate
+          name: quorate
+          readOnly: true
+        - mountPath: /run/quorate
+          name: quorate-run
+        - mountPath: /var/run/secrets/quorate
+          name: quorate-token
+          readOnly: true
+        - mountPath: /var/spool/quorate
+          name: quorate-spool
+      - args:
+        - --model-repository=/models
+        - --model-control-mode=explicit
+        - --strict-readiness=false
+        - --cache-config=redis,host=127.0.0.1
+        - --cache-config=redis,port=6392
+        - --cache-config=redis,pool_size=16
+        - --cache-config=redis,connect_timeout=200
+        - --cache-config=redis,socket_timeout=200
+        - --cache-config=redis,wait_timeout=200
+        command:
+        - tritonserver
+        env:
+        - name: AWS_EC2_METADATA_DISABLED
+          value: "true"
+        - name: GRPC_DNS_RESOLVER
+          value: native
+        - name: HOME
+          value: /tmp
+        - name: ORT_DISABLE_TELEMETRY
+          value: "1"
+        - name: TRITONCACHE_REDIS_PASSWORD
+          valueFrom:
+            secretKeyRef:
+              key: cache
+              name: triton
+        image: nvcr.io/nvidia/tritonserver:24.10-py3
+        lifecycle:
+          preStop:
+            exec:
+              command:
+              - sleep
+              - "5"
+        livenessProbe:
+          failureThreshold: 6
+          httpGet:
+            path: /v2/health/live
+            port: http
+          periodSeconds: 10
+          timeoutSeconds: 5
+        name: triton
+        ports:
+        - containerPort: 8000
+          name: http
+        - containerPort: 8001
+          name: grpc
+        - containerPort: 8002
+          name: metrics
+        readinessProbe:
+          failureThreshold: 3
+          httpGet:
+            path: /v2/health/ready
+            port: http
+          periodSeconds: 3
+          timeoutSeconds: 5
+        resources:
+          limits:
+            nvidia.com/gpu: "1"
+          requests:
+            cpu: 250m
+            memory: 2Gi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        startupProbe:
+          failureThreshold: 900
+          periodSeconds: 2
+          tcpSocket:
+            port: http
+        volumeMounts:
+        - mountPath: /tmp
+          name: tmp
+        - mountPath: /dev/shm
+          name: shm
+        - mountPath: /models
+          name: models
+          readOnly: true
+      - args:
+        - model
+        - sync
+        - --config
+        - /etc/quorate/config/config.yaml
+        - --log-format
+        - json
+        env:
+        - name: QUORATE_OTLP_ENDPOINT
+          value: http://quorate-jaeger.quorate.svc:4318
+        - name: OTEL_SERVICE_NAME
+          value: quorate-syncer
+        - name: QUORATE_POD
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.name
+        image: localhost/quorate:0.2.0
+        livenessProbe:
+          failureThreshold: 6
+          httpGet:
+            path: /healthz
+            port: syncer
+          periodSeconds: 10
+          timeoutSeconds: 5
+        name: syncer
+        ports:
+        - containerPort: 8003
+          name: syncer
+        readinessProbe:
+          failureThreshold: 2
+          httpGet:
+            path: /readyz
+            port: syncer
+          periodSeconds: 2
+          timeoutSeconds: 5
+        resources:
+          limits:
+            memory: 256Mi
+          requests:
+            cpu: 20m
+            memory: 64Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        volumeMounts:
+        - mountPath: /etc/quorate/config
+          name: config
+        - mountPath: /etc/quorate/secrets
+          name: secrets
+        - mountPath: /models
+          name: models
+      enableServiceLinks: false
+      nodeSelector:
+        accelerator: nvidia
+      runtimeClassName: nvidia
+      securityContext:
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 1000
+        runAsNonRoot: true
+        runAsUser: 1000
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: triton
+      terminationGracePeriodSeconds: 45
+      tolerations:
+      - effect: NoSchedule
+        key: nvidia.com/gpu
+        operator: Exists
+      volumes:
+      - emptyDir: {}
+        name: tmp
+      - emptyDir:
+          medium: Memory
+          sizeLimit: 1024Mi
+        name: shm
+      - emptyDir: {}
+        name: models
+      - configMap:
+          name: triton-default
+        name: config
+      - name: secrets
+        secret:
+          defaultMode: 288
+          secretName: triton
+      - name: quorate
+        secret:
+          secretName: quorate-sidecar-mariadb
+      - emptyDir: {}
+        name: quorate-run
+      - name: quorate-token
+        projected:
+          sources:
+          - serviceAccountToken:
+              audience: quorate
+              expirationSeconds: 3600
+              path: token
+      - emptyDir:
+          sizeLimit: 2Gi
+        name: quorate-spool

@@ -1,0 +1,54 @@
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: quorate-supervisors
+  labels: {app.kubernetes.io/part-of: quorate, app.kubernetes.io/name: quorate}
+data:
+  supervisor-0.yaml: {{ .Files.Get "config/supervisor-0.yaml" | toJson }}
+  supervisor-1.yaml: {{ .Files.Get "config/supervisor-1.yaml" | toJson }}
+  supervisor-2.yaml: {{ .Files.Get "config/supervisor-2.yaml" | toJson }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: quorate-answers
+  labels: {app.kubernetes.io/part-of: quorate, app.kubernetes.io/name: quorate}
+data:
+  quorate.yaml: {{ .Files.Get "quorate.yaml" | toJson }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: quorate-redis
+  labels: {app.kubernetes.io/part-of: quorate, app.kubernetes.io/name: quorate}
+data:
+  redis.conf: {{ .Files.Get "config/redis.conf" | toJson }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: quorate-triton-cache
+  labels: {app.kubernetes.io/part-of: quorate, app.kubernetes.io/name: quorate}
+data:
+  redis.conf: {{ .Files.Get "config/triton-cache.conf" | toJson }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: quorate-mariadb
+  labels: {app.kubernetes.io/part-of: quorate, app.kubernetes.io/name: quorate}
+data:
+  mariadb-0.yaml: {{ .Files.Get "config/mariadb-0.yaml" | toJson }}
+  mariadb-1.yaml: {{ .Files.Get "config/mariadb-1.yaml" | toJson }}
+  mariadb-2.yaml: {{ .Files.Get "config/mariadb-2.yaml" | toJson }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: quorate-backup
+  labels: {app.kubernetes.io/part-of: quorate, app.kubernetes.io/name: quorate}
+data:
+  backup.mariadb.yaml: {{ .Files.Get "config/backup.mariadb.yaml" | toJson }}
+  quorate.yaml: {{ .Files.Get "quorate.yaml" | toJson }}
+  backup.yaml: {{ .Files.Get "config/backup.yaml" | toJson }}

@@ -1,0 +1,1 @@
+# Nothing is set here: change quorate.yaml, run `quorate manifests` again, then `helm upgrade`.
