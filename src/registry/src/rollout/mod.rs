@@ -14,4 +14,4 @@ mod tests;
 
 pub use pool::{Deployment, Event, EventKind, FailedRollout, Pod, Pool, Rollout, RolloutError};
 pub use progress::Waiting;
-pub use protocol::{Cause, Failure, Orders, Outcome, Report, Trial, TrialResult};
+pub use protocol::{Cause, Failure, HighestVersions, Orders, Outcome, Report, Trial, TrialResult};

@@ -6,7 +6,7 @@ use std::fmt;
 use quorate_model::UnixMillis;
 use serde::{Deserialize, Serialize};
 
-use super::{Cause, Failure, Orders, Report, Trial};
+use super::{Cause, Failure, HighestVersions, Orders, Report, Trial};
 
 /// A set of Triton pods that serve the same models.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,6 +18,7 @@ pub struct Pool {
     pub pods: BTreeMap<String, Pod>,
     pub(super) turn: Option<Turn>,
     pub(super) last_report: UnixMillis,
+    pub(super) highest: HighestVersions,
     last_rollout: u64,
 }
 
@@ -154,6 +155,7 @@ impl Pool {
         if deployment.rollout.is_some() || deployment.stable == Some(version) {
             return Ok(Vec::new());
         }
+        self.highest.raise(model, version);
         // Pods remember results by id. A plain counter would repeat ids after a database restore.
         self.last_rollout = now.0.max(self.last_rollout + 1);
         let rollout = Rollout {
@@ -222,6 +224,7 @@ impl Pool {
         Orders {
             models: models.collect(),
             trial: turn.map(|turn| turn.trial.clone()),
+            highest: self.highest.clone(),
         }
     }
 
@@ -239,6 +242,14 @@ impl Pool {
             );
         }
         versions
+    }
+
+    /// The highest number of `model` that a response cache may know, or 0.
+    #[must_use]
+    pub fn highest_version(&self, model: &str) -> u64 {
+        self.versions_in_use(model)
+            .into_iter()
+            .fold(self.highest.of(model), u64::max)
     }
 
     fn cancel(&mut self, model: &str) -> Option<Event> {

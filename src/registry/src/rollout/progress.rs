@@ -61,6 +61,7 @@ impl Pool {
         let elapsed = now.0.saturating_sub(self.last_report.0).min(HEARTBEAT_MS);
         self.last_report = now;
         self.pods.values_mut().for_each(|pod| pod.silent_ms += elapsed);
+        self.highest.merge(&report.highest);
         let result = report.trial.clone();
         self.pods.insert(
             pod.to_owned(),

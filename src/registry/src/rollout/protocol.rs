@@ -22,6 +22,8 @@ pub struct Report {
     pub errors: BTreeMap<String, Failure>,
     /// The pod's last finished trial.
     pub trial: Option<TrialResult>,
+    /// The highest numbers in any orders that the pod has received.
+    pub highest: HighestVersions,
 }
 
 /// What a pod should serve.
@@ -33,7 +35,17 @@ pub struct Orders {
     pub models: BTreeMap<String, Option<u64>>,
     /// Present while it is this pod's turn in a rollout.
     pub trial: Option<Trial>,
+    /// For the pod to store and report back.
+    pub highest: HighestVersions,
 }
+
+/// The highest version ever deployed to a pool, by model.
+///
+/// Response caches identify content by its number. The pods keep a copy, so that a registry that was restored from a
+/// backup does not assign these numbers again.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct HighestVersions(BTreeMap<String, u64>);
 
 /// One pod's step of a rollout: download a version, check its samples, serve it and watch its error rate.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -97,6 +109,22 @@ pub enum Cause {
     /// A cause that a later release added.
     #[serde(other)]
     Other,
+}
+
+impl HighestVersions {
+    pub(super) fn of(&self, model: &str) -> u64 {
+        self.0.get(model).copied().unwrap_or_default()
+    }
+
+    pub(super) fn raise(&mut self, model: &str, version: u64) {
+        self.0.insert(model.to_owned(), version.max(self.of(model)));
+    }
+
+    pub(crate) fn merge(&mut self, other: &Self) {
+        for (model, version) in &other.0 {
+            self.raise(model, *version);
+        }
+    }
 }
 
 impl Failure {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_model::Moment;
 use serde::{Deserialize, Serialize};
 
-use crate::rollout::{Cause, Failure, Orders, Outcome, Report, Trial, TrialResult};
+use crate::rollout::{Cause, Failure, HighestVersions, Orders, Outcome, Report, Trial, TrialResult};
 use crate::triton::Index;
 
 /// Starts the temporary name of a version under test. No model's name starts with an underscore.
@@ -35,6 +35,7 @@ pub(crate) struct Saved {
     /// The versions last served as ordered, latest first.
     recent: BTreeMap<String, Vec<u64>>,
     attempt: Option<Attempt>,
+    highest: HighestVersions,
 }
 
 /// The pod's latest trial.
@@ -103,6 +104,7 @@ impl State {
     pub(crate) fn receive(&mut self, orders: Orders) {
         self.is_connected = true;
         self.saved.has_orders = true;
+        self.saved.highest.merge(&orders.highest);
         self.saved.models.extend(orders.models);
         let is_ordered = orders.trial.as_ref().is_some_and(|trial| !trial.cancelled);
         if let Some(trial) = orders.trial
@@ -276,6 +278,7 @@ impl State {
             ready: self.readiness().is_ok(),
             serving: self.serving(),
             errors: errors.collect(),
+            highest: self.saved.highest.clone(),
             trial: self.saved.attempt.as_ref().and_then(|attempt| {
                 Some(TrialResult {
                     rollout: attempt.trial.rollout,

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use quorate_model::Moment;
+use quorate_model::{Moment, UnixMillis};
 
 use super::state::{Action, ModelVersion, State};
-use crate::rollout::{Cause, Failure, Orders, Outcome, Trial};
+use crate::rollout::{Cause, Failure, Orders, Outcome, Pool, Trial};
 use crate::triton::{Index, ModelState};
 
 const NOW: Moment = Moment::ZERO;
@@ -37,6 +37,7 @@ fn orders(stable: u64, candidate: Option<u64>) -> Orders {
             version,
             cancelled: false,
         }),
+        ..Orders::default()
     }
 }
 
@@ -117,4 +118,18 @@ fn failures_end_a_trial_but_the_ordered_version_is_retried() {
     assert_eq!(state.report().errors["m"], failure);
     assert_eq!(after(1), Some(Action::FailTrial(ROLLOUT, failure)));
     assert_eq!(after(2), Some(Action::Load(version(1))));
+}
+
+#[test]
+fn a_restored_registry_learns_the_numbers_that_are_no_longer_served() {
+    let (mut state, mut pool, now) = (serving(None), Pool::default(), UnixMillis(1));
+    let mut restored = pool.clone();
+    pool.deploy("m", 9, now).unwrap();
+    pool.rollback("m", now).unwrap();
+    state.receive(pool.orders("a"));
+    state.receive(restored.orders("a"));
+    state = State::new(state.saved, state.stored);
+    restored.report("a", state.report(), now).unwrap();
+    assert_eq!(restored.highest_version("m"), 9);
+    assert!(restored.versions_in_use("m").is_empty());
 }
