@@ -7,6 +7,7 @@ mod settings;
 use k8s_openapi::api::core::v1::{SecretVolumeSource, Volume};
 use serde_json::Value;
 
+pub use self::prometheus::NAME as PROMETHEUS;
 use self::server::{CONFIG_DIR, DATA_DIR, File, Server};
 pub use self::settings::{ComponentSettings, MonitoringSettings, TracingSettings};
 use crate::objects::{disruption_budget, env, mount, service, value};

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use quorate_kubernetes::{Bound, Kubernetes, Machine, Whereabouts};
+use quorate_platform::monitoring::PROMETHEUS;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
@@ -113,7 +114,8 @@ fn refuse(name: &str, namespace: &str, machine: &Machine) -> Result<(), Problem>
     // Whoever is the last of its kind may have the only copy. Of supervisors two must agree that a third one joins.
     let lonely = machine.bound.iter().find(|bound| {
         let (ready, all) = machine.others.get(&bound.set).copied().unwrap_or_default();
-        ready * 2 < all || ready == 0
+        // Prometheus copies nothing from its peers, and its samples must not block the repair of the databases.
+        bound.set != PROMETHEUS && (ready * 2 < all || ready == 0)
     });
     match lonely {
         Some(bound) => refused(
@@ -177,6 +179,13 @@ mod tests {
             }],
             others: [("mariadb".to_owned(), others)].into(),
         }
+    }
+
+    #[test]
+    fn a_single_prometheus_does_not_block_the_replacement() {
+        let mut lost = machine(Some(false), (0, 0));
+        lost.bound[0].set = PROMETHEUS.to_owned();
+        assert!(refuse("n3", "quorate", &lost).is_ok());
     }
 
     #[test]

@@ -16,7 +16,8 @@ use super::MonitoringSettings;
 use super::server::{CONFIG_DIR, DATA, DATA_DIR, Server, item};
 use crate::objects::{disruption_budget, metadata, mount, selector, value};
 
-const NAME: &str = "quorate-prometheus";
+/// The name of Prometheus's StatefulSet and other objects.
+pub const NAME: &str = "quorate-prometheus";
 const TIER_RULES: &str = include_str!("../../../../manifests/monitoring/quorate.rules.yaml");
 const PLATFORM_RULES: &str = include_str!("../../../../manifests/monitoring/platform.rules.yaml");
 /// Compaction needs the rest of the volume.
