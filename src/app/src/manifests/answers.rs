@@ -70,6 +70,9 @@ pub(crate) struct Answers {
     pub(crate) sidecar_resources: Resources,
     /// Routers behind the Services `NAME-rw` and `NAME-ro`, for applications without a sidecar. 0: none.
     pub(crate) routers: u32,
+    /// Whether routers and sidecars offer MySQL clients TLS with a self-signed certificate.
+    #[serde(skip_serializing_if = "Clone::clone")]
+    pub(crate) self_signed_tls: bool,
     /// Service accounts whose pods may have a router beside them: `NAMESPACE/NAME`, or `NAMESPACE/*`.
     pub(crate) applications: Vec<String>,
     /// Supervisors and agents get their certificates renewed automatically. This puts the root's key into the supervisors' Secret.
@@ -165,6 +168,7 @@ impl Default for Answers {
             router_pod: Placement::default(),
             sidecar_resources: Resources::default(),
             routers: 2,
+            self_signed_tls: true,
             applications: vec!["default/*".to_owned()],
         }
     }

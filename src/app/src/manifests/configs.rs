@@ -238,7 +238,7 @@ pub(super) fn router(answers: &Answers, cluster: &str, beside: bool) -> quorate_
         service: mariadb.then(|| quorate_router::ServiceAccount::usual(given(ROUTER))),
         credentials_file: None,
         client_tls: None,
-        self_signed_tls: true,
+        self_signed_tls: answers.self_signed_tls,
         server: quorate_router::ServerSide::default(),
         local_infile: true,
         redis: redis.collect(),

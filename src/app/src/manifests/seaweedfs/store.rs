@@ -59,7 +59,8 @@ fn client(answers: &Answers, cluster: &str, name: &str, (user, secret, key): (&s
         Sidecar::Native => format!("-h 127.0.0.1 -P {TUNNEL}"),
         Sidecar::Classic => format!("-h {cluster}-rw"),
     };
-    let run = format!("until mariadb --no-defaults {server} -u {user} {end}; do sleep 1; done");
+    let tls = if answers.self_signed_tls { "" } else { " --skip-ssl" };
+    let run = format!("until mariadb --no-defaults{tls} {server} -u {user} {end}; do sleep 1; done");
     json!({
         "name": name, "image": image, "command": ["sh", "-c", run],
         "env": [{"name": "MYSQL_PWD", "valueFrom": {"secretKeyRef": {"name": secret, "key": key}}}],

@@ -105,6 +105,13 @@ fn settings_that_break_a_guarantee_are_refused() {
     }
 }
 
+#[test]
+fn without_self_signed_tls_the_tiers_own_clients_do_not_require_it() {
+    let folder = Folder::new("{secrets: cluster, self_signed_tls: false, seaweedfs: {}}");
+    assert_eq!(folder.yaml("config/mariadb-router.yaml")["self_signed_tls"], false);
+    assert_eq!(folder.text("seaweedfs.yaml").matches("--skip-ssl").count(), 2);
+}
+
 /// The injected pod template, and the warnings.
 fn inject(folder: &Folder, namespace: Option<&str>, template: &Value) -> (Value, String) {
     let object = json!({"kind": "Deployment", "metadata": {"name": "web", "namespace": namespace}, "spec": {"template": template}});
