@@ -148,9 +148,11 @@ async fn prune_deletes_only_what_is_unused(registry: &Registry) {
         registry.bucket.put(key, vec![0]).await.unwrap();
     }
     let second = registry.key_of("second").await;
-    let plan = registry.model(&["prune", "--keep", "1", "--dry-run"]);
+    registry.model(&["prune", "--keep", "9"]);
+    assert!(registry.has_object(&old).await);
+    let plan = registry.model(&["prune", "--keep", "1", "--orphans", "--dry-run"]);
     assert!(plan["bytes"] == "second".len() && plan["orphans"] == 1, "{plan}");
-    assert_eq!(registry.model(&["prune", "--keep", "1"]), plan);
+    assert_eq!(registry.model(&["prune", "--keep", "1", "--orphans"]), plan);
     assert_eq!(registry.versions("m"), [1, 3]);
     for (key, is_kept) in [(second, false), (old, false), (recent, true), (foreign, true)] {
         assert_eq!(registry.has_object(&key).await, is_kept, "{key}");
@@ -167,6 +169,19 @@ async fn a_database_restore_frees_no_number(registry: &Registry) {
     assert_eq!(
         registry.model(&["push", "m", &registry.directory("fourth", [])])["version"],
         4
+    );
+    // After a restore of the bucket too, only a pod knows the later numbers.
+    let report = json!({"highest": {"m": 8}});
+    assert_eq!(
+        registry
+            .call("token-syncer", "PUT pools/other/pods/t1", &report)
+            .await
+            .0,
+        200
+    );
+    assert_eq!(
+        registry.model(&["push", "m", &registry.directory("fifth", [])])["version"],
+        9
     );
 }
 

@@ -191,6 +191,9 @@ pub struct Prune {
     pub model: Option<String>,
     /// How many of each model's newest versions to keep, besides those in use.
     pub keep: usize,
+    /// Also delete old objects that the database does not refer to. Off by default: with an empty or outdated database, that is all of them.
+    #[serde(default)]
+    pub orphans: bool,
     /// Report without deleting.
     #[serde(default)]
     pub dry_run: bool,

@@ -36,10 +36,14 @@ pub(crate) async fn get(catalog: &Catalog, digest: &str) -> Result<Vec<u8>> {
                 hint,
             ));
         };
-        if let Some(bytes) = catalog.bucket.get_chunk(&chunk.object).await?
-            && sha256(&bytes) == digest
-        {
-            return Ok(bytes);
+        match catalog.bucket.get_chunk(&chunk.object).await {
+            Ok(Some(bytes)) if sha256(&bytes) == digest => return Ok(bytes),
+            Ok(_) => {}
+            Err(error) => {
+                // A lost volume looks like an outage, and its objects still answer HEAD. A wrong mark costs one upload.
+                chunks::mark_suspect(&mut catalog.store.connection().await?, digest).await?;
+                return Err(error);
+            }
         }
     }
     chunks::mark_suspect(&mut catalog.store.connection().await?, digest).await?;

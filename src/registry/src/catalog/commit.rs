@@ -50,7 +50,7 @@ pub(crate) async fn commit(catalog: &Catalog, model: &str, author: &str, request
     let pools = pools::all(&mut tx).await?;
     let highest = pools
         .values()
-        .flat_map(|pool| pool.versions_in_use(model))
+        .map(|pool| pool.highest_version(model))
         .fold(recorded, u64::max);
     let last = versions::last_reservation(&mut tx, model).await?;
     let version = choose_number(&last, highest, &draft.digest, request.version)?;

@@ -37,14 +37,16 @@ pub(crate) async fn prune(catalog: &Catalog, request: &Prune) -> Result<Pruned> 
     };
     if request.dry_run {
         tx.rollback().await?;
-        pruned.orphans = orphans(catalog, cutoff_ms, limit).await?.len();
+        if request.orphans {
+            pruned.orphans = orphans(catalog, cutoff_ms, limit).await?.len();
+        }
         return Ok(pruned);
     }
     chunks::delete(&mut tx, &digests).await?;
     tx.commit().await?;
     delete_objects(catalog, objects).await?;
     pruned.more = digests.len().max(pruned.versions.len()) == limit;
-    if !pruned.more {
+    if request.orphans && !pruned.more {
         let orphans = orphans(catalog, cutoff_ms, limit).await?;
         pruned.orphans = orphans.len();
         pruned.more = orphans.len() >= limit;

@@ -14,6 +14,9 @@ pub(super) struct PruneOptions {
     /// How many of each model's newest versions to keep, besides those in use
     #[arg(long, default_value_t = 3, value_name = "N")]
     keep: usize,
+    /// Also delete objects older than 24 hours that the database does not refer to; not while it is empty or outdated
+    #[arg(long)]
+    orphans: bool,
     /// Only show what would be deleted
     #[arg(long)]
     dry_run: bool,
@@ -32,11 +35,17 @@ pub(super) async fn list(console: Console, client: &Client, model: Option<String
 }
 
 pub(super) async fn prune(console: Console, client: &Client, options: PruneOptions) -> anyhow::Result<Exit> {
-    let PruneOptions { name, keep, dry_run } = options;
+    let PruneOptions {
+        name,
+        keep,
+        orphans,
+        dry_run,
+    } = options;
     let pruned = client
         .prune(&Prune {
             model: name,
             keep,
+            orphans,
             dry_run,
         })
         .await?;
