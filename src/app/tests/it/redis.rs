@@ -57,7 +57,7 @@ fn start_under(port: u16, dir: &PathBuf, parent: &[&str]) -> Child {
 }
 
 impl Cluster {
-    fn up() -> Self {
+    fn empty() -> Self {
         let folder = quorate_testkit::scratch().unwrap();
         let servers = (0..6).map(|nth| {
             let (port, dir) = (free_port(), folder.path().join(nth.to_string()));
@@ -69,6 +69,11 @@ impl Cluster {
             _folder: folder,
         };
         (0..6).for_each(|nth| cluster.until(nth, &["PING"], |said| said == "PONG"));
+        cluster
+    }
+
+    fn up() -> Self {
+        let cluster = Self::empty();
         let addresses = (0..6).map(|nth| cluster.address(nth));
         let mut create = Process::new("redis-cli");
         create.args(["--cluster", "create"]).args(addresses);
@@ -238,6 +243,43 @@ fn has_replicated(info: &str) -> bool {
 fn codes(found: &Value) -> Vec<&str> {
     let troubles = found["troubles"].as_array().unwrap().iter();
     troubles.map(|trouble| trouble["code"].as_str().unwrap()).collect()
+}
+
+#[test]
+fn an_interrupted_creation_is_resumed_by_host_name() {
+    // Interrupted before the last master has joined, and after the first replica has.
+    for joined in [2, 4] {
+        let cluster = Cluster::empty();
+        for (nth, [from, to]) in [["0", "5460"], ["5461", "10921"], ["10922", "16383"]]
+            .into_iter()
+            .enumerate()
+        {
+            assert_eq!(cluster.ask(nth, &["CLUSTER", "ADDSLOTSRANGE", from, to]), "OK");
+        }
+        for server in &cluster.servers[1..joined] {
+            cluster.ask(0, &["CLUSTER", "MEET", "127.0.0.1", &server.port.to_string()]);
+        }
+        for nth in 0..joined {
+            cluster.until(nth, &["CLUSTER", "NODES"], |nodes| {
+                nodes.matches("master").count() == joined
+            });
+        }
+        if joined == 4 {
+            let master = cluster.ask(0, &["CLUSTER", "MYID"]);
+            assert_eq!(cluster.ask(3, &["CLUSTER", "REPLICATE", &master]), "OK");
+            for nth in 0..joined {
+                cluster.until(nth, &["CLUSTER", "NODES"], |nodes| nodes.contains("slave"));
+                cluster.until(nth, &["CLUSTER", "INFO"], |info| info.contains("cluster_state:ok"));
+            }
+        }
+        let names = Vec::from_iter(cluster.servers.iter().map(|it| format!("localhost:{}", it.port)));
+        let mut words = vec!["redis", "create", "--wait"];
+        words.extend(names.iter().map(String::as_str));
+        let (code, output, error) = run(&words);
+        assert_eq!(code, 0, "{joined} joined: {output}{error}");
+        assert_eq!((0..6).filter(|nth| cluster.role(*nth) == "slave").count(), 3);
+        assert_eq!(cluster.quorate("check", &[5]).1["served"], 16_384);
+    }
 }
 
 #[test]

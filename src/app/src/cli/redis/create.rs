@@ -25,14 +25,22 @@ pub(crate) async fn form(client: &Client, nodes: &[String], masters: usize) -> a
             return Ok(());
         }
         if sights.values().all(|sight| matches!(sight, Sight::Answers(_))) {
-            // Whoever was to make it may have died half way: then the rest joins.
-            let steps = if sights.values().any(known) {
-                let lonely = nodes.iter().filter(|node| !sights.get(*node).is_some_and(known));
-                let invited = lonely.map(|node| quorate_planner::redis::invite(&sights, node));
-                let steps: Result<Vec<Vec<Step>>, String> = invited.collect();
-                steps.map_err(anyhow::Error::msg)?.concat()
-            } else {
-                planned(nodes, &sights, masters)?
+            // `look` lists members under their announced addresses, and drops the names given here.
+            let mut named = Sights::new();
+            for node in nodes {
+                named.insert(node.clone(), client.look_at(node).await);
+            }
+            // An interrupted creation is resumed. Once the cluster has replicas or keys, the remaining servers join it.
+            let steps = match planned(nodes, &named, masters) {
+                Err(_) if sights.values().any(known) => {
+                    let lonely = nodes
+                        .iter()
+                        .filter(|node| sights.get(*node).is_some_and(|it| !known(it)));
+                    let invited = lonely.map(|node| quorate_planner::redis::invite(&sights, node));
+                    let steps: Result<Vec<Vec<Step>>, String> = invited.collect();
+                    steps.map_err(anyhow::Error::msg)?.concat()
+                }
+                steps => steps?,
             };
             return join(client, nodes, &steps, &sights, &()).await.map(drop);
         }
