@@ -148,7 +148,8 @@ def python():
 def triton():
     """NVIDIA's own build for CPUs, from their package."""
     image = interpreter("localhost/tritonserver:pymysql").pip("triton", "--no-deps", "nvidia-pytriton==0.7.0", "numpy<2", "PyMySQL==1.1.1")
-    image.add("/bin/bash")
+    # Triton's S3 client loads OpenSSL's legacy provider at run time.
+    image.add("/bin/bash", "/usr/lib/x86_64-linux-gnu/ossl-modules")
     server, stub = "/opt/site/pytriton/tritonserver", "triton_python_backend_stub"
     image.files[f"{server}/backends/python/{stub}"] = image.files[f"{server}/python_backend_stubs/{PYTHON[6:]}/{stub}"]
     image.files["/usr/bin/tritonserver"] = (

@@ -33,19 +33,27 @@ def s3():
     return minio.Minio(f"{router()}:8333", "app", quorate.secret("seaweedfs", "s3"), secure=False, region="us-east-1")
 
 
-def start(folder, all_engines=False):
-    sql("CREATE DATABASE IF NOT EXISTS app", "CREATE TABLE app.ledger (id VARCHAR(40) PRIMARY KEY, server VARCHAR(40))")
+def use_all_engines():
+    engines[2:] = ["redis", "s3"]
+
+
+def start(folder, all_engines=False, slowdown=1):
+    sql("CREATE DATABASE IF NOT EXISTS app", "CREATE TABLE IF NOT EXISTS app.ledger (id VARCHAR(40) PRIMARY KEY, server VARCHAR(40))")
     passwords = {"MARIADB": quorate.secret("mariadb", "app")}
     if all_engines:
-        engines.extend(["redis", "s3"])
+        use_all_engines()
         passwords |= {"REDIS": quorate.secret("redis", "redis"), "S3": quorate.secret("seaweedfs", "s3")}
-        s3().make_bucket("ledger")
+        if not s3().bucket_exists("ledger"):
+            s3().make_bucket("ledger")
     named, labels = {"name": "writer", "namespace": "apps"}, {"app": "writer"}
+    workers = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": NODES}]}
     pod = {
+        "affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [workers]}}},
         "tolerations": [{"operator": "Exists"}],
         "containers": [{
             "name": "writer", "image": "localhost/python:pymysql", "securityContext": {"runAsUser": 0},
             "command": ["python3", "-c", Path(__file__).with_name("writer.py").read_text()],
+            "env": [{"name": "SLOWDOWN", "value": str(slowdown)}],
             "envFrom": [{"secretRef": {"name": "writer"}}], "volumeMounts": [{"name": "ledger", "mountPath": "/ledger"}],
         }],
         "volumes": [{"name": "ledger", "hostPath": {"path": "/srv/ledger", "type": "DirectoryOrCreate"}}],

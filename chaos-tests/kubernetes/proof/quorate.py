@@ -27,8 +27,9 @@ def trust():
 
 def known():
     global _known
-    with suppress(OSError):
-        _known = pods()
+    if "cp" not in away:
+        with suppress(OSError):
+            _known = pods()
     return _known
 
 

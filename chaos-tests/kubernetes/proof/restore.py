@@ -23,18 +23,24 @@ KEYS = {f"key:{number}": f"value {number}" for number in range(200)}
 OBJECTS = {"small": b"small", "folder/large": random.Random(1).randbytes(1 << 20)}
 
 
-def attach_repository():
-    """What the operator provides. Every node sees the same directory, as with NFS."""
-    kubectl("apply -f", FOLDER / "namespace.yaml")
+def claim_repository():
+    """Every node sees the same directory, as with NFS."""
     size, shared = {"storage": "1Gi"}, {"storageClassName": "", "accessModes": ["ReadWriteMany"]}
     volume = shared | {"capacity": size, "hostPath": {"path": str(REPOSITORY)}}
     claim = shared | {"resources": {"requests": size}, "volumeName": "backups"}
     objects = [
         {"kind": "PersistentVolume", "metadata": {"name": "backups"}, "spec": volume},
         {"kind": "PersistentVolumeClaim", "metadata": {"name": "backups"}, "spec": claim},
-        {"kind": "Secret", "metadata": {"name": "backup-key"}, "stringData": {"key": KEY.read_text()}},
     ]
     apply(*({"apiVersion": "v1"} | it for it in objects), options="-n quorate")
+
+
+def attach_repository():
+    """What the operator provides."""
+    kubectl("apply -f", FOLDER / "namespace.yaml")
+    claim_repository()
+    secret = {"kind": "Secret", "metadata": {"name": "backup-key"}, "stringData": {"key": KEY.read_text()}}
+    apply({"apiVersion": "v1"} | secret, options="-n quorate")
 
 
 def install():

@@ -52,9 +52,8 @@ def the_bundle_installs_on_bare_machines():
 
 
 def install_examples():
-    """As they are, on machines that only say that they have a GPU."""
+    """As they are, but without a GPU."""
     apply({"apiVersion": "node.k8s.io/v1", "kind": "RuntimeClass", "metadata": {"name": "nvidia"}, "handler": "runc"})
-    kubectl("label nodes --all nvidia.com/gpu.present=true")
     kubectl("create secret generic -n apps database --from-file=password=/dev/stdin", stdin=quorate.secret("mariadb", "app"))
     apply(*parse(kubectl("kustomize", BUNDLE / "examples").replace("nvidia.com/gpu: 1", "memory: 2Gi")))
     for name in ["registry", "triton"]:

@@ -115,7 +115,7 @@ def keep(engine):
             except Exception as error:
                 client, entry["error"] = None, repr(error)
             print(json.dumps(entry | {"ended": time.time()}), file=ledger)
-            time.sleep(engine.pause)
+            time.sleep(engine.pause * int(os.environ["SLOWDOWN"]))
 
 
 signal.signal(signal.SIGTERM, lambda *_: stopping.set())
