@@ -2,6 +2,7 @@
 //!
 //! The filers share one metadata [`store`], so a lost filer takes no object with it.
 
+mod gateway;
 mod store;
 
 use std::path::Path;
@@ -184,7 +185,7 @@ pub(super) fn objects(answers: &Answers, config: &Seaweedfs) -> Vec<Value> {
     ]);
     let mut volume = words(&["-dir=/data", "-max=0", "-rack=$(NODE_NAME)"]);
     volume.push(format!("-mserver={peers}"));
-    let mut filer = words(&["-s3", "-s3.config=/etc/seaweedfs/s3.json", "-s3.port.iceberg=0"]);
+    let mut filer = words(&["-s3.config=/etc/seaweedfs/s3.json", "-s3.port.iceberg=0"]);
     filer.push(format!("-s3.port={S3}"));
     filer.push(format!("-master={peers}"));
     let set = |kind: Kind, count, disk, further| {
@@ -195,11 +196,8 @@ pub(super) fn objects(answers: &Answers, config: &Seaweedfs) -> Vec<Value> {
     // The first one makes the store; two at once would give it two names. They have nothing of their own.
     filers["spec"]["podManagementPolicy"] = "OrderedReady".into();
     filers["spec"]["volumeClaimTemplates"] = json!([]);
+    gateway::split_off(&mut filers["spec"]["template"], answers, config);
     let spec = &mut filers["spec"]["template"]["spec"];
-    spec["containers"][0]["ports"]
-        .as_array_mut()
-        .into_iter()
-        .for_each(|ports| ports.push(json!({"name": "s3", "containerPort": S3})));
     let mut objects = store::connect(spec, answers, config);
     objects.extend([
         slowly(set(MASTER, MASTERS, &small, master)),

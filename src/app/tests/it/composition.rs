@@ -130,7 +130,8 @@ fn every_combination_refers_only_to_objects_files_and_ports_that_exist() {
                     it["spec"]["selector"]["matchLabels"] == object["spec"]["selector"]
                         && it["spec"]["template"].is_object()
                 });
-                let mut ports = list(&owner.unwrap()["spec"]["template"]["spec"]["containers"][0]["ports"]);
+                let containers = list(&owner.unwrap()["spec"]["template"]["spec"]["containers"]);
+                let mut ports = containers.flat_map(|it| list(&it["ports"]));
                 assert!(ports.any(|it| it["name"] == port["targetPort"]), "{object}");
             }
             if let Some(config) = object["data"]["router.yaml"].as_str() {
