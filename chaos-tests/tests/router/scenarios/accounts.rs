@@ -380,11 +380,14 @@ fn stock_client(world: &World) -> Result<()> {
             client.args(["--no-defaults", "-N", "-P", port, "-u", &login.user, "-e", &sql]);
             client.arg(format!("-p{password}")).args(options).arg("compat").output()
         };
-        // The client takes 127.1 for a remote host, and verifies the certificate. The last options cause an authentication switch.
+        // The client takes a mapped address for a remote host, and verifies the certificate. Some kernels have no IPv6.
+        let has_ipv6 = std::net::TcpListener::bind("[::ffff:127.0.0.1]:0").is_ok();
+        let remote = if has_ipv6 { "-h::ffff:127.0.0.1" } else { "-h127.0.0.1" };
+        // The last options cause an authentication switch.
         for options in [
             &["-h127.0.0.1"][..],
-            &["-h127.1"],
-            &["-h127.1", "--default-auth=client_ed25519"],
+            &[remote],
+            &[remote, "--default-auth=client_ed25519"],
         ] {
             let output = run(&login.password, options)?;
             let (rows, error) = (String::from_utf8(output.stdout)?, String::from_utf8(output.stderr)?);
