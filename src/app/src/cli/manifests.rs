@@ -79,7 +79,12 @@ pub(super) fn manifests(console: Console, options: &ManifestsOptions) -> anyhow:
     }
     let dir = options.dir.display();
     console.line(format_args!("written to {dir}; the settings are in quorate.yaml"));
-    console.remark(format_args!("install or change: kubectl apply -k {dir}"));
+    let install = if answers.platform.is_some() {
+        "quorate platform install"
+    } else {
+        "kubectl apply -k"
+    };
+    console.remark(format_args!("install or change: {install} {dir}"));
     console.remark(format_args!(
         "ask: kubectl exec -n {} supervisor-0 -- quorate status",
         answers.namespace

@@ -263,6 +263,13 @@ pub(crate) fn answers(dir: &Path) -> anyhow::Result<Answers> {
 pub(crate) fn warnings(dir: &Path) -> anyhow::Result<Vec<String>> {
     let (answers, mut warnings) = read(dir)?;
     warnings.extend(answers.seaweedfs.iter().filter_map(Seaweedfs::image_warning));
+    let pools = answers.platform.iter().flat_map(|platform| &platform.pools);
+    for (name, pool) in pools.filter(|(_, pool)| pool.is_outdated()) {
+        warnings.push(format!(
+            "Triton pool `{name}`: image {} may not start. Use 23.05 or later",
+            pool.image
+        ));
+    }
     warnings.extend(answers.backup.iter().flat_map(|backup| backup.warnings(&answers)));
     let files = answers
         .clusters

@@ -96,6 +96,9 @@ fn fill(dir: &Path, answers: &Answers) -> anyhow::Result<()> {
     if let Some(settings) = &answers.backup {
         folder.backup(settings)?;
     }
+    for optional in [platform::DIR, "addons/coredns", "addons"] {
+        folder.remove_generated(optional)?;
+    }
     for (name, objects) in platform::files(answers) {
         folder.make(platform::DIR)?;
         folder.objects(&name, &objects)?;
@@ -118,6 +121,18 @@ impl Folder<'_> {
         let path = self.dir.join(name);
         let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(&path);
         made.with_context(|| format!("making `{}`", path.display()))
+    }
+
+    /// Removes an earlier run's files from a directory, so that a disabled component cannot be applied. The user's own files stay.
+    fn remove_generated(&self, name: &str) -> anyhow::Result<()> {
+        let dir = self.dir.join(name);
+        for path in fs::read_dir(&dir).into_iter().flatten().flatten().map(|it| it.path()) {
+            let is_yaml = path.extension().is_some_and(|it| it == "yaml");
+            if is_yaml && fs::read_to_string(&path).is_ok_and(|text| text.starts_with(NOTE.trim_end())) {
+                fs::remove_file(&path).with_context(|| format!("removing `{}`", path.display()))?;
+            }
+        }
+        Ok(())
     }
 
     fn put(&self, name: impl AsRef<Path>, text: &str) -> anyhow::Result<()> {

@@ -136,6 +136,12 @@ impl TritonPool {
         self.release() == Some(FIRST_WITH_REDIS)
     }
 
+    /// Whether the image's tag names a release before 23.05.
+    #[must_use]
+    pub fn is_outdated(&self) -> bool {
+        self.release().is_some_and(|release| release < (23, 5))
+    }
+
     /// Year and month from a tag such as `24.10-py3`. A private image may be numbered differently.
     fn release(&self) -> Option<(u8, u8)> {
         let (_, tag) = self.image.split('@').next()?.rsplit('/').next()?.split_once(':')?;

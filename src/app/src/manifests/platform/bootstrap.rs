@@ -27,7 +27,9 @@ pub(super) fn script(password: &str) -> String {
 
 pub(super) fn job(answers: &Answers, cluster: &str) -> Value {
     // After an error the client echoes the statement, and with it the password.
-    let client = format!("mariadb --no-defaults --connect-timeout=5 -h {cluster}-rw -u admin < /etc/quorate/{SCRIPT}");
+    let tls = if answers.self_signed_tls { "" } else { " --skip-ssl" };
+    let client =
+        format!("mariadb --no-defaults{tls} --connect-timeout=5 -h {cluster}-rw -u admin < /etc/quorate/{SCRIPT}");
     let run = format!("until output=$({client} 2>&1); do echo \"$output\" | grep -v IDENTIFIED; sleep 2; done");
     let database = answers.clusters.get(cluster).cloned().unwrap_or_default();
     let pod = json!({

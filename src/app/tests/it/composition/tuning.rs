@@ -112,6 +112,24 @@ fn without_self_signed_tls_the_tiers_own_clients_do_not_require_it() {
     assert_eq!(folder.text("seaweedfs.yaml").matches("--skip-ssl").count(), 2);
 }
 
+#[test]
+fn disabled_platform_components_leave_no_generated_files() {
+    let tier = "secrets: cluster\nseaweedfs: {}\n";
+    let platform = "platform: {pools: {old: {image: 'triton:22.12-py3'}}, addons: {metrics_server: {}}}";
+    let folder = Folder::new(&[tier, platform].concat());
+    let dir = folder.0.path();
+    let (_, _, remarks) = run(&["manifests", text(dir)]);
+    assert!(
+        remarks.contains("23.05 or later") && remarks.contains("quorate platform install"),
+        "{remarks}"
+    );
+    fs::write(dir.join("addons/own.yaml"), "{}").unwrap();
+    let present = || ["addons/own.yaml", "addons/objects.yaml", "platform/triton.yaml"].map(|it| dir.join(it).exists());
+    assert_eq!(present(), [true; 3]);
+    folder.write(tier).unwrap();
+    assert_eq!(present(), [true, false, false]);
+}
+
 /// The injected pod template, and the warnings.
 fn inject(folder: &Folder, namespace: Option<&str>, template: &Value) -> (Value, String) {
     let object = json!({"kind": "Deployment", "metadata": {"name": "web", "namespace": namespace}, "spec": {"template": template}});
