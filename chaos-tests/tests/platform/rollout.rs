@@ -117,17 +117,37 @@ async fn a_rollout_outlasts_a_failover_and_its_syncer(platform: &Platform) -> St
 async fn an_ensemble_is_added_and_removed(platform: &Platform) {
     let dir = platform.lab.dir().with_file_name("pipeline");
     fs::create_dir_all(dir.join("1")).unwrap();
+    fs::write(
+        dir.join("config.pbtxt"),
+        format!("{ENSEMBLE}response_cache {{ enable: true }}"),
+    )
+    .unwrap();
+    let refusal = platform.fails(&["model", "push", "pipeline", dir.to_str().unwrap()]);
+    assert!(refusal.contains("response_cache"), "{refusal}");
     fs::write(dir.join("config.pbtxt"), ENSEMBLE).unwrap();
     add_sample(&dir, 7);
     platform.push("pipeline", &dir);
     let loads = start_loads(platform).await;
     deploy(platform, "pipeline", "1");
     assert_eq!(infer(&http(), &platform.url("t2"), "pipeline").await.unwrap(), 7);
+    let refusal = platform.fails(&["model", "undeploy", MODEL]);
+    assert!(refusal.contains("pipeline"), "{refusal}");
+    a_member_that_breaks_its_ensemble_is_rolled_back(platform).await;
     platform.must(&["model", "undeploy", "pipeline"]);
     for (pod, responses) in finish(loads).await {
         assert!(responses.failures.is_empty(), "{pod}: {responses:?}");
         infer(&http(), &platform.url(pod), "pipeline").await.unwrap_err();
     }
+}
+
+async fn a_member_that_breaks_its_ensemble_is_rolled_back(platform: &Platform) {
+    let dir = platform.model("renamed", "x * 7");
+    for file in ["config.pbtxt", "1/model.py"].map(|file| dir.join(file)) {
+        fs::write(&file, fs::read_to_string(&file).unwrap().replace("OUT", "RENAMED")).unwrap();
+    }
+    let pod = reject(platform, &push_directory(platform, &dir), "dependent");
+    wait_for_factor(&platform.url(&pod), "pipeline", 7).await;
+    eventually("the pod is ready again", async || is_ready(platform, &pod).await).await;
 }
 
 async fn a_damaged_file_is_repaired(platform: &Platform, version: &str) {
@@ -182,6 +202,10 @@ fn push(platform: &Platform, expression: &str, at_load: &str, sample_factor: Opt
     if let Some(factor) = sample_factor {
         add_sample(&dir, factor);
     }
+    push_directory(platform, &dir)
+}
+
+fn push_directory(platform: &Platform, dir: &Path) -> String {
     let pushed = platform.must(&["--json", "model", "push", MODEL, dir.to_str().unwrap()]);
     fs::remove_dir_all(dir).unwrap();
     serde_json::from_str::<Value>(&pushed).unwrap()["version"].to_string()

@@ -100,6 +100,8 @@ pub enum Cause {
     Sample,
     /// Clients' requests failed more often than with the previous version.
     ErrorRate,
+    /// Triton unloaded an ensemble that contains the model.
+    Dependent,
     /// Triton stopped answering.
     Crash,
     /// The pod stopped reporting.
@@ -144,6 +146,7 @@ impl fmt::Display for Failure {
             Cause::Load => "load failed",
             Cause::Sample => "sample request failed",
             Cause::ErrorRate => "error rate rose",
+            Cause::Dependent => "dependent model failed",
             Cause::Crash => "Triton went down",
             Cause::PodLost => "pod lost",
             Cause::Cancelled => "cancelled",

@@ -268,6 +268,17 @@ impl State {
         })
     }
 
+    /// Fails if an ordered model that was served `before` a load is gone. Triton reports a load as successful even if
+    /// it had to unload the ensembles that the new version does not fit.
+    pub(crate) fn check_still_served(&self, before: &BTreeMap<String, u64>) -> Result<(), Failure> {
+        let mut ordered = self.ordered().map(|ordered| ordered.model);
+        let lost = ordered.find(|model| before.contains_key(model) && self.version_served(model).is_none());
+        lost.map_or(Ok(()), |model| {
+            let detail = format!("Triton unloaded `{model}`; keep the inputs and outputs that this ensemble uses");
+            Err(Failure::new(Cause::Dependent, detail))
+        })
+    }
+
     pub(crate) fn report(&self) -> Report {
         let errors = self.ordered().filter_map(|ordered| {
             let retry = self.retries.get(&ordered)?;
@@ -347,7 +358,7 @@ impl State {
             .filter_map(|(model, version)| Some(ModelVersion::new(model, (*version)?)))
     }
 
-    fn serving(&self) -> BTreeMap<String, u64> {
+    pub(crate) fn serving(&self) -> BTreeMap<String, u64> {
         let models = self
             .index
             .iter()

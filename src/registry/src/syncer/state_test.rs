@@ -133,3 +133,17 @@ fn a_restored_registry_learns_the_numbers_that_are_no_longer_served() {
     assert_eq!(restored.highest_version("m"), 9);
     assert!(restored.versions_in_use("m").is_empty());
 }
+
+#[test]
+fn a_load_that_displaces_an_ordered_model_fails_the_trial() {
+    let mut state = serving(None);
+    let before = state.serving();
+    assert_eq!(state.check_still_served(&before), Ok(()));
+    state.observe(index(&[("member", 2)]));
+    assert_eq!(state.check_still_served(&before).unwrap_err().cause, Cause::Dependent);
+    assert_eq!(
+        state.check_still_served(&state.serving()),
+        Ok(()),
+        "it was missing already"
+    );
+}

@@ -9,7 +9,7 @@ use tracing::{info, warn};
 use super::context::Context;
 use super::loader::{self, classify};
 use super::observer::{self, POLL_INTERVAL};
-use super::state::ModelVersion;
+use super::state::{ModelVersion, State};
 use crate::rollout::{Cause, Failure, Outcome, Trial};
 use crate::triton::Counts;
 
@@ -47,7 +47,9 @@ async fn steps(context: &Context, trial: &Trial) -> Result<(), Failure> {
     context.read(|state| state.check_trial(trial.rollout))?;
     // A model that is new to the pool has no counters.
     let baseline = context.triton.counts(&trial.model).await.unwrap_or_default();
+    let before = context.read(State::serving);
     loader::serve(context, &ModelVersion::of(trial)).await?;
+    context.read(|state| state.check_still_served(&before))?;
     watch(context, trial, baseline).await
 }
 
