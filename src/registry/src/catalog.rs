@@ -4,6 +4,7 @@
 
 pub(crate) mod chunks;
 mod commit;
+pub(crate) mod ensembles;
 mod prune;
 
 pub(crate) use commit::commit;

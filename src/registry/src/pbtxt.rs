@@ -37,6 +37,37 @@ pub fn fields(text: &str) -> Result<Vec<Field<'_>>, String> {
     Ok(fields)
 }
 
+/// The values of a nested field, without quotes or brackets. Malformed messages have none.
+#[must_use]
+pub fn values<'a>(text: &'a str, path: &[&str]) -> Vec<&'a str> {
+    let Some((name, rest)) = path.split_first() else {
+        return vec![text];
+    };
+    let mut found = Vec::new();
+    for field in fields(text).unwrap_or_default() {
+        if field.name == *name {
+            found.extend(contents(field.value).into_iter().flat_map(|inner| values(inner, rest)));
+        }
+    }
+    found
+}
+
+/// The inside of a scalar, of a message, or of each message in a list.
+fn contents(text: &str) -> Vec<&str> {
+    if !text.starts_with(['[', '{', '<']) {
+        return vec![text.trim_matches(['"', '\''])];
+    }
+    let (mut scanner, mut found) = (Scanner { text, at: 0 }, Vec::new());
+    scanner.accept(b"[");
+    while matches!(scanner.peek(), Some(b'{' | b'<')) {
+        let start = scanner.at;
+        let Ok(end) = scanner.group() else { break };
+        found.push(&text[start + 1..end - 1]);
+        scanner.accept(b",");
+    }
+    found
+}
+
 impl<'a> Scanner<'a> {
     fn current(&self) -> Option<u8> {
         self.text.as_bytes().get(self.at).copied()
@@ -155,6 +186,13 @@ mod tests {
         assert_eq!(names, ["name", "input", "max_batch_size", "x"]);
         assert_eq!(&CONFIG[fields[0].span.clone()], "name: 'a' 'b',");
         assert_eq!(fields[2].value, "8");
+    }
+
+    #[test]
+    fn nested_values_are_found_in_lists_and_repeated_fields() {
+        let text = "n: 'x' e { s [{n: 'a' m {n: 'x'}}, # {n: 'x'}\n <n: \"b\">] s: {n: c} s [] }";
+        assert_eq!(values(text, &["e", "s", "n"]), ["a", "b", "c"]);
+        assert!(values(text, &["n", "s"]).is_empty());
     }
 
     #[test]

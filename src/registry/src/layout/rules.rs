@@ -44,6 +44,16 @@ pub(crate) fn check_content(model: &str, manifest: &Manifest, config: &[u8], sam
         |problem: String| Error::invalid(format!("model `{model}`: {problem}"), "correct the file and push again");
     let config = str::from_utf8(config).map_err(|_| invalid(format!("{CONFIG_FILE} is not UTF-8")))?;
     let fields = pbtxt::fields(config).map_err(|problem| invalid(format!("{CONFIG_FILE}, {problem}")))?;
+    let enable = pbtxt::values(config, &["response_cache", "enable"]);
+    let is_cached = enable.iter().any(|value| matches!(*value, "true" | "True" | "t" | "1"));
+    if is_cached && fields.iter().any(|field| field.name == "ensemble_scheduling") {
+        return Err(Error::invalid(
+            format!(
+                "model `{model}`: an ensemble with response_cache would return old answers after a member's rollout"
+            ),
+            "enable response_cache in the members instead",
+        ));
+    }
     if let Some(samples) = samples {
         crate::samples::parse(samples).map_err(|error| invalid(format!("{SAMPLES_FILE}: {error}")))?;
     }

@@ -66,6 +66,8 @@ fn other_layouts_of_triton_are_accepted() {
         ),
         ("backend: 'onnxruntime' default_model_filename: 'a.onnx'", "1/a.onnx"),
         ("", "1/model.onnx"),
+        ("response_cache {enable: true}", "1/model.onnx"),
+        ("ensemble_scheduling {} response_cache {enable: false}", "1/empty"),
     ] {
         read(&directory(&[("config.pbtxt", config), (file, "x")]), None).unwrap();
     }
@@ -80,6 +82,13 @@ fn a_bad_layout_or_file_is_named() {
         (vec![ONNX, ("model.onnx", "x")], "no version directory"),
         (vec![ONNX, ("1/model.onnx.tmp", "x")], "needs model.onnx"),
         (vec![ONNX, ("1/model.onnx", "")], "missing or empty"),
+        (
+            vec![
+                WEIGHTS,
+                ("config.pbtxt", "ensemble_scheduling {} response_cache {enable: True}"),
+            ],
+            "response_cache",
+        ),
         (vec![ONNX, pointer], "git lfs pull"),
         (vec![WEIGHTS, ("config.pbtxt", "\ninput [")], "config.pbtxt, line 2"),
         (vec![ONNX, WEIGHTS, ("samples.json", "[{")], "samples.json"),

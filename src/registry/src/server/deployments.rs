@@ -3,6 +3,7 @@
 use quorate_model::UnixMillis;
 
 use super::Registry;
+use crate::catalog::ensembles;
 use crate::rollout::{Event, EventKind, Orders, Pool, Report};
 use crate::store::events::{self, Origin};
 use crate::store::{self, Locked, pools, versions};
@@ -30,6 +31,9 @@ pub(super) async fn report(registry: &Registry, origin: Origin<'_>, pod: &str, r
 }
 
 pub(super) async fn change(registry: &Registry, origin: Origin<'_>, model: &str, action: Action) -> Result<Accepted> {
+    if action == Action::Undeploy {
+        Box::pin(ensembles::check_unused(&registry.catalog, origin.pool, model)).await?;
+    }
     let mut update = Update::begin(registry, origin).await?;
     if let Some(event) = events::of_request(&mut update.tx, origin, model).await? {
         return Ok(accepted(action, Some(&event), &update.pool, model));
