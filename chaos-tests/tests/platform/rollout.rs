@@ -1,7 +1,7 @@
 //! Rollouts on two real Tritons, with faulty versions and faults of the platform.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -32,7 +32,9 @@ async fn two_tritons_survive_bad_versions_a_failover_and_the_loss_of_the_tier() 
     failing_requests_reach_one_pod(&platform).await;
     a_crash_takes_one_pod(&platform).await;
     let version = a_rollout_outlasts_a_failover_and_its_syncer(&platform).await;
+    let hanging = cancel_a_hanging_sample(&platform).await;
     an_ensemble_is_added_and_removed(&platform).await;
+    fs::remove_file(hanging).unwrap();
     a_damaged_file_is_repaired(&platform, &version).await;
     a_pod_restarts_without_the_tier(&platform).await;
 }
@@ -112,6 +114,19 @@ async fn a_rollout_outlasts_a_failover_and_its_syncer(platform: &Platform) -> St
         .await;
     }
     version
+}
+
+/// The sample hangs until the returned file is deleted, so the following rollouts show that it does not hold the pool's turn.
+async fn cancel_a_hanging_sample(platform: &Platform) -> PathBuf {
+    let marker = platform.lab.dir().join("hanging");
+    let hang = format!(
+        "import time\ndef hang():\n  open({marker:?}, 'w').close()\n  while os.path.exists({marker:?}): time.sleep(0.5)"
+    );
+    let version = push(platform, "hang()", &hang, Some(1));
+    platform.must(&["model", "deploy", MODEL, &version, "--no-wait"]);
+    eventually("the sample hangs", async || marker.exists()).await;
+    platform.must(&["model", "rollback", MODEL, "--timeout", "90"]);
+    marker
 }
 
 async fn an_ensemble_is_added_and_removed(platform: &Platform) {

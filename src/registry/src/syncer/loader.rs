@@ -15,8 +15,6 @@ use crate::triton::TritonError;
 
 /// Unused versions are deleted after this long without other work.
 const PRUNE_INTERVAL: Duration = Duration::from_secs(2);
-/// For running requests and the backend's clean-up.
-const UNLOAD_TIMEOUT: Duration = Duration::from_secs(60);
 const REMOVE_RETRY: Duration = Duration::from_secs(5);
 
 pub(super) async fn run(context: &Context) {
@@ -30,7 +28,8 @@ pub(super) async fn run(context: &Context) {
                 }
             }
             Ok(Action::Remove(model)) => {
-                if let Err(failure) = remove(context, &model).await {
+                // A request that hangs delays the unload for ever. The action returns once the unload has finished.
+                if let Err(failure) = remove(context, &model, Duration::ZERO).await {
                     warn!(%model, error = %failure.detail, "cannot unload the model");
                     sleep(REMOVE_RETRY).await;
                 }
@@ -78,11 +77,11 @@ pub(super) async fn load(context: &Context, name: &str, wanted: &ModelVersion) -
     Ok(())
 }
 
-/// Unloads a model, waits until its memory is free, and deletes its directory.
-pub(super) async fn remove(context: &Context, name: &str) -> Result<(), Failure> {
+/// Unloads a model and deletes its directory. Returns false if it is still unloading after `wait`.
+pub(super) async fn remove(context: &Context, name: &str, wait: Duration) -> Result<bool, Failure> {
     let failed = |error: TritonError| classify(Cause::Load, &error);
     context.triton.unload(name).await.map_err(failed)?;
-    let deadline = Clock.now().after(UNLOAD_TIMEOUT);
+    let deadline = Clock.now().after(wait);
     while observer::poll(context)
         .await
         .map_err(failed)?
@@ -90,7 +89,7 @@ pub(super) async fn remove(context: &Context, name: &str) -> Result<(), Failure>
         .is_some_and(|model| model.is_changing)
     {
         if Clock.now() >= deadline {
-            return Err(failed(TritonError::Timeout(UNLOAD_TIMEOUT)));
+            return Ok(false);
         }
         sleep(POLL_INTERVAL).await;
     }
@@ -103,7 +102,7 @@ pub(super) async fn remove(context: &Context, name: &str) -> Result<(), Failure>
         ));
     }
     info!(model = name, "unloaded");
-    Ok(())
+    Ok(true)
 }
 
 /// A broken connection means that Triton died, whatever the step was.

@@ -236,13 +236,11 @@ impl State {
         kept
     }
 
-    /// Whether unused versions can be told from used ones, and Triton reads none of them.
+    /// Whether unused versions can be told from used ones, and only abandoned candidates still read them.
     pub(crate) fn can_prune(&self) -> bool {
-        self.saved.has_orders
-            && self
-                .index
-                .as_ref()
-                .is_some_and(|index| index.values().all(|model| !model.is_changing))
+        let mut models = self.index.iter().flatten();
+        let is_idle = models.all(|(name, model)| !model.is_changing || name.starts_with(CANDIDATE_PREFIX));
+        self.saved.has_orders && self.index.is_some() && is_idle
     }
 
     pub(crate) fn version_served(&self, model: &str) -> Option<u64> {

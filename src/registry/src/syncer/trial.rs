@@ -13,6 +13,8 @@ use super::state::{ModelVersion, State};
 use crate::rollout::{Cause, Failure, Outcome, Trial};
 use crate::triton::Counts;
 
+/// For the backend's clean-up.
+const UNLOAD_TIMEOUT: Duration = Duration::from_secs(60);
 /// Fewer failed requests never end a rollout.
 const FAILURES_MIN: u64 = 3;
 /// The accepted rise of the error rate.
@@ -63,22 +65,28 @@ async fn check_samples(context: &Context, trial: &Trial) -> Result<(), Failure> 
     let name = context.read(|state| state.candidate_name(trial.rollout));
     loader::load(context, &name, &ModelVersion::of(trial)).await?;
     for sample in samples {
-        context.read(|state| state.check_trial(trial.rollout))?;
-        let response = context
-            .triton
-            .infer(&name, sample.inputs.clone())
-            .await
-            .map_err(|error| {
-                Failure::new(
-                    classify(Cause::Sample, &error).cause,
-                    format!("{}: {error}", sample.label),
-                )
-            })?;
+        let response = tokio::select! {
+            response = context.triton.infer(&name, sample.inputs.clone()) => response,
+            failure = context.wait(|state| state.check_trial(trial.rollout).err()) => return Err(failure),
+        };
+        let response = response.map_err(|error| {
+            Failure::new(
+                classify(Cause::Sample, &error).cause,
+                format!("{}: {error}", sample.label),
+            )
+        })?;
         sample
             .check(&response)
             .map_err(|difference| Failure::new(Cause::Sample, difference))?;
     }
-    loader::remove(context, &name).await
+    // Its memory must be free before the version is loaded again.
+    if loader::remove(context, &name, UNLOAD_TIMEOUT).await? {
+        return Ok(());
+    }
+    Err(Failure::new(
+        Cause::Load,
+        format!("the version did not unload within {} s", UNLOAD_TIMEOUT.as_secs()),
+    ))
 }
 
 async fn watch(context: &Context, trial: &Trial, baseline: Counts) -> Result<(), Failure> {
