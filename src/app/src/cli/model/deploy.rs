@@ -80,7 +80,7 @@ async fn follow(
                 match verdict(view, target) {
                     Verdict::Pending => {}
                     Verdict::Failed if !view.settled && view.candidate.is_none() && recovery_polls < RECOVERY_POLLS => {
-                        recovery_polls += 1
+                        recovery_polls += 1;
                     }
                     Verdict::Done | Verdict::Failed => return Ok(()),
                 }
