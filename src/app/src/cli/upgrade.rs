@@ -73,6 +73,12 @@ pub(super) fn is_in_tier(object: &Value) -> bool {
     object["metadata"]["labels"][COMPONENT].is_null()
 }
 
+/// Triton's Services and Ingress are applied last, so that a blue-green switch waits for the new pool.
+pub(super) fn routes_inference(object: &Value) -> bool {
+    object["metadata"]["labels"][COMPONENT] == "triton"
+        && matches!(object["kind"].as_str(), Some("Service" | "Ingress"))
+}
+
 pub(super) async fn run(console: Console, options: UpgradeOptions) -> anyhow::Result<Exit> {
     let answers = manifests::written(&options.dir)?;
     let kubectl = Kubectl::new(&answers.namespace);
@@ -100,8 +106,10 @@ pub(super) async fn run(console: Console, options: UpgradeOptions) -> anyhow::Re
         for secret in secrets {
             secret.apply().await?;
         }
+        let (traffic, others): (Vec<Value>, Vec<Value>) = others.into_iter().partition(routes_inference);
         kubectl.apply(&others).await?;
         roll(console, &kubectl, &parts, Duration::from_secs(options.patience * 60)).await?;
+        kubectl.apply(&traffic).await?;
     }
     if console.json {
         console.document(&parts)?;

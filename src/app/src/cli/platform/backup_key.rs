@@ -42,6 +42,12 @@ pub(super) async fn from_cluster(answers: &Answers) -> anyhow::Result<Option<Key
     )?))
 }
 
+fn is_inside(file: &Path, dir: &Path) -> anyhow::Result<bool> {
+    let parent = std::path::absolute(file)?.with_file_name("").canonicalize();
+    let parent = parent.with_context(|| format!("opening the directory of `{}`", file.display()))?;
+    Ok(parent.starts_with(dir.canonicalize()?))
+}
+
 /// A key Secret that the install must create.
 pub(super) struct NewKey {
     namespace: String,
@@ -51,7 +57,7 @@ pub(super) struct NewKey {
 
 impl NewKey {
     /// An existing Secret is never replaced: the backups depend on it.
-    pub(super) async fn plan(answers: &Answers, given: Option<&Path>) -> anyhow::Result<Option<Self>> {
+    pub(super) async fn plan(answers: &Answers, dir: &Path, given: Option<&Path>) -> anyhow::Result<Option<Self>> {
         let Some(secret) = secret_name(answers) else {
             let unused = Problem::usage("--backup-key needs backup.key_secret", "set it in quorate.yaml");
             return if given.is_some() { Err(unused.into()) } else { Ok(None) };
@@ -72,6 +78,9 @@ impl NewKey {
         let file = given.unwrap_or_else(|| Path::new(DEFAULT_FILE));
         if file.exists() {
             from_file(file)?;
+        } else if is_inside(file, dir)? {
+            let problem = "a new backup key would be saved among the manifests, which go into Git or a Helm chart";
+            return Err(Problem::usage(problem, "name a file elsewhere with --backup-key").into());
         }
         Ok(Some(Self {
             namespace: answers.namespace.clone(),

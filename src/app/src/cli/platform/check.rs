@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::Target;
 use super::installation::{Installation, secret};
 use crate::cli::kubectl::Kubectl;
+use crate::cli::upgrade;
 use crate::manifests::{self, Answers};
 use crate::output::{Console, Exit, Tone, fields};
 
@@ -24,9 +25,9 @@ pub(super) struct Options {
 
 pub(super) async fn run(console: Console, options: &Options) -> anyhow::Result<Exit> {
     options.warn(console)?;
-    let findings = options
-        .findings(&Installation::load(&options.target.dir).await?)
-        .await?;
+    let mut installation = Installation::load(&options.target.dir).await?;
+    upgrade::preflight::prepare(&installation.kubectl, &installation.answers, &mut installation.objects).await?;
+    let findings = options.findings(&installation).await?;
     options.print(console, &findings)?;
     Ok(if findings.iter().any(Finding::blocks) {
         Exit::Refused

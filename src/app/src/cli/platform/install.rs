@@ -48,7 +48,9 @@ struct Plan {
 pub(super) async fn run(console: Console, options: &Options) -> anyhow::Result<Exit> {
     let target = &options.checks.target;
     options.checks.warn(console)?;
-    if !target.dry_run && !manifests::is_current(&target.dir, &manifests::written(&target.dir)?) {
+    if !target.dry_run {
+        // `write` alone would create a default tier in a mistyped directory.
+        manifests::written(&target.dir)?;
         manifests::write(&target.dir)?;
     }
     let mut installation = Installation::load(&target.dir).await?;
@@ -120,7 +122,7 @@ impl Plan {
             Custody::Cluster => custody::make(&kubernetes(&answers.namespace).await?, dir, answers).await?,
             Custody::Folder => Vec::new(),
         };
-        let key = NewKey::plan(answers, key_file).await?;
+        let key = NewKey::plan(answers, dir, key_file).await?;
         Ok(Self {
             live,
             serving,

@@ -4,6 +4,7 @@ use quorate_platform::COMPONENT;
 use quorate_platform::inspect::{is_workload, kind, name, text};
 use serde_json::Value;
 
+use crate::cli::upgrade::routes_inference;
 use crate::manifests::Backup;
 
 /// Objects that are created together. A stage depends only on itself and on earlier ones.
@@ -16,7 +17,7 @@ pub(super) enum Stage {
     DataTier,
     Services,
     Inference,
-    /// The Services and the Ingress of Triton: a blue-green switch must wait for the new pool.
+    /// The Services and the Ingress of Triton.
     Traffic,
 }
 
@@ -30,7 +31,7 @@ impl Stage {
             name(object),
         ) {
             (_, "Namespace", _) => Self::Namespaces,
-            ("triton", "Service" | "Ingress", _) => Self::Traffic,
+            _ if routes_inference(object) => Self::Traffic,
             _ if !is_workload(object) => Self::Configuration,
             ("", _, "supervisor") => Self::Supervisors,
             ("", "Deployment", Backup::NAME) | ("bootstrap" | "registry", ..) => Self::Services,

@@ -3,7 +3,11 @@
 use std::path::Path;
 
 use quorate_platform::COMPONENT;
-use serde_json::Value;
+use quorate_platform::inspect;
+use quorate_platform::workloads::{
+    CACHE_PASSWORD, DATABASE_PASSWORD, OPERATOR_TOKEN, S3_KEY, SYNCER_TOKEN, registry, triton,
+};
+use serde_json::{Value, json};
 
 use crate::cli::kubectl::Kubectl;
 use crate::cli::manifests::kubernetes;
@@ -18,6 +22,7 @@ pub(in crate::cli) async fn prepare(kubectl: &Kubectl, answers: &Answers, object
     if let Some(platform) = &answers.platform {
         let kubectl = Kubectl::new(&platform.namespace);
         present.extend(kubectl.list("statefulsets,deployments", COMPONENT).await?);
+        refuse_foreign(&kubectl, objects).await?;
     }
     let secret = kubectl.get("secret", "quorate-supervisors").await?;
     for present in secret.iter().chain(&present) {
@@ -35,6 +40,48 @@ pub(in crate::cli) async fn prepare(kubectl: &Kubectl, answers: &Answers, object
         }
     }
     Ok(())
+}
+
+/// The platform shares its namespace with applications, which may already use a name such as `triton`.
+async fn refuse_foreign(kubectl: &Kubectl, objects: &[Value]) -> anyhow::Result<()> {
+    let namespace = kubectl.namespace();
+    let mut wanted = Vec::from_iter(
+        objects
+            .iter()
+            .filter(|it| inspect::namespace(it) == namespace && it["kind"] != "Secret")
+            .cloned(),
+    );
+    wanted.extend(
+        [triton::NAME, registry::NAME].map(
+            |name| json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"namespace": namespace, "name": name}}),
+        ),
+    );
+    let live = kubectl.live(&wanted).await?;
+    let foreign = Vec::from_iter(live.iter().filter(|it| is_foreign(it)).map(inspect::reference));
+    if foreign.is_empty() {
+        return Ok(());
+    }
+    let problem = format!(
+        "the platform needs names that another application uses in {namespace}: {}",
+        foreign.join(", ")
+    );
+    let remedy = "rename those objects, or set another platform.namespace";
+    Err(Problem::new(problem, remedy).exiting(Exit::Refused).into())
+}
+
+/// Secrets that were generated in the cluster have no labels, so their keys identify them.
+fn is_foreign(live: &Value) -> bool {
+    let known = [CACHE_PASSWORD, DATABASE_PASSWORD, OPERATOR_TOKEN, S3_KEY, SYNCER_TOKEN];
+    let keys = Vec::from_iter(
+        live["data"]
+            .as_object()
+            .into_iter()
+            .flatten()
+            .map(|(key, _)| key.as_str()),
+    );
+    // A lone `token` is common elsewhere, and no generated Secret has only that.
+    let generated = live["kind"] == "Secret" && keys != [OPERATOR_TOKEN] && keys.iter().all(|key| known.contains(key));
+    live["metadata"]["labels"][PART_OF] != "quorate" && !generated
 }
 
 /// With `secrets: cluster`, what the tier's Job would write. It is written here, so that no new pod starts with the former Secrets. A tier
@@ -73,9 +120,18 @@ fn misfit(present: &Value, objects: &[Value]) -> Option<(String, String)> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
+
+    #[test]
+    fn objects_of_other_applications_are_recognised() {
+        assert!(is_foreign(&json!({"kind": "Service"})));
+        assert!(is_foreign(&json!({"kind": "Secret", "data": {"tls.key": ""}})));
+        assert!(is_foreign(&json!({"kind": "Secret", "data": {OPERATOR_TOKEN: ""}})));
+        assert!(!is_foreign(&json!({"kind": "Secret", "data": {SYNCER_TOKEN: ""}})));
+        assert!(!is_foreign(
+            &json!({"kind": "Service", "metadata": {"labels": {PART_OF: "quorate"}}})
+        ));
+    }
 
     #[test]
     fn a_folder_must_have_every_part_that_runs_and_no_other_secrets() {
