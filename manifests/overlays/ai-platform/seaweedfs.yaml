@@ -497,6 +497,9 @@ spec:
   serviceName: seaweedfs-filer
   template:
     metadata:
+      annotations:
+        quorate.io/s3-hosts: |
+          127.0.0.1 localhost seaweedfs-filer-0.seaweedfs-filer.quorate.svc.cluster.local seaweedfs-filer-1.seaweedfs-filer.quorate.svc.cluster.local
       labels:
         app.kubernetes.io/name: seaweedfs-filer
         app.kubernetes.io/part-of: quorate
@@ -584,10 +587,6 @@ spec:
         - -ip=$(POD_NAME).seaweedfs-filer.quorate.svc.cluster.local
         - -ip.bind=0.0.0.0
         - -port=8888
-        - -s3
-        - -s3.config=/etc/seaweedfs/s3.json
-        - -s3.port.iceberg=0
-        - -s3.port=8334
         - >-
           -master=seaweedfs-master-0.seaweedfs-master.quorate.svc.cluster.local:9333,seaweedfs-master-1.seaweedfs-master.quorate.svc.cluster.local:9333,seaweedfs-master-2.seaweedfs-master.quorate.svc.cluster.local:9333
         env:
@@ -641,8 +640,6 @@ spec:
           name: grpc
         - containerPort: 9104
           name: metrics
-        - containerPort: 8334
-          name: s3
         readinessProbe:
           failureThreshold: 3
           httpGet:
@@ -682,6 +679,117 @@ spec:
         - mountPath: /usr/local/etc/seaweedfs
           name: tls
           readOnly: true
+      - command:
+        - /opt/quorate/quorate
+        - storage
+        - serve
+        - --cacert=/usr/local/etc/seaweedfs/ca.crt
+        - --cert=/usr/local/etc/seaweedfs/seaweedfs-servers.crt
+        - --key=/usr/local/etc/seaweedfs/seaweedfs-servers.key
+        - --tls-name=seaweedfs.quorate
+        - >-
+          --master=seaweedfs-master-0.seaweedfs-master.quorate.svc.cluster.local:9333,seaweedfs-master-1.seaweedfs-master.quorate.svc.cluster.local:9333,seaweedfs-master-2.seaweedfs-master.quorate.svc.cluster.local:9333
+        - --
+        - weed
+        - -logtostderr=true
+        - s3
+        - -ip.bind=$(POD_IP)
+        - -filer=$(POD_NAME).seaweedfs-filer.quorate.svc.cluster.local:8888
+        - -config=/etc/seaweedfs/s3.json
+        - -port.iceberg=0
+        - -port=8334
+        env:
+        - name: POD_NAME
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.name
+        - name: POD_IP
+          valueFrom:
+            fieldRef:
+              fieldPath: status.podIP
+        - name: NODE_NAME
+          valueFrom:
+            fieldRef:
+              fieldPath: spec.nodeName
+        - name: QUORATE_AGENT_SUPERVISORS
+          value: >-
+            supervisor-0.supervisors.quorate.svc.cluster.local:7002,supervisor-1.supervisors.quorate.svc.cluster.local:7002,supervisor-2.supervisors.quorate.svc.cluster.local:7002
+        - name: QUORATE_AGENT_TIER
+          value: mariadb
+        - name: QUORATE_AGENT_CLUSTER
+          value: seaweedfs
+        - name: QUORATE_AGENT_NODE
+          value: $(POD_NAME)-s3
+        - name: QUORATE_AGENT_HOST
+          value: $(NODE_NAME)
+        - name: QUORATE_AGENT_CACERT
+          value: /usr/local/etc/seaweedfs/ca.crt
+        - name: QUORATE_AGENT_CERT
+          value: /usr/local/etc/seaweedfs/seaweedfs-servers.crt
+        - name: QUORATE_AGENT_KEY
+          value: /usr/local/etc/seaweedfs/seaweedfs-servers.key
+        - name: QUORATE_AGENT_STATE_DIR
+          value: /tmp
+        - name: QUORATE_AGENT_METRICS_LISTEN
+          value: 0.0.0.0:9106
+        image: chrislusf/seaweedfs:4.18
+        livenessProbe:
+          failureThreshold: 6
+          httpGet:
+            path: /healthz
+            port: s3-health
+            scheme: HTTP
+          periodSeconds: 10
+          timeoutSeconds: 3
+        name: s3
+        ports:
+        - containerPort: 8334
+          name: s3
+        - containerPort: 9106
+          name: s3-health
+        readinessProbe:
+          failureThreshold: 3
+          httpGet:
+            path: /readyz
+            port: s3-health
+            scheme: HTTP
+          periodSeconds: 2
+          timeoutSeconds: 3
+        resources:
+          limits:
+            memory: 1024Mi
+          requests:
+            cpu: 50m
+            memory: 64Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        startupProbe:
+          failureThreshold: 150
+          httpGet:
+            path: /healthz
+            port: s3-health
+            scheme: HTTP
+          periodSeconds: 2
+          timeoutSeconds: 3
+        volumeMounts:
+        - mountPath: /opt/quorate
+          name: program
+        - mountPath: /tmp
+          name: s3-tmp
+        - mountPath: /etc/seaweedfs
+          name: secrets
+          readOnly: true
+        - mountPath: /usr/local/etc/seaweedfs
+          name: tls
+          readOnly: true
+        - mountPath: /etc/hosts
+          name: s3-hosts
+          readOnly: true
+          subPath: hosts
       enableServiceLinks: false
       initContainers:
       - args:
@@ -768,6 +876,14 @@ spec:
         secret:
           defaultMode: 288
           secretName: quorate-seaweedfs-tls
+      - downwardAPI:
+          items:
+          - fieldRef:
+              fieldPath: metadata.annotations['quorate.io/s3-hosts']
+            path: hosts
+        name: s3-hosts
+      - emptyDir: {}
+        name: s3-tmp
       - name: quorate
         secret:
           secretName: quorate-sidecar-mariadb
