@@ -5,8 +5,8 @@
 mod collector;
 mod harness;
 mod inference;
-mod registry;
 mod monitoring;
 mod prometheus;
+mod registry;
 mod rollout;
 mod smoke;

@@ -45,8 +45,17 @@ pub(super) fn generated(configs: &[Generated], secrets: &[Generated]) -> String 
         ("ConfigMap", "toJson", "", configs),
         ("Secret", "b64enc", KEEP, secrets),
     ] {
-        for Generated { seal, name, namespace, files } in all {
-            let namespace = namespace.as_ref().map(|it| format!("  namespace: \"{it}\"\n")).unwrap_or_default();
+        for Generated {
+            seal,
+            name,
+            namespace,
+            files,
+        } in all
+        {
+            let namespace = namespace
+                .as_ref()
+                .map(|it| format!("  namespace: \"{it}\"\n"))
+                .unwrap_or_default();
             let seal = seal.as_ref().map(|seal| format!("type: {seal}\n")).unwrap_or_default();
             let _written = write!(
                 text,

@@ -1,8 +1,8 @@
 //! Manifests and lab options for any combination of engines, and for several clusters of each.
 
 mod backup;
-mod tuning;
 mod platform;
+mod tuning;
 
 use std::collections::BTreeSet;
 use std::fs;

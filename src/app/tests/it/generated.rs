@@ -23,5 +23,5 @@ fn reference_pages_are_fresh() {
         );
         count += 1;
     }
-    assert_eq!(count, 6);
+    assert_eq!(count, 8);
 }

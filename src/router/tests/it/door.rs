@@ -205,7 +205,8 @@ impl Porter {
         }
         match self.behind {
             Behind::Echo => {
-                let _ = stream.write_all(self.node.as_bytes()).await;
+                // The router reads the greeting as a MySQL packet.
+                let _ = stream.write_all(&[&[2, 0, 0, 0], self.node.as_bytes()].concat()).await;
                 let _ = stream.flush().await;
                 let mut bytes = [0; 1024];
                 while let Ok(read @ 1..) = stream.read(&mut bytes).await {

@@ -40,9 +40,9 @@ async fn come_and_go(address: SocketAddr, on: Arc<AtomicBool>, done: Arc<AtomicU
     while on.load(Ordering::Relaxed) {
         let visit = async {
             let mut client = TcpStream::connect(address).await?;
-            let mut name = [0; 2];
+            let mut name = [0; 6];
             client.read_exact(&mut name).await?;
-            assert_eq!(&name, b"m1");
+            assert_eq!(&name[4..], b"m1");
             echo(&mut client).await
         };
         match visit.await {
@@ -269,9 +269,9 @@ async fn limits_change_while_it_serves_and_unusable_ones_do_not() {
     changed.send_replace(config);
     for _ in 0..500 {
         let mut second = connect(router.rw).await;
-        let mut heard = [0; 2];
+        let mut heard = [0; 6];
         soon("an answer", second.read_exact(&mut heard)).await.unwrap();
-        if &heard == b"m1" {
+        if &heard[4..] == b"m1" {
             return router.stop().await;
         }
         tokio::time::sleep(std::time::Duration::from_millis(10)).await;

@@ -92,7 +92,7 @@ async fn a_header_says_who_a_reader_is_and_the_server_hears_it() {
         .await
         .unwrap();
     let port = router.ro.port();
-    let expected = format!("m2PROXY TCP4 10.1.2.3 127.0.0.1 4711 {port}\r\nhello");
+    let expected = format!("\x02\0\0\0m2PROXY TCP4 10.1.2.3 127.0.0.1 4711 {port}\r\nhello");
     let mut heard = vec![0; expected.len()];
     soon("what the server heard", client.read_exact(&mut heard))
         .await

@@ -200,9 +200,9 @@ pub(crate) async fn connect(address: SocketAddr) -> TcpStream {
 
 /// The name that a test door greets with: who is at the other end.
 pub(crate) async fn greeting(client: &mut TcpStream) -> String {
-    let mut name = [0; 2];
-    soon("a greeting", client.read_exact(&mut name)).await.unwrap();
-    String::from_utf8(name.to_vec()).unwrap()
+    let mut packet = [0; 6];
+    soon("a greeting", client.read_exact(&mut packet)).await.unwrap();
+    String::from_utf8(packet[4..].to_vec()).unwrap()
 }
 
 /// Everything until the connection is closed in order; a reset fails the test.
