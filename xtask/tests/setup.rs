@@ -249,7 +249,7 @@ fn an_archive_without_a_working_weed_installs_nothing() {
 fn weed_is_optional_for_the_demo_and_required_for_the_tests() {
     let machine = Machine::new();
     let present = "cargo cc mariadb mariadb-install-db mariadb-backup redis-server redis-cli python3 node npm go java \
-                   javac mvn strace ss chromedriver promtool shellcheck age zstd";
+                   javac mvn strace ss chromedriver promtool shellcheck age zstd prometheus-alertmanager";
     for name in present.split(' ') {
         machine.mock(&format!("bin/{name}"), "");
     }
@@ -259,6 +259,7 @@ fn weed_is_optional_for_the_demo_and_required_for_the_tests() {
     machine.mock("bin/id", "echo 1000");
     machine.mock("bin/sudo", "exit 1");
     machine.mock("install-tools.sh", "");
+    machine.mock("install-triton.sh", "");
     machine.mock("install-weed.sh", "echo no weed; exit 1");
 
     let (code, output) = machine.run("setup.sh", &[]);

@@ -371,7 +371,7 @@ fn stock_client(world: &World) -> Result<()> {
     let router = world.router("r1")?;
     world.make(&[])?;
     // Larger than a TLS record in both directions.
-    let sql = format!("SELECT '{}'; status", "x".repeat(50_000));
+    let sql = format!("SELECT '{}'; \\s", "x".repeat(50_000));
     for address in [&router.tunnel, &router.ro, &router.rw] {
         let login = World::login(address);
         let (_, port) = address.rsplit_once(':').context("no port")?;
