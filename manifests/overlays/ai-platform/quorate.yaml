@@ -1,6 +1,8 @@
 # The inference platform on an offline Kubernetes 1.28 cluster with one control-plane node, two GPU workers and one CPU worker.
 # Copy this directory, set the addresses under `addons`, and run `quorate platform install` on the copy. See docs/platform.md.
 secrets: cluster
+self_signed_tls: true
+istio_annotation: true
 # Kubernetes 1.28 has no native sidecars by default.
 sidecar: classic
 # `apps` is the namespace of the examples.

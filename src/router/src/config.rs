@@ -85,8 +85,9 @@ pub struct Config {
     /// Your certificate for MySQL and Redis clients.
     #[serde(default)]
     pub client_tls: Option<ClientTls>,
-    /// Without `client_tls`, offer MySQL clients TLS with a self-signed certificate. MariaDB's clients require TLS from 11.4. True unless set.
-    #[serde(default = "yes", skip_serializing_if = "Clone::clone")]
+    /// Without `client_tls`, offer MySQL clients TLS with a self-signed certificate. MariaDB's clients require TLS from 11.4.
+    /// False unless set, because some older clients fail when they are offered a TLS version that they lack.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub self_signed_tls: bool,
     /// Settings for connections to servers.
     #[serde(default)]

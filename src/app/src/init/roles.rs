@@ -172,6 +172,7 @@ pub(super) fn router(host: &Host<'_>) -> anyhow::Result<Component> {
         config["listen"] =
             json!({"rw": "127.0.0.1:3306", "ro": "127.0.0.1:3307", "tunnel": format!("127.0.0.1:{TUNNEL}")});
         config["service"] = json!({"password_file": own.file("mariadb", host.secrets.read("mariadb/router")?)});
+        config["self_signed_tls"] = true.into();
     } else {
         config["mariadb"] = false.into();
     }

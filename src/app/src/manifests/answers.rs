@@ -70,9 +70,13 @@ pub(crate) struct Answers {
     pub(crate) sidecar_resources: Resources,
     /// Routers behind the Services `NAME-rw` and `NAME-ro`, for applications without a sidecar. 0: none.
     pub(crate) routers: u32,
-    /// Whether routers and sidecars offer MySQL clients TLS with a self-signed certificate.
-    #[serde(skip_serializing_if = "Clone::clone")]
+    /// Whether routers and sidecars offer MySQL clients TLS with a self-signed certificate. False unless set; a generated file sets it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) self_signed_tls: bool,
+    /// Whether the kustomize component sets Istio's `excludeOutboundPorts` annotation, replacing a pod's own. False unless set; a
+    /// generated file sets it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) istio_annotation: bool,
     /// Service accounts whose pods may have a router beside them: `NAMESPACE/NAME`, or `NAMESPACE/*`.
     pub(crate) applications: Vec<String>,
     /// Supervisors and agents get their certificates renewed automatically. This puts the root's key into the supervisors' Secret.
@@ -169,6 +173,7 @@ impl Default for Answers {
             sidecar_resources: Resources::default(),
             routers: 2,
             self_signed_tls: true,
+            istio_annotation: true,
             applications: vec!["default/*".to_owned()],
         }
     }

@@ -138,7 +138,12 @@ pub(super) fn component(answers: &Answers, cluster: &str) -> Value {
 /// The component's patches by their files. Kustomize takes kind and name from the target.
 pub(super) fn patches(answers: &Answers, cluster: &str) -> impl Iterator<Item = (&'static str, Value)> {
     let mut template = json!({});
-    add_to_template(&mut template, answers, cluster);
+    // A patch cannot merge Istio's list of ports with the pod's own.
+    if answers.istio_annotation {
+        add_to_template(&mut template, answers, cluster);
+    } else {
+        add(&mut template["spec"], answers, cluster);
+    }
     let (metadata, spec) = (json!({"name": "any"}), json!({"template": template}));
     PATCHES.into_iter().zip([
         json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata, "spec": spec}),

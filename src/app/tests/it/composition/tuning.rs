@@ -106,10 +106,27 @@ fn settings_that_break_a_guarantee_are_refused() {
 }
 
 #[test]
-fn without_self_signed_tls_the_tiers_own_clients_do_not_require_it() {
-    let folder = Folder::new("{secrets: cluster, self_signed_tls: false, seaweedfs: {}}");
-    assert_eq!(folder.yaml("config/mariadb-router.yaml")["self_signed_tls"], false);
+fn settings_of_a_release_change_neither_tls_nor_pod_annotations() {
+    let folder = Folder::new("{secrets: cluster, seaweedfs: {}}");
+    let router: quorate_router::Config = serde_json::from_value(folder.yaml("config/mariadb-router.yaml")).unwrap();
+    assert!(!router.self_signed_tls);
     assert_eq!(folder.text("seaweedfs.yaml").matches("--skip-ssl").count(), 2);
+    assert!(!folder.text("sidecar-mariadb/patch.yaml").contains("annotations"));
+}
+
+#[test]
+fn a_new_folder_offers_tls_and_bypasses_istio() {
+    let folder = Folder(tempfile::tempdir().unwrap());
+    // The second run reads the settings that the first one wrote.
+    for _ in 0..2 {
+        assert_eq!(run(&["manifests", text(folder.0.path())]).0, 0);
+        assert_eq!(folder.yaml("config/mariadb-router.yaml")["self_signed_tls"], true);
+        assert!(
+            folder
+                .text("sidecar-mariadb/patch.yaml")
+                .contains("excludeOutboundPorts")
+        );
+    }
 }
 
 #[test]
@@ -163,7 +180,7 @@ fn inject_warns_of_a_missing_certificate_and_an_unbounded_cache() {
 #[test]
 fn exactly_the_ports_that_a_router_dials_bypass_istio() {
     const KEY: &str = "traffic.sidecar.istio.io/excludeOutboundPorts";
-    let folder = Folder::new("{secrets: cluster, redis: {port: 7000}, seaweedfs: {}}");
+    let folder = Folder::new("{secrets: cluster, istio_annotation: true, redis: {port: 7000}, seaweedfs: {}}");
     let mut addresses = folder.text("config/mariadb-router.yaml");
     addresses += &folder.yaml("config/supervisor-0.yaml")["clusters"].to_string();
     let mut ports = Vec::from_iter(addresses.split("cluster.local:").skip(1).map(|rest| &rest[..4]));
