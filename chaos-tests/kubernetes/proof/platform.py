@@ -33,7 +33,8 @@ def configure(active="default", **more_pools):
     settings |= {engine: manifests.SMALL[engine] for engine in ["clusters", "redis", "seaweedfs"]}
     # With its default share of two busy cores, Redis cannot keep up with the TLS handshakes after a node's reboot.
     settings["redis"] = settings["redis"] | {"pod": {"resources": {"requests": {"cpu": "300m"}}}}
-    settings["backup"] |= restore.BACKUP
+    # The scheduled first backup must complete, or the tier stays degraded. Drills are left out to save CPU.
+    settings["backup"]["schedule"] = {"drill_interval_s": 0}
     section = settings["platform"]
     del section["monitoring"], section["tracing"]
     section |= {"addons": {"coredns": section["addons"]["coredns"]}, "ingress": {"class": "traefik"}, "active": active}
@@ -315,5 +316,5 @@ SCENARIOS = [
     uninstall_keeps_the_data_for_the_next_install,
     uninstall_deletes_the_data_once_the_name_is_typed,
 ]
-# `ONLY` does not skip the install, the backup without which the tier is degraded, or the start of the writers.
+# `ONLY` does not skip the install, the export or the start of the writers.
 REQUIRED = 4
