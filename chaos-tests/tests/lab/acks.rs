@@ -195,9 +195,9 @@ fn somebody_who_acknowledges_past_the_door_is_an_alarm() {
         file: end[0].clone().unwrap(),
         position: end[1].as_ref().unwrap().parse::<u32>().unwrap().to_le_bytes(),
     };
-    let alarm = || lab.must_say(&["status"], "past the door", RECOVERY);
+    let alarm = || lab.must_say(&["status"], "bypasses the agent's proxy", RECOVERY);
     let calm = String::from_utf8(lab.run(&["status"]).unwrap().stdout).unwrap();
-    assert!(!calm.contains("past the door"), "{calm}");
+    assert!(!calm.contains("bypasses the agent's proxy"), "{calm}");
     let _stranger = Reader::attach(&info, ("its socket", &back_door(&node.socket)), &place, 9001);
     alarm().unwrap();
 }
