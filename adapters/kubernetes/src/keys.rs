@@ -39,7 +39,9 @@ impl Kubernetes {
     pub async fn token_keys(&self) -> Result<TokenKeys, KubernetesError> {
         let mut request = Request::new(Vec::new());
         *request.uri_mut() = Uri::from_static("/openid/v1/jwks");
-        Ok(TokenKeys(within("tell its keys", self.client.request(request)).await?))
+        Ok(TokenKeys(
+            within("return its token signing keys", self.client.request(request)).await?,
+        ))
     }
 }
 

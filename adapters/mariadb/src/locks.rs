@@ -9,7 +9,7 @@ use mysql_async::Row;
 use crate::error::SqlError;
 use crate::session::{Session, cell};
 
-const OPERATION: &str = "look for the lock that holds up the commits";
+const OPERATION: &str = "find the lock that blocks commits";
 
 /// Every lock that can hold up a commit, by connection. Needs the plugin that [`crate::config`] loads.
 const LOCKS: &str = "SELECT l.THREAD_ID, l.LOCK_MODE, l.LOCK_TIME_MS, l.TABLE_SCHEMA, l.TABLE_NAME, p.USER, p.HOST \

@@ -56,7 +56,7 @@ async fn found(datadir: PathBuf) -> io::Result<Vec<InMemory>> {
 pub async fn tolerate(session: &mut Session, on: bool, limit: Duration) -> Result<(), SqlError> {
     let mode = if on { "IDEMPOTENT" } else { "STRICT" };
     let sql = format!("SET GLOBAL slave_exec_mode={mode}");
-    session.execute("say what the applier may pass over", &sql, limit).await
+    session.execute("set slave_exec_mode", &sql, limit).await
 }
 
 /// Whether it does.
@@ -65,7 +65,7 @@ pub async fn tolerate(session: &mut Session, on: bool, limit: Duration) -> Resul
 /// No answer within the limit.
 pub async fn tolerates(session: &mut Session, limit: Duration) -> Result<bool, SqlError> {
     let sql = "SELECT @@GLOBAL.slave_exec_mode <> 'STRICT'";
-    let row = session.row("ask what the applier may pass over", sql, limit).await?;
+    let row = session.row("read slave_exec_mode", sql, limit).await?;
     Ok(cell::<u8>(&row, 0) == Some(1))
 }
 

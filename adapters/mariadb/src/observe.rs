@@ -248,7 +248,7 @@ async fn judge_filter(session: &Session, facts: &Facts) -> Result<Option<String>
     let Some(filter) = replication.and_then(|replication| replication.filter.as_ref()) else {
         return Ok(None);
     };
-    let strayed = format!("left out what the primary did: somebody set {filter}");
+    let strayed = format!("skipped transactions of the primary: an administrator set {filter}");
     session
         .local_log()
         .suspect(&strayed)

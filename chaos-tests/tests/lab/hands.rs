@@ -69,7 +69,7 @@ async fn left_out(how: &str, named: &str) {
 async fn a_replica_with_a_filter_is_made_anew() {
     left_out(
         "SET GLOBAL replicate_ignore_db='app'",
-        "somebody set replicate_ignore_db=app",
+        "an administrator set replicate_ignore_db=app",
     )
     .await;
 }
@@ -89,7 +89,7 @@ async fn a_replica_that_forgives_differences_is_made_anew() {
 async fn a_replica_that_skipped_transactions_is_made_anew() {
     left_out(
         "SET GLOBAL sql_slave_skip_counter=10",
-        "somebody set sql_slave_skip_counter",
+        "an administrator set sql_slave_skip_counter",
     )
     .await;
 }

@@ -48,7 +48,7 @@ pub enum RecordError {
         end: usize,
     },
     /// The record says that it belongs elsewhere.
-    #[error("the record says that it is `{found}`")]
+    #[error("the record identifies itself as `{found}`")]
     Misplaced {
         /// What it says.
         found: String,

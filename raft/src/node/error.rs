@@ -148,7 +148,7 @@ pub enum MemberError {
     #[error("the change was refused: {0}")]
     Refused(String),
     /// The change was begun and may still complete.
-    #[error("not done within {0:?}; it may still complete: look at the member list before you repeat it")]
+    #[error("not done within {0:?}; it may still complete: check the member list before you repeat it")]
     Timeout(Duration),
     /// Raft has stopped on this node.
     #[error("Raft has stopped on this supervisor ({0}); see its log, then restart it")]

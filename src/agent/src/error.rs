@@ -57,7 +57,7 @@ pub enum Error {
     #[error("cannot start the disk probe thread")]
     DiskProbe(#[source] io::Error),
     /// The agent was killed while it replaced the data directory, and cannot finish that.
-    #[error("cannot finish or undo an interrupted rebuild in `{}`; look at its folders `data`, `rebuild` and `quarantine`", path.display())]
+    #[error("cannot finish or undo an interrupted rebuild in `{}`; check its folders `data`, `rebuild` and `quarantine`", path.display())]
     Rebuild {
         /// The node's home.
         path: PathBuf,

@@ -80,7 +80,7 @@ fn describe() {
     describe_gauge!("quorate_leading", "1 if this supervisor leads");
     describe_gauge!(
         "quorate_acting",
-        "1 if this supervisor leads and a quorum said so lately"
+        "1 if this supervisor leads and a quorum confirmed that recently"
     );
     describe_gauge!("quorate_paused", "1 while automatic action is paused");
     describe_gauge!(

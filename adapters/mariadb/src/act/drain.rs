@@ -59,7 +59,7 @@ fn require_applier(facts: &Facts, until: &GtidSet) -> Result<(), ActError> {
     match &facts.replication {
         Some(replication) if replication.applier => Ok(()),
         Some(replication) => stopped(replication.applier_error.as_ref().map_or_else(
-            || "somebody stopped it".to_owned(),
+            || "it was stopped manually".to_owned(),
             |error| format!("{} (error {})", error.text, error.code),
         )),
         None => stopped("this server does not replicate".to_owned()),

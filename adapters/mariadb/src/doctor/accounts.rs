@@ -214,10 +214,10 @@ fn judge_domain(user: &str, host: &str, privileges: &Privileges) -> Option<Findi
     Some(Finding {
         code: "account.gtid_domain".to_owned(),
         severity: Severity::Warning,
-        problem: format!("{user}@{host} holds {names} and may set gtid_domain_id"),
+        problem: format!("{user}@{host} holds {names}, so it can bypass replication by setting gtid_domain_id"),
         lost_guarantee: format!(
-            "its writes in domain {LOCAL_DOMAIN} are acknowledged by replicas that discard them; the primary is deposed when that is \
-             detected"
+            "durability, only if it sets gtid_domain_id={LOCAL_DOMAIN}: replicas discard writes in that reserved domain, \
+             and Quorate fails over when it detects one"
         ),
         remedy: format!("REVOKE {names} ON *.* FROM '{user}'@'{host}'"),
     })
@@ -229,7 +229,7 @@ fn unreadable(user: &str, host: &str) -> Finding {
         severity: Severity::Warning,
         problem: format!("the entry of {user}@{host} in mysql.global_priv has an unexpected format"),
         lost_guarantee: "whether it can write to a replica is unknown".to_owned(),
-        remedy: format!("DROP USER '{user}'@'{host}' and create it anew with CREATE USER and GRANT"),
+        remedy: format!("DROP USER '{user}'@'{host}' and recreate it with CREATE USER and GRANT"),
     }
 }
 

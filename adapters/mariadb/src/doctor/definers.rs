@@ -13,7 +13,7 @@ use super::named;
 use crate::error::SqlError;
 use crate::session::{Deadline, Session, cell};
 
-const OPERATION: &str = "look for missing definers";
+const OPERATION: &str = "check for missing definers";
 const QUERIES: [&str; 2] = [
     "SELECT definer, CONCAT('routine ', db, '.', name) FROM mysql.proc WHERE security_type = 'DEFINER' AND db <> 'sys'",
     "SELECT DEFINER, CONCAT('event ', EVENT_SCHEMA, '.', EVENT_NAME) FROM information_schema.EVENTS",

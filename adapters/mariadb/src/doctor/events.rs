@@ -16,7 +16,7 @@ pub(super) async fn check(session: &mut Session, role: Role, deadline: Deadline)
     let sql = "SELECT CONCAT(EVENT_SCHEMA, '.', EVENT_NAME) FROM information_schema.EVENTS \
                WHERE STATUS = 'SLAVESIDE_DISABLED' ORDER BY 1";
     let rows = session
-        .rows("look for events that run nowhere", sql, deadline.left())
+        .rows("check for events that run nowhere", sql, deadline.left())
         .await?;
     if rows.is_empty() {
         return Ok(switched_off(session, deadline).await?.into_iter().collect());

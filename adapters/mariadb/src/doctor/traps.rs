@@ -22,7 +22,7 @@ pub(super) async fn check(session: &mut Session, role: Role, deadline: Deadline)
     let row = session.row("read the login statement", sql, deadline.left()).await?;
     let init_connect = cell::<String>(&row, 0).filter(|text| !text.trim().is_empty());
     let rows = session
-        .rows("look for prepared transactions", "XA RECOVER", deadline.left())
+        .rows("check for prepared transactions", "XA RECOVER", deadline.left())
         .await?;
     let prepared: Vec<String> = rows.iter().filter_map(|row| cell(row, 3)).collect();
     let altered = own_tables::altered(session, deadline).await?;

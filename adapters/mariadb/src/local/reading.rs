@@ -52,7 +52,7 @@ pub(super) fn read(
     // What another server logged came with the state of a copied data directory; it was judged there.
     if let Some(gtid) = purged.iter().find(|gtid| gtid.server == server) {
         found.strayed = Some(format!(
-            "carried out {gtid}, and its binlog was purged before anybody looked at it"
+            "carried out {gtid}, and its binlog was purged before the agent checked it"
         ));
     }
     for _ in 0..PATIENCE_TIMES {

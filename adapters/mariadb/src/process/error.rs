@@ -50,7 +50,7 @@ pub enum ProcessError {
         source: Option<Box<SqlError>>,
     },
     /// It runs on although it was killed: stuck in the kernel, probably on a dead disk.
-    #[error("mariadbd survived SIGKILL for {after:?}; it hangs in the kernel, look at the disk")]
+    #[error("mariadbd survived SIGKILL for {after:?}; it hangs in the kernel, check the disk")]
     Unkillable {
         /// The limit given by the caller.
         after: Duration,

@@ -41,7 +41,7 @@ impl fmt::Display for Exit {
         match (self.signal, self.code) {
             (Some(signal), _) => write!(f, "killed by signal {signal}"),
             (None, Some(code)) => write!(f, "left with code {code}"),
-            (None, None) => f.write_str("gone; somebody else reaped it"),
+            (None, None) => f.write_str("gone; another process reaped it"),
         }
     }
 }

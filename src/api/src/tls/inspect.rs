@@ -50,7 +50,7 @@ pub fn inspect(files: &TlsFiles, expected: &Expected<'_>) -> Vec<String> {
     let missing = |host: &&str| current.key.cert.first().is_none_or(|cert| !names(cert, host));
     if let Some(host) = expected.host.filter(missing) {
         complaints.push(format!(
-            "tls.cert: it lacks the name `{host}`, by which `peers` says that the API is reached; issue one with `quorate pki issue … --supervisor {}={host}`",
+            "tls.cert: it lacks the name `{host}`, the API host in `peers`; issue one with `quorate pki issue … --supervisor {}={host}`",
             expected.name
         ));
     }

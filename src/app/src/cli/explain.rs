@@ -119,7 +119,11 @@ fn print_redis(console: Console, cluster: &RedisStatus) {
 
 /// A server that merely crashes may come back before anybody takes over, and go on.
 pub(super) fn forecast(forecast: &ForecastView) -> Option<String> {
-    let nobody = if forecast.uncertain { "perhaps nobody" } else { "nobody" };
+    let nobody = if forecast.uncertain {
+        "possibly no replica"
+    } else {
+        "no replica"
+    };
     let (next, note) = (forecast.successor.as_deref().unwrap_or(nobody), &forecast.note);
     // Amid a failover "nobody takes over" would be read as its outcome.
     forecast

@@ -14,7 +14,7 @@ use crate::output::{Console, Exit, Problem};
 
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct ManifestsOptions {
-    /// The folder; quorate.yaml in it says what is wanted, and is written if it is missing
+    /// The directory with the settings file quorate.yaml, which is created if it is missing
     #[arg(value_name = "DIR")]
     dir: PathBuf,
     /// Only list the container images that its pods run, one per line
@@ -86,7 +86,7 @@ pub(super) fn manifests(console: Console, options: &ManifestsOptions) -> anyhow:
     };
     console.remark(format_args!("install or change: {install} {dir}"));
     console.remark(format_args!(
-        "ask: kubectl exec -n {} supervisor-0 -- quorate status",
+        "status: kubectl exec -n {} supervisor-0 -- quorate status",
         answers.namespace
     ));
     console.remark(match answers.secrets {

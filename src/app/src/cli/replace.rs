@@ -105,7 +105,7 @@ fn refuse(name: &str, namespace: &str, machine: &Machine) -> Result<(), Problem>
         return refused(format!("node {name} is Ready"), hint);
     }
     if machine.bound.is_empty() {
-        let hint = "`kubectl get nodes` has the names; `--namespace` says where Quorate runs";
+        let hint = "`kubectl get nodes` has the names; `--namespace` shows where Quorate runs";
         return refused(
             format!("no pod in the namespace {namespace} has a volume on {name}"),
             hint,
@@ -123,7 +123,7 @@ fn refuse(name: &str, namespace: &str, machine: &Machine) -> Result<(), Problem>
                 "too few other pods of {} are ready: {} may have the only copy of its data",
                 bound.set, bound.pod
             ),
-            "bring them back first; `quorate status` and `kubectl get pods` say what is missing",
+            "bring them back first; `quorate status` and `kubectl get pods` show what is missing",
         ),
         None => Ok(()),
     }

@@ -10,7 +10,7 @@ use crate::output::{Console, Exit, Problem};
 pub(super) struct SecretsOptions {
     #[command(subcommand)]
     verb: Verb,
-    /// Only say which Secrets would be written
+    /// Only list which Secrets would be written
     #[arg(long, global = true)]
     dry_run: bool,
 }

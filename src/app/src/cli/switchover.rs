@@ -128,7 +128,7 @@ async fn opened(client: &Client, epoch: u64) -> Result<Option<EpochView>, Client
 }
 
 fn print_outcome(console: Console, opened: &EpochView) {
-    let primary = opened.primary.as_deref().unwrap_or("nobody");
+    let primary = opened.primary.as_deref().unwrap_or("no node");
     let after = opened.opened_after_ms.map_or_else(|| "?".to_owned(), time::span);
     if opened.primary == opened.deposed {
         console.line(format_args!(

@@ -66,7 +66,7 @@ pub(crate) fn print_addresses(console: Console, dir: &LabDir, inventory: &Invent
     }
     if let Some(api) = inventory.apis().first() {
         let token = inventory.token_file.display();
-        console.line(format_args!("look:    {api}/ in a browser, with the token in {token}"));
+        console.line(format_args!("page:    {api}/ in a browser, with the token in {token}"));
     }
     if let Some(registry) = inventory.registry() {
         console.line(format_args!(
@@ -77,7 +77,7 @@ pub(crate) fn print_addresses(console: Console, dir: &LabDir, inventory: &Invent
     for triton in inventory.platform.iter().filter(|it| it.is_triton()) {
         console.line(format_args!("infer:   {}/v2/models/NAME/infer", triton.url));
     }
-    console.line(format_args!("ask:     quorate --lab {} status", dir.path().display()));
+    console.line(format_args!("status:  quorate --lab {} status", dir.path().display()));
     let nodes = inventory.mariadb.iter().map(|it| &it.id);
     if let Some(id) = nodes.chain(inventory.servers().map(|it| &it.id)).next() {
         console.line(format_args!(

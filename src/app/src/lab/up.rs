@@ -88,7 +88,7 @@ pub(crate) async fn start(console: Console, dir: &LabDir, options: &UpOptions, u
     {
         return Err(Problem::usage(
             format!("a lab is up in `{}` already", dir.path().display()),
-            "look at it with `quorate lab status`, stop it with `quorate lab down`, or use another folder: --dir DIR",
+            "check it with `quorate lab status`, stop it with `quorate lab down`, or use another folder: --dir DIR",
         )
         .into());
     }
@@ -236,7 +236,7 @@ async fn stage(inventory: &Inventory) -> String {
             .any(|filer| filer.id == id)
     };
     if let Some(id) = inventory.missing().into_iter().find(|id| !is_filer(id)) {
-        return format!("starting {id}; if this lasts, its log says why");
+        return format!("starting {id}; if this lasts, its log shows why");
     }
     let servers = inventory.mariadb.iter().filter(|node| node.pid.is_some()).count();
     let wanted = inventory.mariadb.len();

@@ -118,7 +118,7 @@ impl State {
                     return Err(Refusal::NoChange);
                 }
                 self.routers.clone_from(routers);
-                Ok(("routers_admitted", format!("doors may admit {routers}")))
+                Ok(("routers_admitted", format!("agents admit {routers}")))
             }
             Change::RouterAdmitted { router } | Change::RouterRemoved { router } => {
                 let Admission::Named(names) = &mut self.routers else {
@@ -133,7 +133,7 @@ impl State {
                 } else {
                     names.remove(router);
                 }
-                Ok(("routers_admitted", format!("doors may admit {}", self.routers)))
+                Ok(("routers_admitted", format!("agents admit {}", self.routers)))
             }
             Change::FormatRaised { format } => {
                 if self.format >= *format {
@@ -142,7 +142,7 @@ impl State {
                 self.format = *format;
                 Ok((
                     "format_raised",
-                    format!("all supervisors write format {format} now: older versions cannot come back"),
+                    format!("all supervisors write format {format} now; a rollback is no longer possible"),
                 ))
             }
             Change::Paused { why, until } => {

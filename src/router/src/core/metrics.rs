@@ -187,7 +187,7 @@ fn describe() {
     describe_gauge!("quorate_router_epoch", "Epoch that is followed.");
     describe_gauge!(
         "quorate_router_confirmed_epoch",
-        "Epoch below which no connection is left, as told to supervisors."
+        "Epoch below which no connection is left, as reported to supervisors."
     );
     describe_gauge!("quorate_router_links", "Supervisors that are connected.");
     describe_gauge!(

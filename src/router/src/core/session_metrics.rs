@@ -58,7 +58,7 @@ pub(crate) fn describe() {
     );
     describe_counter!(
         "quorate_router_outcomes_resolved_total",
-        "Writes whose server was lost before it answered, by what the binlog says of them."
+        "Writes whose server was lost before it answered, by their outcome in the binlog."
     );
     describe_counter!(
         "quorate_router_transactions_replayed_total",

@@ -215,7 +215,7 @@ impl Tunnel {
             self.balance.failed(&target.node, self.clock.now());
             self.metrics.door_failed(failure.kind());
             tracing::debug!(node = %target.node, %epoch, %failure, "cannot connect through the agent");
-            *trouble = Some(format!("door {} of {} {failure}", target.door, target.node));
+            *trouble = Some(format!("agent {} of {} {failure}", target.door, target.node));
             if routes.has_changed().unwrap_or(true) {
                 return None;
             }

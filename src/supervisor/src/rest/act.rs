@@ -153,8 +153,8 @@ pub(super) async fn transfer(caller: Admin, State(api): State<Arc<Api>>, Body(as
     let why = reason(asked.why)?;
     let noted = api.ask_tier(caller.name, TierRequest::Note { what, why }).await?;
     api.node.transfer_leadership(*id).await.map_err(|error| match error {
-        MemberError::Timeout(_) => ApiError::new(ErrorCode::Uncertain, error.to_string(), "look at /v1/raft"),
-        _ => ApiError::new(ErrorCode::Refused, error.to_string(), "look at /v1/raft"),
+        MemberError::Timeout(_) => ApiError::new(ErrorCode::Uncertain, error.to_string(), "check /v1/raft"),
+        _ => ApiError::new(ErrorCode::Refused, error.to_string(), "check /v1/raft"),
     })?;
     answer(noted)
 }

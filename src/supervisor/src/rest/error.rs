@@ -55,7 +55,7 @@ impl ApiError {
             Denied::NoQuorum => Self::new(
                 ErrorCode::NoQuorum,
                 "no quorum of supervisors answers",
-                "bring supervisors back, then try again; `quorate status` says whether writes go on meanwhile",
+                "bring supervisors back, then try again; `quorate status` shows whether writes go on meanwhile",
             ),
             Denied::LeadershipLost => Self::new(
                 ErrorCode::Uncertain,
@@ -70,7 +70,7 @@ impl ApiError {
             Denied::NotOpen { phase } => Self::new(
                 ErrorCode::WrongPhase,
                 format!("a change of primary is under way ({})", word(phase)),
-                "wait until the epoch is open; `quorate explain` says what it waits for",
+                "wait until the epoch is open; `quorate explain` shows what it waits for",
             ),
             Denied::StaleEpoch { current } => Self::new(
                 ErrorCode::StaleEpoch,

@@ -41,7 +41,7 @@ pub(super) async fn router_certificate(
     if asked.cluster != api.tier_id && !api.clusters.load().keys().any(|id| id.as_str() == asked.cluster) {
         return Err(ApiError::unknown("cluster", &asked.cluster));
     }
-    let busy = || ApiError::new(ErrorCode::Busy, "too many routers ask for certificates", "try again");
+    let busy = || ApiError::new(ErrorCode::Busy, "too many certificate requests", "try again");
     let turn = timeout(TURN_MAX, api.reviews.acquire()).await.map_err(|_| busy())?;
     let _turn = turn.map_err(|_| ApiError::stopping())?;
     let signed = signer.sign(token, &asked.cluster, &asked.request).await;

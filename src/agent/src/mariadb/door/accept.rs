@@ -282,7 +282,7 @@ impl Listener {
         };
         if peer.role != role || peer.name != name {
             let why = format!(
-                "the certificate is `{peer}`, the greeting says `{}`",
+                "the certificate is `{peer}`, the greeting names `{}`",
                 role.dns_name(name)
             );
             return Err((RefusalCode::WrongName, why));

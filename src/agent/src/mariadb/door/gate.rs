@@ -344,7 +344,7 @@ fn admits(door: &Door, guest: &Guest) -> Result<(), (RefusalCode, String)> {
     let not_open = |what: &str| {
         Err((
             RefusalCode::NotOpen,
-            format!("this node's door is {what}; `quorate status` shows the primary"),
+            format!("this node's proxy port is {what}; `quorate status` shows the primary"),
         ))
     };
     if door.state == DoorState::Closed {

@@ -22,13 +22,13 @@ const ATTEMPT_MAX: Duration = Duration::from_millis(1500);
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DialError {
     /// Not reachable.
-    #[error("cannot reach the door")]
+    #[error("cannot reach the source's agent")]
     Io(#[source] io::Error),
     /// No answer in time.
-    #[error("no answer from the door within {ATTEMPT_MAX:?}")]
+    #[error("no answer from the source's agent within {ATTEMPT_MAX:?}")]
     Silent,
     /// It refused.
-    #[error("the door refused: {why}")]
+    #[error("the source's agent refused: {why}")]
     Refused {
         /// For programs.
         code: RefusalCode,
@@ -61,7 +61,7 @@ pub(crate) async fn dial(
         Ok(Ok((_, DoorWelcome::Refused { code, why, .. }))) => Err(DialError::Refused { code, why }),
         Ok(Ok((_, DoorWelcome::Searches { .. } | DoorWelcome::Accounts { .. } | DoorWelcome::Positions { .. }))) => {
             Err(DialError::Io(io::Error::other(
-                "the door answers what it was not asked",
+                "unexpected reply from the source's agent",
             )))
         }
         Ok(Err(error)) => Err(DialError::Io(error)),

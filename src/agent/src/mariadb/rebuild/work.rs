@@ -293,7 +293,7 @@ fn why(job: &Job, lost: Option<&Lost>) -> String {
         ),
     };
     format!(
-        "Replaced by a copy of {}; `quorate events` says why. {holds}",
+        "Replaced by a copy of {}; `quorate events` shows why. {holds}",
         job.source
     )
 }

@@ -26,7 +26,7 @@ const GIVEN_UP: [&str; 2] = ["[ERROR] Could not use ", " for logging"];
 /// What it says once its applier was told to pass over something. It skips without a trace in any position.
 const SKIPPED: &str = "[Note] 'SQL_SLAVE_SKIP_COUNTER=";
 /// Why such a server is made anew.
-const LEFT_OUT: &str = "left out transactions: somebody set sql_slave_skip_counter";
+const LEFT_OUT: &str = "skipped transactions: an administrator set sql_slave_skip_counter";
 /// A server that was told to stop by its own words needs no second look; this finds what happens while no client is there.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// A line is looked for again with what follows it.

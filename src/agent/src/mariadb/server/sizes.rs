@@ -26,10 +26,14 @@ pub(super) fn judge(tuning: &Tuning, memory_mib: u64) -> Option<Finding> {
         code: "sizes.laboratory".to_owned(),
         severity: Severity::Warning,
         problem: format!("the buffer pool has {pool} MiB and the redo log {redo} MiB, of {memory_mib} MiB of memory"),
-        lost_guarantee: "speed: rows are read from disk again and again, and a replica may not keep up with its primary".to_owned(),
-        remedy: "set server.sizes.buffer_pool_mib in the agent's configuration to about half of the memory, redo_log_mib to a \
-                 quarter of that, on all nodes; replicas first, then a switchover"
-            .to_owned(),
+        lost_guarantee:
+            "speed: rows are read from disk again and again, and a replica may not keep up with its primary".to_owned(),
+        remedy:
+            "raise the buffer pool to about half of the memory available to MariaDB: set mariadb.buffer_pool_mib in \
+             hosts.yaml, then rerun `quorate init` and install.sh. Without `quorate init`, set \
+             server.sizes.buffer_pool_mib in each agent's configuration, and redo_log_mib to a quarter of it. \
+             Restart the replicas' agents one at a time, switch over, then restart the former primary's"
+                .to_owned(),
     })
 }
 

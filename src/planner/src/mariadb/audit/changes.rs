@@ -302,7 +302,7 @@ fn removal(case: &Case<'_>, node: &NodeId, rest: &BTreeMap<NodeId, Incarnation>,
         .and_then(|primary| case.plan.orders.get(primary));
     let admits = |order: &Order| matches!(&order.task, Task::Serve { ack_set, .. } | Task::Promote { ack_set, .. } if ack_set.contains(node));
     findings.require(!order.is_some_and(admits), "I3", || {
-        format!("{node} would leave the ack set while the primary is told to count it")
+        format!("{node} would leave the ack set while the primary is ordered to count it")
     });
     // No client has written under an epoch that was never open: what its primary must hold is agreed.
     if case.state.phase == Phase::Elected && rest.is_empty() && case.state.degrades() {

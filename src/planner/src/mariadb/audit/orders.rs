@@ -29,23 +29,25 @@ fn task(case: &Case<'_>, node: &NodeId, task: &Task, findings: &mut Findings) {
     let state = case.state;
     let leads = state.primary.as_ref() == Some(node);
     match task {
-        Task::Revoke => findings.require(!leads, "I8", || format!("{node} is the primary and is told to revoke")),
+        Task::Revoke => findings.require(!leads, "I8", || {
+            format!("{node} is the primary and is ordered to revoke")
+        }),
         Task::Freeze { .. } => findings.require(
             state.phase == Phase::Revoking && state.deposed.as_ref() == Some(node),
             "I13",
-            || format!("{node} is told to freeze, but no handover from it is under way"),
+            || format!("{node} is ordered to freeze, but no handover from it is under way"),
         ),
         Task::Follow { source, .. } => {
             findings.require(
                 !leads && state.primary.as_ref() == Some(source) && source != node,
                 "I8",
-                || format!("{node} is told to follow {source}, which is not elected"),
+                || format!("{node} is ordered to follow {source}, which is not elected"),
             );
             follow(case, node, findings);
         }
         Task::Promote { ack_set, required, .. } => {
             findings.require(leads && state.phase == Phase::Elected, "I8", || {
-                format!("{node} is told to take a role that it was not elected for")
+                format!("{node} is ordered to take a role that it was not elected for")
             });
             findings.require(
                 ack_set.iter().all(|member| state.ack_set.contains_key(member)),
@@ -58,7 +60,10 @@ fn task(case: &Case<'_>, node: &NodeId, task: &Task, findings: &mut Findings) {
         }
         Task::Serve { ack_set, routers } => {
             findings.require(leads && state.phase == Phase::Open, "I8", || {
-                format!("{node} is told to serve, but epoch {} is not open on it", state.epoch)
+                format!(
+                    "{node} is ordered to serve, but epoch {} is not open on it",
+                    state.epoch
+                )
             });
             findings.require(
                 ack_set.iter().all(|member| state.ack_set.contains_key(member)),
@@ -85,18 +90,18 @@ fn follow(case: &Case<'_>, node: &NodeId, findings: &mut Findings) {
     };
     let quorate_model::ServerState::Running { facts, .. } = &report.server else {
         findings.require(false, "I12", || {
-            format!("{node} is told to follow without a check of its received position")
+            format!("{node} is ordered to follow without a check of its received position")
         });
         return;
     };
     findings.require(
         case.state.timeline.errant(&facts.binlog_state).is_empty(),
         "I12",
-        || format!("{node} has diverged and is told to follow"),
+        || format!("{node} has diverged and is ordered to follow"),
     );
     let harmless = report.fenced >= case.state.epoch || matches!(report.progress, Progress::Following { .. });
     findings.require(harmless, "I11", || {
-        format!("{node} may still be a primary of a lower epoch and is told to follow without the gate")
+        format!("{node} may still be a primary of a lower epoch and is ordered to follow without the gate")
     });
 }
 

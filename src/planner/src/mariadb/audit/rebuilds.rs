@@ -104,12 +104,12 @@ pub(super) fn ordered(
 ) {
     let state = case.state;
     findings.require(state.primary.as_ref() != Some(node) && source != node, "I8", || {
-        format!("{node} is the primary, or its own source, and is told to rebuild")
+        format!("{node} is the primary, or its own source, and is ordered to rebuild")
     });
     findings.require(
         !state.ack_set.contains_key(node) && state.deposed.as_ref() != Some(node),
         "I3",
-        || format!("{node} may hold the only copy of acknowledged writes and is told to rebuild"),
+        || format!("{node} may hold the only copy of acknowledged writes and is ordered to rebuild"),
     );
     let agreed = state.rebuilds.get(node);
     let directory = agreed.map(|rebuild| &rebuild.incarnation);
@@ -117,13 +117,13 @@ pub(super) fn ordered(
         agreed.is_some_and(|rebuild| rebuild.operation == *operation)
             && directory == state.nodes.get(node).map(|record| &record.incarnation),
         "I20",
-        || format!("{node} is told to rebuild, which was not agreed"),
+        || format!("{node} is ordered to rebuild, which was not agreed"),
     );
     let own = report(case, node);
     findings.require(
         own.is_some_and(|own| Some(&own.incarnation) == directory),
         "I12",
-        || format!("{node} has another directory than the one that was given up, and is told to rebuild"),
+        || format!("{node} has another directory than the one that was given up, and is ordered to rebuild"),
     );
     let goes_on = own
         .and_then(|own| own.rebuild.as_ref())

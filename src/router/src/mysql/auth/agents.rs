@@ -33,7 +33,7 @@ pub(crate) struct Agents {
 pub(super) enum AskError {
     #[error("no primary is open")]
     NoPrimary,
-    #[error("the door {0}")]
+    #[error("the agent {0}")]
     Door(#[from] DoorError),
     #[error("the agent did not answer")]
     Link(#[from] LinkError),

@@ -50,7 +50,7 @@ pub(crate) enum ServiceError {
         why: String,
     },
     /// No way to the server.
-    #[error("{node}: the door {source}")]
+    #[error("{node}: the agent {source}")]
     Door {
         /// Which node.
         node: String,

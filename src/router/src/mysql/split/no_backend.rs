@@ -14,7 +14,7 @@ const TOO_MANY_CONNECTIONS: u16 = 1040;
 /// Why there is no connection to a server.
 #[derive(Debug, Error)]
 pub(super) enum NoBackend {
-    #[error("{node}: the door {source}")]
+    #[error("{node}: the agent {source}")]
     Door { node: NodeId, source: DoorError },
     #[error(transparent)]
     Place(#[from] NoPlace),

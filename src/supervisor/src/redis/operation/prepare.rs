@@ -171,7 +171,11 @@ impl Snapshot<'_> {
                 Wanted::Slots(range.parse::<SlotSet>().map_err(|error| invalid(error.to_string()))?)
             }
             (None, Some(number)) => Wanted::Number(number, self.nodes(&request.from).await?),
-            _ => return Err(invalid("the request does not say which slots to migrate".to_owned())),
+            _ => {
+                return Err(invalid(
+                    "the request does not specify which slots to migrate".to_owned(),
+                ));
+            }
         };
         let to = self.node(&request.to).await?;
         let shifts = planner::reshard(&self.sights, &to, &wanted).map_err(OperationError::refused)?;

@@ -286,7 +286,9 @@ fn of_plan(machine: &Machine, plan: &Plan, now: Moment, group: &Group) -> Vec<Fi
     }
     if let Some(blocked) = &plan.blocked {
         let remedy = status::remedy(blocked, group);
-        let remedy = remedy.as_deref().unwrap_or("`quorate explain` says what is done");
+        let remedy = remedy
+            .as_deref()
+            .unwrap_or("`quorate explain` shows the planned repair");
         let runbook = if group.is_behind {
             ""
         } else {

@@ -277,7 +277,7 @@ fn service(blocked: Option<&Blocked>, group: &Group, state: &State) -> impl Iter
         None if paused => {
             format!("{why}; while paused, only the same primary may reopen: run `quorate resume` to allow a failover")
         }
-        None if group.view.quorum => format!("{why}; `quorate explain` says what the supervisors wait for"),
+        None if group.view.quorum => format!("{why}; `quorate explain` shows what the supervisors wait for"),
         None => why.clone(),
     });
     // Without a quorum they are named as its cause.

@@ -42,7 +42,7 @@ pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
             SeverityView::Warning,
             format!("epoch {epoch} is not open yet"),
             "availability: clients that write wait",
-            "wait a moment; if it lasts, `quorate explain` says what it waits for",
+            "wait a moment; if it lasts, `quorate explain` shows what it waits for",
         ));
     }
     if *quorum && primary.is_some() && forecast.successor.is_none() && !forecast.uncertain && paused.is_none() {
@@ -142,18 +142,18 @@ fn condition(
         // MariaDB's own error text.
         NodeStateView::Stuck if note.contains("Access denied") => (
             "stuck",
-            "the primary refuses the replicas' account: `quorate doctor` says there what it lacks, and the statement that fixes it",
+            "the primary refuses the replicas' account: `quorate doctor` lists the missing privileges for that node, and the statement that fixes it",
         ),
         NodeStateView::Stuck if stuck == Some(StuckCode::NotPromoted) => (
             "stuck",
-            "its server was restarted, and waits for the next epoch; `quorate explain` says what that waits for",
+            "its server was restarted, and waits for the next epoch; `quorate explain` shows what that waits for",
         ),
         NodeStateView::Stuck if stuck == Some(StuckCode::SourceUnreachable) => {
             ("stuck", "check the network between the two nodes")
         }
         NodeStateView::Stuck => (
             "stuck",
-            "see the server's log and its disk; while a primary is open, `quorate explain` says whether it will be rebuilt",
+            "see the server's log and its disk; while a primary is open, `quorate explain` shows whether it will be rebuilt",
         ),
         NodeStateView::Lagging => (
             "lagging",
@@ -168,7 +168,7 @@ fn condition(
         NodeStateView::Unknown => ("unknown", "ask the leader, once there is one"),
         NodeStateView::Joining => (
             "joining",
-            "wait a moment; if it lasts, `quorate explain` says what it waits for",
+            "wait a moment; if it lasts, `quorate explain` shows what it waits for",
         ),
     })
 }
@@ -207,7 +207,7 @@ pub(super) fn untold(alarms: &[String], told: &[&FindingView]) -> Vec<FindingVie
                 SeverityView::Critical,
                 alarm.clone(),
                 "see the problem",
-                "`quorate explain` says what is done about it",
+                "`quorate explain` shows the planned repair",
             )
         })
         .collect()
@@ -314,7 +314,7 @@ fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView, settled: bool)
                 SeverityView::Notice,
                 format!("clients of router {id} wait for a server: {held}"),
                 "none: they go on as soon as there is a primary",
-                "`quorate explain` says what that waits for",
+                "`quorate explain` shows what that waits for",
             ));
         }
         _ => return None,
@@ -341,7 +341,7 @@ fn of_held_back(held: &HeldBackView, phase: PhaseView, paused: bool) -> FindingV
     };
     let remedy = match (paused, until_ms) {
         (true, _) => "`quorate resume`",
-        (false, Some(_)) => "`quorate explain` says until when",
+        (false, Some(_)) => "`quorate explain` shows until when",
         (false, None) => "if it lasts, fix what it waits for",
     };
     let problem = format!("held back: {what}; waits for {waiting_for}");
