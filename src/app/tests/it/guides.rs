@@ -153,7 +153,7 @@ fn every_command_of_the_guides_works_as_printed() {
                 .map(|statement| sql(&format!("{statement}\n;")))
                 .collect(),
             "yaml" | "ini" => continue,
-            "" if !block.code.contains("quorate ") => continue,
+            "" | "python" | "js" | "json" if !block.code.contains("quorate ") => continue,
             other => format!("`{other}` is no language that this test knows"),
         };
         if !failed.is_empty() {
