@@ -7,7 +7,7 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use futures_util::FutureExt as _;
-use futures_util::future::select_all;
+use futures_util::future::{BoxFuture, select_all};
 use quorate_dns::Freshness;
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, RedisConnectionInfo, RedisResult};
@@ -18,6 +18,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::stalled::Origin;
 use crate::{Conflicts, Tls};
 
 /// For a connection, and for the login on it.
@@ -28,7 +29,7 @@ const RECONNECT_MAX: Duration = Duration::from_millis(100);
 pub(crate) const ANSWER_MAX: Duration = Duration::from_millis(600);
 
 /// Who logs in.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct Account {
     /// The user; none is `default`.
     pub user: Option<String>,
@@ -45,11 +46,13 @@ impl fmt::Debug for Account {
 }
 
 /// A connection that tells of its end without being asked.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Watched {
     pub(crate) connection: MultiplexedConnection,
     /// How long the last look over it took.
     pub(crate) took: Duration,
+    /// None without TLS.
+    pub(crate) origin: Option<Arc<Origin>>,
     closed: CancellationToken,
 }
 
@@ -60,10 +63,11 @@ pub struct Client {
     pub(crate) tls: Option<Tls>,
     /// Carry what goes over encrypted connections; each ends with its connection.
     drivers: TaskTracker,
-    /// Connections of the last looks, by address; none unless it is [persistent](Self::persistent).
+    /// Connections of the last looks, by address; none unless it is [persistent](Self::persistent) or [polling](Self::polling).
     kept: Option<Arc<Mutex<BTreeMap<String, Watched>>>>,
     /// Addresses at which the last look of a persistent client timed out.
     unreachable: Arc<Mutex<BTreeSet<String>>>,
+    is_persistent: bool,
     pub(crate) conflicts: Arc<Mutex<Conflicts>>,
 }
 
@@ -88,8 +92,24 @@ impl Client {
     pub fn persistent(self) -> Self {
         Self {
             kept: Some(Arc::default()),
+            is_persistent: true,
             ..self
         }
+    }
+
+    /// A copy for one polling loop. It keeps connections like a persistent client, but never shortens the connect timeout.
+    #[must_use]
+    pub fn polling(&self) -> Self {
+        Self {
+            kept: Some(Arc::default()),
+            ..self.clone()
+        }
+    }
+
+    /// Whether it connects with TLS.
+    #[must_use]
+    pub const fn is_encrypted(&self) -> bool {
+        self.tls.is_some()
     }
 
     pub(crate) fn kept(&self) -> Option<MutexGuard<'_, BTreeMap<String, Watched>>> {
@@ -119,8 +139,8 @@ impl Client {
         } else {
             CONNECT_MAX
         };
-        let dialled = timeout(limit, self.dial(address)).await.map_err(late).flatten();
-        if self.kept.is_some()
+        let dialled = self.dial_within(address, limit).await;
+        if self.is_persistent
             && dialled
                 .as_ref()
                 .is_err_and(|error| error.kind() == io::ErrorKind::TimedOut)
@@ -132,9 +152,16 @@ impl Client {
 
     /// A bare connection.
     pub(crate) async fn dial(&self, address: &str) -> io::Result<TcpStream> {
-        let stream = timeout(CONNECT_MAX, quorate_dns::connect(address, Freshness::CURRENT))
-            .await
-            .map_err(late)??;
+        self.dial_within(address, CONNECT_MAX).await
+    }
+
+    async fn dial_within(&self, address: &str, limit: Duration) -> io::Result<TcpStream> {
+        let dialled = timeout(limit, quorate_dns::connect(address, Freshness::CURRENT)).await;
+        let stream = dialled.map_err(late).flatten().inspect_err(|_| {
+            if let Some(tls) = &self.tls {
+                tls.stalled().forget(address);
+            }
+        })?;
         stream.set_nodelay(true)?;
         Ok(stream)
     }
@@ -148,12 +175,7 @@ impl Client {
     pub(crate) async fn open_on(&self, stream: TcpStream, address: &str, answer_max: Duration) -> RedisResult<Watched> {
         match &self.tls {
             None => self.log_in(stream, answer_max).await,
-            Some(tls) => {
-                let stream = timeout(CONNECT_MAX, tls.connect(address, stream))
-                    .await
-                    .map_err(late)??;
-                self.log_in(stream, answer_max).await
-            }
+            Some(tls) => Box::pin(self.open_encrypted(tls, stream, address, answer_max)).await,
         }
     }
 
@@ -162,17 +184,29 @@ impl Client {
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
+        timeout(answer_max, self.begin_login(stream, answer_max))
+            .await
+            .map_err(late)?
+    }
+
+    /// A login without a timeout, which may outlive its caller.
+    pub(crate) fn begin_login<S>(&self, stream: S, answer_max: Duration) -> BoxFuture<'static, RedisResult<Watched>>
+    where
+        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    {
         let config = AsyncConnectionConfig::new().set_response_timeout(Some(answer_max));
-        let login = self.login();
-        let opened = MultiplexedConnection::new_with_config(&login, stream, config);
-        let (connection, driver) = timeout(answer_max, opened).await.map_err(late)??;
-        let closed = CancellationToken::new();
-        let tell = closed.clone();
-        self.drivers.spawn(driver.map(move |()| tell.cancel()));
-        Ok(Watched {
-            connection,
-            took: Duration::ZERO,
-            closed,
+        let (login, drivers) = (self.login(), self.drivers.clone());
+        Box::pin(async move {
+            let (connection, driver) = MultiplexedConnection::new_with_config(&login, stream, config).await?;
+            let closed = CancellationToken::new();
+            let tell = closed.clone();
+            drivers.spawn(driver.map(move |()| tell.cancel()));
+            Ok(Watched {
+                connection,
+                took: Duration::ZERO,
+                origin: None,
+                closed,
+            })
         })
     }
 
@@ -188,6 +222,6 @@ impl Client {
     }
 }
 
-fn late(_: Elapsed) -> io::Error {
+pub(crate) fn late(_: Elapsed) -> io::Error {
     io::ErrorKind::TimedOut.into()
 }

@@ -25,6 +25,7 @@ mod peer;
 mod probe;
 mod promote;
 mod rdb;
+mod stalled;
 mod tls;
 
 pub use act::PAUSE_MAX;

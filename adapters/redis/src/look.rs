@@ -15,6 +15,7 @@ use tokio::time::{Instant, timeout};
 use crate::client::{ANSWER_MAX, Watched};
 use crate::line::{filled, movers};
 use crate::parse::Info;
+use crate::stalled::Tracked;
 use crate::{Answers, Client, witnesses};
 
 /// Addresses looked at; the largest clusters have a thousand nodes.
@@ -132,7 +133,23 @@ impl Client {
     }
 
     async fn ask(&self, mut watched: Watched, address: &str, witnesses: &[View]) -> RedisResult<Sight> {
-        let (connection, begun) = (&mut watched.connection, Instant::now());
+        let (tracked, begun) = (Tracked::new(watched.clone()), Instant::now());
+        let observed = tracked
+            .track(Box::pin(Self::observe(&mut watched.connection, address, witnesses)))
+            .await;
+        // A server that is loading or runs a script would give the same reply on a new connection.
+        let sight = observed.or_else(|error| match judged(&error) {
+            busy @ Sight::Busy { .. } => Ok(busy),
+            _ => Err(error),
+        })?;
+        watched.took = begun.elapsed();
+        if let Some(mut kept) = self.kept() {
+            kept.insert(address.to_owned(), watched);
+        }
+        Ok(sight)
+    }
+
+    async fn observe(connection: &mut MultiplexedConnection, address: &str, witnesses: &[View]) -> RedisResult<Sight> {
         // One round trip. Unlike in a pipeline, each keeps its own error.
         let (id, cluster, info, keys, (seconds, micros), users) = tokio::try_join!(
             biased;
@@ -165,10 +182,6 @@ impl Client {
         let assigned = Info::of(&answers.cluster).number("cluster_slots_assigned");
         if keys > 0 && !view.brief && assigned != Some(SLOTS.into()) {
             view.orphans = orphans(connection, &view.nodes).await?;
-        }
-        watched.took = begun.elapsed();
-        if let Some(mut kept) = self.kept() {
-            kept.insert(address.to_owned(), watched);
         }
         Ok(Sight::Answers(Box::new(view)))
     }

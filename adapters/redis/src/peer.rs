@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use quorate_model::redis::{Command, NodeId, NodeLine, Replication};
-use redis::aio::MultiplexedConnection;
 use redis::{RedisError, Value, cmd};
 
 use crate::client::ANSWER_MAX;
 use crate::parse::{Info, acknowledged, commands, followers, has_timely_replica, nodes, replication};
+use crate::stalled::Tracked;
 use crate::{AskError, Client};
 
 /// The name of the connection that a server's parent holds.
@@ -25,7 +25,7 @@ pub struct Peer {
     resolved: SocketAddr,
     /// The ACL user of the connection.
     user: String,
-    connection: MultiplexedConnection,
+    connection: Tracked,
 }
 
 impl Client {
@@ -39,7 +39,7 @@ impl Client {
             address: address.to_owned(),
             user: self.account.user.as_deref().unwrap_or("default").to_owned(),
             resolved: stream.peer_addr().map_err(RedisError::from)?,
-            connection: self.open_on(stream, address, ANSWER_MAX).await?.connection,
+            connection: Tracked::new(self.open_on(stream, address, ANSWER_MAX).await?),
         })
     }
 }
@@ -174,6 +174,7 @@ impl Peer {
     /// # Errors
     /// If it does not answer, or refuses.
     pub async fn announce_disk(&mut self, percent: u64) -> Result<(), AskError> {
+        self.connection.forbid_reuse();
         let mut name = cmd("CLIENT");
         name.arg("SETNAME").arg(format!("{PARENT}{DISK}{percent}"));
         Ok(name.exec_async(&mut self.connection).await?)
@@ -267,6 +268,7 @@ impl Peer {
     /// # Errors
     /// If it does not answer, or refuses.
     pub async fn empty(&mut self) -> Result<(), AskError> {
+        self.connection.forbid_reuse();
         cmd("FLUSHALL").exec_async(&mut self.connection).await?;
         let mut reset = cmd("CLUSTER");
         Ok(reset.arg("RESET").arg("HARD").exec_async(&mut self.connection).await?)

@@ -7,14 +7,15 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::SystemTime;
 
 use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::crypto::aws_lc_rs;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
+use tokio_rustls::{Connect, TlsConnector};
 
 use crate::TlsError;
+use crate::stalled::Stalled;
 
 /// Whom nodes are believed, and who we are for them. Files that are replaced count from the next connection on.
 #[derive(Debug, Clone)]
@@ -27,6 +28,8 @@ struct Inner {
     own: Option<(PathBuf, PathBuf)>,
     name: Option<ServerName<'static>>,
     read: Mutex<(Option<SystemTime>, Arc<ClientConfig>)>,
+    /// Shared by all clients with these settings.
+    stalled: Stalled,
 }
 
 impl Tls {
@@ -47,6 +50,7 @@ impl Tls {
             ca: ca.to_owned(),
             own,
             name: name.transpose()?,
+            stalled: Stalled::default(),
         })))
     }
 
@@ -55,6 +59,14 @@ impl Tls {
     /// # Errors
     /// If the node does not speak TLS, or one side does not believe the other.
     pub async fn connect(&self, address: &str, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+        self.handshake(address, stream)?.await
+    }
+
+    pub(crate) fn stalled(&self) -> &Stalled {
+        &self.0.stalled
+    }
+
+    pub(crate) fn handshake(&self, address: &str, stream: TcpStream) -> io::Result<Connect<TcpStream>> {
         let name = match &self.0.name {
             Some(name) => name.clone(),
             None => {
@@ -63,7 +75,7 @@ impl Tls {
                 ServerName::try_from(host).map_err(io::Error::other)?
             }
         };
-        TlsConnector::from(self.config()).connect(name, stream).await
+        Ok(TlsConnector::from(self.config()).connect(name, stream))
     }
 
     fn config(&self) -> Arc<ClientConfig> {

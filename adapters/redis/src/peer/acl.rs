@@ -66,6 +66,7 @@ impl Peer {
     /// # Errors
     /// If it does not answer, or refuses.
     pub async fn publish_user_versions(&mut self, versions: &BTreeMap<String, u64>) -> Result<(), AskError> {
+        self.connection.forbid_reuse();
         let mut name = VERSIONS.to_owned();
         for (user, version) in versions {
             name.extend(bytes(user).iter().map(|byte| format!("{byte:02x}")));

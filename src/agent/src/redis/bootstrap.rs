@@ -6,7 +6,7 @@
 use quorate_api::clock::Clock;
 use quorate_model::redis::{NodeId, Sight, Sights, TakeoverCause};
 use quorate_planner::redis::deserted;
-use quorate_redis::AskError;
+use quorate_redis::{AskError, Client, Peer};
 use tokio::time::sleep;
 
 use super::agent::{Agent, LOG_EVERY, POLL_EVERY};
@@ -15,9 +15,10 @@ use super::decision::Start;
 /// Returns once the server belongs to a cluster, and nobody follows it by mistake.
 pub(super) async fn attend(agent: &Agent) {
     let mut said = None;
+    let (client, mut kept) = (agent.client.polling(), None);
     loop {
         sleep(POLL_EVERY).await;
-        let problem = match settle(agent).await {
+        let problem = match settle(agent, &client, &mut kept).await {
             Ok(Settled::Member) => return,
             Ok(Settled::Waits { why }) => why,
             Err(AskError::Server(error)) if matches!(error.code(), Some("NOPERM" | "NOAUTH" | "WRONGPASS")) => {
@@ -49,11 +50,15 @@ enum Settled {
     Waits { why: String },
 }
 
-async fn settle(agent: &Agent) -> Result<Settled, AskError> {
-    let Agent { client, home, .. } = agent;
-    let mut server = client.peer(&home.address).await?;
+async fn settle(agent: &Agent, client: &Client, kept: &mut Option<Peer>) -> Result<Settled, AskError> {
+    let home = &agent.home;
+    let mut server = match kept.take() {
+        Some(server) => server,
+        None => client.peer(&home.address).await?,
+    };
     let followers = server.followers().await?;
     let nodes = server.nodes().await?;
+    *kept = Some(server.clone());
     let others = nodes.values().filter(|line| !line.myself);
     let mut seeds: Vec<String> = others.filter_map(|line| line.address.clone()).collect();
     seeds.extend(followers.iter().cloned());

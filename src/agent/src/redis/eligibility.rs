@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use quorate_api::chain;
 use quorate_model::redis::{Sight, Sights, Step};
+use quorate_redis::Peer;
 use tokio::time::{sleep, timeout};
 
 use super::agent::Agent;
@@ -19,9 +20,11 @@ const POLL_EVERY: Duration = Duration::from_millis(200);
 pub(super) async fn enforce(agent: &Agent) -> Infallible {
     let Agent { client, home, .. } = agent;
     let (mut bar, mut master, mut is_failing) = (ElectionBar::default(), None, false);
+    let client = client.polling();
+    let mut kept: Option<(String, Peer)> = None;
     while agent.node.state_dir().is_some() {
         sleep(POLL_EVERY).await;
-        let earlier = master.take();
+        let (earlier, open) = (master.take(), kept.take());
         if bar.is_idle(&agent.node.order()) {
             continue;
         }
@@ -43,8 +46,16 @@ pub(super) async fn enforce(agent: &Agent) -> Infallible {
             }
             is_failing = outcome.is_err();
         }
-        let position = async { client.peer(&source?).await.ok()?.replication().await.ok() };
-        master = timeout(POLL_EVERY, position).await.ok().flatten();
+        let position = async {
+            let source = source?;
+            let mut peer = match open {
+                Some((address, peer)) if address == source => peer,
+                _ => client.peer(&source).await.ok()?,
+            };
+            let position = peer.replication().await.ok()?;
+            Some((position, (source, peer)))
+        };
+        (master, kept) = timeout(POLL_EVERY, position).await.ok().flatten().unzip();
     }
     pending().await
 }

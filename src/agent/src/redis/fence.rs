@@ -47,9 +47,14 @@ pub(super) async fn attend(client: &Client, home: &Home, fences: bool) -> Infall
 
 async fn watch(client: &Client, home: &Home, server: &mut Peer, fences: bool) -> Result<Infallible, AskError> {
     server.introduce_parent().await?;
+    let mut polling: Option<Client> = None;
     loop {
         let protection = server.protection().await?;
-        match fences.then(|| write_fence(&protection)) {
+        let fence = fences.then(|| write_fence(&protection));
+        // Connections to the other nodes are kept only while they are polled.
+        polling.take_if(|_| !matches!(fence, Some(WriteFence::LiftUnlessReplaced)));
+        let client: &Client = polling.get_or_insert_with(|| client.polling());
+        match fence {
             Some(WriteFence::Set) => server.set(&[(SETTING, "1".to_owned())]).await?,
             Some(WriteFence::Lift) => server.set(&[(SETTING, "0".to_owned())]).await?,
             Some(WriteFence::LiftUnlessReplaced) if is_still_master(client, home).await => {

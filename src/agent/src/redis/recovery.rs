@@ -178,7 +178,8 @@ impl<'a> Recovery<'a> {
     /// Returns if a restart misses its deadline. Otherwise readmits the server's replicas once they are in sync, and never returns.
     pub(super) async fn deadline(self, is_restart: bool) {
         let loaded = async {
-            while !matches!(self.client.look_at(&self.home.address).await, Sight::Answers(_)) {
+            let client = self.client.polling();
+            while !matches!(client.look_at(&self.home.address).await, Sight::Answers(_)) {
                 sleep(POLL_EVERY).await;
             }
         };
@@ -206,8 +207,9 @@ impl<'a> Recovery<'a> {
         let Some((own, _)) = self.home.cluster().filter(|(own, _)| !own.slots.is_empty()) else {
             return;
         };
+        let client = self.client.polling();
         loop {
-            let sights = self.client.look(std::slice::from_ref(&self.home.address)).await;
+            let sights = client.look(std::slice::from_ref(&self.home.address)).await;
             let barred: Vec<&NodeId> = replicas_of(&own.id, &sights)
                 .filter(|it| it.replication.barred && !self.is_in_maintenance(&it.id))
                 .map(|it| &it.id)

@@ -40,6 +40,7 @@ pub(super) async fn wait(agent: &Agent) -> bool {
     let has_replicas = home
         .nodes()
         .is_none_or(|nodes| nodes.values().any(|it| it.slots.is_empty()));
+    let client = &client.polling();
     let (begun, mut logged, mut may_restart) = (Clock.now(), None, true);
     loop {
         let (mut sights, mut files) = (client.look(&others).await, recovery.files());
@@ -106,7 +107,7 @@ fn rejoin(agent: &Agent, own: &NodeLine, sights: &Sights) {
 pub(super) async fn clear_failure_flags(client: &Client, home: &Home) {
     let Some((own, mut all)) = home.cluster() else { return };
     all.push(home.address.clone());
-    let begun = Clock.now();
+    let (client, begun) = (client.polling(), Clock.now());
     while Clock.now().since(begun) < CLEAR_FLAGS_FOR {
         let sights = client.look(&all).await;
         for step in believe(&own.id, &sights) {

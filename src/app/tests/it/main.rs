@@ -19,6 +19,7 @@ mod page;
 mod platform_commands;
 mod prepare_node;
 mod redis;
+mod redis_tls;
 mod shown;
 mod user_input;
 

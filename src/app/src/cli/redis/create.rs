@@ -18,6 +18,7 @@ const START_PAUSE: Duration = Duration::from_millis(200);
 
 /// Makes a cluster of empty servers, the first `masters` of which get the slots. Servers that are one already are left alone.
 pub(crate) async fn form(client: &Client, nodes: &[String], masters: usize) -> anyhow::Result<()> {
+    let client = &client.polling();
     for _ in 0..STARTS_MAX {
         let sights = client.look(nodes).await;
         let known = |sight: &Sight| matches!(sight, Sight::Answers(view) if view.nodes.len() > 1);

@@ -100,9 +100,14 @@ impl<'a> Session<'a> {
                 .iter()
                 .map(|(address, sight)| format!("{address}: {sight}"))
                 .collect();
+            let tls = if self.client.is_encrypted() {
+                ""
+            } else {
+                ". The nodes may require TLS: pass --cacert, and if needed --cert, --key and --tls-name"
+            };
             return Err(OperationError::failed(
                 format!("no node of a Redis Cluster answers ({})", errors.join("; ")),
-                "name a node that runs with `cluster-enabled yes`; with a password: --password-file",
+                format!("name a node that runs with `cluster-enabled yes`; with a password: --password-file{tls}"),
             ));
         }
         let eligibility = self

@@ -1,0 +1,257 @@
+//! Keeps TLS connections whose server is slow, so that a retry costs it no further handshake.
+//!
+//! A caller that times out or is cancelled leaves its handshake, login or connection here, and the next caller continues it.
+//! Otherwise an overloaded server spends all its time on handshakes for clients that have left, and never recovers.
+//!
+//! Every attempt still opens a TCP connection, which tells a slow server from a dead one and from a lost host.
+//! The client library discards late replies, so a caller receives only the replies to its own requests.
+
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use std::{fmt, io};
+
+use futures_util::future::BoxFuture;
+use redis::aio::ConnectionLike;
+use redis::{Cmd, Pipeline, RedisError, RedisFuture, RedisResult, Value, cmd};
+use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout};
+use tokio_rustls::Connect;
+
+use crate::client::{CONNECT_MAX, Watched, late};
+use crate::{Account, Client, Tls};
+
+/// A connection without progress is replaced after this time: the network may have dropped it silently.
+const STALL_MAX: Duration = Duration::from_secs(5);
+/// Stalled connections to all nodes.
+const ENTRIES_MAX: usize = 4096;
+
+/// Stalled connections that no caller waits for.
+#[derive(Clone, Default)]
+pub(crate) struct Stalled(Arc<Mutex<Vec<Entry>>>);
+
+/// What must be equal for one connection to replace another.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Target {
+    address: String,
+    resolved: Option<SocketAddr>,
+    account: Account,
+}
+
+struct Entry {
+    target: Target,
+    stage: Stage,
+    since: Instant,
+}
+
+enum Stage {
+    Handshake(Box<Connect<TcpStream>>),
+    Login(BoxFuture<'static, RedisResult<Watched>>),
+    Open(Watched),
+}
+
+/// Where a connection is kept if it stalls.
+#[derive(Debug, Clone)]
+pub(crate) struct Origin {
+    pool: Stalled,
+    target: Target,
+}
+
+/// One caller's wait for a connection. Dropping it keeps the unfinished stage.
+struct Attempt<'a> {
+    origin: &'a Origin,
+    stage: Option<Stage>,
+    since: Instant,
+}
+
+/// A connection that is kept if it is dropped after a request timed out or was cancelled.
+#[derive(Debug, Clone)]
+pub(crate) struct Tracked(Arc<Requests>);
+
+#[derive(Debug)]
+struct Requests {
+    watched: Watched,
+    unanswered: AtomicUsize,
+    is_reusable: AtomicBool,
+}
+
+impl fmt::Debug for Stalled {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Stalled").finish_non_exhaustive()
+    }
+}
+
+impl Stalled {
+    /// Closes the connections to an address that accepts no new one.
+    pub(crate) fn forget(&self, address: &str) {
+        self.entries().retain(|entry| entry.target.address != address);
+    }
+
+    fn entries(&self) -> MutexGuard<'_, Vec<Entry>> {
+        let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        entries.retain(|entry| entry.since.elapsed() < STALL_MAX);
+        entries
+    }
+}
+
+impl Origin {
+    fn keep(&self, stage: Stage, since: Instant) {
+        let (mut entries, target) = (self.pool.entries(), self.target.clone());
+        if entries.len() < ENTRIES_MAX {
+            entries.push(Entry { target, stage, since });
+        }
+    }
+
+    fn take(&self) -> Option<Attempt<'_>> {
+        let mut entries = self.pool.entries();
+        let nth = entries.iter().position(|entry| entry.target == self.target)?;
+        let Entry { stage, since, .. } = entries.remove(nth);
+        Some(Attempt {
+            origin: self,
+            stage: Some(stage),
+            since,
+        })
+    }
+}
+
+impl Client {
+    /// Continues a stalled connection to the same server. If there is none or it has failed, begins a handshake on `stream`.
+    pub(crate) async fn open_encrypted(
+        &self,
+        tls: &Tls,
+        stream: TcpStream,
+        address: &str,
+        answer_max: Duration,
+    ) -> RedisResult<Watched> {
+        let origin = Origin {
+            pool: tls.stalled().clone(),
+            target: Target {
+                address: address.to_owned(),
+                resolved: stream.peer_addr().ok(),
+                account: self.account.clone(),
+            },
+        };
+        if let Some(mut attempt) = origin.take() {
+            let resumed = attempt.finish(self, answer_max).await;
+            if resumed.is_ok() || is_timeout(&resumed) {
+                return resumed;
+            }
+        }
+        let mut attempt = Attempt {
+            origin: &origin,
+            stage: Some(Stage::Handshake(Box::new(tls.handshake(address, stream)?))),
+            since: Instant::now(),
+        };
+        attempt.finish(self, answer_max).await
+    }
+}
+
+impl Attempt<'_> {
+    /// A timeout leaves the stage in place. Any other outcome clears it.
+    async fn finish(&mut self, client: &Client, answer_max: Duration) -> RedisResult<Watched> {
+        // The reply to an earlier login does not prove that the server still runs.
+        let needs_ping = !matches!(self.stage, Some(Stage::Handshake(_)));
+        if let Some(Stage::Handshake(handshake)) = &mut self.stage {
+            let stream = timeout(CONNECT_MAX, handshake).await.map_err(late)?;
+            (self.stage, self.since) = (None, Instant::now());
+            self.stage = Some(Stage::Login(client.begin_login(stream?, answer_max)));
+        }
+        if let Some(Stage::Login(login)) = &mut self.stage {
+            let watched = timeout(answer_max, login).await.map_err(late)?;
+            (self.stage, self.since) = (None, Instant::now());
+            self.stage = Some(Stage::Open(watched?));
+        }
+        let Some(Stage::Open(watched)) = &self.stage else {
+            return Err(io::Error::from(io::ErrorKind::NotConnected).into());
+        };
+        let mut watched = watched.clone();
+        watched.connection.set_response_timeout(answer_max);
+        if needs_ping {
+            // An error reply, such as LOADING, is a value here.
+            let ping = cmd("PING");
+            let reply = timeout(CONNECT_MAX, watched.connection.send_packed_command(&ping)).await;
+            let reply = reply.map_err(late)?;
+            if !is_timeout(&reply) {
+                self.stage = None;
+            }
+            reply?;
+        }
+        self.stage = None;
+        watched.origin = Some(Arc::new(self.origin.clone()));
+        Ok(watched)
+    }
+}
+
+impl Drop for Attempt<'_> {
+    fn drop(&mut self) {
+        if let Some(stage) = self.stage.take() {
+            self.origin.keep(stage, self.since);
+        }
+    }
+}
+
+impl Tracked {
+    pub(crate) fn new(watched: Watched) -> Self {
+        Self(Arc::new(Requests {
+            watched,
+            unanswered: AtomicUsize::new(0),
+            is_reusable: AtomicBool::new(true),
+        }))
+    }
+
+    /// For a connection whose name or blocked command must end when it is dropped.
+    pub(crate) fn forbid_reuse(&self) {
+        self.0.is_reusable.store(false, Ordering::Relaxed);
+    }
+
+    /// Waits for requests that are sent over this connection.
+    pub(crate) async fn track<T>(&self, requests: RedisFuture<'_, T>) -> RedisResult<T> {
+        self.0.unanswered.fetch_add(1, Ordering::Relaxed);
+        let result = requests.await;
+        if !is_timeout(&result) {
+            self.0.unanswered.fetch_sub(1, Ordering::Relaxed);
+        }
+        result
+    }
+}
+
+impl ConnectionLike for Tracked {
+    fn req_packed_command<'a>(&'a mut self, command: &'a Cmd) -> RedisFuture<'a, Value> {
+        let mut connection = self.0.watched.connection.clone();
+        Box::pin(async move { self.track(connection.req_packed_command(command)).await })
+    }
+
+    fn req_packed_commands<'a>(
+        &'a mut self,
+        pipeline: &'a Pipeline,
+        offset: usize,
+        count: usize,
+    ) -> RedisFuture<'a, Vec<Value>> {
+        let mut connection = self.0.watched.connection.clone();
+        Box::pin(async move {
+            self.track(connection.req_packed_commands(pipeline, offset, count))
+                .await
+        })
+    }
+
+    fn get_db(&self) -> i64 {
+        self.0.watched.connection.get_db()
+    }
+}
+
+impl Drop for Requests {
+    fn drop(&mut self) {
+        // The origin is taken out, or the pool would own itself.
+        if *self.unanswered.get_mut() > 0
+            && *self.is_reusable.get_mut()
+            && let Some(origin) = self.watched.origin.take()
+        {
+            origin.keep(Stage::Open(self.watched.clone()), Instant::now());
+        }
+    }
+}
+
+fn is_timeout<T>(result: &RedisResult<T>) -> bool {
+    result.as_ref().is_err_and(RedisError::is_timeout)
+}
