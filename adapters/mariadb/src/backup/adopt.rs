@@ -44,7 +44,8 @@ pub struct Adoption<'a> {
 /// # Errors
 /// The copy is of no use.
 pub async fn adopt(adoption: Adoption<'_>) -> Result<(), BackupError> {
-    let (server, mut session) = adoption.open(true, &[]).await?;
+    // Strict mode would compare the position with the binlog that is about to be deleted.
+    let (server, mut session) = adoption.open(true, &["--gtid-strict-mode=0"]).await?;
     position(&mut session, adoption.state).await?;
     Adoption::close(server, session).await
 }
@@ -112,14 +113,15 @@ pub fn seal(datadir: &Path, identity: &Identity, run_as: Option<&str>) -> Result
 async fn position(session: &mut Session, state: &GtidSet) -> Result<(), BackupError> {
     let wanted = in_order(state);
     let statements = [
+        // First, because its commit flushes the redo log. RESET MASTER would wait up to a second for that.
+        (
+            "set the position",
+            format!("SET GLOBAL gtid_slave_pos={}", literal(&text(&last_of_each(&wanted)))),
+        ),
         ("begin a new binlog", "RESET MASTER".to_owned()),
         (
             "set the binlog state",
             format!("SET GLOBAL gtid_binlog_state={}", literal(&text(&wanted))),
-        ),
-        (
-            "set the position",
-            format!("SET GLOBAL gtid_slave_pos={}", literal(&text(&last_of_each(&wanted)))),
         ),
     ];
     for (what, statement) in &statements {
