@@ -5,10 +5,31 @@ use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::process::Stdio;
 
+use tokio::net::UnixStream;
 use tokio::process::Child;
 
 use super::BackupError;
 use super::tools::{Tools, finish};
+
+/// `mbstream` stops reading while it writes a chunk of 10 MiB. The kernel limits this to `net.core.wmem_max`, and doubles it.
+const SEND_BUFFER_BYTES: usize = 4 << 20;
+
+fn cannot_run(source: io::Error) -> BackupError {
+    BackupError::Run {
+        program: "mbstream",
+        source,
+    }
+}
+
+fn spawn(tools: &Tools, into: &Path, stdin: Stdio) -> io::Result<Child> {
+    tools
+        .command(&tools.stream)
+        .arg("-x")
+        .arg("-C")
+        .arg(into)
+        .stdin(stdin)
+        .spawn()
+}
 
 /// Writes a stream into a directory. Dropping it ends it.
 #[derive(Debug)]
@@ -20,18 +41,24 @@ impl Unpack {
     /// # Errors
     /// The program is missing, or the system refuses.
     pub fn start(tools: &Tools, into: &Path) -> Result<(Self, OwnedFd), BackupError> {
-        let run = |source| BackupError::Run {
-            program: "mbstream",
-            source,
-        };
-        let mut command = tools.command(&tools.stream);
-        command.arg("-x").arg("-C").arg(into).stdin(Stdio::piped());
-        let mut child = command.spawn().map_err(run)?;
+        let mut child = spawn(tools, into, Stdio::piped()).map_err(cannot_run)?;
         let stdin = child
             .stdin
             .take()
-            .ok_or_else(|| run(io::ErrorKind::BrokenPipe.into()))?;
-        Ok((Self(child), stdin.into_owned_fd().map_err(run)?))
+            .ok_or_else(|| cannot_run(io::ErrorKind::BrokenPipe.into()))?;
+        Ok((Self(child), stdin.into_owned_fd().map_err(cannot_run)?))
+    }
+
+    /// Like [`Unpack::start`], but through a socket. It buffers more than a pipe, and both sides can copy at the same time.
+    ///
+    /// # Errors
+    /// The program is missing, or the socket cannot be created.
+    pub fn start_buffered(tools: &Tools, into: &Path) -> Result<(Self, UnixStream), BackupError> {
+        let (input, stdin) = std::os::unix::net::UnixStream::pair().map_err(cannot_run)?;
+        let _best_effort = rustix::net::sockopt::set_socket_send_buffer_size(&input, SEND_BUFFER_BYTES);
+        input.set_nonblocking(true).map_err(cannot_run)?;
+        let child = spawn(tools, into, OwnedFd::from(stdin).into()).map_err(cannot_run)?;
+        Ok((Self(child), UnixStream::from_std(input).map_err(cannot_run)?))
     }
 
     /// After the end of the stream: whether everything was written.

@@ -1,6 +1,6 @@
 //! Compression and encryption. Each stream runs on a blocking thread, which ends when its channels close.
 
-use std::io::{self, BufWriter, Read, Write};
+use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
 
 use aws_lc_rs::digest::{Context, SHA256, digest};
 use bytes::{Buf as _, Bytes};
@@ -56,12 +56,15 @@ impl Codec {
 
     pub(super) fn decoder(key: Option<Key>, section: Section) -> Self {
         Self::start(move |input, output| {
-            let mut input: Box<dyn Read> = match key {
-                Some(key) => Box::new(key.decrypt(input)?),
+            let mut input: Box<dyn BufRead> = match key {
+                Some(key) => Box::new(BufReader::with_capacity(
+                    zstd::zstd_safe::DCtx::in_size(),
+                    key.decrypt(input)?,
+                )),
                 None => Box::new(input),
             };
             match section {
-                Section::Content => output.send_all(zstd::Decoder::new(input)?),
+                Section::Content => output.send_all(zstd::Decoder::with_buffer(input)?),
                 Section::Index => {
                     let (mut magic, mut length) = ([0; 4], [0; 4]);
                     input.read_exact(&mut magic)?;
@@ -114,15 +117,25 @@ struct Input {
     rest: Bytes,
 }
 
-impl Read for Input {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+impl BufRead for Input {
+    fn fill_buf(&mut self) -> io::Result<&[u8]> {
         while self.rest.is_empty() {
             let Some(chunk) = self.chunks.blocking_recv() else {
-                return Ok(0);
+                break;
             };
             self.rest = chunk;
         }
-        let count = buffer.len().min(self.rest.len());
+        Ok(&self.rest[..])
+    }
+
+    fn consume(&mut self, count: usize) {
+        self.rest.advance(count);
+    }
+}
+
+impl Read for Input {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = buffer.len().min(self.fill_buf()?.len());
         self.rest.copy_to_slice(&mut buffer[..count]);
         Ok(count)
     }

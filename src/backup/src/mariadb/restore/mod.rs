@@ -16,6 +16,7 @@ mod scratch;
 mod selection;
 mod session;
 mod types;
+mod writeback;
 
 pub use instance::{drill, into_directory};
 pub use publish::into_tier;

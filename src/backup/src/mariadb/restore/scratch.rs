@@ -11,11 +11,11 @@ use quorate_mariadb::process::{Launch, ProcessError, Server};
 use quorate_mariadb::secrets::{Account, Password};
 use quorate_mariadb::{Connector, Layout};
 use tempfile::TempDir;
-use tokio::net::unix::pipe;
 use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
 
 use super::session::{SCAN_MAX, STATEMENT_MAX, Session};
-use super::{Outcome, Source, replay};
+use super::{Outcome, Source, replay, writeback};
 use crate::mariadb::archive::{self, BASE_FILE, Target};
 use crate::scratch_space::{private_directory, require_space};
 use crate::{Context as _, Error, Progress, Result};
@@ -165,14 +165,24 @@ async fn unpack(source: &Source<'_>, datadir: &Path, progress: &Progress) -> Res
     let tools = Tools::discover().context(&operation)?;
     fs::create_dir(datadir).context(&operation)?;
     require_space(datadir, file.bytes)?;
-    let (unpack, input) = Unpack::start(&tools, datadir).context(&operation)?;
-    let input = pipe::Sender::from_owned_fd(input).context(&operation)?;
-    let (read, unpacked) = tokio::join!(source.lineage.read(file, input, progress), unpack.finish());
+    let (unpack, input) = Unpack::start_buffered(&tools, datadir).context(&operation)?;
+    let exited = CancellationToken::new();
+    let finish = async {
+        let result = unpack.finish().await;
+        exited.cancel();
+        result
+    };
+    let (read, unpacked, flushed) = tokio::join!(
+        source.lineage.read(file, input, progress),
+        finish,
+        writeback::run(datadir, &exited)
+    );
     match (read, unpacked.context(&operation)) {
         // Either failure can cause the other.
         (Err(read), Err(unpacked)) => return Err(Error::new(read.kind(), format!("{read}; {unpacked}"))),
         (read, unpacked) => read.and(unpacked)?,
     }
+    flushed.context(&operation)?;
     progress.step("preparing the base backup");
     let operation = format!("cannot prepare base backup {}", base.id);
     timeout(SCAN_MAX, prepare(&tools, datadir, BUFFER_POOL_MIB))
