@@ -6,6 +6,7 @@ mod access;
 mod coverage;
 mod endpoints;
 mod jobs;
+mod last_repository;
 mod restores;
 mod routines;
 mod session;

@@ -101,11 +101,12 @@ impl Tier {
     }
 
     async fn begin(&self) -> Result<Lineage> {
-        let repository = Repository::create(&self.config.repository).await?;
+        let (config, order) = (&self.config, self.order());
+        let repository = super::last_repository::open(&config.repository, &config.work_dir, &order.lineage).await?;
         // An outage of SeaweedFS must not stop the binlog archive. Every backup repeats the check.
         match self.refuse_own_store(&repository).await {
             Err(error) if error.kind() == ErrorKind::Invalid => Err(error),
-            _ => repository.begin_lineage(&self.order().lineage, &self.config.tier).await,
+            _ => repository.begin_lineage(&order.lineage, &config.tier).await,
         }
     }
 
