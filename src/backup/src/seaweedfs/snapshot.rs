@@ -62,6 +62,9 @@ pub async fn backup(
             ..Details::default()
         };
         let mut buckets = BTreeMap::new();
+        progress.step(format!(
+            "waiting for a filer of SeaweedFS cluster {cluster} to list the buckets"
+        ));
         for name in gateway.buckets().await? {
             progress.step(format!("copying bucket {name}"));
             match copier.bucket(&name, &mut manifest, &mut details).await {
