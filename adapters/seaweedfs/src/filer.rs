@@ -79,6 +79,16 @@ impl Client {
         exists(&filer, &prefix(&buckets_folder(&filer).await?, collection)).await
     }
 
+    /// Checks that the filer at `host:port` or `host:port.grpcport` can read its store. It needs no master.
+    ///
+    /// # Errors
+    /// The filer does not answer, or its store does not.
+    pub async fn check_filer(&self, address: &str) -> Result<(), Error> {
+        let filer = self.answering(address, PING, LIMIT).await;
+        let filer = filer.ok_or_else(|| Error::NoFiler(address.to_owned()))?;
+        exists(&filer, REPAIRS).await.map(drop)
+    }
+
     pub(crate) async fn set_policies(&self, file: &PolicyFile, now_unix_s: i64) -> Result<(), Error> {
         let text = serde_json::to_vec_pretty(file).unwrap_or_default();
         write(&self.filer().await?, POLICIES, text, now_unix_s).await

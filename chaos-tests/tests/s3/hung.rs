@@ -17,6 +17,10 @@ pub(crate) const ALONE: &[Alone] = &[
     ("no_request_fails_while_a_filer_hangs", filer),
     ("a_gateway_that_wakes_deletes_no_newer_object", late_delete),
     ("new_objects_are_written_when_the_filers_die_in_turn", filers_in_turn),
+    (
+        "a_gateway_returns_to_its_own_filer_when_the_other_is_lost",
+        stuck_gateway,
+    ),
     ("volumes_are_made_while_a_volume_server_hangs", growth),
     ("a_bucket_gets_a_volume_beside_the_server_that_hangs", allocation),
 ];
@@ -169,4 +173,38 @@ fn filers_in_turn() -> Result<()> {
     let _down = hang_parent(&filers[0])?;
     signal(&filers[0], Signal::KILL)?;
     world.run(write("after")).map(drop)
+}
+
+/// Each retry of its own filer was the lookup of a new key, which the gateway counted as a further failure.
+///
+/// Scenario: An S3 gateway has moved to the other SeaweedFS filer, which then dies for good: conditional uploads of new objects succeed.
+fn stuck_gateway() -> Result<()> {
+    let world = World::up_with(&["--seaweedfs-tls"])?;
+    let (filers, gateway) = (world.servers()?.filers, world.at_gateways("plain")?.swap_remove(1));
+    let down = hang_parent(&filers[1])?;
+    signal(&filers[1], Signal::KILL)?;
+    world.run(until("the move to the other filer", async || {
+        gateway.get("first").await.map(|_| true)
+    }))?;
+    drop(down);
+    whole(&world)?;
+    world.run(async {
+        // After three missing entries it skips its own filer.
+        for _ in 0..3 {
+            gateway.ask(Method::HEAD, "missing").await?;
+        }
+        let _down = hang_parent(&filers[0])?;
+        signal(&filers[0], Signal::KILL)?;
+        let mut nth = 0_u32;
+        until("a conditional upload", async || {
+            nth += 1;
+            let upload = gateway.upload_signing(&format!("new{nth}"), vec![4; 9000], ("if-none-match", "*"));
+            upload.send().await?.error_for_status()?;
+            Ok(true)
+        })
+        .await?;
+        ensure!(gateway.get(&format!("new{nth}")).await? == [4; 9000]);
+        ensure!(gateway.get("first").await? == [1; 10_000]);
+        Ok(())
+    })
 }

@@ -10,6 +10,7 @@ pub mod decision;
 pub mod filer_config;
 pub mod filer_schema;
 mod fsync;
+mod gateway;
 mod masters;
 mod members;
 mod relay;

@@ -28,7 +28,7 @@ impl CommandLine<'_> {
         self.values(option).into_iter().next()
     }
 
-    fn values(self, option: &str) -> Vec<String> {
+    pub(super) fn values(self, option: &str) -> Vec<String> {
         let mut values = named_values(self.0, &[option]);
         values.retain(|value| !value.is_empty());
         values

@@ -11,6 +11,8 @@ pub enum Trigger {
     FileChanged,
     /// A filer or gateway was suspended together with its agent.
     Suspended,
+    /// A gateway is stuck on a lost filer.
+    StuckGateway,
 }
 
 /// Decides on a restart, given the order's [`hold`](quorate_model::seaweedfs::AgentOrder::hold).

@@ -35,15 +35,14 @@ pub(super) struct Monitor {
 }
 
 impl Monitor {
-    /// Keeps its part of the blocklist. Does nothing without masters, or if the limit is zero.
-    pub(super) async fn run(self, blocker: Blocker) -> Infallible {
+    /// Keeps its part of the blocklist, and `listed`. Does nothing without masters, or if the limit is zero.
+    pub(super) async fn run(self, listed: &watch::Sender<BTreeSet<Member>>, blocker: Blocker) -> Infallible {
         if self.client.masters() == 0 || self.limit.is_zero() {
             return pending().await;
         }
-        let listed = watch::Sender::default();
         tokio::select! {
-            never = self.list(&listed) => never,
-            never = self.probe(&listed, blocker) => never,
+            never = self.list(listed) => never,
+            never = self.probe(listed, blocker) => never,
         }
     }
 

@@ -1,5 +1,6 @@
 //! Waits for a reason to restart the server that the order allows.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use quorate_model::seaweedfs::AgentReport;
 use tokio::time::sleep;
 
 use super::decision::{Trigger, may_restart};
+use super::gateway;
 use crate::host::error::ServeError;
 use crate::host::node::Node;
 use crate::host::process::FreezeDetector;
@@ -84,6 +86,16 @@ pub(super) async fn resumed(node: &Node<AgentReport>) {
         }
         before = now;
     }
+}
+
+/// Returns the unreachable filers once the server's gateway is stuck on one of them.
+pub(super) async fn stuck(
+    node: &Node<AgentReport>,
+    gateway: &gateway::Monitor<'_>,
+    pid: Option<u32>,
+) -> BTreeSet<String> {
+    let mut logged = None;
+    Box::pin(gateway.stuck(pid, move || is_allowed(node, Trigger::StuckGateway, &mut logged))).await
 }
 
 fn is_allowed(node: &Node<AgentReport>, trigger: Trigger, logged: &mut Option<Hold>) -> bool {

@@ -20,7 +20,7 @@ use super::command_line::CommandLine;
 use super::relay::{Relay, front};
 use super::restarts::{self, WatchedFiles};
 use super::store_proxy::StoreProxy;
-use super::{fsync, masters, members, status, timeouts};
+use super::{fsync, gateway, masters, members, status, timeouts};
 use crate::host::error::ServeError;
 use crate::host::node::Node;
 use crate::host::options::NodeOptions;
@@ -59,6 +59,12 @@ pub async fn serve(client: Client, options: Options, node: NodeOptions) -> Resul
 
 async fn run(client: Client, options: &Options, node: &Node<AgentReport>) -> Result<ExitStatus, ServeError> {
     let (command, limit) = (CommandLine(&options.command), options.peer_timeout);
+    let listed = watch::Sender::new(BTreeSet::new());
+    let gateway = gateway::Monitor {
+        client: client.clone(),
+        command,
+        listed: listed.subscribe(),
+    };
     let members = members::Monitor {
         client,
         limit,
@@ -76,13 +82,13 @@ async fn run(client: Client, options: &Options, node: &Node<AgentReport>) -> Res
     let fronts = options.fronts.iter().map(|address| front(*address, limit, &blocklist));
     tokio::select! {
         Err(error) = masters::monitor(&options.command, limit, Blocker::new(&block)) => Err(ServeError::Masters(Box::new(error))),
-        never = Box::pin(members.run(Blocker::new(&block))) => match never {},
+        never = Box::pin(members.run(&listed, Blocker::new(&block))) => match never {},
         never = fsync::run(folders, options.fsync_interval) => match never {},
         never = status::measure(node, &options.command) => match never {},
         Some(never) = async { Some(Box::pin(store?.serve(limit)).await) } => match never {},
         Some(never) = async { Some(relay?.serve(limit, &blocklist).await) } => match never {},
         Err(error) = try_join_all(fronts) => Err(ServeError::Front(error)),
-        status = supervise(options, node, &environment, &blocklist) => status,
+        status = supervise(options, node, &environment, &blocklist, &gateway) => status,
     }
 }
 
@@ -109,6 +115,7 @@ async fn supervise(
     node: &Node<AgentReport>,
     environment: &[(&str, String)],
     blocklist: &Blocklist,
+    gateway: &gateway::Monitor<'_>,
 ) -> Result<ExitStatus, ServeError> {
     let (command, mut signals) = (CommandLine(&options.command), StopSignals::listen()?);
     let stop = async |server: &mut Process| {
@@ -138,6 +145,10 @@ async fn supervise(
                 // Before the log line: this is a race with the server.
                 server.kill().await?;
                 warn!("the agent was suspended: the server is restarted, so that it applies no old request over a newer one");
+            }
+            lost = restarts::stuck(node, gateway, pid) => {
+                warn!(?lost, "the S3 gateway is stuck on a lost filer: the server is restarted, so that it uses its own filer");
+                stop(&mut server).await?;
             }
             () = restarts::frozen(node, pid) => {
                 warn!("the server is frozen: it is killed and restarted");

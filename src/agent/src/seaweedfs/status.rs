@@ -59,7 +59,7 @@ pub(super) async fn probe(node: &Node<AgentReport>, command: CommandLine<'_>, pi
     }
 }
 
-fn address(host: &str, port: u16) -> String {
+pub(super) fn address(host: &str, port: u16) -> String {
     if host.contains(':') && !host.starts_with('[') {
         format!("[{host}]:{port}")
     } else {
@@ -68,7 +68,7 @@ fn address(host: &str, port: u16) -> String {
 }
 
 /// A gRPC server greets or closes a half-closed connection, with or without TLS, and logs nothing. Its kernel alone does neither.
-async fn answers(address: String) -> bool {
+pub(super) async fn answers(address: String) -> bool {
     let probe = async {
         let mut stream = quorate_dns::connect(&address, Freshness::CURRENT).await.ok()?;
         stream.shutdown().await.ok()?;
