@@ -218,7 +218,7 @@ fn of_supervisors(machine: &impl Voter, group: &Group) -> Vec<FindingView> {
             } else {
                 "failover: a lost MariaDB primary is not replaced, and the supervisors repair nothing"
             },
-            "restore the quorum before any maintenance on a database node",
+            "regain the quorum before any maintenance on a database node",
         )
     });
     let filling = machine.disks().filter(|(_, disk)| disk.is_filling()).map(|(id, disk)| {
