@@ -119,7 +119,11 @@ async fn two_of_three_redis_masters_are_replaced_without_being_asked() {
 
 fn takeovers_from(status: &RedisStatus, master: &str) -> usize {
     let repairs = status.repairs.iter();
-    repairs.filter(|repair| repair.problem.contains(master)).count()
+    // Repairs of the cluster bus name the address too.
+    let named = repairs.filter(|repair| repair.problem.contains(master));
+    named
+        .filter(|repair| !repair.problem.contains(" cannot reach "))
+        .count()
 }
 
 /// Scenario: All supervisors are restarted. They still tell of a Redis takeover before that and of one meanwhile, and find the cluster
