@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use quorate_model::redis::{Examination, Policy, Sight, Sights, Step};
+use quorate_model::redis::{Examination, Policy, SLOTS, Sight, Sights, Step, View};
 use quorate_redis::Client;
 use quorate_supervisor::redis::operation::{Host, Session, not_converging, repair};
 
@@ -96,7 +96,7 @@ async fn join(
     // Until all have heard of each other some seem to belong elsewhere.
     for _ in 0..STARTS_MAX {
         let sights = client.look(nodes).await;
-        let knows_all = |sight: &Sight| matches!(sight, Sight::Answers(view) if view.nodes.len() >= nodes.len());
+        let knows_all = |sight: &Sight| matches!(sight, Sight::Answers(view) if view.nodes.len() >= nodes.len() && knows_all_slots(view));
         if sights.values().all(knows_all) {
             break;
         }
@@ -110,4 +110,9 @@ async fn join(
     } else {
         Err(problem(not_converging()))
     }
+}
+
+/// A node learns a master's slots some time after its address, and answers `CLUSTERDOWN` for them until then.
+fn knows_all_slots(view: &View) -> bool {
+    view.nodes.values().map(|line| line.slots.len()).sum::<usize>() == usize::from(SLOTS)
 }
