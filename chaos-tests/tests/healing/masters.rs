@@ -244,7 +244,15 @@ fn s30_no_kind_of_work_causes_a_failover() -> Result<()> {
         "BGSAVE SCHEDULE",
         &format!("DEL {TAG}"),
     ] {
-        master.ask(command)?;
+        // After a long command the replica's last acknowledgement is too old for the write fence. Any other error fails the test.
+        let mut reply = Ok(String::new());
+        until("a command that passes the write fence", || {
+            reply = master.ask(command);
+            Ok(!reply
+                .as_ref()
+                .is_err_and(|error| format!("{error:#}").contains("NOREPLICAS")))
+        })?;
+        reply?;
     }
     stays("the master", WATCHED, || {
         Ok(master.leads()? && takeovers(&cluster)? == 0)
