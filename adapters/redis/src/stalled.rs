@@ -16,7 +16,8 @@ use futures_util::future::BoxFuture;
 use redis::aio::ConnectionLike;
 use redis::{Cmd, Pipeline, RedisError, RedisFuture, RedisResult, Value, cmd};
 use tokio::net::TcpStream;
-use tokio::time::{Instant, timeout};
+use tokio::runtime::Handle;
+use tokio::time::{Instant, sleep_until, timeout};
 use tokio_rustls::Connect;
 
 use crate::client::{CONNECT_MAX, Watched, late};
@@ -97,8 +98,15 @@ impl Stalled {
 
 impl Origin {
     fn keep(&self, stage: Stage, since: Instant) {
+        let Ok(runtime) = Handle::try_current() else { return };
+        // Closes it on time even if no caller returns.
+        let pool = self.pool.clone();
+        runtime.spawn(async move {
+            sleep_until(since + STALL_MAX).await;
+            drop(pool.entries());
+        });
         let (mut entries, target) = (self.pool.entries(), self.target.clone());
-        if entries.len() < ENTRIES_MAX {
+        if entries.len() < ENTRIES_MAX && since.elapsed() < STALL_MAX {
             entries.push(Entry { target, stage, since });
         }
     }
