@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use quorate_chaos::redis::{Cluster, Server};
 use quorate_chaos::wait::until;
 
@@ -55,6 +55,10 @@ fn changes_reach_returning_and_new_nodes() -> Result<()> {
     for user in ["shop", "former"] {
         cluster.ask(&format!("ACL SETUSER {user} {RULES}"))?;
     }
+    // Changes are ordered by when agents observe them, so two within one poll are concurrent.
+    everywhere(&cluster, "the recorded users", |it| {
+        fs::read_to_string(it.folder.join("quorate-users.json")).is_ok_and(|record| record.contains("former"))
+    })?;
     cluster.servers[3..5].iter_mut().try_for_each(stop)?;
     for change in [
         "SETUSER shop resetpass >rotated",
@@ -70,6 +74,10 @@ fn changes_reach_returning_and_new_nodes() -> Result<()> {
     let logins = ["shop rotated", "später new", "shop secret", "former secret"];
     everywhere(&cluster, "the current users", |it| {
         logins.map(|login| accepts(it, login)) == [true, true, false, false]
+    })
+    .with_context(|| {
+        let accepted = cluster.servers.iter().map(|it| logins.map(|login| accepts(it, login)));
+        format!("{logins:?} by node: {:?}", accepted.collect::<Vec<_>>())
     })
 }
 
