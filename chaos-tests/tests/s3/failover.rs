@@ -377,11 +377,13 @@ fn fewer_copies(world: &World) -> Result<()> {
     kill(&lost[0])?;
     kill(&lost[1])?;
     world.run(load.goes_on())?;
-    ensure!(
-        copies()?.contains(&2),
-        "nothing was written with two copies: {:?}",
-        copies()?
-    );
+    world.run(async {
+        world.plain()?.put("degraded", vec![2; 9000]).await?;
+        let holders = world.holders("degraded").await?;
+        ensure!(holders.len() == 2, "it was not written with two copies: {holders:?}");
+        // The command shows the supervisors' last survey, without servers that were slow to answer.
+        until("two copies in the report", async || Ok(copies()?.contains(&2))).await
+    })?;
     drop(parents);
     world.run(until("three copies of everything", async || {
         let found = copies()?;
