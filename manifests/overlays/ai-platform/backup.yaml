@@ -37,7 +37,7 @@ spec:
     metadata:
       annotations:
         kubectl.kubernetes.io/default-container: backup
-        quorate.io/settings: 34671ecd
+        quorate.io/settings: b505f646
       labels:
         app.kubernetes.io/name: backup
         app.kubernetes.io/part-of: quorate

@@ -442,7 +442,7 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-secrets
     app.kubernetes.io/part-of: quorate
-  name: quorate-secrets-987e6569
+  name: quorate-secrets-bd66184c
 spec:
   backoffLimit: 100
   template:
@@ -457,7 +457,7 @@ spec:
         - /etc/quorate
         env:
         - name: ANSWERS
-          value: sha256-101166b4
+          value: sha256-87dd1f48
         image: localhost/quorate:0.2.0
         name: secrets
         resources:
@@ -525,7 +525,7 @@ spec:
             - /etc/quorate
             env:
             - name: ANSWERS
-              value: sha256-101166b4
+              value: sha256-87dd1f48
             image: localhost/quorate:0.2.0
             name: secrets
             resources:
