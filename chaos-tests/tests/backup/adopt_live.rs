@@ -26,6 +26,8 @@ const SOURCE_STATE: &str = "SELECT @@read_only, @@tx_read_only, @@event_schedule
 const CONTENT: &str = "CHECKSUM TABLE shop.ledger, shop.audit, shop.legacy; SELECT * FROM shop.numbers; CALL shop.total(); \
     SELECT id, f * 1e0, d, n, HEX(bits), e, s, HEX(latin), HEX(sjis), HEX(wide), MD5(b), HEX(j), HEX(p), u, ip, t, day, y, hidden, twice \
     FROM shop.types; SELECT event_name, definer, status FROM information_schema.events ORDER BY 1";
+const HOLD_BEFORE_FENCE: &str = "CREATE TRIGGER quorate_adopt.hold BEFORE INSERT ON quorate_adopt.state FOR EACH ROW \
+    DO IF(NEW.document LIKE '%fencing%', GET_LOCK('hold', 60) + RELEASE_LOCK('hold'), 0)";
 const CHANGES: &str = "USE shop; SET gtid_domain_id=7; \
     UPDATE types SET f=f*3, b=REPEAT('x', 2000000) WHERE id=1; INSERT INTO legacy VALUES (NEXTVAL(numbers)); \
     BEGIN; INSERT INTO audit VALUES (-1); CREATE TEMPORARY TABLE t (n INT); ROLLBACK; \
@@ -349,11 +351,7 @@ fn interrupted_ddl_and_cutovers_are_recovered() {
 
     // The trigger holds each cutover just before its fence, so that a last write can be made to block behind it.
     let before = site.source(READ_ONLY);
-    sql(
-        &site.lab,
-        "CREATE TRIGGER quorate_adopt.hold BEFORE INSERT ON quorate_adopt.state FOR EACH ROW \
-         DO IF(NEW.document LIKE '%fencing%', GET_LOCK('hold', 60) + RELEASE_LOCK('hold'), 0)",
-    );
+    sql(&site.lab, HOLD_BEFORE_FENCE);
     for signal in [Signal::TERM, Signal::KILL] {
         let gate = site.hold("DO GET_LOCK('hold', 60)");
         let table = site.hold("LOCK TABLE shop.a READ");
@@ -372,4 +370,24 @@ fn interrupted_ddl_and_cutovers_are_recovered() {
     }
     succeeded(&site.adopt(&CUTOVER).output().unwrap());
     assert_eq!(sql(&site.lab, "SELECT SUM(n) FROM shop.a"), "8");
+}
+
+/// Scenario: a sequence advances without a binlog event between the checksums and the fence. The tier would hand out its values
+/// again, so the cutover is refused and the source stays writable.
+#[test]
+fn a_sequence_that_advances_unlogged_stops_the_cutover() {
+    let site = Site::up();
+    site.sync(&mut site.spawn(&["--from", &site.address]));
+    sql(&site.lab, HOLD_BEFORE_FENCE);
+    let gate = site.hold("DO GET_LOCK('hold', 60)");
+    let mut command = site.adopt(&CUTOVER);
+    let cutover = thread::spawn(move || command.output().unwrap());
+    site.wait_for_blocked("User lock");
+    site.server
+        .sql("SET sql_log_bin=0; DO SETVAL(shop.numbers, 100000)")
+        .unwrap();
+    drop(gate);
+    let output = failed(&cutover.join().unwrap());
+    assert!(output.contains("checksum of `shop`.`numbers`"), "{output}");
+    succeeded(&client(&site.address, "app", "INSERT INTO shop.ledger VALUES (1)"));
 }

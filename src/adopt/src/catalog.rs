@@ -65,6 +65,7 @@ impl Column {
 pub(crate) struct Table {
     /// Whether a consistent snapshot covers it.
     pub(crate) transactional: bool,
+    pub(crate) is_sequence: bool,
     /// Without generated columns.
     pub(crate) columns: Vec<Column>,
 }
@@ -90,11 +91,12 @@ impl Catalog {
             );
             for (kind, name, innodb) in session.all_within::<(String, String, bool)>(LONG, &sql).await? {
                 if kind == "SYSTEM VERSIONED" || kind == "BASE TABLE" || kind == "SEQUENCE" {
-                    let transactional = innodb && kind != "SEQUENCE";
+                    let is_sequence = kind == "SEQUENCE";
                     catalog.tables.insert(
                         qualified(&name),
                         Table {
-                            transactional,
+                            transactional: innodb && !is_sequence,
+                            is_sequence,
                             columns: Vec::new(),
                         },
                     );

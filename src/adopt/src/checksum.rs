@@ -14,8 +14,8 @@ use crate::session::{LONG, Session, list, sample};
 
 const SNAPSHOT_ATTEMPTS: u32 = 100;
 
-/// Returns the non-transactional tables that differ. They may have changed since the snapshot, so the caller must
-/// compare them again behind the fence.
+/// Returns what the caller must compare behind the fence: the non-transactional tables that differ, which may have changed since the
+/// snapshot, and all sequences, which MariaDB 10.11 can advance without a binlog event.
 pub(crate) async fn compare_live(
     migration: &Migration,
     source: &mut Session,
@@ -52,7 +52,7 @@ pub(crate) async fn compare_live(
             .is_none_or(|other| other.columns != table.columns)
         {
             different.push(format!("the columns of {name}"));
-        } else if !is_equal(source, &mut follower.tier, &name, &table).await? {
+        } else if table.is_sequence || !is_equal(source, &mut follower.tier, &name, &table).await? {
             if table.transactional {
                 different.push(format!("the checksum of {name}"));
             } else {
