@@ -48,6 +48,32 @@ fn a_user_survives_the_restart_of_all_nodes() -> Result<()> {
     })
 }
 
+/// Scenario: Redis users are created through the router, and each is at once changed or deleted on one node. The later change applies everywhere.
+#[test]
+fn a_change_on_one_node_is_not_reverted_by_an_earlier_one_through_the_router() -> Result<()> {
+    let cluster = with_parents()?;
+    for (nth, server) in cluster.servers.iter().enumerate() {
+        cluster.ask(&format!("ACL SETUSER deleted{nth} {RULES}"))?;
+        for server in &cluster.servers {
+            let record = fs::read_to_string(server.folder.join("quorate-users.json")).unwrap_or_default();
+            ensure!(
+                record.contains(&format!("deleted{nth}")),
+                "acknowledged, but not recorded"
+            );
+        }
+        server.ask(&format!("ACL DELUSER deleted{nth}"))?;
+        cluster.ask(&format!("ACL SETUSER rotated{nth} {RULES}"))?;
+        server.ask(&format!("ACL SETUSER rotated{nth} resetpass >rotated"))?;
+    }
+    everywhere(&cluster, "the later changes", |it| {
+        (0..cluster.servers.len()).all(|nth| {
+            accepts(it, &format!("rotated{nth} rotated"))
+                && !accepts(it, &format!("rotated{nth} secret"))
+                && !accepts(it, &format!("deleted{nth} secret"))
+        })
+    })
+}
+
 /// Scenario: Redis users are created, changed and deleted while one node is down and another loses its disk. Both get the current users.
 #[test]
 fn changes_reach_returning_and_new_nodes() -> Result<()> {
@@ -55,10 +81,6 @@ fn changes_reach_returning_and_new_nodes() -> Result<()> {
     for user in ["shop", "former"] {
         cluster.ask(&format!("ACL SETUSER {user} {RULES}"))?;
     }
-    // Changes are ordered by when agents observe them, so two within one poll are concurrent.
-    everywhere(&cluster, "the recorded users", |it| {
-        fs::read_to_string(it.folder.join("quorate-users.json")).is_ok_and(|record| record.contains("former"))
-    })?;
     cluster.servers[3..5].iter_mut().try_for_each(stop)?;
     for change in [
         "SETUSER shop resetpass >rotated",

@@ -12,6 +12,8 @@ use crate::AskError;
 
 /// An agent's connection is named with this prefix and `HEXNAME:VERSION,` for each user. The name has no rules or password hashes.
 const VERSIONS: &str = "quorate-users-";
+/// The first entry of that name, with the number of polls that the agent has completed on the connection.
+const POLLS: &str = "polls:";
 /// A default, which Redis 7.0 lists only after `reset`.
 const IMPLIED: &str = "sanitize-payload";
 
@@ -61,13 +63,17 @@ impl Peer {
         Ok(command.exec_async(&mut self.connection).await?)
     }
 
-    /// Publishes the versions of this server's users for as long as the connection lasts.
+    /// Publishes the versions of this server's users and the number of completed polls, for as long as the connection lasts.
     ///
     /// # Errors
     /// If it does not answer, or refuses.
-    pub async fn publish_user_versions(&mut self, versions: &BTreeMap<String, u64>) -> Result<(), AskError> {
+    pub async fn publish_user_versions(
+        &mut self,
+        versions: &BTreeMap<String, u64>,
+        polls: u64,
+    ) -> Result<(), AskError> {
         self.connection.forbid_reuse();
-        let mut name = VERSIONS.to_owned();
+        let mut name = format!("{VERSIONS}{POLLS}{polls},");
         for (user, version) in versions {
             name.extend(bytes(user).iter().map(|byte| format!("{byte:02x}")));
             name += &format!(":{version},");
@@ -86,6 +92,15 @@ impl Peer {
     pub async fn user_versions(&mut self) -> Result<BTreeMap<String, u64>, AskError> {
         let clients: Vec<u8> = cmd("CLIENT").arg("LIST").query_async(&mut self.connection).await?;
         Ok(versions(&String::from_utf8_lossy(&clients), &self.user))
+    }
+
+    /// How often this server's agent has recorded its users. None without such an agent.
+    ///
+    /// # Errors
+    /// If it does not answer, or refuses.
+    pub async fn user_polls(&mut self) -> Result<Option<u64>, AskError> {
+        let clients: Vec<u8> = cmd("CLIENT").arg("LIST").query_async(&mut self.connection).await?;
+        Ok(polls(&String::from_utf8_lossy(&clients)))
     }
 
     fn is_reserved(&self, name: &str) -> bool {
@@ -112,6 +127,15 @@ fn versions(clients: &str, account: &str) -> BTreeMap<String, u64> {
     lists.flat_map(|list| list.split(',')).filter_map(entry).collect()
 }
 
+/// Of several such connections the slowest counts, so another client cannot shorten a wait.
+fn polls(clients: &str) -> Option<u64> {
+    let count = |field: &str| {
+        let entries = field.strip_prefix("name=")?.strip_prefix(VERSIONS)?;
+        entries.strip_prefix(POLLS)?.split(',').next()?.parse().ok()
+    };
+    clients.split_ascii_whitespace().filter_map(count).min()
+}
+
 pub(crate) fn text(bytes: &[u8]) -> String {
     bytes.iter().copied().map(char::from).collect()
 }
@@ -129,5 +153,13 @@ mod tests {
         let clients =
             "id=1 name=quorate-users-613a:7,6:1,zz:1,62:x, user=agent\nid=2 name=quorate-users-613a:9, user=shop\n";
         assert_eq!(versions(clients, "agent"), [("a:".to_owned(), 7)].into());
+    }
+
+    #[test]
+    fn the_poll_count_is_no_user() {
+        let clients = "id=1 name=quorate-users-polls:4,61:7, user=agent\nid=2 name=quorate-users-polls:99, user=shop\n";
+        assert_eq!(versions(clients, "agent"), [("a".to_owned(), 7)].into());
+        assert_eq!(polls(clients), Some(4));
+        assert_eq!(polls("id=1 name=quorate-users-61:7, user=agent\n"), None);
     }
 }

@@ -103,7 +103,7 @@ impl<'a> UserSync<'a> {
     }
 
     async fn follow(&mut self, server: &mut Peer) -> Result<Infallible, AskError> {
-        let (mut round, mut published) = (0_usize, BTreeMap::new());
+        let (mut round, mut polls) = (0_usize, 0_u64);
         let mut fetched = Vec::new();
         loop {
             self.observe(server).await?;
@@ -112,12 +112,11 @@ impl<'a> UserSync<'a> {
                 self.state.merge(&versions, &listed);
             }
             self.apply(server).await?;
-            let versions = settled(self.state.versions(), Clock.unix().0);
-            if versions != published {
-                published = versions;
-                server.publish_user_versions(&published).await?;
-            }
             self.save().await;
+            // Routers wait for this count before they acknowledge a change.
+            polls = polls.saturating_add(1);
+            let versions = settled(self.state.versions(), Clock.unix().0);
+            server.publish_user_versions(&versions, polls).await?;
             // A new node stays in round 0, and so reads all users as soon as it has joined.
             if !is_alone {
                 fetched = self.fetch(round).await;

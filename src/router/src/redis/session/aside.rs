@@ -6,6 +6,7 @@ use bytes::Bytes;
 use tokio::time::timeout;
 use zeroize::Zeroizing;
 
+use super::acl::changes_users;
 use super::local::wrong_number;
 use super::{Manner, Session};
 use crate::redis::commands::{Special, lowered};
@@ -55,6 +56,7 @@ impl Session {
                 self.subscribe(&request).await;
                 return Ok(());
             }
+            None if changes_users(&request) => Box::pin(self.change_users(&request)).await,
             _ => self.block(&request).await?,
         };
         self.replies.say(reply);

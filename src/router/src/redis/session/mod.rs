@@ -9,6 +9,7 @@
 //! Nearly everything is done in [`Session::turn`], which never waits: it writes what is ready, reads what is there and sends requests on. Whatever
 //! cannot be done so is done [`aside`], once all earlier requests are answered.
 
+mod acl;
 mod alone;
 mod aside;
 mod backlog;

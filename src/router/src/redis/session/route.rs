@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use quorate_model::Moment;
 use quorate_model::redis::{Asks, Command, Joins};
 
+use super::acl::changes_users;
 use super::local::wrong_number;
 use super::{Asked, Manner, Session};
 use crate::redis::commands::{Known, Special, lowered};
@@ -91,7 +92,7 @@ impl Session {
         if let Some(special) = known.special {
             return self.special(special, Some(known), request, idle, now);
         }
-        if command.blocks && may_block(&request) {
+        if (command.blocks && may_block(&request)) || (command.asks == Asks::Nodes && changes_users(&request)) {
             // Nothing is written while it blocks.
             return if idle && self.is_flushed() {
                 Asked::Aside(request)
