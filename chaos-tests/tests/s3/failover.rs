@@ -376,12 +376,19 @@ fn fewer_copies(world: &World) -> Result<()> {
     let parents = [hang_parent(&lost[0])?, hang_parent(&lost[1])?];
     kill(&lost[0])?;
     kill(&lost[1])?;
-    world.run(load.goes_on())?;
     world.run(async {
-        world.plain()?.put("degraded", vec![2; 9000]).await?;
-        let holders = world.holders("degraded").await?;
-        ensure!(holders.len() == 2, "it was not written with two copies: {holders:?}");
-        // The command shows the supervisors' last survey, without servers that were slow to answer.
+        // From the first upload after the loss, which is sent before the bucket's rule has changed.
+        for key in (0..20).map(|nth| format!("degraded{nth}")) {
+            world.plain()?.put(&key, vec![2; 9000]).await?;
+            let holders = world.holders(&key).await?;
+            let survivors = lost[2..].iter().map(|it| &it.id);
+            ensure!(
+                holders.iter().map(|it| &it.id).eq(survivors),
+                "{key} is not on both remaining servers: {holders:?}"
+            );
+        }
+        load.goes_on().await?;
+        // Until the supervisors' next survey, the command shows only the earlier volumes, which have lost up to two of three copies.
         until("two copies in the report", async || Ok(copies()?.contains(&2))).await
     })?;
     drop(parents);
