@@ -26,4 +26,4 @@ resources:
 - supervisors.yaml
 - mariadb.yaml
 secretGenerator: []
-# From the answers c78b80c7.
+# From the answers ebe7fedb.

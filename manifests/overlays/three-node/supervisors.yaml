@@ -377,7 +377,7 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-secrets
     app.kubernetes.io/part-of: quorate
-  name: quorate-secrets-df1f24b1
+  name: quorate-secrets-21634407
 spec:
   backoffLimit: 100
   template:
@@ -392,7 +392,7 @@ spec:
         - /etc/quorate
         env:
         - name: ANSWERS
-          value: sha256-c78b80c7
+          value: sha256-ebe7fedb
         image: localhost/quorate:0.2.0
         name: secrets
         resources:
@@ -460,7 +460,7 @@ spec:
             - /etc/quorate
             env:
             - name: ANSWERS
-              value: sha256-c78b80c7
+              value: sha256-ebe7fedb
             image: localhost/quorate:0.2.0
             name: secrets
             resources:

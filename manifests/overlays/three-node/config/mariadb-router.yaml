@@ -50,7 +50,6 @@ service:
   refresh_ms: 10000
 credentials_file: null
 client_tls: null
-self_signed_tls: true
 server:
   proxy_protocol: none
 local_infile: true

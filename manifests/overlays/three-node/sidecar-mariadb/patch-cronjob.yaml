@@ -6,9 +6,6 @@ spec:
   jobTemplate:
     spec:
       template:
-        metadata:
-          annotations:
-            traffic.sidecar.istio.io/excludeOutboundPorts: 3306,7002,7003
         spec:
           initContainers:
           - args:

@@ -4,9 +4,6 @@ metadata:
   name: any
 spec:
   template:
-    metadata:
-      annotations:
-        traffic.sidecar.istio.io/excludeOutboundPorts: 3306,7002,7003
     spec:
       initContainers:
       - args:
