@@ -41,7 +41,7 @@ impl Session {
             .iter()
             .map(|node| timeout(RECORD_TIMEOUT, self.change_replica(node, request)));
         let (replies, _) = join(join_all(masters), join_all(replicas)).await;
-        let reply = replies.iter().find(|reply| is_error(reply)).or(replies.first());
+        let reply = replies.iter().find(|reply| is_error(reply)).or_else(|| replies.first());
         reply
             .cloned()
             .unwrap_or_else(|| error("CLUSTERDOWN no master is known"))
