@@ -30,13 +30,13 @@ use crate::core::metrics::Metrics;
 use crate::core::plane::Plane;
 use crate::core::room::Room;
 use crate::core::route::{Route, Routes};
-use crate::core::sealed;
 use crate::core::state_file::StateFile;
 use crate::mysql::auth::accounts::Accounts;
 use crate::mysql::auth::proxy_protocol::Proxies;
 use crate::mysql::door::Visitor;
 use crate::mysql::fleet::monitor::Monitor;
 use crate::mysql::fleet::positions::Fleet;
+use crate::mysql::fleet::processlist::SESSION_IDS;
 use crate::mysql::fleet::registry::Registry;
 use crate::mysql::reach::probe_alternatives;
 use crate::mysql::split::Split;
@@ -123,7 +123,7 @@ impl Parts {
             visitor: Arc::new(Visitor {
                 cluster: config.cluster.clone(),
                 router: config.router.clone(),
-                tls: sealed::unlocked(&tls.client()),
+                tls: tls.client(),
                 config: live.clone(),
                 dials: Arc::default(),
                 refusals: Arc::default(),
@@ -146,7 +146,7 @@ impl Parts {
             stopped: CancellationToken::new(),
             plane: Arc::new(plane),
             fleet: Fleet::new(),
-            registry: Registry::new(rand::rng().random_range(1..1 << 30)),
+            registry: Registry::new(rand::rng().random_range(SESSION_IDS)),
             config: live,
             redis: config
                 .redis_entries()

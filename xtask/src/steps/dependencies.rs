@@ -14,14 +14,15 @@ use crate::context::Context;
 use crate::outcome::Outcome;
 
 /// A crate of the workspace and the crates of the workspace it may depend on.
-const ARROWS: [(&str, &[&str]); 19] = [
+const ARROWS: [(&str, &[&str]); 20] = [
     (TEST_KIT, &[]),
     ("quorate-model", &[]),
     ("quorate-fs", &[]),
+    ("quorate-sql", &[]),
     ("quorate-dns", &["quorate-fs"]),
     ("quorate-planner", &["quorate-model"]),
     ("quorate-api", &["quorate-dns", "quorate-fs", "quorate-model"]),
-    ("quorate-mariadb", &["quorate-fs", "quorate-model"]),
+    ("quorate-mariadb", &["quorate-fs", "quorate-model", "quorate-sql"]),
     ("quorate-kubernetes", &[]),
     ("quorate-redis", &["quorate-dns", "quorate-fs", "quorate-model"]),
     ("quorate-seaweedfs", &["quorate-dns", "quorate-model"]),
@@ -34,6 +35,7 @@ const ARROWS: [(&str, &[&str]); 19] = [
             "quorate-fs",
             "quorate-model",
             "quorate-redis",
+            "quorate-sql",
         ],
     ),
     (

@@ -1,7 +1,6 @@
-//! A statement, word by word.
+//! The lexer's tokens as owned, unquoted words.
 
-use std::iter::Peekable;
-use std::str::CharIndices;
+use quorate_sql::lex::{Dialect, Kind, Lexer, unquote};
 
 /// One word of a statement.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -15,18 +14,19 @@ pub enum Token {
 }
 
 /// The words of a statement, without its comments. The content of a comment that the server carries out (`/*! … */`) counts.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Words<'a> {
-    text: &'a str,
-    letters: Peekable<CharIndices<'a>>,
+    lexer: Lexer<'a>,
+    /// The name behind an `@`, which the lexer takes for a variable.
+    host: Option<Token>,
 }
 
 impl<'a> Words<'a> {
     /// Starts at the beginning of `text`.
     pub fn new(text: &'a str) -> Self {
         Self {
-            text,
-            letters: text.char_indices().peekable(),
+            lexer: Lexer::new(text.as_bytes(), Dialect::default()),
+            host: None,
         }
     }
 
@@ -48,62 +48,24 @@ impl<'a> Words<'a> {
 
     /// Passes over these keywords, if all of them are next.
     pub fn passes(&mut self, keywords: &[&str]) -> bool {
-        let before = self.letters.clone();
+        let before = self.clone();
         let all = keywords
             .iter()
             .all(|keyword| self.word().is_some_and(|word| word == *keyword));
         if !all {
-            self.letters = before;
+            *self = before;
         }
         all
     }
 
     /// Passes over this symbol, if it is next.
     pub fn passes_symbol(&mut self, symbol: char) -> bool {
-        let before = self.letters.clone();
+        let before = self.clone();
         let found = self.next() == Some(Token::Symbol(symbol));
         if !found {
-            self.letters = before;
+            *self = before;
         }
         found
-    }
-
-    /// Passes over a comment that begins at `at`; false if none does.
-    fn skip_comment(&mut self, at: usize) -> bool {
-        let rest = self.text.get(at..).unwrap_or_default();
-        let length = if rest.starts_with("/*!") || rest.starts_with("/*M!") {
-            // The version number reads as a word that means nothing.
-            Some(rest.find('!').map_or(0, |mark| mark + 1))
-        } else if rest.starts_with("*/") {
-            Some(2)
-        } else if rest.starts_with("/*") {
-            Some(rest.find("*/").map_or(rest.len(), |end| end + 2))
-        } else if rest.starts_with('#') || rest.starts_with("-- ") || rest.starts_with("--\n") {
-            Some(rest.find('\n').unwrap_or(rest.len()))
-        } else {
-            None
-        };
-        let Some(length) = length else { return false };
-        while self.letters.next_if(|(next, _)| *next < at + length).is_some() {}
-        true
-    }
-
-    /// Up to the closing quote; a doubled one, or one behind a backslash in a text, is part of it.
-    fn quoted(&mut self, quote: char) -> String {
-        let mut content = String::new();
-        while let Some((_, letter)) = self.letters.next() {
-            match letter {
-                '\\' if quote != '`' => content.extend(self.letters.next().map(|(_, letter)| letter)),
-                _ if letter == quote => {
-                    if self.letters.next_if(|(_, next)| *next == quote).is_none() {
-                        break;
-                    }
-                    content.push(quote);
-                }
-                _ => content.push(letter),
-            }
-        }
-        content
     }
 }
 
@@ -111,27 +73,24 @@ impl Iterator for Words<'_> {
     type Item = Token;
 
     fn next(&mut self) -> Option<Token> {
-        loop {
-            let (at, letter) = *self.letters.peek()?;
-            if self.skip_comment(at) {
-                continue;
-            }
-            self.letters.next();
-            if letter.is_whitespace() {
-                continue;
-            }
-            if matches!(letter, '`' | '"' | '\'') {
-                return Some(Token::Quoted(self.quoted(letter)));
-            }
-            let is_part = |letter: char| letter.is_alphanumeric() || matches!(letter, '_' | '$');
-            if !is_part(letter) {
-                return Some(Token::Symbol(letter));
-            }
-            let mut word = String::from(letter);
-            while let Some((_, more)) = self.letters.next_if(|(_, next)| is_part(*next)) {
-                word.push(more);
-            }
-            return Some(Token::Word(word));
+        if let Some(host) = self.host.take() {
+            return Some(host);
         }
+        let token = self.lexer.next()?;
+        let (first, rest) = token.text.split_first()?;
+        match token.kind {
+            Kind::Word | Kind::Number | Kind::Quoted | Kind::Text => return Some(word(token.text)),
+            Kind::UserVar if !rest.is_empty() => self.host = Some(word(rest)),
+            _ => {}
+        }
+        Some(Token::Symbol(char::from(*first)))
+    }
+}
+
+fn word(text: &[u8]) -> Token {
+    match text {
+        [b'`', name @ .., b'`'] => Token::Quoted(String::from_utf8_lossy(name).replace("``", "`")),
+        [.., b'\'' | b'"'] => Token::Quoted(String::from_utf8_lossy(&unquote(text, Dialect::default())).into_owned()),
+        _ => Token::Word(String::from_utf8_lossy(text).into_owned()),
     }
 }

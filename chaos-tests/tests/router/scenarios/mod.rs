@@ -12,6 +12,8 @@ mod isolation;
 mod killed;
 mod life;
 mod packets;
+mod pooling;
+mod processlist;
 mod reads;
 mod replays;
 mod replies;
@@ -40,6 +42,8 @@ pub(crate) const QUIET: &[&[Case]] = &[
     accounts::CASES,
     abuse::CASES,
     ended::CASES,
+    pooling::CASES,
+    processlist::CASES,
 ];
 
 /// Those that do not.

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate_model::{Epoch, NodeId};
 use tokio::sync::watch;
-use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
+use tokio_util::sync::CancellationToken;
 
 /// Every connection to a door, by epoch. A seat is taken *before* a door is dialled, so that none is missed by a cut
 /// that comes in between.
@@ -157,14 +157,9 @@ impl Seat {
         self.end.cancelled().await;
     }
 
-    /// Whether the epoch has ended.
-    pub(crate) fn is_over(&self) -> bool {
-        self.end.is_cancelled()
-    }
-
-    /// As [`Seat::ended`], to be kept and polled again and again.
-    pub(crate) fn ended_owned(&self) -> WaitForCancellationFutureOwned {
-        CancellationToken::clone(&self.end).cancelled_owned()
+    /// Cancelled when the epoch has ended.
+    pub(crate) fn epoch_end(&self) -> CancellationToken {
+        CancellationToken::clone(&self.end)
     }
 }
 
@@ -204,7 +199,7 @@ mod tests {
         connections.end_at(Epoch(1), &m1);
         old.ended().await;
         let new = connections.enter_at(Epoch(1), &m1).unwrap();
-        assert!(!new.is_over() && !elsewhere.is_over());
+        assert!(!new.epoch_end().is_cancelled() && !elsewhere.epoch_end().is_cancelled());
     }
 
     #[test]

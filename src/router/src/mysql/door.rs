@@ -10,24 +10,34 @@ use quorate_api::link::{self, DoorHello, DoorWelcome, LinkError, LoginAs, PROTOC
 use quorate_api::tls::{Role, TlsError, server_name};
 use quorate_dns::Freshness;
 use quorate_model::{ClusterId, Endpoint, Epoch, RouterId};
+use rustix::net::{RecvFlags, recv};
 use rustls::ClientConfig;
 use thiserror::Error;
+use tokio::net::TcpStream;
 use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
 
 use crate::config::Live;
 use crate::core::metrics::DoorFailure;
 use crate::core::route::{Access, Route, why_refused};
-use crate::core::sealed::{self, Sealed};
 use crate::core::socket;
 
-/// A server's side of a tunnel.
-pub(crate) type DoorStream = Sealed;
+/// A connection to an agent. Boxed, because it is large and is moved through many futures.
+pub(crate) type DoorStream = Box<TlsStream<TcpStream>>;
+
+/// Whether the agent has neither closed the connection nor sent anything unread.
+pub(crate) fn is_silent(stream: &DoorStream) -> bool {
+    let (socket, tls) = stream.get_ref();
+    let peeked = recv(socket, &mut [0; 1], RecvFlags::PEEK | RecvFlags::DONTWAIT);
+    tls.wants_read() && matches!(peeked, Err(rustix::io::Errno::AGAIN))
+}
 
 /// How this router introduces itself at doors.
 pub(crate) struct Visitor {
     pub(crate) cluster: ClusterId,
     pub(crate) router: RouterId,
-    /// One for all doors, so that TLS sessions are resumed. Lets secrets out, to [`sealed`] only.
+    /// One for all doors, so that TLS sessions are resumed.
     pub(crate) tls: Arc<ClientConfig>,
     pub(crate) config: Live,
     pub(crate) dials: Arc<Dials>,
@@ -204,9 +214,8 @@ impl Visitor {
             .await
             .map_err(DoorError::Connect)?;
         socket::tune_door(&stream).map_err(DoorError::Connect)?;
-        let mut stream = sealed::connect(self.tls.clone(), name, stream)
-            .await
-            .map_err(DoorError::Tls)?;
+        let handshake = Box::pin(TlsConnector::from(self.tls.clone()).connect(name, stream));
+        let mut stream = Box::new(handshake.await.map_err(DoorError::Tls)?);
         let searches = matches!(errand, Errand::Search);
         let accounts = matches!(errand, Errand::Accounts(_));
         let positions = matches!(errand, Errand::Positions(_));

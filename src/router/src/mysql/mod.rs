@@ -1,7 +1,9 @@
-//! MySQL: sessions that are split between servers (`split/`), and connections that are carried unread (`tunnel.rs`).
+//! MySQL: sessions with read/write splitting (start at `split/`), and connections that are relayed unparsed (`tunnel.rs`).
 
 pub(crate) mod auth;
+pub(crate) mod backend;
 pub(crate) mod door;
+pub(crate) mod exchange;
 pub(crate) mod fleet;
 pub(crate) mod reach;
 pub(crate) mod recover;

@@ -22,12 +22,15 @@ pub(crate) struct Account {
     pub(crate) needs_tls: bool,
     /// Whether it has the privilege PROCESS.
     pub(crate) sees_processes: bool,
+    /// Whether it has the privilege CONNECTION ADMIN.
+    pub(crate) kills_others: bool,
     /// Of its passwords, if an agent has listed it without their hashes.
     pub(crate) version: Option<u64>,
 }
 
 /// PROCESS among the bits of `access`.
 const PROCESS: u64 = 1 << 8;
+const CONNECTION_ADMIN: u64 = 1 << 32;
 
 /// How an account proves itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -86,6 +89,7 @@ impl Account {
             methods,
             needs_tls: found.ssl_type > 0,
             sees_processes: found.access & PROCESS != 0,
+            kills_others: found.access & CONNECTION_ADMIN != 0,
             version: None,
         })
     }

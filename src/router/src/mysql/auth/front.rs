@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::accounts::Accounts;
 use super::credentials::Credentials;
+use super::lockout::Lockout;
 use crate::config::Live;
 use crate::core::client_tls::ClientTls;
 
@@ -13,6 +14,7 @@ use crate::core::client_tls::ClientTls;
 pub(crate) struct Front {
     pub(crate) accounts: Accounts,
     pub(crate) credentials: Option<Credentials>,
+    pub(crate) lockout: Option<Lockout>,
     pub(crate) tls: Option<Arc<ClientTls>>,
     /// What clients are offered beyond the connection phase; MariaDB's own bits in the upper half. TLS is added here.
     pub(crate) offered: u64,

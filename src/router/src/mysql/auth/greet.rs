@@ -17,7 +17,7 @@ use super::login::Login;
 use super::names;
 use super::packet::{PHASE_MAX, PacketError, Packets};
 use super::patience::{GreetError, Patience};
-use super::pattern::Origin;
+use super::peer::Peer;
 use super::response::{self, Response};
 use super::server_error::ServerError;
 use super::stream::ClientStream;
@@ -27,15 +27,6 @@ const AUTOCOMMIT: u16 = 2;
 
 /// Number of the packet that a client awaits once it has answered the greeting.
 const BEHIND_ANSWER: u8 = 2;
-
-/// Who connects.
-#[derive(Debug, Clone)]
-pub(crate) struct Peer {
-    /// From where, as the server will see it.
-    pub(crate) origin: Origin,
-    /// The router's own number for the connection.
-    pub(crate) connection: u32,
-}
 
 /// A client whose password is right, and who waits for an OK or an ERR.
 #[derive(Debug)]
@@ -146,7 +137,7 @@ async fn receive<S: AsyncRead + AsyncWrite + Unpin>(
         plugin: response.plugin,
         answer: response.answer,
         scramble: &hello.scramble,
-        origin: &peer.origin,
+        peer,
         tls,
     };
     let mut packets = Packets::new(stream, next);
@@ -194,7 +185,7 @@ pub(crate) async fn change<S: AsyncRead + AsyncWrite + Unpin>(
         plugin: change.plugin,
         answer: change.answer,
         scramble,
-        origin: &peer.origin,
+        peer,
         tls,
     };
     let verdict = identify(&mut packets, front, &claim, &mut patience).await;

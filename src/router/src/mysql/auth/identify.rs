@@ -15,7 +15,7 @@ use super::accounts::Snapshot;
 use super::front::Front;
 use super::packet::{PHASE_MAX, Packets};
 use super::patience::{GreetError, Patience};
-use super::pattern::Origin;
+use super::peer::Peer;
 use super::secret::Secret;
 use super::server_error::ServerError;
 use super::switch::Switch;
@@ -34,7 +34,7 @@ pub(super) struct Claim<'a> {
     pub(super) answer: &'a [u8],
     /// What it answered.
     pub(super) scramble: &'a Scramble,
-    pub(super) origin: &'a Origin,
+    pub(super) peer: &'a Peer,
     pub(super) tls: bool,
 }
 
@@ -112,7 +112,14 @@ pub(super) async fn identify<S: AsyncRead + AsyncWrite + Unpin>(
     let judged = judge(packets, front, claim, &fresh, &mut answers, patience).await?;
     let text = match judged {
         Judged::Known(secret) => return Ok(Verdict::Known(secret)),
-        Judged::Unknown => denied(claim, &answers),
+        Judged::Unknown => {
+            if let Some(lockout) = &front.lockout
+                && let Some(blocked) = lockout.report(claim.user, claim.collation, claim.peer).await
+            {
+                return Ok(Verdict::Refused(blocked));
+            }
+            denied(claim, &answers)
+        }
         Judged::Hindered(why) => format!("{}: {why}", denied(claim, &answers)),
     };
     let text = super::names::encode(&text, claim.collation);
@@ -135,7 +142,7 @@ async fn judge<S: AsyncRead + AsyncWrite + Unpin>(
     patience: &mut Patience,
 ) -> Result<Judged, GreetError> {
     let nobody = [Method::Native(None)];
-    let account = snapshot.find(claim.user, claim.origin);
+    let account = snapshot.find(claim.user, &claim.peer.origin);
     let methods = account.map_or(nobody.as_slice(), |account| &account.methods);
     let mut strange = None;
     let mut native = false;
@@ -294,7 +301,7 @@ fn denied(claim: &Claim<'_>, answers: &Answers) -> String {
     let using = if given { "YES" } else { "NO" };
     format!(
         "Access denied for user '{}'@'{}' (using password: {using})",
-        claim.user, claim.origin.shown
+        claim.user, claim.peer.origin.shown
     )
 }
 

@@ -21,6 +21,20 @@ const COLUMNS_MAX: u64 = 4096;
 /// One row; NULL is `None`.
 pub(crate) type Row = Vec<Option<Bytes>>;
 
+/// A result with its column definitions, each a packet's payload.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ResultSet {
+    pub(crate) definitions: Vec<Bytes>,
+    pub(crate) rows: Vec<Row>,
+}
+
+impl ResultSet {
+    /// A value of the first row.
+    pub(crate) fn value(&self, column: usize) -> Option<&[u8]> {
+        self.rows.first()?.get(column)?.as_deref()
+    }
+}
+
 /// Why a query has no rows.
 #[derive(Debug, Error)]
 pub(crate) enum QueryError {
@@ -55,18 +69,18 @@ pub(crate) async fn query<S: AsyncRead + AsyncWrite + Unpin>(
     let mut command = vec![COM_QUERY];
     command.extend_from_slice(sql.as_bytes());
     packets.write(&command).await?;
-    read(packets).await
+    Ok(read(packets).await?.rows)
 }
 
 /// Reads the answer to a statement that was sent on such a connection, and nothing behind it.
-pub(crate) async fn answer<S: AsyncRead + AsyncWrite + Unpin>(stream: &mut S) -> Result<Vec<Row>, QueryError> {
+pub(crate) async fn result_set<S: AsyncRead + AsyncWrite + Unpin>(stream: &mut S) -> Result<ResultSet, QueryError> {
     read(Packets::new(stream, 1)).await
 }
 
-async fn read<S: AsyncRead + AsyncWrite + Unpin>(mut packets: Packets<'_, S>) -> Result<Vec<Row>, QueryError> {
+async fn read<S: AsyncRead + AsyncWrite + Unpin>(mut packets: Packets<'_, S>) -> Result<ResultSet, QueryError> {
     let first = packets.read(ROW_MAX).await?;
     let columns = match first.first() {
-        Some(0) => return Ok(Vec::new()),
+        Some(0) => return Ok(ResultSet::default()),
         Some(0xff) => return Err(refused(&first)),
         Some(0xfb) => return Err(QueryError::Malformed("a request for a local file")),
         _ => Fields::new(&first).number(),
@@ -74,11 +88,13 @@ async fn read<S: AsyncRead + AsyncWrite + Unpin>(mut packets: Packets<'_, S>) ->
     let columns = columns
         .filter(|columns| (1..=COLUMNS_MAX).contains(columns))
         .ok_or(QueryError::Malformed("the number of columns"))?;
+    let mut definitions = Vec::new();
     for _ in 0..columns {
         let definition = packets.read(ROW_MAX).await?;
         if definition.first() == Some(&0xff) {
             return Err(refused(&definition));
         }
+        definitions.push(Bytes::copy_from_slice(&definition));
     }
     let (mut rows, mut size) = (Vec::new(), 0_usize);
     loop {
@@ -86,7 +102,7 @@ async fn read<S: AsyncRead + AsyncWrite + Unpin>(mut packets: Packets<'_, S>) ->
         match packet.first() {
             Some(0xff) => return Err(refused(&packet)),
             // A row whose first column begins with 0xfe is longer than any OK.
-            Some(0xfe) if packet.len() < 0xff_ffff => return Ok(rows),
+            Some(0xfe) if packet.len() < 0xff_ffff => return Ok(ResultSet { definitions, rows }),
             _ => {}
         }
         size = size.saturating_add(packet.len());

@@ -23,7 +23,7 @@ pub(crate) struct AgentPositions(Mutex<State>);
 struct State {
     /// What the other fields are valid for.
     scope: Option<(Epoch, PositionRequest)>,
-    stream: Option<Box<DoorStream>>,
+    stream: Option<DoorStream>,
     /// The agent is of a release without position requests.
     unsupported: bool,
     /// When the last request was sent, and its result.
@@ -76,7 +76,7 @@ impl State {
             PositionRequest::Received => Access::Read,
         };
         match visitor.positions(endpoint, epoch, access).await {
-            Ok(Passed::ToAgent(stream)) => self.stream = Some(Box::new(stream)),
+            Ok(Passed::ToAgent(stream)) => self.stream = Some(stream),
             Ok(Passed::ToServer(_)) => self.unsupported = true,
             Err(error) => tracing::debug!(node = %endpoint.node, %error, "cannot connect for a position request"),
         }

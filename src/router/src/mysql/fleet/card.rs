@@ -9,12 +9,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use quorate_model::{Moment, NodeId};
 use tokio::sync::Notify;
 
+use crate::mysql::session::route::Side;
+
 /// A pin's statement is shown cut to this many characters.
 pub(super) const CAUSE_CHARS: usize = 120;
-/// Pins listed per session; later ones add nothing that a person would read.
-const PINS_MAX: usize = 16;
 /// Bits of the doing word that hold the command.
 const COMMAND_BITS: u32 = 8;
+const COMMAND_MASK: u64 = (1 << COMMAND_BITS) - 1;
 
 /// What is known of one session.
 #[derive(Debug)]
@@ -24,7 +25,7 @@ pub(crate) struct SessionCard {
     pub(crate) address: SocketAddr,
     pub(crate) listener: &'static str,
     pub(crate) since: Moment,
-    /// Command byte in the low bits, moment of its begin in microseconds above; 0 in between commands.
+    /// Command byte in the low bits, 0 between commands; above it, when the last command began, in microseconds.
     doing: AtomicU64,
     /// Commands so far.
     commands: AtomicU64,
@@ -44,13 +45,6 @@ struct Slow {
     database: String,
     pins: Vec<Pin>,
     backends: [Option<Backend>; 2],
-}
-
-/// Which of a session's two server connections.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Side {
-    Primary = 0,
-    Replica = 1,
 }
 
 /// A server's thread that works for a session.
@@ -94,6 +88,8 @@ pub(crate) struct Snapshot {
     pub(crate) since: Moment,
     /// Command byte and begin, if one is under way.
     pub(crate) doing: Option<(u8, Moment)>,
+    /// When the last command began.
+    pub(crate) last_command: Moment,
     pub(crate) commands: u64,
     pub(crate) on_replica: u64,
     pub(crate) backends: [Option<Backend>; 2],
@@ -107,7 +103,7 @@ impl SessionCard {
             address,
             listener,
             since,
-            doing: AtomicU64::new(0),
+            doing: AtomicU64::new(since.as_micros() << COMMAND_BITS),
             commands: AtomicU64::new(0),
             on_replica: AtomicU64::new(0),
             kill: AtomicU8::new(0),
@@ -129,7 +125,7 @@ impl SessionCard {
 
     /// It is answered.
     pub(crate) fn end(&self, on: Side) {
-        self.doing.store(0, Ordering::Relaxed);
+        self.doing.fetch_and(!COMMAND_MASK, Ordering::Relaxed);
         if on == Side::Replica {
             self.on_replica.fetch_add(1, Ordering::Relaxed);
         }
@@ -160,26 +156,19 @@ impl SessionCard {
         self.slow().backends.clone()
     }
 
-    /// The session is pinned from now on. One entry per reason: the first cause is what a person wants to know.
-    pub(crate) fn pin(&self, reason: &'static str, cause: &str, now: Moment) {
+    /// Replaces the pins, each a reason and its cause. One that was set before keeps its time.
+    pub(crate) fn set_pins(&self, pins: &[(&'static str, &str)], now: Moment) {
         let mut slow = self.slow();
-        if slow.pins.len() < PINS_MAX && slow.pins.iter().all(|pin| pin.reason != reason) {
-            slow.pins.push(Pin {
-                reason,
-                cause: cause.chars().take(CAUSE_CHARS).collect(),
-                since: now,
-            });
-        }
-    }
-
-    /// It is not pinned by this any more.
-    pub(crate) fn unpin(&self, reason: &'static str) {
-        self.slow().pins.retain(|pin| pin.reason != reason);
-    }
-
-    /// It is pinned by nothing any more: a reset.
-    pub(crate) fn unpin_all(&self) {
-        self.slow().pins.clear();
+        let pin = |&(reason, cause): &(&'static str, &str)| Pin {
+            reason,
+            cause: cause.chars().take(CAUSE_CHARS).collect(),
+            since: slow
+                .pins
+                .iter()
+                .find(|it| it.reason == reason)
+                .map_or(now, |it| it.since),
+        };
+        slow.pins = pins.iter().map(pin).collect();
     }
 
     /// Asks the session to end its statement or itself. A later `Connection` overrides a `Query`, never the reverse.
@@ -239,7 +228,8 @@ impl SessionCard {
     /// A copy, for people.
     pub(crate) fn snapshot(&self) -> Snapshot {
         let doing = self.doing.load(Ordering::Relaxed);
-        let command = u8::try_from(doing & 0xff).unwrap_or_default();
+        let command = u8::try_from(doing & COMMAND_MASK).unwrap_or_default();
+        let last_command = Moment::from_micros(doing >> COMMAND_BITS);
         let slow = self.slow();
         Snapshot {
             id: self.id,
@@ -248,7 +238,8 @@ impl SessionCard {
             address: self.address,
             listener: self.listener,
             since: self.since,
-            doing: (doing != 0).then(|| (command, Moment::from_micros(doing >> COMMAND_BITS))),
+            doing: (command != 0).then_some((command, last_command)),
+            last_command,
             commands: self.commands.load(Ordering::Relaxed),
             on_replica: self.on_replica.load(Ordering::Relaxed),
             backends: slow.backends.clone(),

@@ -18,6 +18,7 @@ pub(crate) mod pool;
 mod pooled;
 pub(crate) mod position;
 pub(crate) mod positions;
+pub(crate) mod processlist;
 pub(crate) mod pulse;
 pub(crate) mod read_index;
 pub(crate) mod registry;

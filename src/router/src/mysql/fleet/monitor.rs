@@ -299,7 +299,7 @@ impl Shared {
                 return trouble(MonitorFailure::Query, "it left the route table".to_owned());
             };
             let (known, asked) = (server.applied(), monitor.clock.now());
-            let rows = match service.rows(QUESTION, ANSWER_MAX).await {
+            let rows = match service.rows(&QUESTION, ANSWER_MAX).await {
                 Ok(rows) => rows,
                 Err(error) => return failed(MonitorFailure::Query, &error),
             };
@@ -350,12 +350,12 @@ impl Shared {
                 self.monitor.fleet.acknowledged(reading.sequence);
                 let index = &self.monitor.fleet.index;
                 index.sampled(watch.epoch, reading.asked, reading.sequence, now);
-                self.monitor.fleet.set_globals(answer.globals);
                 Some(Duration::ZERO)
             }
             Role::Replica => self.replica_lag(reading, now),
         };
         server.raise(reading.sequence);
+        server.set_defaults(answer.defaults);
         let became_known = server.lag().is_none() && lag.is_some();
         server.set_lag(lag, now);
         if became_known {

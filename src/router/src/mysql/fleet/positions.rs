@@ -5,6 +5,7 @@
 //! with less than it had, is a new `Server` about which nothing is known; what is still learned through connections of
 //! the former stay goes into the former `Server`, which nobody asks any more. So a position never needs to go back.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
@@ -14,9 +15,9 @@ use quorate_model::{Endpoint, Epoch, Moment, NodeId, RouteTable};
 use tokio::sync::watch;
 
 use super::agent_positions::AgentPositions;
-use super::position::Globals;
 use super::pulse::Pulse;
 use super::read_index::ReadIndex;
+use crate::mysql::session::defaults::Defaults;
 
 /// How long a server that failed is chosen last. The supervisors take it off the table in about the same time.
 const SHUN: Duration = Duration::from_secs(1);
@@ -35,8 +36,6 @@ pub(crate) struct Fleet {
     pub(crate) supervisors: watch::Sender<()>,
     /// Highest sequence number acknowledged to any session, or read on the primary.
     acknowledged: AtomicU64,
-    /// What sessions begin with on the primary now.
-    globals: ArcSwap<Globals>,
     /// Counts the tables taken up, and the replicas that became known.
     changes: watch::Sender<u64>,
 }
@@ -55,6 +54,8 @@ pub(crate) struct View {
     pub(crate) primary_lost: bool,
     /// How many nodes serve no reads, a lost primary included.
     pub(crate) standby: usize,
+    /// The names of all nodes, sorted.
+    pub(crate) nodes: Vec<NodeId>,
 }
 
 /// One node during one stay.
@@ -67,6 +68,8 @@ pub(crate) struct Server {
     applied: AtomicU64,
     /// Lag in the low bits, the millisecond of the reading in the others; 0 means never read.
     lag: AtomicU64,
+    /// Its global variable values at the last poll.
+    defaults: ArcSwap<Defaults>,
 }
 
 /// How busy and how quick a node is.
@@ -97,7 +100,6 @@ impl Fleet {
             index: ReadIndex::default(),
             supervisors: watch::Sender::new(()),
             acknowledged: AtomicU64::new(0),
-            globals: ArcSwap::default(),
             changes: watch::Sender::new(0),
         })
     }
@@ -115,6 +117,8 @@ impl Fleet {
 
     /// Takes up a table. Only one task may call this and [`Fleet::doubt`] races with it harmlessly.
     pub(crate) fn follow(&self, table: &RouteTable) {
+        let endpoints = table.writable.iter().chain(&table.elected).chain(&table.readable);
+        let nodes: BTreeSet<&NodeId> = endpoints.chain(&table.standby).map(|it| &it.node).collect();
         self.view.rcu(|view| {
             let server = |endpoint: &Endpoint| {
                 let known = view.servers().find(|server| server.endpoint.node == endpoint.node);
@@ -134,6 +138,7 @@ impl Fleet {
                         .as_ref()
                         .is_none_or(|primary| table.standby.contains(primary)),
                 standby: table.standby.len(),
+                nodes: nodes.iter().copied().cloned().collect(),
                 replicas: table
                     .readable
                     .iter()
@@ -170,6 +175,7 @@ impl Fleet {
             elected: view.elected.as_ref().map(renew),
             primary_lost: view.primary_lost,
             standby: view.standby,
+            nodes: view.nodes.clone(),
             replicas: view.replicas.iter().map(renew).collect(),
         });
     }
@@ -214,18 +220,6 @@ impl Fleet {
         self.acknowledged.fetch_max(sequence, Ordering::AcqRel);
     }
 
-    /// What the primary's global variables say of the texts of sessions.
-    pub(crate) fn set_globals(&self, globals: Globals) {
-        if self.globals() != globals {
-            self.globals.store(Arc::new(globals));
-        }
-    }
-
-    /// The same, for sessions that begin now.
-    pub(crate) fn globals(&self) -> Globals {
-        **self.globals.load()
-    }
-
     /// Highest sequence number that any session was told of: what `global` causal reads wait for.
     pub(crate) fn watermark(&self) -> u64 {
         self.acknowledged.load(Ordering::Acquire)
@@ -252,6 +246,7 @@ impl Server {
             agent: AgentPositions::default(),
             applied: AtomicU64::new(0),
             lag: AtomicU64::new(0),
+            defaults: ArcSwap::default(),
         })
     }
 
@@ -270,6 +265,17 @@ impl Server {
     pub(crate) fn raise(&self, sequence: u64) {
         if self.applied() < sequence {
             self.applied.fetch_max(sequence, Ordering::AcqRel);
+        }
+    }
+
+    /// The variable values that a new connection to it starts with.
+    pub(crate) fn defaults(&self) -> Arc<Defaults> {
+        self.defaults.load_full()
+    }
+
+    pub(crate) fn set_defaults(&self, defaults: Defaults) {
+        if **self.defaults.load() != defaults {
+            self.defaults.store(Arc::new(defaults));
         }
     }
 

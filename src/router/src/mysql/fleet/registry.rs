@@ -8,7 +8,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use quorate_model::Moment;
 
 use super::card::Snapshot;
-pub(crate) use super::card::{Backend, Kill, SessionCard, Side};
+pub(crate) use super::card::{Backend, Kill, SessionCard};
+use super::processlist::SESSION_IDS;
 
 /// Shards, so that threads that open and close sessions seldom meet.
 const SHARDS: usize = 16;
@@ -36,12 +37,12 @@ impl Registry {
         })
     }
 
-    /// Gives a new session its id, never 0 and never one in use.
+    /// Gives a new session its id, one of [`SESSION_IDS`] that is not in use.
     pub(crate) fn enroll(self: &Arc<Self>, listener: &'static str, address: SocketAddr, now: Moment) -> Enrolled {
         loop {
-            let id = self.next.fetch_add(1, Ordering::Relaxed);
+            let id = SESSION_IDS.start | (self.next.fetch_add(1, Ordering::Relaxed) % SESSION_IDS.start);
             let mut shard = self.shard(id);
-            if id == 0 || shard.contains_key(&id) {
+            if shard.contains_key(&id) {
                 continue;
             }
             let card = Arc::new(SessionCard::new(id, listener, address, now));
@@ -56,6 +57,14 @@ impl Registry {
     /// The card of a session.
     pub(crate) fn find(&self, id: u32) -> Option<Arc<SessionCard>> {
         self.shard(id).get(&id).cloned()
+    }
+
+    /// The card of the session that a server's thread works for.
+    pub(crate) fn owner(&self, thread: &Backend) -> Option<Arc<SessionCard>> {
+        let owns = |card: &&Arc<SessionCard>| card.backends().iter().flatten().any(|it| it == thread);
+        self.shards
+            .iter()
+            .find_map(|shard| lock(shard).values().find(owns).cloned())
     }
 
     /// How many there are.

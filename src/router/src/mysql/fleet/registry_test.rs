@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::mysql::fleet::card::CAUSE_CHARS;
+use crate::mysql::session::route::Side;
 
 const NOW: Moment = Moment::from_micros(1_000_000);
 
@@ -10,15 +11,15 @@ fn address() -> SocketAddr {
 }
 
 #[test]
-fn ids_are_never_zero_and_never_taken_twice() {
+fn ids_stay_in_their_range_and_are_never_taken_twice() {
     let registry = Registry::new(u32::MAX);
     let last = registry.enroll("rw", address(), NOW);
     let first = registry.enroll("rw", address(), NOW);
-    assert_eq!((last.id, first.id), (u32::MAX, 1));
+    assert_eq!((last.id, first.id), (SESSION_IDS.end - 1, SESSION_IDS.start));
     registry.next.store(u32::MAX, Ordering::Relaxed);
-    assert_eq!(registry.enroll("rw", address(), NOW).id, 2);
+    assert_eq!(registry.enroll("rw", address(), NOW).id, SESSION_IDS.start + 1);
     assert_eq!(registry.count(), 2);
-    assert!(registry.find(2).is_none());
+    assert!(registry.find(SESSION_IDS.start + 1).is_none());
 }
 
 #[tokio::test]
@@ -26,10 +27,10 @@ async fn a_kill_reaches_its_session_once_and_the_end_of_a_session_stays() {
     let registry = Registry::new(7);
     let session = registry.enroll("rw", address(), NOW);
     assert_eq!(session.take_kill(), None);
-    registry.find(7).unwrap().kill(Kill::Query);
+    registry.find(session.id).unwrap().kill(Kill::Query);
     assert_eq!(session.killed().await, Kill::Query);
     assert_eq!(session.take_kill(), None);
-    let card = registry.find(7).unwrap();
+    let card = registry.find(session.id).unwrap();
     card.kill(Kill::Connection);
     card.kill(Kill::Query);
     assert_eq!(session.killed().await, Kill::Connection);
@@ -41,16 +42,16 @@ async fn what_a_kill_has_done_is_known_when_it_is_answered() {
     let registry = Registry::new(7);
     let session = registry.enroll("rw", address(), NOW);
     assert_eq!(session.killed_by_order().await, None);
-    let order = registry.find(7).unwrap().order();
+    let order = registry.find(session.id).unwrap().order();
     let refused = async {
         tokio::task::yield_now().await;
         drop(order);
     };
     assert_eq!(tokio::join!(session.killed_by_order(), refused).0, None);
-    let order = registry.find(7).unwrap().order();
+    let order = registry.find(session.id).unwrap().order();
     let carried_out = async {
         tokio::task::yield_now().await;
-        registry.find(7).unwrap().kill(Kill::Query);
+        registry.find(session.id).unwrap().kill(Kill::Query);
         drop(order);
     };
     assert_eq!(
@@ -73,8 +74,7 @@ fn a_card_tells_what_a_person_asks() {
     session.set_user("app");
     session.set_database("shop");
     session.begin(3, NOW);
-    session.pin("user lock", &"SELECT GET_LOCK('a', 1) ".repeat(50), NOW);
-    session.pin("user lock", "a later cause", NOW);
+    session.set_pins(&[("user lock", &*"SELECT GET_LOCK('a', 1) ".repeat(50))], NOW);
     let thread = Backend {
         node: "m1".into(),
         thread: 42,
@@ -89,7 +89,7 @@ fn a_card_tells_what_a_person_asks() {
     assert_eq!(seen.pins.len(), 1);
     assert!(seen.pins[0].cause.starts_with("SELECT GET_LOCK") && seen.pins[0].cause.len() == CAUSE_CHARS);
     session.end(Side::Replica);
-    session.unpin("user lock");
+    session.set_pins(&[], NOW);
     let seen = session.snapshot();
     assert_eq!(
         (seen.doing, seen.commands, seen.on_replica, seen.pins),

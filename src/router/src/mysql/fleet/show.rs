@@ -228,7 +228,10 @@ mod tests {
         let client = SocketAddr::from(([127, 0, 0, 1], 9));
         let session = registry.enroll("rw", client, Moment::from_micros(4_000_000));
         session.begin(3, Moment::from_micros(8_500_000));
-        session.pin("user lock", "SELECT GET_LOCK('a', 1)", Moment::from_micros(6_000_000));
+        session.set_pins(
+            &[("user lock", "SELECT GET_LOCK('a', 1)")],
+            Moment::from_micros(6_000_000),
+        );
         let (columns, rows) = sessions(&registry, None, NOW);
         assert_eq!(rows[0].len(), columns.len());
         assert_eq!(rows[0][5..8], ["Query", "500", "5"]);

@@ -32,6 +32,8 @@ pub(crate) enum Failure {
         /// Which.
         why: String,
     },
+    /// Stored code had taken user locks on a connection that the session could not keep.
+    LocksReleased,
 }
 
 impl Failure {
@@ -42,7 +44,7 @@ impl Failure {
             Self::Interrupted { .. } => (1317, "70100"),
             Self::Unknown { .. } => (1180, "08007"),
             Self::ResultLost { .. } => (1180, "HY000"),
-            Self::StateLost { .. } => (1927, "70100"),
+            Self::StateLost { .. } | Self::LocksReleased => (1927, "70100"),
         }
     }
 }
@@ -61,6 +63,10 @@ impl fmt::Display for Failure {
                 f,
                 "the server was lost, and with it the connection's state: {why}; work that was neither committed nor prepared is rolled \
                  back, reconnect"
+            ),
+            Self::LocksReleased => f.write_str(
+                "this session's user locks were released: a stored routine or trigger took them, and half of `pool.max_backends` \
+                 was already reserved for such sessions. Reconnect, and raise `pool.max_backends` or call GET_LOCK() directly",
             ),
         }
     }

@@ -1,9 +1,6 @@
-//! A statement's text as words, just enough to find verbs, table names and row lists.
-#![deny(
-    clippy::indexing_slicing,
-    clippy::arithmetic_side_effects,
-    clippy::cast_possible_truncation
-)]
+//! The lexer's tokens, reduced to what finds verbs, table names and row lists.
+
+use crate::mysql::sql::lex::{Dialect, Kind, Lexer};
 
 /// One piece of a statement. Whitespace and comments are skipped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,13 +27,16 @@ impl Word<'_> {
 /// Reads a text word by word.
 #[derive(Debug, Clone)]
 pub(super) struct Words<'a> {
-    rest: &'a [u8],
+    /// None after [`Word::Unreadable`].
+    lexer: Option<Lexer<'a>>,
 }
 
 impl<'a> Words<'a> {
     /// Of the statement itself: what `SET STATEMENT … FOR` sets for it is passed over.
     pub(super) fn of(text: &'a [u8]) -> Self {
-        let words = Self { rest: text };
+        let words = Self {
+            lexer: Some(Lexer::new(text, Dialect::default())),
+        };
         let mut behind = words.clone();
         let sets = ["SET", "STATEMENT"]
             .iter()
@@ -47,94 +47,27 @@ impl<'a> Words<'a> {
             words
         }
     }
-
-    /// Drops `len` bytes and returns them.
-    fn take(&mut self, len: usize) -> &'a [u8] {
-        let (taken, rest) = self.rest.split_at_checked(len).unwrap_or((self.rest, &[]));
-        self.rest = rest;
-        taken
-    }
-
-    /// Skips blanks and comments. `false` before a comment that is executed.
-    fn skip(&mut self) -> bool {
-        loop {
-            let blanks = self.rest.iter().take_while(|byte| byte.is_ascii_whitespace()).count();
-            self.take(blanks);
-            match self.rest {
-                [b'/', b'*', b'!', ..] | [b'/', b'*', b'M', b'!', ..] => return false,
-                [b'/', b'*', ..] => {
-                    let end = find(self.rest, b"*/", 2).map_or(self.rest.len(), |at| at.saturating_add(2));
-                    self.take(end);
-                }
-                [b'#', ..] | [b'-', b'-'] => self.skip_line(),
-                [b'-', b'-', next, ..] if next.is_ascii_whitespace() || next.is_ascii_control() => self.skip_line(),
-                _ => return true,
-            }
-        }
-    }
-
-    fn skip_line(&mut self) {
-        let end = self.rest.iter().take_while(|byte| **byte != b'\n').count();
-        self.take(end);
-    }
-
-    /// The inside of something quoted; the opening quote is the first byte. `None` if it does not end.
-    fn quoted(&mut self, quote: u8, escapes: bool) -> Option<&'a [u8]> {
-        let mut at = 1_usize;
-        loop {
-            let byte = *self.rest.get(at)?;
-            if byte == b'\\' && escapes {
-                at = at.saturating_add(2);
-            } else if byte != quote {
-                at = at.saturating_add(1);
-            } else if self.rest.get(at.saturating_add(1)) == Some(&quote) {
-                at = at.saturating_add(2);
-            } else {
-                break;
-            }
-        }
-        let whole = self.take(at.saturating_add(1));
-        whole.get(1..at)
-    }
-
-    fn bare(&mut self) -> &'a [u8] {
-        let len = self.rest.iter().take_while(|byte| is_name(**byte)).count();
-        self.take(len)
-    }
 }
 
 impl<'a> Iterator for Words<'a> {
     type Item = Word<'a>;
 
     fn next(&mut self) -> Option<Word<'a>> {
-        if !self.skip() {
-            self.rest = &[];
+        let lexer = self.lexer.as_mut()?;
+        let token = lexer.next();
+        if lexer.has_executable_comment || lexer.unsure && token.is_some() {
+            self.lexer = None;
             return Some(Word::Unreadable);
         }
-        let word = match *self.rest.first()? {
-            b'`' => self.quoted(b'`', false).map(Word::Quoted),
-            quote @ (b'\'' | b'"') => self.quoted(quote, true).map(|_| Word::Text),
-            byte if is_name(byte) => Some(Word::Bare(self.bare())),
-            byte => {
-                self.take(1);
-                Some(Word::Sign(byte))
-            }
-        };
-        if word.is_none() {
-            self.rest = &[];
-        }
-        Some(word.unwrap_or(Word::Unreadable))
+        let token = token?;
+        Some(match (token.kind, *token.text.first()?) {
+            (Kind::Text, b'\'' | b'"') => Word::Text,
+            // A literal with a prefix, such as `X'31'`, may be a number.
+            (Kind::Word | Kind::Number | Kind::Text, _) => Word::Bare(token.text),
+            (Kind::Quoted, _) => Word::Quoted(token.name()?),
+            (_, first) => Word::Sign(first),
+        })
     }
-}
-
-const fn is_name(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'$' | 0x80..)
-}
-
-fn find(text: &[u8], needle: &[u8], from: usize) -> Option<usize> {
-    let tail = text.get(from..)?;
-    let at = tail.windows(needle.len()).position(|window| window == needle)?;
-    at.checked_add(from)
 }
 
 #[cfg(test)]

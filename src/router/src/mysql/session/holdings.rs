@@ -3,7 +3,9 @@
 //! Only what is proven counts: each success of a statement that takes or gives back exactly one, as its answer says. Where
 //! a statement may have taken something that no text tells of, the count proves nothing and the pin stays.
 
+use super::needs::{Effect, Needs};
 use super::pins::Pin;
+use crate::mysql::sql::verdict::Facts;
 
 /// Most statements prepared as text that are told apart; beyond them their pin stays.
 const TEXTS_MAX: usize = 64;
@@ -38,6 +40,7 @@ pub(crate) enum Hold {
 }
 
 /// The counts of one session.
+#[expect(clippy::struct_excessive_bools, reason = "independent kinds of state")]
 #[derive(Debug, Default)]
 pub(crate) struct Holdings {
     locks: u32,
@@ -47,6 +50,10 @@ pub(crate) struct Holdings {
     handlers_unsure: bool,
     texts: Vec<Text>,
     texts_unsure: bool,
+    /// Rows were changed since the server was last asked whether triggers ran.
+    triggers_unchecked: bool,
+    /// The connection has a value for `LASTVAL()`.
+    used_sequence: bool,
 }
 
 /// A statement prepared as text.
@@ -65,6 +72,39 @@ impl Hold {
 }
 
 impl Holdings {
+    /// A statement has run on the primary, with or without success.
+    pub(crate) const fn ran(&mut self, needs: &Needs) {
+        let changes_rows = matches!(needs.effect, Effect::Dml | Effect::DmlReturning | Effect::Load(_));
+        self.triggers_unchecked |= changes_rows;
+        self.locks_unsure |= changes_rows && needs.facts.has(Facts::CALLS_ROUTINE);
+        self.used_sequence |= needs.facts.has(Facts::TAKES_NUMBERS);
+    }
+
+    /// Whether stored code may have taken user locks that no statement shows.
+    pub(crate) const fn may_hold_locks(&self) -> bool {
+        self.locks_unsure
+    }
+
+    pub(crate) const fn may_have_fired_triggers(&self) -> bool {
+        self.triggers_unchecked
+    }
+
+    /// The server has reported whether any trigger ran on the connection.
+    pub(crate) const fn triggers_checked(&mut self, fired: bool) {
+        self.triggers_unchecked = false;
+        self.locks_unsure |= fired;
+    }
+
+    pub(crate) const fn has_used_sequence(&self) -> bool {
+        self.used_sequence
+    }
+
+    /// Forgets what the next connection will not have.
+    pub(crate) const fn connection_lost(&mut self) {
+        (self.locks_unsure, self.handlers_unsure) = (false, false);
+        (self.triggers_unchecked, self.used_sequence) = (false, false);
+    }
+
     /// A statement has succeeded, with this first value. The pin that ends with it.
     pub(crate) fn done(&mut self, hold: Hold, value: Option<i64>) -> Option<Pin> {
         match hold {

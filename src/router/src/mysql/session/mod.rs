@@ -1,16 +1,29 @@
-//! One session's decisions, without IO: what its state is, where a statement goes, and what holds it in place.
+//! The state of one session and the decisions made from it, without IO.
 //!
 //! ```text
-//!   answers of servers ─► journal, pins, holdings, statements ─┐
-//!   statement ─► sql::classify ─────────────────────────────────┴─► route::decide ─► target and reason
+//!   reply ─► update ─► state (journal, pins, holdings, statements) ─┬─► route: which server, and why
+//!   statement ─► sql::classify ─► needs ────────────────────────────┤
+//!                                                                   └─► backend_state: what a connection lacks
 //! ```
 
+pub(crate) mod backend_state;
 pub(crate) mod consistency;
+pub(crate) mod defaults;
+pub(crate) mod diagnostics;
+pub(crate) mod follow_up;
 pub(crate) mod holdings;
+pub(crate) mod interrupted;
 pub(crate) mod journal;
+pub(crate) mod last_insert_id;
 pub(crate) mod needs;
 pub(crate) mod observed;
 pub(crate) mod pins;
+pub(crate) mod read_only;
+pub(crate) mod request;
 pub(crate) mod route;
+mod settings;
 pub(crate) mod several;
+pub(crate) mod state;
 pub(crate) mod statements;
+pub(crate) mod transaction_log;
+pub(crate) mod update;

@@ -277,8 +277,12 @@ fn hold(verdict: &Verdict<'_>) -> Hold {
         _ if facts.has(Facts::ONE_LOCK_CALL) => Hold::ReleaseLock,
         _ if facts.has(Facts::OPENS_HANDLER) => Hold::OpenHandler,
         _ if facts.has(Facts::CLOSES_HANDLER) => Hold::CloseHandler,
-        // Elsewhere a list of columns looks like a call; and a lock that a trigger takes is seen by nobody either.
-        Class::Read | Class::ReadPrimary | Class::ReadLast if facts.has(Facts::MAY_WRITE) => Hold::Opaque,
+        // For writes, see `Holdings::ran`.
+        Class::Read | Class::ReadPrimary | Class::ReadLast | Class::Session | Class::SetGlobal
+            if facts.has(Facts::CALLS_ROUTINE) =>
+        {
+            Hold::Opaque
+        }
         _ => Hold::None,
     }
 }

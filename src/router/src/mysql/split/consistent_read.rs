@@ -8,18 +8,18 @@ use quorate_api::link::PositionRequest;
 use quorate_model::Moment;
 use tokio::time::timeout;
 
-use super::job::Job;
-use super::no_backend::NoBackend;
-use super::reader::Reader;
-use super::session::Session;
+use super::reads::{ReadRouter, Reader};
 use crate::core::fleet_metrics::OnPrimary;
 use crate::core::route::Access;
+use crate::mysql::backend::error::ConnectError;
 use crate::mysql::fleet::positions::Server;
 use crate::mysql::session::consistency::{ReplicaRead, Step, is_light};
 use crate::mysql::session::needs::{Effect, Needs, Place};
 use crate::mysql::session::observed::Observed;
+use crate::mysql::session::request::Request;
 use crate::mysql::session::route::{Decision, Side};
 use crate::mysql::sql::hint::Causal;
+use crate::mysql::sql::verdict::Facts;
 use crate::mysql::wire::reply::Outcome;
 
 /// A read that waits longer for the read index is held like any statement without a server, where `KILL` reaches it.
@@ -27,19 +27,25 @@ const INDEX_TIMEOUT: Duration = Duration::from_millis(50);
 /// A read that gets no connection to the primary in this time uses a replica.
 const PRIMARY_TIMEOUT: Duration = Duration::from_millis(250);
 
-impl Session {
+impl ReadRouter<'_> {
     /// The level that applies to a statement.
     pub(super) fn level(&self, needs: &Needs) -> Causal {
         needs.wish.causal.unwrap_or(self.state.causal)
     }
 
-    /// Why the level sends a read to the primary although a replica may be available.
+    /// Why a read goes to the primary although a replica may be available.
     pub(super) fn prefers_primary(&self, needs: &Needs) -> Option<OnPrimary> {
-        let free = needs.sees_data && needs.wish.place.is_none() && !self.only_replicas(needs);
-        if !free || !self.level(needs).spans_routers() {
+        if needs.wish.place.is_some() || self.only_replicas(needs) {
             return None;
         }
-        let split = &self.split;
+        // `SET GLOBAL` changes only the primary.
+        if needs.facts.has(Facts::READS_SERVER_SETTING) && !needs.facts.has(Facts::IDENTIFIES_SERVER) {
+            return Some(OnPrimary::Consistency);
+        }
+        if !needs.sees_data || !self.level(needs).spans_routers() {
+            return None;
+        }
+        let split = self.split;
         if needs.effect == Effect::Begin {
             // Each of its statements takes a new snapshot, and could not leave a replica that falls behind.
             let read_committed = self.state.read_committed;
@@ -53,22 +59,22 @@ impl Session {
     pub(super) async fn attach_consistent(
         &mut self,
         decision: &Decision,
-        job: &Job,
+        needs: &Needs,
         began: Moment,
         grace: Duration,
     ) -> Option<Reader> {
-        if let Some(because) = self.prefers_primary(&job.needs)
+        if let Some(because) = self.prefers_primary(needs)
             && self.try_primary(because).await
         {
             return Some(Reader::Primary);
         }
-        let reader = self.attach_fit(decision, job).await?;
-        if !matches!(reader, Reader::Replica { .. }) || !job.needs.sees_data {
+        let reader = self.attach_fit(decision, needs).await?;
+        if !matches!(reader, Reader::Replica { .. }) || !needs.sees_data {
             return Some(reader);
         }
-        let server = &self.replica.as_ref()?.server;
+        let server = &self.backends.get(Side::Replica)?.server;
         let read = ReplicaRead {
-            level: self.level(&job.needs),
+            level: self.level(needs),
             began,
             observed_elsewhere: self.state.observed.elsewhere(server),
             applied: server.applied(),
@@ -82,7 +88,7 @@ impl Session {
         let step = read.next(&index, self.split.clock.now());
         if !matches!(step, Step::Read(_))
             && index.outage.is_some()
-            && !self.only_replicas(&job.needs)
+            && !self.only_replicas(needs)
             && self.try_primary(OnPrimary::Consistency).await
         {
             return Some(Reader::Primary);
@@ -96,8 +102,8 @@ impl Session {
         if !matches!(step, Step::Read(_)) && read.level.spans_routers() {
             self.split.metrics.sessions.read_downgraded();
         }
-        let sequence = sequence.max(self.must_see(&job.needs));
-        let wait = (self.replica.as_ref()?.server.applied() < sequence).then_some(sequence);
+        let sequence = sequence.max(self.must_see(needs));
+        let wait = (self.backends.get(Side::Replica)?.server.applied() < sequence).then_some(sequence);
         Some(Reader::Replica { wait })
     }
 
@@ -105,7 +111,7 @@ impl Session {
     async fn try_primary(&mut self, because: OnPrimary) -> bool {
         let outage = self.split.fleet.index.state().outage;
         let attached = outage.is_none_or(|outage| outage.primary_reachable && !self.split.fleet.view().primary_lost)
-            && (self.primary.is_some() || Box::pin(self.connect_primary()).await);
+            && (self.backends.has(Side::Primary) || Box::pin(self.connect_primary()).await);
         if attached {
             self.split.metrics.fleet.read_on_primary(because);
         }
@@ -122,13 +128,11 @@ impl Session {
             self.split.replays.settled().await;
             self.connect(primary, view.epoch, Access::Write).await
         };
-        match timeout(PRIMARY_TIMEOUT, connecting).await {
-            Ok(Ok(backend)) => self.install(Side::Primary, backend),
-            // The ordinary path to the primary reports a refused login.
-            Ok(Err(NoBackend::Refused(_))) => {}
-            Ok(Err(_)) | Err(_) => return false,
-        }
-        true
+        // The ordinary path to the primary reports a refused login.
+        matches!(
+            timeout(PRIMARY_TIMEOUT, connecting).await,
+            Ok(Ok(()) | Err(ConnectError::Refused(_)))
+        )
     }
 
     /// Attaches the replica that has received the most, and returns that position.
@@ -140,7 +144,7 @@ impl Session {
         if view.primary_lost && view.standby > 1 {
             return None;
         }
-        let (visitor, request) = (&self.split.visitor, PositionRequest::Received);
+        let (visitor, request) = (&self.split.connector.visitor, PositionRequest::Received);
         let requests = view.replicas.iter();
         let requests = requests.map(|server| {
             server
@@ -148,7 +152,7 @@ impl Session {
                 .request(visitor, &server.endpoint, view.epoch, request, since)
         });
         let replies: Vec<u64> = join_all(requests).await.into_iter().collect::<Option<_>>()?;
-        let attached = self.replica.as_ref()?.server.clone();
+        let attached = self.backends.get(Side::Replica)?.server.clone();
         let positions = view.replicas.iter().zip(replies);
         let rank = |server: &Arc<Server>, received| (received, server.applied(), Arc::ptr_eq(server, &attached));
         let (newest, received) = positions.max_by_key(|(server, received)| rank(server, *received))?;
@@ -157,49 +161,52 @@ impl Session {
 
     /// Before a snapshot read on the primary: waits until it has committed what the session saw on a replica. Writes need no wait,
     /// because they block on the row locks of a pending commit.
-    pub(super) async fn await_primary(&mut self, side: Side, job: &Job) {
+    pub(super) async fn await_primary(self, side: Side, request: &Request) {
         let (Side::Primary, Some(since)) = (side, self.state.observed.ahead_of_primary) else {
             return;
         };
-        let needs = &job.needs;
-        if !job.runs() || !needs.sees_data || is_write(needs) || self.level(needs) == Causal::None {
+        let needs = &request.needs;
+        if !request.executes() || !needs.sees_data || is_write(needs) || self.level(needs) == Causal::None {
             return;
         }
-        let (split, Some(backend)) = (&self.split, self.primary.as_deref()) else {
+        let (split, Some(backend)) = (self.split, self.backends.get(Side::Primary)) else {
             return;
         };
         let (server, request) = (&backend.server, PositionRequest::Committed);
-        let committed = server
-            .agent
-            .request(&split.visitor, &server.endpoint, backend.epoch, request, since);
+        let committed = server.agent.request(
+            &split.connector.visitor,
+            &server.endpoint,
+            backend.connection.epoch,
+            request,
+            since,
+        );
         tokio::select! {
-            committed = committed => if committed.is_none() {
+            committed = Box::pin(committed) => if committed.is_none() {
                 split.metrics.sessions.read_downgraded();
             },
-            () = backend.ended() => return,
+            () = backend.connection.epoch_ended() => return,
         }
         self.state.observed.ahead_of_primary = None;
     }
 
     /// After a reply: records what the session has seen, and what the statement cost.
-    pub(super) fn observe(&mut self, job: &Job, side: Side, outcome: &Outcome) {
-        let needs = &job.needs;
+    pub(super) fn observe(self, request: &Request, side: Side, outcome: &Outcome, now: Moment) {
+        let needs = &request.needs;
         if outcome.gtid.is_some() && (is_write(needs) || needs.effect == Effect::Commit) {
             // The commit is ordered after everything seen so far, so the token covers it.
             self.state.observed = Observed::default();
             return;
         }
-        if !job.runs() || !needs.sees_data {
+        if !request.executes() || !needs.sees_data {
             return;
         }
-        let now = self.split.clock.now();
         if needs.place == Place::Anywhere && needs.is_repeatable() && outcome.gtid.is_none() {
             self.split
                 .costs
                 .record(needs.shape, now.since(self.state.running_since));
         }
         let caught_up = self.level(needs) != Causal::None && needs.place != Place::WhereLast;
-        match (side, &self.replica) {
+        match (side, self.backends.get(Side::Replica)) {
             (Side::Replica, Some(backend)) => self.state.observed.on_replica(&backend.server, caught_up, now),
             _ => self.state.observed.on_primary(now),
         }

@@ -1,44 +1,42 @@
-//! KILL, with the ids that the router gave out.
+//! `KILL`, for the ids that `SHOW PROCESSLIST` lists; see `fleet/processlist.rs`.
+
+use std::sync::Arc;
 
 use quorate_model::NodeId;
 
-use super::codes::{CONNECTION_KILLED, NO_SUCH_THREAD, NOT_OWNER, NOT_SUPPORTED, QUERY_INTERRUPTED, UNKNOWN_ERROR};
-use super::job::{Job, Wire};
-use super::session::{End, Session};
-use super::setup::bring_up;
-use super::unseen::{Refusal, say};
-use crate::core::route::Access;
-use crate::mysql::fleet::registry::Kill as Signal;
+use super::local::{query_replicas, query_server};
+use super::session::Session;
+use crate::mysql::backend::internal::Refusal;
+use crate::mysql::exchange::error::SessionEnd;
+use crate::mysql::fleet::processlist::server_thread;
+use crate::mysql::fleet::registry::{Backend as Thread, Kill as Signal, SessionCard};
 use crate::mysql::session::needs::Needs;
+use crate::mysql::session::request::Request;
 use crate::mysql::session::route::Side;
 use crate::mysql::sql::classify::classify;
 use crate::mysql::sql::kill::question;
 use crate::mysql::sql::lex::Dialect;
 use crate::mysql::sql::verdict::{Class, Facts, Kill, KillTarget, Verdict};
-use crate::mysql::wire::command::Command;
-use crate::mysql::wire::packet::HEADER_BYTES;
+use crate::mysql::wire::codes::{NO_SUCH_THREAD, NOT_OWNER, NOT_SUPPORTED, QUERY_INTERRUPTED, UNKNOWN_ERROR};
 use crate::mysql::wire::statement::{Types, execute_types, only_integer};
 
-/// Whom to kill, and how.
+/// What to kill, and how.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Order {
-    whom: Whom,
+    target: Target,
     query: bool,
     soft: bool,
 }
 
-/// Whom to kill.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Whom {
-    /// A session of this router.
-    Session(u64),
-    /// The session that this statement gives the id of.
-    Evaluated(Vec<u8>),
-    /// Cannot be evaluated without doing something else.
-    Unclear,
-    /// A server's own number of a query.
+enum Target {
+    Id(u64),
+    /// The id that this query returns.
+    Expression(Vec<u8>),
+    /// An expression with side effects.
+    Unsupported,
+    /// A query id, as listed by the primary's `information_schema.PROCESSLIST`.
     QueryId,
-    /// Everything of a user: only a server knows.
     User,
 }
 
@@ -46,230 +44,198 @@ impl Order {
     /// COM_PROCESS_KILL.
     pub(super) const fn connection(id: u64) -> Self {
         Self {
-            whom: Whom::Session(id),
+            target: Target::Id(id),
             query: false,
             soft: false,
         }
     }
 
-    /// `own` is the session that gives the order.
+    /// `own` is the id of the session that sends the statement.
     pub(super) fn of(kill: &Kill<'_>, verdict: &Verdict<'_>, dialect: Dialect, own: u32) -> Self {
-        let does_more = [
+        let side_effects = [
             Facts::MAY_WRITE,
             Facts::SETS_USER_VARIABLES,
             Facts::TAKES_USER_LOCK,
             Facts::RELEASES_USER_LOCK,
         ];
-        let whom = match kill.target {
-            KillTarget::Own => Whom::Session(u64::from(own)),
-            KillTarget::Connection(id) => Whom::Session(id),
-            KillTarget::Expression(_) if does_more.iter().any(|fact| verdict.facts.has(*fact)) => Whom::Unclear,
-            KillTarget::Expression(expression) => {
-                question(expression, dialect, own).map_or(Whom::Unclear, Whom::Evaluated)
+        let target = match kill.target {
+            KillTarget::Own => Target::Id(u64::from(own)),
+            KillTarget::Connection(id) => Target::Id(id),
+            KillTarget::Expression(_) if side_effects.iter().any(|fact| verdict.facts.has(*fact)) => {
+                Target::Unsupported
             }
-            KillTarget::QueryId => Whom::QueryId,
-            KillTarget::User(_) => Whom::User,
+            KillTarget::Expression(text) => {
+                question(text, dialect, own).map_or(Target::Unsupported, Target::Expression)
+            }
+            KillTarget::QueryId => Target::QueryId,
+            KillTarget::User(_) => Target::User,
         };
         Self {
-            whom,
+            target,
             query: kill.query,
             soft: kill.soft,
         }
     }
 
-    /// A prepared KILL with these parameters, of which `?` alone may be the one.
-    fn with(mut self, kill: &Kill<'_>, parameter: Option<u64>) -> Self {
-        self.whom = match (kill.target, parameter) {
-            (KillTarget::Expression(b"?"), Some(id)) => Whom::Session(id),
-            _ => Whom::Unclear,
-        };
-        self
+    const fn signal(&self) -> Signal {
+        if self.query { Signal::Query } else { Signal::Connection }
+    }
+
+    fn statement(&self, thread: &Thread) -> String {
+        let hardness = if self.soft { "SOFT" } else { "HARD" };
+        let what = if self.query { "QUERY" } else { "CONNECTION" };
+        format!("KILL {hardness} {what} {}", thread.thread)
     }
 }
 
-impl Session {
-    /// The servers decide whether the user may.
-    pub(super) async fn kill(&mut self, order: Order, len: usize) -> Result<(), End> {
-        let id = match order.whom {
-            Whom::Session(id) => id,
-            Whom::Evaluated(sql) => match self.evaluate(&sql).await? {
-                Some(id) => id,
-                None => return Ok(()),
-            },
-            Whom::Unclear => {
-                let text = "KILL of an expression with subqueries, stored functions or side effects is not supported; give the id";
-                return self.send_error(NOT_SUPPORTED.0, NOT_SUPPORTED.1, text).await;
+/// Runs the KILL in `request`. The servers check the user's privileges.
+pub(super) async fn run(session: &mut Session, order: Order, mut request: Request) -> Result<(), SessionEnd> {
+    let id = match &order.target {
+        Target::Id(id) => *id,
+        Target::Expression(sql) => match evaluate(session, sql).await? {
+            Some(id) => id,
+            None => return Ok(()),
+        },
+        Target::Unsupported => {
+            let text =
+                "KILL of an expression with subqueries, stored functions or side effects is not supported; give the id";
+            return Ok(session.client.send_error(NOT_SUPPORTED, text).await?);
+        }
+        Target::QueryId | Target::User => {
+            if order.target == Target::User {
+                let command = session.state.command(&request, &session.client.inbound);
+                query_replicas(session, command.text()).await;
             }
-            Whom::QueryId => {
-                let text = "KILL QUERY ID needs a server's own number of a query; name the connection instead";
-                return self.send_error(NOT_SUPPORTED.0, NOT_SUPPORTED.1, text).await;
-            }
-            Whom::User => return self.plain_query(len).await,
-        };
-        self.kill_session(id, order.query, order.soft).await
-    }
+            request.needs = Needs::UNKNOWN;
+            return session.dispatch(&request).await.map(drop);
+        }
+    };
+    let registry = &session.split.registry;
+    let thread = server_thread(id, &session.split.fleet.view());
+    let card = u32::try_from(id).ok().and_then(|id| registry.find(id));
+    let result = match (card.or_else(|| registry.owner(thread.as_ref()?)), thread) {
+        (Some(card), _) if card.id == session.card.id => return session.send_killed(order.signal()).await,
+        (Some(card), _) => kill_session(session, &card, &order).await,
+        (None, Some(thread)) => kill_thread(session, &thread, &order, || true).await,
+        (None, None) => Err((NO_SUCH_THREAD, String::new())),
+    };
+    // A server's message would contain its own id.
+    let (code, text) = match result {
+        Ok(()) => return Ok(session.client.send_status(session.state.status).await?),
+        Err((NO_SUCH_THREAD, _)) => (NO_SUCH_THREAD, format!("Unknown thread id: {id}")),
+        Err((NOT_OWNER, _)) => (NOT_OWNER, format!("You are not owner of thread {id}")),
+        Err(refusal) => refusal,
+    };
+    Ok(session.client.send_error(code, &text).await?)
+}
 
-    /// Carries a prepared KILL out; false if a server must.
-    pub(super) async fn kill_prepared(&mut self, own: u32, len: usize) -> Result<bool, End> {
-        let packet = self.client.inbound.get(HEADER_BYTES..len).unwrap_or_default();
-        let Some(statement) = self.state.statements.get_mut(own) else {
-            return Ok(false);
-        };
-        let text = statement.text.clone();
-        let verdict = classify(&text, self.state.dialect);
-        let Class::Kill(kill) = verdict.class else {
-            return Ok(false);
-        };
-        let mut order = Order::of(&kill, &verdict, self.state.dialect, self.card.id);
-        if statement.parameters > 0 {
-            let types = execute_types(packet, statement.parameters);
-            let parameter = only_integer(packet, statement.types.as_deref());
-            let (Ok(types), Ok(parameter)) = (types, parameter) else {
-                return self.malformed().await.map(|()| true);
-            };
-            if let Types::Bound(types) = types {
-                statement.bind(types);
-            }
-            let only = parameter.filter(|_| statement.parameters == 1);
-            order = order.with(&kill, only.map(|id| u64::try_from(id).unwrap_or_default()));
-        }
-        if order.whom == Whom::User {
-            return Ok(false);
-        }
-        self.kill(order, len).await.map(|()| true)
+/// Runs a prepared KILL, whose only parameter may be the id. False if the primary must execute it instead.
+pub(super) async fn run_prepared(session: &mut Session, id: u32, request: Request) -> Result<bool, SessionEnd> {
+    let (packet, dialect) = (session.client.payload(request.len), session.state.dialect);
+    let Some(statement) = session.state.statements.get_mut(id) else {
+        return Ok(false);
+    };
+    let text = statement.text.clone();
+    let verdict = classify(&text, dialect);
+    let Class::Kill(kill) = verdict.class else {
+        return Ok(false);
+    };
+    let mut order = Order::of(&kill, &verdict, dialect, session.card.id);
+    if order.target == Target::QueryId {
+        return Ok(false);
     }
-
-    async fn kill_session(&mut self, id: u64, query: bool, soft: bool) -> Result<(), End> {
-        let card = u32::try_from(id).ok().and_then(|id| self.split.registry.find(id));
-        let Some(card) = card else {
-            let text = format!("Unknown thread id: {id}");
-            return self.send_error(NO_SUCH_THREAD.0, NO_SUCH_THREAD.1, &text).await;
+    if statement.parameters > 0 {
+        let types = execute_types(packet, statement.parameters);
+        let (Ok(types), Ok(parameter)) = (types, only_integer(packet, statement.types.as_deref())) else {
+            return session.send_malformed().await.map(|()| true);
         };
-        if card.id == self.card.id {
-            return self.kill_self(query).await;
+        if let Types::Bound(types) = types {
+            statement.bind(types);
         }
-        let backends = card.backends();
-        if backends.iter().all(Option::is_none) && card.snapshot().user != self.login.user {
-            let text = format!("You are not owner of thread {id}");
-            return self.send_error(NOT_OWNER.0, NOT_OWNER.1, &text).await;
-        }
-        let primary = self
-            .split
-            .fleet
-            .view()
-            .primary
-            .as_ref()
-            .map(|primary| primary.node().clone());
-        let mut refusal = None;
-        let _order = card.order();
-        for backend in backends.iter().flatten() {
-            let side = if primary.as_ref() == Some(&backend.node) {
-                Side::Primary
-            } else {
-                Side::Replica
-            };
-            let hardness = if soft { "SOFT" } else { "HARD" };
-            let what = if query { "QUERY" } else { "CONNECTION" };
-            let text = format!("KILL {hardness} {what} {}", backend.thread);
-            let has_it = || card.backends().iter().flatten().any(|now| now == backend);
-            if let Err(refused) = self.ask(side, &backend.node, &text, has_it).await {
-                refusal = Some(refused);
-            }
-        }
-        match refusal {
-            Some((code, text)) if code.0 != NO_SUCH_THREAD.0 => self.send_error(code.0, code.1, &text).await,
-            _ => {
-                card.kill(if query { Signal::Query } else { Signal::Connection });
-                self.send_ok().await
-            }
+        order.target = match (kill.target, parameter) {
+            (KillTarget::Expression(b"?"), Some(id)) => Target::Id(u64::try_from(id).unwrap_or_default()),
+            _ => Target::Unsupported,
+        };
+    }
+    run(session, order, request).await.map(|()| true)
+}
+
+/// Kills another session of this router, on its servers and wherever it waits.
+async fn kill_session(session: &mut Session, card: &Arc<SessionCard>, order: &Order) -> Result<(), Refusal> {
+    let _in_progress = card.order();
+    let threads = card.backends();
+    if threads.iter().all(Option::is_none) && card.snapshot().user != session.identity.login.user {
+        return kill_unattached(session, card, order).await;
+    }
+    for thread in threads.iter().flatten() {
+        let is_attached = || card.backends().iter().flatten().any(|now| now == thread);
+        match kill_thread(session, thread, order, is_attached).await {
+            Ok(()) | Err((NO_SUCH_THREAD, _)) => {}
+            Err(refusal) => return Err(refusal),
         }
     }
+    card.kill(order.signal());
+    Ok(())
+}
 
-    /// What a server answers who kills itself; its connections are closed with it.
-    async fn kill_self(&mut self, query: bool) -> Result<(), End> {
-        self.interrupted(if query { Signal::Query } else { Signal::Connection })
+/// No server can judge the KILL of another user's session that has no connection, so the router checks the privilege.
+async fn kill_unattached(session: &Session, card: &SessionCard, order: &Order) -> Result<(), Refusal> {
+    if !super::local::account(session).await.is_some_and(|it| it.kills_others) {
+        return Err((NOT_OWNER, String::new()));
+    }
+    card.kill(order.signal());
+    Ok(())
+}
+
+/// Uses the session's own connection to that node, or borrows one. Does nothing if the thread is no longer `due` by then.
+async fn kill_thread(
+    session: &mut Session,
+    thread: &Thread,
+    order: &Order,
+    due: impl Fn() -> bool + Sync,
+) -> Result<(), Refusal> {
+    let sql = order.statement(thread);
+    let Some(side) = side_of(session, &thread.node) else {
+        return query_server(session, &thread.node, sql.as_bytes(), &due)
             .await
+            .map(drop);
+    };
+    if !due() {
+        return Ok(());
     }
+    if let Ok(connection) = session.backends.connection(side) {
+        connection.state.restore(&session.state);
+        if let Ok(result) = connection.query(sql.as_bytes()).await {
+            return result.map(drop);
+        }
+    }
+    session.backends.lose(side, &mut session.state);
+    Err((UNKNOWN_ERROR, format!("{} was lost", thread.node)))
+}
 
-    /// Tells a client whose command waits for a server that somebody killed it. Nothing of the command was carried out, and
-    /// nothing will be.
-    pub(super) async fn interrupted(&mut self, kill: Signal) -> Result<(), End> {
-        match kill {
-            Signal::Query => {
-                let (code, sqlstate) = QUERY_INTERRUPTED;
-                self.send_error(code, sqlstate, "Query execution was interrupted").await
-            }
-            Signal::Connection => {
-                let (code, sqlstate) = CONNECTION_KILLED;
-                self.send_error(code, sqlstate, "Connection was killed").await?;
-                Err(End::Killed)
-            }
-        }
-    }
+fn side_of(session: &Session, node: &NodeId) -> Option<Side> {
+    let is_there = |side: &Side| session.backends.get(*side).is_some_and(|it| it.node() == node);
+    [Side::Primary, Side::Replica].into_iter().find(is_there)
+}
 
-    /// The id that an expression gives on the primary, where the session's variables are; none if the client was told why
-    /// not. What it reads there changes nothing.
-    async fn evaluate(&mut self, sql: &[u8]) -> Result<Option<u64>, End> {
-        let job = Job {
-            command: Command::Query,
-            len: 0,
-            whole: true,
-            needs: Needs::UNKNOWN,
-            wire: Wire::AsIs,
-        };
-        let decision = Self::towards(Side::Primary, "the expression of a KILL");
-        if self.attach(&decision, &job).await?.is_none() {
-            return Ok(None);
-        }
-        let Self { primary, state, .. } = self;
-        let Some(backend) = primary.as_deref_mut() else {
-            return Ok(None);
-        };
-        bring_up(backend, state);
-        match say(backend, sql).await {
-            Ok(Ok(outcome)) => {
-                let id = outcome.first.and_then(|first| first.number_or_zero());
-                Ok(Some(id.and_then(|id| u64::try_from(id).ok()).unwrap_or_default()))
-            }
-            Ok(Err((code, text))) => {
-                self.send_error(code.0, code.1, &text).await?;
-                Ok(None)
-            }
-            Err(_) => {
-                self.drop_backend(Side::Primary);
-                self.lost_between();
-                let (code, sqlstate) = QUERY_INTERRUPTED;
-                let text = "the primary was lost before it identified the target connection; nothing was killed";
-                self.send_error(code, sqlstate, text).await?;
-                Ok(None)
-            }
-        }
+/// Evaluates the id on the primary, which has the session's variables. None if the client has received an error.
+async fn evaluate(session: &mut Session, sql: &[u8]) -> Result<Option<u64>, SessionEnd> {
+    if !session.attach_primary(true).await? {
+        return Ok(None);
     }
-
-    /// Tells a node something, as the session's user, on a connection of its own, which may have to be waited for. Nothing if by then
-    /// it is no longer `due`.
-    async fn ask(&mut self, side: Side, node: &NodeId, text: &str, due: impl Fn() -> bool) -> Result<(), Refusal> {
-        let server = {
-            let view = self.split.fleet.view();
-            view.server(node).cloned().map(|server| (server, view.epoch))
-        };
-        let Some((server, epoch)) = server else {
-            return Err((NO_SUCH_THREAD, format!("{node} is not in the route table")));
-        };
-        let access = match side {
-            Side::Primary => Access::Write,
-            Side::Replica => Access::Read,
-        };
-        let connected = self.connect(&server, epoch, access).await;
-        let mut backend = Box::new(connected.map_err(|error| (UNKNOWN_ERROR, error.to_string()))?);
-        if !due() {
-            backend.give_back(&self.split.pool);
-            return Ok(());
+    let Ok(connection) = session.backends.connection(Side::Primary) else {
+        return Ok(Some(0));
+    };
+    connection.state.restore(&session.state);
+    let (code, text) = match connection.query(sql).await {
+        Ok(Ok(outcome)) => return Ok(Some(outcome.first.and_then(|it| it.unsigned()).unwrap_or_default())),
+        Ok(Err(refusal)) => refusal,
+        Err(_) => {
+            session.backends.lose(Side::Primary, &mut session.state);
+            let text = "the primary was lost before it identified the target connection; nothing was killed";
+            (QUERY_INTERRUPTED, text.to_owned())
         }
-        bring_up(&mut backend, &self.state);
-        let said = say(&mut backend, text.as_bytes()).await;
-        let answer = said.map_err(|_| (UNKNOWN_ERROR, format!("{node} was lost")))?;
-        backend.give_back(&self.split.pool);
-        answer.map(drop)
-    }
+    };
+    session.client.send_error(code, &text).await?;
+    Ok(None)
 }

@@ -1,188 +1,214 @@
-//! What the router answers itself: `EXPLAIN ROUTE`, `SHOW QUORATE …`, its own connection id.
+//! Statements whose reply the router makes: its own tables, the merged process list, and saved diagnostics.
 
-use bytes::BytesMut;
+use std::sync::Arc;
+use std::time::Duration;
 
-use super::reader::choice;
-use super::session::{End, Session};
-use crate::core::fleet_metrics::OnPrimary;
-use crate::mysql::fleet::choose::{Choice, findings};
-use crate::mysql::fleet::show;
-use crate::mysql::session::route::{Side, decide};
+use futures_util::future::join_all;
+use quorate_model::NodeId;
+use tokio::time::timeout;
+
+use super::explain::explain;
+use super::session::Session;
+use crate::core::route::Access;
+use crate::mysql::auth::account::Account;
+use crate::mysql::auth::rows::ResultSet;
+use crate::mysql::backend::connector::Target;
+use crate::mysql::backend::internal::Refusal;
+use crate::mysql::exchange::error::SessionEnd;
+use crate::mysql::fleet::processlist::{Listing, Viewer, merge};
+use crate::mysql::fleet::show::{self, Shown};
+use crate::mysql::session::diagnostics::Diagnostics;
+use crate::mysql::session::pins::Pin;
+use crate::mysql::session::route::Side;
 use crate::mysql::sql::classify::classify;
+use crate::mysql::sql::diagnostics::{self, DiagnosticsQuery};
 use crate::mysql::sql::verdict::{Class, ShowQuorate};
-use crate::mysql::stats;
-use crate::mysql::wire::write::{TextResult, Values};
+use crate::mysql::stats::table::Table;
+use crate::mysql::wire::codes::{NO_SUCH_THREAD, QUERY_INTERRUPTED, UNKNOWN_ERROR};
+use crate::mysql::wire::write::Values;
 
-/// A result set of text.
-struct Table {
-    columns: Vec<&'static str>,
-    rows: Vec<Vec<String>>,
+/// A replica that takes longer is left out of the process list.
+const REPLICA_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Answers `EXPLAIN ROUTE`, `SHOW QUORATE` or `SELECT CONNECTION_ID()`.
+pub(super) async fn answer(session: &mut Session, len: usize) -> Result<(), SessionEnd> {
+    let text = session.client.body(len).to_vec();
+    let (columns, rows) = match classify(&text, session.state.dialect).class {
+        Class::ExplainRoute(statement) => explain(&session.reads(), statement),
+        Class::ShowQuorate(what) => {
+            let only = visible_user(session).await;
+            show(session, what, only)
+        }
+        Class::ConnectionId { column } => {
+            return send_number(session, &String::from_utf8_lossy(column), u64::from(session.card.id)).await;
+        }
+        _ => return Ok(()),
+    };
+    let sent = session
+        .client
+        .send_table((&columns, Values::Strings), &rows, session.state.status);
+    Ok(sent.await?)
 }
 
-fn shown(table: stats::table::Table) -> show::Shown {
-    (table.columns.to_vec(), table.rows)
+/// Sends one row with one number.
+pub(super) async fn send_number(session: &mut Session, column: &str, number: u64) -> Result<(), SessionEnd> {
+    let (columns, rows) = ([column], [vec![number.to_string()]]);
+    let sent = session
+        .client
+        .send_table((&columns, Values::Numbers), &rows, session.state.status);
+    Ok(sent.await?)
 }
 
-impl Session {
-    /// Answers a statement that no server sees.
-    pub(super) async fn local(&mut self, len: usize) -> Result<(), End> {
-        let text = self.payload(len).to_vec();
-        let table = match classify(&text, self.state.dialect).class {
-            Class::ExplainRoute(statement) => self.explain(statement),
-            Class::ShowQuorate(what) => {
-                let only = (!self.sees_all().await).then_some(&*self.login.user);
-                self.show(what, only)
-            }
-            Class::ConnectionId { column } => {
-                let column = String::from_utf8_lossy(column).into_owned();
-                return self.answer_number(&column, u64::from(self.card.id)).await;
-            }
-            _ => return Ok(()),
-        };
-        self.answer(&table.columns, &table.rows, Values::Strings).await
-    }
-
-    /// One row with one number.
-    pub(super) async fn answer_number(&mut self, column: &str, number: u64) -> Result<(), End> {
-        self.answer(&[column], &[vec![number.to_string()]], Values::Numbers)
-            .await
-    }
-
-    async fn answer(&mut self, columns: &[&str], rows: &[Vec<String>], values: Values) -> Result<(), End> {
-        let mut out = BytesMut::new();
-        let mut result = TextResult::begin(&mut out, self.wire_dialect, 1, self.state.status, columns, values);
-        for row in rows {
-            let values: Vec<_> = row.iter().map(|value| Some(&**value)).collect();
-            result.row(&values);
+/// Answers a question about the previous statement from its saved diagnostics. False if a server must answer.
+pub(super) async fn saved_diagnostics(session: &mut Session, len: usize) -> Result<bool, SessionEnd> {
+    let (text, status) = (session.client.body(len).to_vec(), session.state.status);
+    let Diagnostics::Saved(saved) = &session.state.diagnostics else {
+        return Ok(false);
+    };
+    match diagnostics::parse(&text, session.state.dialect) {
+        Some(DiagnosticsQuery::Conditions {
+            only_errors,
+            offset,
+            limit,
+        }) => match saved.conditions(only_errors, offset, limit) {
+            Some(rows) => session.client.send_rows(&rows, status).await?,
+            None => return Ok(false),
+        },
+        Some(DiagnosticsQuery::Counter(counter, column)) => {
+            let value = String::from_utf8_lossy(&saved.counter(counter).unwrap_or_default()).into_owned();
+            let (column, rows) = (String::from_utf8_lossy(column), [vec![value]]);
+            let columns = [&*column];
+            let header = (&columns[..], Values::SignedNumbers);
+            session.client.send_table(header, &rows, status).await?;
         }
-        result.end();
-        self.client.send(&out).await.map_err(|error| End::Client(Some(error)))
+        None => return Ok(false),
     }
+    Ok(true)
+}
 
-    /// Whether the account has the privilege to see other users' sessions.
-    async fn sees_all(&self) -> bool {
-        let front = &self.split.front;
-        let known = front.accounts.any(front.patience()).await.ok();
-        known.is_some_and(|accounts| {
-            let account = accounts.find(&self.login.user, &self.peer.origin);
-            account.is_some_and(|account| account.sees_processes)
-        })
+/// Runs `sql`, a `SHOW PROCESSLIST`, on every server, and sends one list.
+pub(super) async fn processlist(session: &mut Session, sql: &[u8]) -> Result<(), SessionEnd> {
+    if !session.attach_primary(false).await? {
+        return Ok(());
     }
-
-    fn show(&self, what: ShowQuorate, only: Option<&str>) -> Table {
-        let split = &self.split;
-        let now = split.clock.now();
-        let (columns, rows) = match what {
-            ShowQuorate::Status => {
-                let router = split.visitor.router.as_str();
-                show::status(
-                    &split.fleet,
-                    &split.registry,
-                    &split.pool,
-                    router,
-                    &split.live().reads,
-                    now,
-                )
-            }
-            ShowQuorate::Routes => show::routes(&split.fleet, |node| split.pool.dials(node), &split.live().reads, now),
-            ShowQuorate::Sessions => show::sessions(&split.registry, only, now),
-            ShowQuorate::Digests => shown(split.digests.table(|number| split.numbered(number))),
-            ShowQuorate::Slow => shown(split.slow.table()),
-            ShowQuorate::Token => {
-                let gtid = format!("0-1-{}", self.state.token);
-                (
-                    vec!["token", "causal_reads"],
-                    vec![vec![gtid, self.state.causal.name().to_owned()]],
-                )
-            }
-            ShowQuorate::Pins => {
-                let row = |(pin, cause): (crate::mysql::session::pins::Pin, &str)| {
-                    let held = if pin.holds_reads() {
-                        "everything"
-                    } else {
-                        "its connection to the primary"
-                    };
-                    vec![pin.name().to_owned(), cause.to_owned(), held.to_owned()]
-                };
-                (
-                    vec!["pin", "statement", "holds"],
-                    self.state.pins.causes().map(row).collect(),
-                )
-            }
-        };
-        Table { columns, rows }
-    }
-
-    /// Where a statement would go now, and why each server is or is not fit for it.
-    fn explain(&self, statement: &[u8]) -> Table {
-        let verdict = classify(statement, self.state.dialect);
-        let needs = self.needs(statement, &verdict);
-        let decision = decide(&needs, &self.standing());
-        let live = self.split.live();
-        let view = self.split.fleet.view();
-        let ask = self.question(&needs, &live, 0);
-        let choice = match decision.side {
-            Side::Primary => None,
-            Side::Replica => Some(match self.stays_on_replica(&decision, &needs) {
-                Some(backend) => Choice::Replica {
-                    server: backend.server.clone(),
-                    covers: true,
-                },
-                None => choice(&view, &ask, self.wanted(&decision, &needs)),
-            }),
-        };
-        let mut rows: Vec<Vec<String>> = Vec::new();
-        let mut row = |item: &str, value: String| rows.push(vec![item.to_owned(), value]);
-        row("class", verdict.class.name().to_owned());
-        row("reason", decision.why.to_owned());
-        let facts: Vec<_> = verdict.facts.names().collect();
-        if !facts.is_empty() {
-            row("facts", facts.join(", "));
+    let replicas = query_replicas(session, sql).await;
+    let mut primary = Err((
+        QUERY_INTERRUPTED,
+        "the primary was lost; repeat the statement".to_owned(),
+    ));
+    if let Some(backend) = session.backends.get_mut(Side::Primary) {
+        let node = backend.node().clone();
+        backend.connection.state.restore(&session.state);
+        match backend.connection.rows(sql).await {
+            Ok(result) => primary = result.map(|result| Listing { node, result }),
+            Err(_) => session.backends.lose(Side::Primary, &mut session.state),
         }
-        if let Some(refused) = verdict.hint.and_then(|hint| hint.refused) {
-            row("hint", refused.to_owned());
+    }
+    let primary = match primary {
+        Ok(primary) => primary,
+        Err((code, text)) => return Ok(session.client.send_error(code, &text).await?),
+    };
+    let viewer = Viewer {
+        only_user: visible_user(session).await,
+        now: session.split.clock.now(),
+    };
+    let sessions = session.split.registry.snapshot();
+    let merged = merge(primary, replicas, &sessions, &session.split.fleet.view().nodes, &viewer);
+    Ok(session.client.send_rows(&merged, session.state.status).await?)
+}
+
+/// Runs a statement on every replica, and returns the results of those that answer in time.
+pub(super) async fn query_replicas(session: &Session, sql: &[u8]) -> Vec<Listing> {
+    let view = Arc::clone(&session.split.fleet.view());
+    let queries = view.replicas.iter().map(|server| async move {
+        let node = server.node().clone();
+        let answered = timeout(REPLICA_TIMEOUT, query_server(session, &node, sql, &|| true)).await;
+        let (mut result, thread) = answered.ok()?.ok()?;
+        // The borrowed connection lists itself.
+        let own = thread.to_string();
+        let is_own = |id: &Option<bytes::Bytes>| id.as_deref() == Some(own.as_bytes());
+        result.rows.retain(|row| !row.first().is_some_and(is_own));
+        Some(Listing { node, result })
+    });
+    join_all(queries).await.into_iter().flatten().collect()
+}
+
+/// Runs a statement as the session's user on a borrowed connection, unless it is no longer `due` by then. Also returns that
+/// connection's thread id.
+pub(super) async fn query_server(
+    session: &Session,
+    node: &NodeId,
+    sql: &[u8],
+    due: &(dyn Fn() -> bool + Sync),
+) -> Result<(ResultSet, u32), Refusal> {
+    let (connector, view) = (&session.split.connector, Arc::clone(&session.split.fleet.view()));
+    let Some(server) = view.server(node) else {
+        return Err((NO_SUCH_THREAD, format!("{node} is not in the route table")));
+    };
+    let is_primary = view.primary.as_ref().is_some_and(|primary| primary.node() == node);
+    let target = Target {
+        server,
+        epoch: view.epoch,
+        access: if is_primary { Access::Write } else { Access::Read },
+        database: session.state.database.as_deref(),
+    };
+    let connected = connector.connect(&session.identity, target).await;
+    let mut backend = Box::new(connected.map_err(|error| (UNKNOWN_ERROR, error.to_string()))?);
+    let mut result = ResultSet::default();
+    if due() {
+        backend.connection.state.restore(&session.state);
+        let answered = backend.connection.rows(sql).await;
+        result = answered.map_err(|_| (UNKNOWN_ERROR, format!("{node} was lost")))??;
+    }
+    let thread = backend.thread();
+    if backend.connection.is_at_rest() {
+        connector.release(backend);
+    }
+    Ok((result, thread))
+}
+
+/// The session's account, as the router last read it.
+pub(super) async fn account(session: &Session) -> Option<Arc<Account>> {
+    let front = &session.split.front;
+    let accounts = front.accounts.any(front.patience()).await.ok()?;
+    accounts
+        .find(&session.identity.login.user, &session.peer.origin)
+        .cloned()
+}
+
+/// The only user whose sessions this one may see; none with the PROCESS privilege.
+async fn visible_user(session: &Session) -> Option<&str> {
+    let sees_all = account(session).await.is_some_and(|account| account.sees_processes);
+    (!sees_all).then_some(&session.identity.login.user)
+}
+
+fn show(session: &Session, what: ShowQuorate, only: Option<&str>) -> Shown {
+    let (split, state) = (&session.split, &session.state);
+    let (pool, live, now) = (&split.connector.pool, split.live(), split.clock.now());
+    let shown = |table: Table| (table.columns.to_vec(), table.rows);
+    match what {
+        ShowQuorate::Status => show::status(&split.fleet, &split.registry, pool, split.name(), &live.reads, now),
+        ShowQuorate::Routes => show::routes(&split.fleet, |node| pool.dials(node), &live.reads, now),
+        ShowQuorate::Sessions => show::sessions(&split.registry, only, now),
+        ShowQuorate::Digests => shown(split.digests.table(|number| split.connector.node_name(number))),
+        ShowQuorate::Slow => shown(split.slow.table()),
+        ShowQuorate::Token => {
+            let row = vec![format!("0-1-{}", state.token), state.causal.name().to_owned()];
+            (vec!["token", "causal_reads"], vec![row])
         }
-        let preferred = self.prefers_primary(&needs);
-        let preferred =
-            preferred.filter(|_| view.primary.is_some() && self.stays_on_replica(&decision, &needs).is_none());
-        let target = match &choice {
-            Some(Choice::Replica { .. }) if preferred == Some(OnPrimary::Light) => {
-                "primary, since that is faster than waiting for a replica (`reads.light_ms`)".to_owned()
-            }
-            Some(Choice::Replica { .. }) if preferred.is_some() => {
-                "primary, since the isolation level is below REPEATABLE READ".to_owned()
-            }
-            Some(Choice::Replica { server, covers }) => {
-                let wait = if *covers {
-                    ""
+        ShowQuorate::Pins => {
+            let row = |(pin, cause): (Pin, &str)| {
+                let held = if pin.holds_reads() {
+                    "everything"
                 } else {
-                    ", after a wait for the session's position"
+                    "its connection to the primary"
                 };
-                format!("replica {}{wait}", server.node())
-            }
-            Some(Choice::Primary(because)) => format!("primary, since {}", because.text()),
-            Some(Choice::Nobody) if self.only_replicas(&needs) => {
-                "held until a replica is fit, since `reads.primary` is `never`".to_owned()
-            }
-            Some(Choice::Nobody) | None => "primary".to_owned(),
-        };
-        let primary = view.primary.as_ref().map_or_else(
-            || "none is open: statements are held".to_owned(),
-            |primary| primary.node().to_string(),
-        );
-        row("target", target);
-        row("primary", primary);
-        row("epoch", view.epoch.to_string());
-        row(
-            "causal reads",
-            format!("{}, must see 0-1-{}", self.state.causal.name(), ask.token),
-        );
-        for finding in findings(&view, &ask) {
-            row(&format!("replica {}", finding.node), finding.to_string());
-        }
-        Table {
-            columns: vec!["item", "value"],
-            rows,
+                vec![pin.name().to_owned(), cause.to_owned(), held.to_owned()]
+            };
+            (
+                vec!["pin", "statement", "holds"],
+                state.pins.causes().map(row).collect(),
+            )
         }
     }
 }

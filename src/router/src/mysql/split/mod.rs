@@ -1,49 +1,32 @@
-//! The split: one address for reading and writing. A session looks like one server; behind it are two connections.
+//! The read/write listener. A session looks like one server, and uses up to two backend connections.
 //!
 //! ```text
-//!   client ─► serve: greet, log in ─► session: next command ─┐
-//!                                                            ▼
-//!        query │ prepared │ special ─► job ─► run: attach a server ─► exchange: send, pass the reply on ─► learn
-//!                                                            ▲                     │
-//!                                                            └─ lost: hold, resolve, repeat, replay ◄──── server lost
+//!   serve ─► login ─► session: next command ─► commands, prepared ─► dispatch ─► attach, reads
+//!                        │                      kill, local               │         ▲
+//!                        ▼                                                ▼         └─ failover: hold, look up, replay
+//!                     release                                 exchange ─► update ─► follow_up
 //! ```
-//! Decisions are in `session/` and `recover/plan.rs`, without IO; here are the tasks and sockets around them.
+//! This module only coordinates. State and decisions are in `session/`, connections in `backend/`, and the protocol in `exchange/`.
 
-mod asked;
 mod attach;
-mod backend;
-mod client;
-mod codes;
-mod compose;
+mod commands;
 mod consistent_read;
-mod ended;
-mod exchange;
-mod hold;
-mod job;
+mod dispatch;
+mod explain;
+mod failover;
+mod follow_up;
 mod kill;
-mod last_id;
-mod learn;
 mod local;
-mod lost;
-mod no_backend;
+mod login;
 mod outcome;
 mod prepared;
 mod primary;
-mod query;
-mod reader;
-mod reading;
+mod reads;
+mod release;
 mod replay;
-mod rights;
-mod run;
 mod serve;
 mod session;
-mod settings;
-mod setup;
 mod shared;
-mod special;
 pub(crate) mod start;
-mod stop;
-mod tracking;
-mod unseen;
 
 pub(crate) use self::shared::Split;

@@ -1,120 +1,98 @@
-//! Asks what became of a statement whose server was lost, and gets the session its next primary meanwhile: who must send it
-//! again does so in the moment of the verdict, instead of joining the queue for connections then. Who is killed meanwhile ends
-//! without an answer: what became of the statement is not known yet, and it is not sent again. A statement alone cannot be
-//! interrupted any more.
+//! Looks up an interrupted write in the binlog, and meanwhile connects to the next primary, so that a retry need not queue for a
+//! connection. A session that is killed meanwhile ends without a reply, because the outcome is unknown; `KILL QUERY` has no effect.
 
 use std::pin::{Pin, pin};
 
 use quorate_model::Epoch;
 
-use super::backend::Backend;
-use super::ended::{ended, idle};
-use super::lost::Sent;
-use super::run::gone;
-use super::session::{End, Session};
+use super::session::Session;
 use crate::core::hold::Ticket;
+use crate::mysql::backend::pooled::Backend;
+use crate::mysql::exchange::error::SessionEnd;
 use crate::mysql::fleet::registry::Kill;
 use crate::mysql::recover::plan::{Action, Next, Then, after};
 use crate::mysql::recover::verdict::Question;
 use crate::mysql::session::route::Side;
 
-/// What came of looking for the next primary.
-enum Sought {
-    Found(Box<Backend>),
-    /// Another look is due: there is a verdict, or a connection of an ended epoch is to be closed first.
-    Again,
-    /// It lets nobody in, or there is none for too long: whoever needs it says so.
-    Nothing,
+/// The result of an attempt to connect.
+enum Attempt {
+    Connected(Box<Backend>),
+    /// The lookup has finished, or a connection of an ended epoch must be closed first.
+    Interrupted,
+    /// The login was refused or took too long. The retry reports that.
+    Failed,
 }
 
-impl Session {
-    /// Asks the binlog of the present primary, or of the one that comes.
-    pub(super) async fn resolve(&mut self, then: Then, sent: Sent) -> Result<Next, End> {
-        let question = Question {
-            key: self.state.key,
-            after: sent.seen,
-            subject: then.subject,
-            target: sent.target,
-            epoch: sent.epoch,
-            thread: sent.thread,
-        };
-        let split = self.split.clone();
-        let mut asked = pin!(async { after(then, split.resolver.ask(question).await) });
-        // A session with a pin ends here and needs no other server. Who finds no place to wait in seeks one afterwards.
-        let mut ticket = if self.state.pins.vital().is_none() {
-            split.hold.enter()
-        } else {
-            None
-        };
-        let mut next = None;
-        loop {
-            self.leave_ended();
-            let ready = |next: &Next| self.primary.is_some() || ticket.is_none() || !wants_server(next);
-            if let Some(next) = next.take_if(|next| ready(next)) {
-                return Ok(next);
-            }
-            if let Some(place) = ticket.as_ref().filter(|_| self.primary.is_none()) {
-                match self
-                    .seek_meanwhile(place, sent.epoch, asked.as_mut(), &mut next)
-                    .await?
-                {
-                    Sought::Found(backend) => self.install(Side::Primary, *backend),
-                    Sought::Again => {}
-                    Sought::Nothing => ticket = None,
-                }
-                continue;
-            }
-            let Self {
-                primary, replica, card, ..
-            } = self;
-            tokio::select! {
-                biased;
-                () = split.stopped.cancelled() => return Err(End::Stopped),
-                Kill::Connection = card.killed() => return Err(End::Killed),
-                decided = &mut asked => next = Some(decided),
-                _lost = gone(primary.as_deref_mut()) => self.drop_backend(Side::Primary),
-                () = ended(idle(replica.as_deref())) => {}
-            }
+/// Returns what to do next.
+pub(super) async fn look_up(session: &mut Session, then: Then, question: Question) -> Result<Next, SessionEnd> {
+    let (split, epoch) = (session.split.clone(), question.epoch);
+    let mut lookup = pin!(async { after(then, split.resolver.ask(question).await) });
+    // A pinned session ends here and needs no other server.
+    let mut ticket = session
+        .state
+        .pins
+        .vital()
+        .is_none()
+        .then(|| split.hold.enter())
+        .flatten();
+    let mut next = None;
+    loop {
+        session.backends.close_ended_replica(&mut session.state);
+        let connecting = ticket.as_ref().filter(|_| !session.backends.has(Side::Primary));
+        if let Some(next) = next.take_if(|next| connecting.is_none() || !needs_server(next)) {
+            return Ok(next);
         }
-    }
-
-    /// Seeks the next primary, also past the verdict if that needs one. While the epoch in which the server was lost lasts, it
-    /// is not asked for another connection before the verdict: it is dying, or the place is better used by others.
-    async fn seek_meanwhile(
-        &self,
-        place: &Ticket,
-        epoch: Epoch,
-        mut asked: Pin<&mut impl Future<Output = Next>>,
-        next: &mut Option<Next>,
-    ) -> Result<Sought, End> {
-        let mut trouble = None;
-        let fleet = &self.split.fleet;
-        let is_due = next.is_some();
-        let mut seek = pin!(async {
-            if !is_due {
-                fleet.past(epoch).await;
+        if let Some(held) = connecting {
+            match connect(session, held, epoch, lookup.as_mut(), &mut next).await? {
+                Attempt::Connected(backend) => session.backends.attach(*backend, &mut session.identity),
+                Attempt::Interrupted => {}
+                Attempt::Failed => ticket = None,
             }
-            self.seek_primary(&mut trouble).await
-        });
-        loop {
-            tokio::select! {
-                biased;
-                () = self.split.stopped.cancelled() => return Err(End::Stopped),
-                Kill::Connection = self.card.killed() => return Err(End::Killed),
-                decided = &mut asked, if next.is_none() => {
-                    if !wants_server(next.insert(decided)) || fleet.view().epoch <= epoch {
-                        return Ok(Sought::Again);
-                    }
-                }
-                found = &mut seek => return Ok(found.map_or(Sought::Nothing, |backend| Sought::Found(Box::new(backend)))),
-                () = ended(idle(self.replica.as_deref())) => return Ok(Sought::Again),
-                () = place.expired() => return Ok(Sought::Nothing),
-            }
+            continue;
+        }
+        tokio::select! {
+            biased;
+            () = split.stopped.cancelled() => return Err(SessionEnd::Stopped),
+            Kill::Connection = session.card.killed() => return Err(SessionEnd::Killed),
+            decided = &mut lookup => next = Some(decided),
+            side = session.backends.unusable() => session.backends.close(side, &mut session.state),
         }
     }
 }
 
-/// Whether the session's next step is on a server.
-const fn wants_server(next: &Next) -> bool {
+/// Before the lookup has finished, the primary of the interrupted `epoch` is not dialled: it is probably failing.
+async fn connect(
+    session: &Session,
+    ticket: &Ticket,
+    epoch: Epoch,
+    mut lookup: Pin<&mut impl Future<Output = Next>>,
+    next: &mut Option<Next>,
+) -> Result<Attempt, SessionEnd> {
+    let (split, is_decided) = (&session.split, next.is_some());
+    let mut connecting = pin!(async {
+        if !is_decided {
+            split.fleet.past(epoch).await;
+        }
+        let database = session.state.database.as_deref();
+        split.connect_primary(&session.identity, database, &mut None).await
+    });
+    loop {
+        tokio::select! {
+            biased;
+            () = split.stopped.cancelled() => return Err(SessionEnd::Stopped),
+            Kill::Connection = session.card.killed() => return Err(SessionEnd::Killed),
+            decided = &mut lookup, if next.is_none() => {
+                if !needs_server(next.insert(decided)) || split.fleet.view().epoch <= epoch {
+                    return Ok(Attempt::Interrupted);
+                }
+            }
+            result = &mut connecting => return Ok(result.map_or(Attempt::Failed, |it| Attempt::Connected(Box::new(it)))),
+            () = session.backends.replica_epoch_ended() => return Ok(Attempt::Interrupted),
+            () = ticket.expired() => return Ok(Attempt::Failed),
+        }
+    }
+}
+
+const fn needs_server(next: &Next) -> bool {
     matches!(next, Next::Do(Action::Reattach | Action::Repeat | Action::Replay))
 }

@@ -1,360 +1,243 @@
-//! Prepared statements: the client has the router's ids, each server its own.
+//! The commands of the binary protocol. The client has the router's statement ids, and each server its own.
 
 use bytes::Bytes;
 
-use super::codes::{MALFORMED_PACKET, NO_OPEN_CURSOR, TOO_MANY_STATEMENTS, UNKNOWN_ERROR};
-use super::compose::UNKNOWN_STATEMENT;
-use super::job::{Job, Wire};
-use super::session::{End, Session};
-use crate::mysql::recover::failure::Failure;
-use crate::mysql::recover::marker::MARKED_BYTES_MAX;
+use super::kill;
+use super::session::Session;
+use crate::mysql::exchange::encode::prepare;
+use crate::mysql::exchange::error::SessionEnd;
 use crate::mysql::session::holdings::Hold;
+use crate::mysql::session::interrupted::CURSOR_LOST;
 use crate::mysql::session::needs::{Effect, Needs, Place, Wish};
 use crate::mysql::session::pins::Pin;
+use crate::mysql::session::request::{Encoding, Request};
 use crate::mysql::session::route::Side;
 use crate::mysql::session::statements::{Context, OnServer, Statement, columns};
+use crate::mysql::session::transaction_log::{record_long_data, retain_closed};
 use crate::mysql::sql::classify::classify;
+use crate::mysql::wire::codes::{NO_OPEN_CURSOR, TOO_MANY_STATEMENTS, UNKNOWN_ERROR, UNKNOWN_STATEMENT};
 use crate::mysql::wire::command::Command;
 use crate::mysql::wire::ok::Status;
 use crate::mysql::wire::packet::HEADER_BYTES;
-use crate::mysql::wire::reply::{End as ReplyEnd, Outcome};
+use crate::mysql::wire::reply::{End, Outcome};
 use crate::mysql::wire::statement::{Execute, statement_id};
-use crate::mysql::wire::write::{OkFields, put_ok};
 
-/// Of a read outside a transaction, on a replica.
-pub(super) const CURSOR_LOST: Failure = Failure::Interrupted {
-    why: "the cursor was lost with its server",
-};
-/// Closed statements are told to a server with its next command, but not more bytes than this at once.
+/// COM_STMT_CLOSE is sent with the next command, or once this many bytes are queued.
 const CLOSES_BYTES_MAX: usize = 4096;
 
 impl Session {
-    /// Any command about prepared statements.
-    pub(super) async fn prepared(&mut self, command: Command, len: usize, whole: bool) -> Result<(), End> {
-        match command {
-            Command::StmtPrepare => self.prepare(len, whole).await,
-            Command::StmtClose => self.close_statement(len).await,
-            Command::StmtReset => self.reset_statement(len, whole).await,
-            Command::StmtLongData => self.long_data(len, whole).await,
-            _ => Ok(()),
+    pub(super) async fn prepare(&mut self, mut request: Request) -> Result<(), SessionEnd> {
+        if let Err(full) = self.state.statements.room(request.len) {
+            return Ok(self.client.send_error(TOO_MANY_STATEMENTS, &full.to_string()).await?);
         }
-    }
-
-    async fn prepare(&mut self, len: usize, whole: bool) -> Result<(), End> {
-        if let Err(full) = self.state.statements.room(len) {
-            return self
-                .send_error(TOO_MANY_STATEMENTS.0, TOO_MANY_STATEMENTS.1, &full.to_string())
-                .await;
-        }
-        if !whole {
+        if !request.whole {
             let text = "a statement of more than 1 MiB cannot be prepared through the router; send it as text";
-            self.send_error(UNKNOWN_ERROR.0, UNKNOWN_ERROR.1, text).await?;
-            return Err(End::Told(text.to_owned()));
+            return self.abort_stream(text).await;
         }
-        let text = Bytes::copy_from_slice(self.payload(len));
+        let text = Bytes::copy_from_slice(self.client.body(request.len));
         let needs = Needs::of(&text, &classify(&text, self.state.dialect));
-        let own = self.state.statements.reserve();
-        self.state.reserved = own;
-        let place = self
-            .state
-            .belongs(&needs, &text)
-            .map_or(needs.place, |(place, _)| place);
-        // Preparing is a read of the catalogue, whatever the statement does.
-        let job = Job {
-            command: Command::StmtPrepare,
-            len,
-            whole,
-            needs: Needs {
-                effect: Effect::Read,
-                place,
-                pin: None,
-                hold: Hold::None,
-                ..needs
-            },
-            wire: if needs.is_marked() && len < MARKED_BYTES_MAX {
-                Wire::Marked
-            } else {
-                Wire::AsIs
-            },
+        let id = self.state.statements.reserve();
+        self.state.reserved = id;
+        request.encoding = request.text_encoding(&needs);
+        // Preparing only reads the catalogue, whatever the statement does.
+        request.needs = Needs {
+            effect: Effect::Read,
+            place: self.state.required_place(&needs, &text).map_or(needs.place, |it| it.0),
+            pin: None,
+            hold: Hold::None,
+            ..needs
         };
-        let Some((side, outcome)) = self.carry_out(&job).await? else {
+        let Some((side, outcome)) = self.dispatch(&request).await? else {
             return Ok(());
         };
-        if let (ReplyEnd::Ok, Some(prepared)) = (outcome.end, outcome.prepared) {
-            let known = OnServer::new(prepared.id, outcome.definitions, None);
-            let columns = known.columns;
-            if let Some(backend) = self.backend(side) {
-                backend.statements.insert(own, known);
-            }
-            let context = Context::of(self.state.database.as_deref(), &self.state.journal);
-            let statement = Statement {
-                text,
-                context: self.state.statements.share(context),
-                needs,
-                parameters: prepared.params,
-                types: None,
-                types_version: 0,
-                columns,
-                held: false,
-                cut_off: false,
-            };
-            self.state.statements.insert(own, statement);
+        let (End::Ok, Some(prepared)) = (outcome.end, outcome.prepared) else {
+            return Ok(());
+        };
+        let known = OnServer::new(prepared.id, outcome.definitions, None);
+        let context = Context::of(self.state.database.as_deref(), &self.state.journal);
+        let statement = Statement {
+            text,
+            context: self.state.statements.share(context),
+            needs,
+            parameters: prepared.params,
+            types: None,
+            types_version: 0,
+            columns: known.columns,
+            held: false,
+            cut_off: false,
+        };
+        self.state.statements.insert(id, statement);
+        if let Ok(connection) = self.backends.connection(side) {
+            connection.state.statements.insert(id, known);
         }
         Ok(())
     }
 
-    /// Executes, fetches from a cursor, or executes in bulk.
-    pub(super) async fn execute(&mut self, command: Command, len: usize, whole: bool) -> Result<(), End> {
-        let packet = self.client.inbound.get(HEADER_BYTES..len).unwrap_or_default();
-        let (Ok(own), Ok(_)) = (statement_id(packet), Execute::parse(packet)) else {
-            return self.malformed().await;
+    /// Executes a statement, also in bulk, or fetches from its cursor.
+    pub(super) async fn execute(&mut self, mut request: Request) -> Result<(), SessionEnd> {
+        let is_valid = Execute::parse(self.client.payload(request.len)).is_ok();
+        let Some(id) = self.statement_id(&request).filter(|_| is_valid) else {
+            return self.send_malformed().await;
         };
-        let own = self.state.statements.resolve(own);
-        let Some(statement) = self.state.statements.get(own) else {
-            return self.unknown_statement(own, command).await;
+        let Some(statement) = self.state.statements.get(id) else {
+            return self.send_unknown_statement(id, request.command).await;
         };
-        if command == Command::StmtFetch && statement.cut_off {
-            return self.tell(&CURSOR_LOST, 1).await;
+        if request.command == Command::StmtFetch && statement.cut_off {
+            return self.send_failure(&CURSOR_LOST).await;
         }
-        if command == Command::StmtFetch && !statement.held {
-            // In the server's words, which would have the server's id in them.
-            let text = format!("The statement ({own}) has no open cursor");
-            return self.send_error(NO_OPEN_CURSOR.0, NO_OPEN_CURSOR.1, &text).await;
+        if request.command == Command::StmtFetch && !statement.held {
+            // The server's own message would contain its own id.
+            let text = format!("The statement ({id}) has no open cursor");
+            return Ok(self.client.send_error(NO_OPEN_CURSOR, &text).await?);
         }
         let mut needs = statement.needs;
-        if let Some((place, _)) = self.state.belongs(&needs, &statement.text) {
+        if let Some((place, _)) = self.state.required_place(&needs, &statement.text) {
             needs.place = place;
         }
-        if self.state.unmarked {
-            needs = needs.unmarked();
-        }
-        if self.state.held.is_some() && statement.held {
+        if self.state.cursor.is_some() && statement.held {
             needs.place = Place::WhereLast;
         }
-        if needs.kills && command == Command::StmtExecute && whole && Box::pin(self.kill_prepared(own, len)).await? {
+        request.needs = if self.state.unmarked { needs.unmarked() } else { needs };
+        request.encoding = Encoding::Statement(id);
+        let is_kill = needs.kills && request.command == Command::StmtExecute && request.whole;
+        if is_kill && Box::pin(kill::run_prepared(self, id, request)).await? {
             return Ok(());
         }
-        if !whole {
-            // It goes there with the primary's number of the statement in it.
-            needs.place = Place::Primary;
-            needs.wish = Wish::default();
+        if !request.whole {
+            (request.needs.place, request.needs.wish) = (Place::Primary, Wish::default());
+            Box::pin(self.prepare_for_streaming(id)).await?;
         }
-        if !whole && !self.is_prepared_on_primary(own).await? {
-            return Ok(());
-        }
-        let job = Job {
-            command,
-            len,
-            whole,
-            needs,
-            wire: Wire::Statement(own),
-        };
-        if !whole {
-            self.patch_id(own);
-        }
-        let done = self.carry_out(&job).await?;
-        if let Some((side, outcome)) = &done {
-            self.told_columns(own, *side, outcome);
-        }
-        self.after_execute(own, done.as_ref().map(|(_, outcome)| outcome));
+        let reply = self.dispatch(&request).await?;
+        self.executed(id, reply.as_ref());
         Ok(())
     }
 
-    /// The client was told columns anew.
-    fn told_columns(&mut self, own: u32, side: Side, outcome: &Outcome) {
-        let told = columns(&outcome.definitions);
-        let Some(statement) = self.state.statements.get_mut(own).filter(|_| told.is_some()) else {
+    /// Records the columns that the client has received, and whether a cursor is open.
+    fn executed(&mut self, id: u32, reply: Option<&(Side, Outcome)>) {
+        let Some(statement) = self.state.statements.get_mut(id) else {
             return;
         };
-        statement.columns = told;
-        let known = self.backend(side).and_then(|backend| backend.statements.get_mut(&own));
-        if let Some(known) = known {
-            known.columns = told;
+        if let Some((side, outcome)) = reply
+            && let sent @ Some(_) = columns(&outcome.definitions)
+        {
+            statement.columns = sent;
+            let connection = self.backends.connection(*side).ok();
+            if let Some(known) = connection.and_then(|it| it.state.statements.get_mut(&id)) {
+                known.columns = sent;
+            }
+        }
+        let status = reply.and_then(|(_, outcome)| outcome.status).unwrap_or_default();
+        let is_open = status.any(Status::CURSOR_EXISTS) && !status.any(Status::LAST_ROW_SENT);
+        statement.cut_off = false;
+        let was_open = std::mem::replace(&mut statement.held, is_open);
+        if is_open {
+            self.state.cursor = Some(self.state.last);
+            self.state.pin(Pin::Cursor, "an open cursor");
+        } else if was_open {
+            self.state.cursor_closed();
         }
     }
 
-    /// A cursor that is open keeps the session where it is, whatever else is executed meanwhile; one that has ended does not.
-    fn after_execute(&mut self, own: u32, outcome: Option<&Outcome>) {
-        let status = outcome.and_then(|outcome| outcome.status).unwrap_or_default();
-        let open = status.any(Status::CURSOR_EXISTS) && !status.any(Status::LAST_ROW_SENT);
-        let statement = self.state.statements.get_mut(own);
-        let was_held = statement.is_some_and(|statement| {
-            statement.cut_off = false;
-            std::mem::replace(&mut statement.held, open)
-        });
-        if open {
-            self.state.held = Some(self.state.last);
-            self.pin(Pin::Cursor, "an open cursor");
-        } else if was_held {
-            self.let_go();
-        }
-    }
-
-    /// The session may go elsewhere unless another statement holds it.
-    pub(super) fn let_go(&mut self) {
-        if !self.state.statements.any_held() {
-            self.state.held = None;
-            self.unpin(Pin::Cursor);
-        }
-    }
-
-    async fn long_data(&mut self, len: usize, whole: bool) -> Result<(), End> {
-        let packet = self.client.inbound.get(HEADER_BYTES..len).unwrap_or_default();
-        let Ok(own) = statement_id(packet) else {
-            // Without an answer, as at a server.
+    /// Has no reply. As at a server, the next execution reports an unknown statement.
+    pub(super) async fn long_data(&mut self, mut request: Request) -> Result<(), SessionEnd> {
+        let Some(id) = self.statement_id(&request) else {
             return Ok(());
         };
-        let own = self.state.statements.resolve(own);
-        let Some(statement) = self.state.statements.get_mut(own) else {
-            // Without an answer, as a server: the EXECUTE that follows will tell.
-            return if whole {
-                Ok(())
-            } else {
-                Err(End::Torn("long data for an unknown statement".to_owned()))
-            };
-        };
-        statement.held = true;
-        // The pieces and the EXECUTE must go to the same server; the primary can run anything.
-        let needs = Needs {
-            pin: Some(Pin::Cursor),
-            ..Needs::UNKNOWN
-        };
-        if !whole {
-            if !self.is_prepared_on_primary(own).await? {
-                return Ok(());
-            }
-            self.patch_id(own);
+        match self.state.statements.get_mut(id) {
+            Some(statement) => statement.held = true,
+            None if request.whole => return Ok(()),
+            None => return Err(SessionEnd::Truncated("long data for an unknown statement".to_owned())),
         }
-        let job = Job {
-            command: Command::StmtLongData,
-            len,
-            whole,
-            needs,
-            wire: Wire::Statement(own),
-        };
-        self.carry_out(&job).await?;
-        self.log_piece(&job);
-        self.state.held = Some(Side::Primary);
-        self.state.last = Side::Primary;
-        self.pin(Pin::Cursor, "parameters sent in pieces");
+        if !request.whole {
+            self.prepare_for_streaming(id).await?;
+        }
+        // The data and the execution must reach the same server, and only the primary can run anything.
+        (request.needs.pin, request.encoding) = (Some(Pin::Cursor), Encoding::Statement(id));
+        self.dispatch(&request).await?;
+        let command = self.state.command(&request, &self.client.inbound);
+        record_long_data(&mut self.state, &command);
+        (self.state.cursor, self.state.last) = (Some(Side::Primary), Side::Primary);
+        self.state.pin(Pin::Cursor, "parameters sent in pieces");
         Ok(())
     }
 
-    async fn close_statement(&mut self, len: usize) -> Result<(), End> {
-        let packet = self.client.inbound.get(HEADER_BYTES..len).unwrap_or_default();
-        let Ok(own) = statement_id(packet) else {
-            // Without an answer, as at a server.
-            return Ok(());
-        };
-        let own = self.state.statements.resolve(own);
-        let Some(statement) = self.state.statements.remove(own) else {
+    /// Has no reply.
+    pub(super) async fn close_statement(&mut self, request: Request) -> Result<(), SessionEnd> {
+        let id = self.statement_id(&request);
+        let Some((id, statement)) = id.and_then(|id| Some((id, self.state.statements.remove(id)?))) else {
             return Ok(());
         };
         for side in [Side::Primary, Side::Replica] {
-            let Some(backend) = self.backend(side) else { continue };
-            backend.close(own);
-            // A failure shows with the next command.
-            if backend.outbound.len() > CLOSES_BYTES_MAX && backend.flush().await.is_err() {
-                self.drop_backend(side);
+            let Ok(connection) = self.backends.connection(side) else {
+                continue;
+            };
+            connection.state.close_statement(id);
+            if connection.state.outbound.len() > CLOSES_BYTES_MAX && connection.flush().await.is_err() {
+                self.backends.lose(side, &mut self.state);
             }
         }
-        let held = statement.held;
-        self.keep_for_replay(own, statement);
-        if held {
-            self.let_go();
+        let was_open = statement.held;
+        retain_closed(&mut self.state, id, statement);
+        if was_open {
+            self.state.cursor_closed();
         }
         Ok(())
     }
 
-    async fn reset_statement(&mut self, len: usize, whole: bool) -> Result<(), End> {
-        let packet = self.client.inbound.get(HEADER_BYTES..len).unwrap_or_default();
-        let Ok(own) = statement_id(packet) else {
-            return self.malformed().await;
+    pub(super) async fn reset_statement(&mut self, mut request: Request) -> Result<(), SessionEnd> {
+        let Some(id) = self.statement_id(&request) else {
+            return self.send_malformed().await;
         };
-        let own = self.state.statements.resolve(own);
-        let Some(statement) = self.state.statements.get_mut(own) else {
-            return self.unknown_statement(own, Command::StmtReset).await;
+        let Some(statement) = self.state.statements.get_mut(id) else {
+            return self.send_unknown_statement(id, request.command).await;
         };
         if !std::mem::take(&mut statement.held) {
-            // Nothing of it is on a server: no cursor, no pieces.
-            let mut out = bytes::BytesMut::new();
-            put_ok(
-                &mut out,
-                1,
-                &OkFields {
-                    status: self.state.status,
-                    ..OkFields::default()
-                },
-            );
-            return self.client.send(&out).await.map_err(|error| End::Client(Some(error)));
+            // No server has a cursor or long data for it.
+            return Ok(self.client.send_status(self.state.status).await?);
         }
-        let needs = Needs {
-            place: Place::WhereLast,
-            effect: Effect::Read,
-            ..Needs::UNKNOWN
-        };
-        let job = Job {
-            command: Command::StmtReset,
-            len,
-            whole,
-            needs,
-            wire: Wire::Statement(own),
-        };
-        self.carry_out(&job).await?;
-        self.let_go();
+        (request.needs.place, request.needs.effect) = (Place::WhereLast, Effect::Read);
+        request.encoding = Encoding::Statement(id);
+        self.dispatch(&request).await?;
+        self.state.cursor_closed();
         Ok(())
     }
 
-    /// A packet that is too short for what it claims to be: the server's own words. None of it reaches a server.
-    pub(super) async fn malformed(&mut self) -> Result<(), End> {
-        let (code, sqlstate) = MALFORMED_PACKET;
-        self.send_error(code, sqlstate, "Malformed communication packet").await
+    /// The statement that a command refers to; none if the packet is too short.
+    fn statement_id(&self, request: &Request) -> Option<u32> {
+        let id = statement_id(self.client.payload(request.len)).ok()?;
+        Some(self.state.statements.resolve(id))
     }
 
-    async fn unknown_statement(&mut self, own: u32, command: Command) -> Result<(), End> {
+    async fn send_unknown_statement(&mut self, id: u32, command: Command) -> Result<(), SessionEnd> {
         let function = match command {
             Command::StmtFetch => "fetch",
             Command::StmtReset => "reset",
             _ => "execute",
         };
-        let text = format!("Unknown prepared statement handler ({own}) given to mysqld_stmt_{function}");
-        self.send_error(UNKNOWN_STATEMENT.0, UNKNOWN_STATEMENT.1, &text).await
+        let text = format!("Unknown prepared statement handler ({id}) given to mysqld_stmt_{function}");
+        Ok(self.client.send_error(UNKNOWN_STATEMENT, &text).await?)
     }
 
-    /// For a command that flows through: its statement must be on the primary before its first byte goes.
-    async fn is_prepared_on_primary(&mut self, own: u32) -> Result<bool, End> {
-        let decision = Self::towards(Side::Primary, "a command of more than 1 MiB");
-        let job = Job {
-            command: Command::StmtExecute,
-            len: 0,
-            whole: false,
-            needs: Needs::UNKNOWN,
-            wire: Wire::Statement(own),
-        };
-        if self.attach(&decision, &job).await?.is_none() {
-            return Err(End::Told("no server for a long command".to_owned()));
+    /// A streamed command is sent unchanged, so the primary's id for its statement is written into the client's buffer.
+    async fn prepare_for_streaming(&mut self, id: u32) -> Result<(), SessionEnd> {
+        if !self.attach_primary(true).await? {
+            return Err(SessionEnd::Reported("no server for a long command".to_owned()));
         }
-        if Box::pin(self.prepare_on(Side::Primary, own)).await.is_err() {
-            // What follows of the command would be taken for the next one.
-            let text = "a command of more than 1 MiB cannot be sent: its statement is not on the primary";
-            self.send_error(UNKNOWN_ERROR.0, UNKNOWN_ERROR.1, text).await?;
-            return Err(End::Told(text.to_owned()));
+        if let Ok(connection) = self.backends.connection(Side::Primary)
+            && prepare(connection, &self.state, id).await.is_ok()
+            && let Some(known) = connection.state.statements.get(&id)
+            && let Some(field) = self.client.inbound.get_mut(HEADER_BYTES + 1..HEADER_BYTES + 5)
+        {
+            field.copy_from_slice(&known.id.to_le_bytes());
+            return Ok(());
         }
-        Ok(true)
+        self.abort_stream("a command of more than 1 MiB cannot be sent: its statement is not on the primary")
+            .await
     }
 
-    /// Puts the primary's id of a statement into the command at the front of the client's buffer.
-    fn patch_id(&mut self, own: u32) {
-        let Some(id) = self
-            .primary
-            .as_ref()
-            .and_then(|backend| backend.statements.get(&own))
-            .map(|known| known.id)
-        else {
-            return;
-        };
-        if let Some(place) = self.client.inbound.get_mut(HEADER_BYTES + 1..HEADER_BYTES + 5) {
-            place.copy_from_slice(&id.to_le_bytes());
-        }
+    /// Ends the session, because the rest of the command would be taken for the next one.
+    async fn abort_stream(&mut self, text: &str) -> Result<(), SessionEnd> {
+        self.client.send_error(UNKNOWN_ERROR, text).await?;
+        Err(SessionEnd::Reported(text.to_owned()))
     }
 }

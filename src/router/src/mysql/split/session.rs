@@ -1,381 +1,304 @@
-//! Everything that a session is, in one place; what it does is in the files beside it.
+//! A session's main loop: it waits for a command, runs it, and watches the connections in between.
 
-use std::io;
-use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::binlog::Key;
 use quorate_api::login::native::Scramble;
-use quorate_model::Moment;
-use thiserror::Error;
-use tokio::time::{Sleep, sleep};
+use rand::Rng as _;
+use tokio::io::AsyncWriteExt as _;
+use tokio::net::TcpStream;
+use tokio::time::{Instant, Sleep, sleep, timeout};
 use tokio_util::sync::WaitForCancellationFutureOwned;
 
-use super::backend::{Backend, Lost};
-use super::client::Client;
-use super::job::asks_for_nothing;
+use super::reads::ReadRouter;
+use super::release::{Occasion, Release};
 use super::shared::Split;
-use crate::mysql::auth::greet::Peer;
-use crate::mysql::auth::login::Login;
-use crate::mysql::fleet::registry::Enrolled;
+use crate::mysql::auth::greet::Greeted;
+use crate::mysql::auth::peer::Peer;
+use crate::mysql::auth::stream::ClientStream;
+use crate::mysql::backend::connection::ConnectionLost;
+use crate::mysql::backend::connector::Identity;
+use crate::mysql::backend::pair::Backends;
+use crate::mysql::exchange::client::Client;
+use crate::mysql::exchange::error::SessionEnd;
+use crate::mysql::fleet::registry::{Enrolled, Kill};
 use crate::mysql::fleet::replays::Replaying;
 use crate::mysql::fleet::rights::Rights;
 use crate::mysql::recover::failure::Failure;
-use crate::mysql::recover::marker::Marker;
-use crate::mysql::recover::transaction::TransactionLog;
-use crate::mysql::session::holdings::Holdings;
-use crate::mysql::session::journal::Journal;
-use crate::mysql::session::needs::{Needs, Place};
-use crate::mysql::session::observed::Observed;
-use crate::mysql::session::pins::{Pin, Pins};
-use crate::mysql::session::route::{Side, Standing};
-use crate::mysql::session::statements::Statements;
-use crate::mysql::sql::hint::Causal;
-use crate::mysql::sql::lex::Dialect as SqlDialect;
-use crate::mysql::sql::names::TemporaryTables;
-use crate::mysql::sql::schemas::{Describes, OF_ITS_CONNECTION, may_describe};
-use crate::mysql::sql::verdict::Facts;
-use crate::mysql::wire::capabilities::{Capabilities, Dialect};
-use crate::mysql::wire::checksum::Checksum;
-use crate::mysql::wire::command::{Command, ReplyShape};
-use crate::mysql::wire::forward::Forward;
-use crate::mysql::wire::ok::Status;
-use crate::mysql::wire::packet::Malformed;
+use crate::mysql::session::request::{BUFFERED_BYTES_MAX, Request};
+use crate::mysql::session::route::Side;
+use crate::mysql::session::state::SessionState;
+use crate::mysql::wire::capabilities::Dialect;
+use crate::mysql::wire::codes::{CONNECTION_KILLED, QUERY_INTERRUPTED, SERVER_SHUTDOWN};
+use crate::mysql::wire::command::Head;
+
+/// How often an idle session checks whether others wait for its connection.
+const IDLE_CHECK: Duration = Duration::from_millis(100);
+/// For the last steps of a session.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// One client's session.
-pub(crate) struct Session {
+pub(super) struct Session {
     pub(super) split: Arc<Split>,
     pub(super) card: Enrolled,
-    pub(super) client: Client,
-    pub(super) login: Login,
-    /// What the login may do: connections of other rights are not shared.
-    pub(super) rights: Rights,
+    pub(super) client: Client<ClientStream<TcpStream>>,
+    pub(super) identity: Identity,
+    pub(super) state: SessionState,
+    pub(super) backends: Backends,
     pub(super) peer: Peer,
-    /// What a COM_CHANGE_USER of the client answers.
+    /// What the client's COM_CHANGE_USER answers.
     pub(super) scramble: Scramble,
-    /// The client's address and the one that it came to, as servers are told if they are told.
-    pub(super) ends: (SocketAddr, SocketAddr),
-    /// Number of the packet that the client waits for: 1, but during a login.
-    pub(super) sequence: u8,
-    /// What the client and the router agreed on.
-    pub(super) capabilities: Capabilities,
-    pub(super) wire_dialect: Dialect,
-    pub(super) state: State,
-    pub(super) primary: Option<Box<Backend>>,
-    pub(super) replica: Option<Box<Backend>>,
-    /// What goes to the client, reused for every reply.
-    pub(super) forward: Forward,
-    pub(super) watch: Watch,
-    /// While the open transaction waits for another primary.
-    pub(super) replaying: Option<Replaying>,
-}
-
-/// What may end a wait for the client; made once, so that a wait registers nothing anew.
-pub(super) struct Watch {
-    pub(super) stopped: Pinned<WaitForCancellationFutureOwned>,
-    pub(super) stopping: Pinned<WaitForCancellationFutureOwned>,
-    pub(super) idle: Pinned<Sleep>,
-}
-
-/// A future that is polled again and again.
-type Pinned<F> = std::pin::Pin<Box<F>>;
-
-impl Watch {
-    pub(super) fn new(split: &Split) -> Self {
-        Self {
-            stopped: Box::pin(split.stopped.clone().cancelled_owned()),
-            stopping: Box::pin(split.stopping.clone().cancelled_owned()),
-            idle: Box::pin(sleep(split.live().pool.idle().min(LOOK_EVERY))),
-        }
-    }
-}
-
-/// What the servers and the client have said that outlives a command.
-#[expect(clippy::struct_excessive_bools, reason = "independent session settings")]
-pub(super) struct State {
-    pub(super) journal: Journal,
-    pub(super) pins: Pins,
-    pub(super) holdings: Holdings,
-    pub(super) statements: Statements,
-    /// The default database.
-    pub(super) database: Option<Box<str>>,
-    /// How texts are to be read.
-    pub(super) dialect: SqlDialect,
-    pub(super) causal: Causal,
-    /// Highest sequence number that this session was told is committed.
-    pub(super) token: u64,
-    pub(super) observed: Observed,
-    /// The isolation level is `READ COMMITTED` or weaker.
-    pub(super) read_committed: bool,
-    /// When the server started the last command, after any wait for a position.
-    pub(super) running_since: Moment,
-    /// The server's flags after the last command, whichever server it was.
-    pub(super) status: Status,
-    /// Where the last statement ran.
-    pub(super) last: Side,
-    /// Where a cursor is open or parameters lie that were sent in pieces.
-    pub(super) held: Option<Side>,
-    /// In front of every text that changes rows.
-    pub(super) marker: Marker,
-    /// Proves that the marker is this session's.
-    pub(super) key: Key,
-    /// The open transaction on the primary; none between transactions.
-    pub(super) transaction: Option<TransactionLog>,
-    /// Between two replies: what is lent to the next one that needs it.
-    pub(super) checksum: Option<Box<Checksum>>,
-    /// The id that the statement which is being prepared will have.
-    pub(super) reserved: u32,
-    /// Temporary tables of the primary's connection.
-    pub(super) temporary: TemporaryTables,
-    /// What `LAST_INSERT_ID()` gives on the primary, as far as it is known.
-    pub(super) last_insert_id: u64,
-    /// How far that is.
-    pub(super) last_id: LastId,
-    /// `sql_auto_is_null`: `WHERE id IS NULL` finds the row with that id, once.
-    pub(super) auto_is_null: bool,
-    /// Changes that a client without DEPRECATE_EOF is told with its next OK.
-    pub(super) carried: Vec<u8>,
-    /// The session has changed what the binlog says of it: a missing marker proves nothing any more.
-    pub(super) unmarked: bool,
-    /// `completion_type` makes every COMMIT begin another transaction, or end the session.
-    pub(super) chains: bool,
-    /// What was said of the next transaction, or of the last statement, is in one connection only: it is not given back
-    /// before the next statement.
-    pub(super) afterglow: bool,
-    /// How often the client has tried to become somebody else in vain.
     pub(super) refused_logins: u32,
-    /// What the next command is answered with, since the primary was lost in between.
-    pub(super) owed: Option<Owed>,
+    /// Present while the open transaction waits for another primary.
+    pub(super) replaying: Option<Replaying>,
+    wakeups: Wakeups,
 }
 
-/// An answer that is due because of what was lost between two commands.
-#[derive(Debug)]
-pub(super) struct Owed {
-    pub(super) failure: Failure,
-    /// Whether the session ends with it.
-    pub(super) last: bool,
+/// Futures that end a wait for the client. They are kept, so that a wait registers nothing.
+struct Wakeups {
+    stopped: Pin<Box<WaitForCancellationFutureOwned>>,
+    stopping: Pin<Box<WaitForCancellationFutureOwned>>,
+    idle: Pin<Box<Sleep>>,
+    /// The session has been idle for `pool.idle_ms`, and `idle` is not checked again before its next command.
+    is_parked: bool,
 }
 
-impl Owed {
-    /// Whether a command is answered with it. The end of a transaction is told to a statement: drivers pass over what `PREPARE` and pings
-    /// say, and would commit the rest.
-    pub(super) const fn is_for(&self, command: Command) -> bool {
-        match command.reply_shape() {
-            ReplyShape::None => false,
-            _ => self.last || !asks_for_nothing(command),
-        }
-    }
-}
-
-/// Why a session ends.
-#[derive(Debug, Error)]
-pub(super) enum End {
-    /// The client said so, or has left.
-    #[error("the client has left")]
-    Client(#[source] Option<io::Error>),
-    /// The client does not speak the protocol.
-    #[error("the client's {0}")]
-    Malformed(#[from] Malformed),
-    /// The router is being stopped.
-    #[error("the router stops")]
-    Stopped,
-    /// Somebody killed it.
-    #[error("killed")]
-    Killed,
-    /// What the client was told last cannot be continued.
-    #[error("a reply was truncated: {0}")]
-    Torn(String),
-    /// The client was told so.
-    #[error("{0}")]
-    Told(String),
-}
-
-/// What went wrong while a command was carried out.
-#[derive(Debug, Error)]
-pub(super) enum Broken {
-    /// On the client's side: the session is over.
-    #[error(transparent)]
-    Client(#[from] io::Error),
-    /// On the server's side.
-    #[error("{lost}")]
-    Server {
-        side: Side,
-        lost: Lost,
-        /// Whether the client has any of the reply.
-        packets: bool,
-        /// Whether it has a part of a packet.
-        torn: bool,
-        /// Sequence id of what would follow.
-        next: u8,
-    },
-    /// The server sent what is no reply, or refused a piece of the session's state.
-    #[error("the server's {1}")]
-    Malformed(Side, Malformed),
-}
-
-impl Broken {
-    pub(super) const fn lost(side: Side, lost: Lost) -> Self {
-        Self::Server {
-            side,
-            lost,
-            packets: false,
-            torn: false,
-            next: 1,
-        }
-    }
-
-    pub(super) const fn gone(side: Side) -> Self {
-        Self::lost(side, Lost::Closed)
-    }
-}
-
-impl State {
-    pub(super) fn new(key: Key, database: Option<Box<str>>, status: Status, causal: Causal) -> Self {
-        Self {
-            journal: Journal::default(),
-            pins: Pins::default(),
-            holdings: Holdings::default(),
-            statements: Statements::default(),
-            database,
-            dialect: SqlDialect::default(),
-            causal,
-            token: 0,
-            observed: Observed::default(),
-            read_committed: false,
-            running_since: Moment::ZERO,
-            status,
-            last: Side::Primary,
-            held: None,
-            marker: Marker::of(key),
-            key,
-            transaction: None,
-            reserved: 0,
-            temporary: TemporaryTables::default(),
-            last_insert_id: 0,
-            last_id: LastId::Known,
-            auto_is_null: false,
-            carried: Vec::new(),
-            checksum: None,
-            unmarked: false,
-            chains: false,
-            afterglow: false,
-            refused_logins: 0,
-            owed: None,
-        }
-    }
-
-    /// Where a read belongs in this session that any server could answer in others, and why.
-    pub(super) fn belongs(&self, needs: &Needs, text: &[u8]) -> Option<(Place, &'static str)> {
-        if needs.place != Place::Anywhere {
-            return None;
-        }
-        if self.temporary.mentioned_in(text, self.dialect) {
-            return Some((Place::Primary, "mentions a temporary table"));
-        }
-        if self.auto_is_null && needs.facts.has(Facts::SEEKS_NULL) {
-            return Some((Place::Primary, "under sql_auto_is_null a NULL may be the last id"));
-        }
-        match may_describe(self.database.as_deref()?, text, self.dialect) {
-            Describes::Data => None,
-            Describes::Server => Some((Place::Primary, "the default database describes each server")),
-            Describes::Connection => Some((Place::WhereLast, OF_ITS_CONNECTION)),
-        }
-    }
-
-    /// What the primary says of the next transaction, or of the one that is open.
-    pub(super) fn announce(&mut self, characteristics: &[u8]) {
-        self.journal.announce(characteristics);
-    }
-
-    /// The transaction on the primary is over without its own word: what was said of it goes with it.
-    pub(super) fn transaction_over(&mut self) {
-        self.transaction = None;
-        self.statements.forget_closed();
-        self.announce(&[]);
-    }
-
-    /// The session's checksum, of nothing yet: the one allocation for all its replies.
-    pub(super) fn lend_checksum(&mut self) -> Box<Checksum> {
-        let Some(mut lent) = self.checksum.take() else {
-            return Box::new(Checksum::new());
-        };
-        lent.restart();
-        lent
-    }
+/// What happened between two commands.
+enum Event {
+    Input(std::io::Result<()>),
+    Lost(Side, Option<ConnectionLost>),
+    Idle,
+    Killed(Kill),
+    Stop,
 }
 
 impl Session {
-    /// The connection on one side.
-    pub(super) fn backend(&mut self, side: Side) -> Option<&mut Backend> {
-        match side {
-            Side::Primary => self.primary.as_deref_mut(),
-            Side::Replica => self.replica.as_deref_mut(),
-        }
-    }
-
-    /// What the route decision must know.
-    pub(super) fn standing(&self) -> Standing<'_> {
-        let in_transaction = |backend: Option<&Backend>| backend.is_some_and(|b| b.status.any(Status::IN_TRANS));
-        Standing {
-            writing: in_transaction(self.primary.as_deref()) || self.state.transaction.is_some(),
-            reading: in_transaction(self.replica.as_deref()),
-            autocommit: self.state.status.any(Status::AUTOCOMMIT),
-            announced: !self.state.journal.announced().is_empty(),
-            pins: &self.state.pins,
-            last: self.state.last,
-        }
-    }
-
-    /// Sets a pin and shows it.
-    pub(super) fn pin(&mut self, pin: Pin, cause: &str) {
-        if !self.state.pins.has(pin) {
-            self.state.pins.set(pin, cause);
-            self.card.pin(pin.name(), cause, self.split.clock.now());
-        }
-    }
-
-    /// Takes a pin off.
-    pub(super) fn unpin(&mut self, pin: Pin) {
-        if self.state.pins.has(pin) {
-            self.state.pins.clear(pin);
-            self.card.unpin(pin.name());
-        }
-    }
-
-    /// How the texts of a session are to be read that has set nothing: by the server's flags after a login or a reset, the
-    /// collation of the login, and the primary's global `sql_mode` as last read.
-    fn first_dialect(&self) -> SqlDialect {
-        let dialect = SqlDialect {
-            ansi_quotes: self.split.fleet.globals().ansi_quotes,
-            no_backslash_escapes: self.state.status.any(Status::NO_BACKSLASH_ESCAPES),
-            ..SqlDialect::default()
+    pub(super) fn new(split: Arc<Split>, greeted: Greeted<TcpStream>, card: Enrolled, peer: Peer) -> Self {
+        let identity = Identity {
+            login: greeted.login,
+            rights: Rights::Unasked,
+            addresses: peer.addresses,
         };
-        dialect.with_collation(self.login.collation)
+        let mut client = Client::new(greeted.stream, Dialect::of(identity.capabilities()));
+        client.sequence = greeted.sequence;
+        let database = identity.login.database.as_deref().map(Box::from);
+        let (key, causal) = (Key::new(rand::rng().random()), split.live().reads.causal.into());
+        Self {
+            wakeups: Wakeups {
+                stopped: Box::pin(split.stopped.clone().cancelled_owned()),
+                stopping: Box::pin(split.stopping.clone().cancelled_owned()),
+                idle: Box::pin(sleep(split.live().pool.idle().min(IDLE_CHECK))),
+                is_parked: false,
+            },
+            backends: Backends::new(Arc::clone(&card)),
+            state: SessionState::new(key, database, causal),
+            scramble: greeted.scramble,
+            refused_logins: 0,
+            replaying: None,
+            split,
+            card,
+            client,
+            identity,
+            peer,
+        }
     }
 
-    /// What holds for a session that has set nothing.
-    pub(super) fn begin_anew(&mut self) {
-        self.state.dialect = self.first_dialect();
-        self.state.auto_is_null = self.split.fleet.globals().auto_is_null;
-        self.state.read_committed = self.split.fleet.globals().read_committed;
+    /// Completes the login, and serves the client until the session ends.
+    pub(super) async fn run(mut self) {
+        let mut result = Box::pin(self.log_in()).await;
+        let end = loop {
+            if let Err(end) = result {
+                break end;
+            }
+            result = self.next_command().await;
+        };
+        Box::pin(self.close(&end)).await;
     }
 
-    /// How long a connection to a server is kept while the client is silent.
-    pub(super) fn idle(&self) -> Duration {
-        self.split.live().pool.idle()
+    async fn next_command(&mut self) -> Result<(), SessionEnd> {
+        let request = self.read_request().await?;
+        if self.split.stopped.is_cancelled() {
+            return Err(SessionEnd::Stopped);
+        }
+        self.card.begin(request.command.byte(), self.split.clock.now());
+        if let Some(deferred) = self.state.deferred.take_if(|it| it.applies_to(&request)) {
+            self.send_failure(&deferred.failure).await?;
+            self.card.end(Side::Primary);
+            if deferred.ends_session {
+                return Err(SessionEnd::Reported(deferred.failure.to_string()));
+            }
+            return Ok(self.client.skip(request.len, request.whole).await?);
+        }
+        if std::mem::take(&mut self.wakeups.is_parked) || self.backends.is_empty() {
+            let due = Instant::now() + self.split.live().pool.idle().min(IDLE_CHECK);
+            self.wakeups.idle.as_mut().reset(due);
+        }
+        let result = self.command(request).await;
+        self.replaying = None;
+        self.publish();
+        self.card.end(self.state.last);
+        result?;
+        if request.whole {
+            self.client.skip(request.len, true).await?;
+        }
+        self.release_wanted(Occasion::Replied).await;
+        Ok(())
+    }
+
+    /// Buffers the next command, or the start of a long one.
+    async fn read_request(&mut self) -> Result<Request, SessionEnd> {
+        let head = loop {
+            match Head::parse(&self.client.inbound) {
+                Some(head) => break head,
+                None => self.wait_for_input().await?,
+            }
+        };
+        let Some(len) = head.wire_bytes().filter(|len| *len <= BUFFERED_BYTES_MAX) else {
+            let len = self.client.inbound.len().min(BUFFERED_BYTES_MAX);
+            return Ok(Request::opaque(head.command, len, false));
+        };
+        if self.client.inbound.len() < len {
+            tokio::select! {
+                filled = self.client.fill_to(len) => filled?,
+                () = self.wakeups.stopped.as_mut() => return Err(SessionEnd::Stopped),
+            }
+        }
+        Ok(Request::opaque(head.command, len, true))
+    }
+
+    async fn wait_for_input(&mut self) -> Result<(), SessionEnd> {
+        let since = Instant::now();
+        loop {
+            match self.next_event().await {
+                Event::Input(read) => return Ok(read?),
+                Event::Lost(side, lost) => Box::pin(self.lost_while_idle(side, lost)).await?,
+                Event::Idle => Box::pin(self.idle(since)).await,
+                Event::Killed(Kill::Connection) => return Err(SessionEnd::Killed),
+                Event::Killed(Kill::Query) => {}
+                Event::Stop => return Err(SessionEnd::Stopped),
+            }
+            self.publish();
+        }
+    }
+
+    async fn next_event(&mut self) -> Event {
+        let standing = self.backends.standing(&self.state);
+        let may_end = self.client.inbound.is_empty() && !standing.writing && !standing.reading && standing.pins.none();
+        let may_release = !self.backends.is_empty() && !self.wakeups.is_parked;
+        tokio::select! {
+            biased;
+            read = self.client.fill() => Event::Input(read),
+            (side, lost) = self.backends.lost() => Event::Lost(side, lost),
+            kill = self.card.killed() => Event::Killed(kill),
+            () = self.wakeups.stopped.as_mut() => Event::Stop,
+            () = self.wakeups.stopping.as_mut(), if may_end => Event::Stop,
+            () = self.wakeups.idle.as_mut(), if may_release => Event::Idle,
+        }
+    }
+
+    /// One timer serves all waits, so it may have been set for an earlier one.
+    async fn idle(&mut self, since: Instant) {
+        let (now, due) = (Instant::now(), since + self.split.live().pool.idle());
+        if now < due {
+            self.release_wanted(Occasion::after(now - since)).await;
+            return self.wakeups.idle.as_mut().reset(due.min(now + IDLE_CHECK));
+        }
+        for side in [Side::Primary, Side::Replica] {
+            self.release().run(side, Occasion::Idle).await;
+            if let Ok(connection) = self.backends.connection(side) {
+                connection.shrink();
+            }
+        }
+        self.client.shrink();
+        self.state.checksum = None;
+        self.wakeups.is_parked = true;
+    }
+
+    /// Gives up the connections that other sessions wait for.
+    async fn release_wanted(&mut self, occasion: Occasion) {
+        for side in [Side::Primary, Side::Replica] {
+            if self.backends.get(side).is_some_and(|backend| backend.is_wanted()) {
+                Box::pin(self.release().run(side, occasion)).await;
+            }
+        }
+    }
+
+    async fn close(mut self, end: &SessionEnd) {
+        tracing::debug!(session = self.card.id, %end, "a session ends");
+        if matches!(end, SessionEnd::Stopped) && self.is_logging_in() {
+            let text = "quorate router: this router is being stopped; connect again";
+            let _gone = timeout(CLOSE_TIMEOUT, self.client.send_error(SERVER_SHUTDOWN, text)).await;
+        }
+        if matches!(end, SessionEnd::Client(None) | SessionEnd::Stopped) {
+            let _closed_instead = timeout(CLOSE_TIMEOUT, self.release().finally()).await;
+        }
+        for side in [Side::Primary, Side::Replica] {
+            self.backends.close(side, &mut self.state);
+        }
+        if !matches!(end, SessionEnd::Client(_) | SessionEnd::Truncated(_)) {
+            let _gone = timeout(CLOSE_TIMEOUT, self.client.stream.shutdown()).await;
+        }
+    }
+
+    /// Whether the client waits for the result of its login.
+    const fn is_logging_in(&self) -> bool {
+        self.client.sequence != 1
+    }
+
+    fn release(&mut self) -> Release<'_> {
+        Release {
+            connector: &self.split.connector,
+            state: &mut self.state,
+            backends: &mut self.backends,
+        }
+    }
+
+    pub(super) fn reads(&mut self) -> ReadRouter<'_> {
+        ReadRouter {
+            split: &self.split,
+            identity: &mut self.identity,
+            state: &mut self.state,
+            backends: &mut self.backends,
+        }
+    }
+
+    /// Copies the pins and the default database to the registry.
+    pub(super) fn publish(&mut self) {
+        if std::mem::take(&mut self.state.is_unpublished) {
+            let pins = self.state.pins.causes().map(|(pin, cause)| (pin.name(), cause));
+            self.card.set_pins(&pins.collect::<Vec<_>>(), self.split.clock.now());
+            self.card
+                .set_database(self.state.database.as_deref().unwrap_or_default());
+        }
+    }
+
+    /// Sends the error for something that a failover has interrupted.
+    pub(super) async fn send_failure(&mut self, failure: &Failure) -> Result<(), SessionEnd> {
+        let (code, sqlstate) = failure.code();
+        let sqlstate = sqlstate.as_bytes().first_chunk().copied().unwrap_or(*b"HY000");
+        let text = format!("quorate router {}: {failure}", self.split.name());
+        Ok(self.client.send_error((code, sqlstate), &text).await?)
+    }
+
+    /// Sends the error for a command that no server could run in time.
+    pub(super) async fn send_unavailable(&mut self, why: &str) -> Result<(), SessionEnd> {
+        let text = format!("quorate router {}: {why}; see `quorate status`", self.split.name());
+        Ok(self.client.send_error(SERVER_SHUTDOWN, &text).await?)
+    }
+
+    /// Sends the error for a command that was killed before any server ran it.
+    pub(super) async fn send_killed(&mut self, kill: Kill) -> Result<(), SessionEnd> {
+        if kill == Kill::Query {
+            let sent = self
+                .client
+                .send_error(QUERY_INTERRUPTED, "Query execution was interrupted");
+            return Ok(sent.await?);
+        }
+        self.client
+            .send_error(CONNECTION_KILLED, "Connection was killed")
+            .await?;
+        Err(SessionEnd::Killed)
     }
 }
-
-/// How well the value is known.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum LastId {
-    Known,
-    /// The server knows it, and is asked before the session leaves it.
-    Unsure,
-    /// The server that knew it was lost.
-    Lost,
-}
-
-/// How often a silent session looks whether somebody waits for its connection. The first of many that look comes soon.
-pub(super) const LOOK_EVERY: Duration = Duration::from_millis(100);

@@ -21,8 +21,11 @@ use crate::mysql::auth::accounts::{Accounts, Source, accounts};
 use crate::mysql::auth::agents::Agents;
 use crate::mysql::auth::credentials::Credentials;
 use crate::mysql::auth::front::Front;
+use crate::mysql::auth::lockout::Lockout;
 use crate::mysql::auth::proxy_protocol::Proxies;
 use crate::mysql::auth::service::ServiceLogin;
+use crate::mysql::backend::connector::Connector;
+use crate::mysql::backend::pooled::Reservations;
 use crate::mysql::door::Visitor;
 use crate::mysql::fleet::pool::Pool;
 use crate::mysql::fleet::positions::Fleet;
@@ -137,25 +140,29 @@ pub(crate) fn start(config: &Config, service: &ServiceAccount, files: ClientFile
     );
     around.tasks.spawn(pool.clone().keep(around.stop.clone()));
     Arc::new(Split {
-        visitor: around.visitor.clone(),
+        connector: Connector {
+            visitor: around.visitor.clone(),
+            connections: around.connections.clone(),
+            pool,
+            config: around.config.clone(),
+            metrics: around.metrics.clone(),
+            grants: Grants::default(),
+            reservations: Reservations::default(),
+            nodes: Mutex::default(),
+        },
         routes: around.routes.clone(),
-        connections: around.connections.clone(),
         hold: around.hold.clone(),
         replays: Replays::default(),
         metrics: around.metrics.clone(),
         clock: around.clock,
         fleet: around.fleet.clone(),
-        pool,
         registry: around.registry.clone(),
-        grants: Grants::default(),
         resolver,
         digests: Digests::new(config.threads, DIGESTS_MAX_DEFAULT),
         costs: Costs::new(),
         slow: SlowStatements::default(),
-        replicas: Mutex::default(),
-        front: Arc::new(front(config, accounts, files, around)),
+        front: front(config, accounts, files, around),
         proxies: Proxies::of(config),
-        config: around.config.clone(),
         turn: AtomicUsize::new(0),
         stopping: around.stopping.clone(),
         stopped: around.stopped.clone(),
@@ -171,6 +178,7 @@ fn front(config: &Config, accounts: Accounts, files: ClientFiles, around: &Aroun
     Front {
         accounts,
         credentials: files.credentials,
+        lockout: Some(Lockout::new(around.visitor.clone(), around.routes.clone())),
         tls: files.tls,
         offered: offered.bits(),
         collation: COLLATION,

@@ -21,12 +21,12 @@
 
 pub(crate) mod classify;
 mod decision;
+pub(crate) mod diagnostics;
 pub(crate) mod digest;
 mod explain;
 mod functions;
 pub(crate) mod hint;
 pub(crate) mod kill;
-pub(crate) mod lex;
 mod locks;
 pub(crate) mod names;
 mod prepare;
@@ -35,9 +35,11 @@ pub(crate) mod schemas;
 pub(crate) mod set;
 mod show;
 mod transaction;
+pub(crate) mod variables;
 pub(crate) mod verdict;
-pub(crate) mod word;
 mod write;
+
+pub(crate) use quorate_sql::{lex, word};
 
 #[cfg(test)]
 #[path = "properties_test.rs"]

@@ -5,6 +5,7 @@ use super::functions::{self, Call};
 use super::hint::{self, Hint};
 use super::lex::{Charset, Dialect, Kind, Lexer, Token};
 use super::schemas::{Describes, OF_ITS_CONNECTION, describes};
+use super::variables;
 use super::verdict::Facts;
 use super::word::{constant, is, key};
 
@@ -73,7 +74,7 @@ struct Pass<'a> {
     found: Scan<'a>,
     /// A semicolon came behind a statement.
     semicolon: bool,
-    /// The select that follows the list of a `WITH` has begun.
+    /// The select that follows the list of a `WITH`, or the rows of an `INSERT`, have begun.
     main: bool,
     depth: u32,
     /// The last token, the one before it, the one before that.
@@ -104,6 +105,9 @@ const PROCEDUR: u64 = constant("PROCEDUR");
 const RECURSIV: u64 = constant("RECURSIV");
 const REPLACE: u64 = constant("REPLACE");
 const RETURNIN: u64 = constant("RETURNIN");
+const SET: u64 = constant("SET");
+const VALUES: u64 = constant("VALUES");
+const INSERT: u64 = constant("INSERT");
 const SHARE: u64 = constant("SHARE");
 const SQL_CALC: u64 = constant("SQL_CALC");
 const TEMPORAR: u64 = constant("TEMPORAR");
@@ -158,7 +162,11 @@ impl<'a> Pass<'a> {
                     Facts::READS_USER_VARIABLES
                 });
             }
-            Kind::SysVar => self.call(functions::system_variable(token.text.get(2..).unwrap_or_default())),
+            Kind::SysVar => {
+                let name = token.text.get(2..).unwrap_or_default();
+                self.found.facts.add(variables::facts(name));
+                self.call(functions::system_variable(name));
+            }
             Kind::Assign if self.last1.kind == Kind::UserVar => {
                 self.found.facts.add(Facts::SETS_USER_VARIABLES);
                 self.primary("assigns a user variable");
@@ -184,6 +192,7 @@ impl<'a> Pass<'a> {
         let after = self.last1.key;
         match key {
             SELECT if self.depth == 0 => self.main = true,
+            SET | VALUE | VALUES if self.depth == 0 && self.inserts() => self.main = true,
             OUTFILE | DUMPFILE if after == INTO => self.writes(),
             FROM => self.found.froms = self.found.froms.saturating_add(1),
             INTO => self.primary("SELECT … INTO"),
@@ -238,6 +247,9 @@ impl<'a> Pass<'a> {
             Call::Plain => {}
             Call::Primary(why) => self.primary(why),
             Call::Writes(why) => {
+                if self.main || self.depth > 0 || !self.inserts() {
+                    self.found.facts.add(Facts::CALLS_ROUTINE);
+                }
                 self.writes();
                 self.primary(why);
             }
@@ -257,6 +269,10 @@ impl<'a> Pass<'a> {
             }
             Call::ConnectionId => self.found.connection_id = true,
         }
+    }
+
+    const fn inserts(&self) -> bool {
+        matches!(self.found.verb, INSERT | REPLACE)
     }
 
     fn writes(&mut self) {

@@ -3,7 +3,7 @@
 use super::decision::{Decision, UNKNOWN, local};
 use super::lex::{Kind, Lexer};
 use super::scan::Scan;
-use super::verdict::{Class, ShowQuorate};
+use super::verdict::{Class, Facts, ShowQuorate};
 use super::word::is_any;
 
 /// Same on every server, as far as a server has replicated. `INDEX` is among them: its cardinalities are estimates on any
@@ -38,7 +38,7 @@ const READS: [&str; 26] = [
 ];
 
 /// Behind `SHOW`.
-pub(super) fn classify<'a>(lexer: &mut Lexer<'a>, scan: &Scan<'a>) -> Decision<'a> {
+pub(super) fn classify<'a>(lexer: &mut Lexer<'a>, scan: &mut Scan<'a>) -> Decision<'a> {
     let Some(first) = lexer.next() else {
         return UNKNOWN;
     };
@@ -47,16 +47,17 @@ pub(super) fn classify<'a>(lexer: &mut Lexer<'a>, scan: &Scan<'a>) -> Decision<'
     {
         return local(table);
     }
+    if first.is("PROCESSLIST") || first.is("FULL") && lexer.eat("PROCESSLIST") {
+        scan.facts.add(Facts::LISTS_PROCESSES);
+        return (Class::ReadPrimary, "merged with the lists of the replicas");
+    }
     if is_any(first.text, &["WARNINGS", "ERRORS", "COUNT"]) {
         return (Class::ReadLast, "diagnostics of the last statement");
     }
     if is_any(first.text, &["PROFILE", "PROFILES"]) {
         return (Class::ReadLast, "profile of the last statements");
     }
-    if let Some(why) = scan
-        .primary
-        .filter(|_| scan.facts.has(super::verdict::Facts::MAY_WRITE))
-    {
+    if let Some(why) = scan.primary.filter(|_| scan.facts.has(Facts::MAY_WRITE)) {
         return (Class::ReadPrimary, why);
     }
     if first.kind != Kind::Word || !is_any(first.text, &READS) {
@@ -69,9 +70,6 @@ pub(super) fn classify<'a>(lexer: &mut Lexer<'a>, scan: &Scan<'a>) -> Decision<'
 fn scoped<'a>(first: &super::lex::Token<'a>, lexer: &mut Lexer<'a>) -> Decision<'a> {
     let next = lexer.peek();
     let next_is = |word: &str| next.is_some_and(|token| token.is(word));
-    if first.is("FULL") && next_is("PROCESSLIST") {
-        return (Class::ReadPrimary, "what runs on the primary");
-    }
     if first.is("CREATE") && next_is("EVENT") {
         return (Class::ReadPrimary, "events are disabled on replicas");
     }

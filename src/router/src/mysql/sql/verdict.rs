@@ -263,6 +263,14 @@ impl Facts {
     pub(crate) const TAKES_NUMBERS: Self = Self(1 << 19);
     /// Calls a stored function, or writes a file.
     pub(crate) const WRITES_OTHERWISE: Self = Self(1 << 20);
+    /// Calls a stored or unknown function. Unlike [`Self::MAY_WRITE`], an insert's column list does not count.
+    pub(crate) const CALLS_ROUTINE: Self = Self(1 << 21);
+    /// Reads a system variable whose value can differ between servers.
+    pub(crate) const READS_SERVER_SETTING: Self = Self(1 << 22);
+    /// Reads a variable such as `@@hostname`, to learn which server answers.
+    pub(crate) const IDENTIFIES_SERVER: Self = Self(1 << 23);
+    /// `SHOW [FULL] PROCESSLIST`.
+    pub(crate) const LISTS_PROCESSES: Self = Self(1 << 24);
 
     /// Whether it writes nothing but that values of sequences are taken.
     pub(crate) const fn only_takes_numbers(self) -> bool {
@@ -284,7 +292,7 @@ impl Facts {
         self.0 &= !other.0;
     }
 
-    const NAMES: [(Self, &'static str); 21] = [
+    const NAMES: [(Self, &'static str); 25] = [
         (Self::READS_USER_VARIABLES, "reads user variables"),
         (Self::SETS_USER_VARIABLES, "sets user variables"),
         (Self::CREATES_TEMPORARY, "creates a temporary table"),
@@ -306,6 +314,10 @@ impl Facts {
         (Self::ASKS_LAST, "depends on the previous statement"),
         (Self::SEEKS_NULL, "seeks a NULL"),
         (Self::FLUSHES_STATUS, "sets its counters to zero"),
+        (Self::CALLS_ROUTINE, "calls a stored function"),
+        (Self::READS_SERVER_SETTING, "reads a server setting"),
+        (Self::IDENTIFIES_SERVER, "identifies the server"),
+        (Self::LISTS_PROCESSES, "lists the processes of all servers"),
     ];
 
     /// The facts in words, for `EXPLAIN ROUTE`.

@@ -23,6 +23,7 @@
 
 pub(crate) mod capabilities;
 pub(crate) mod checksum;
+pub(crate) mod codes;
 pub(crate) mod command;
 pub(crate) mod forward;
 pub(crate) mod ok;

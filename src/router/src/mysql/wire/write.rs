@@ -1,6 +1,6 @@
 //! Packets that the router makes itself: answers to clients and commands to servers.
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 
 use super::capabilities::Dialect;
 use super::command::Command;
@@ -15,6 +15,7 @@ const TYPE_LONGLONG: u8 = 0x08;
 const NO_COLLATION: u16 = 63;
 /// NOT NULL, unsigned, binary, a number.
 const FLAGS_OF_NUMBERS: u16 = 0x80a1;
+const FLAG_UNSIGNED: u16 = 0x20;
 /// Digits of the longest one.
 const WIDTH_OF_NUMBERS: u32 = 20;
 /// What a server sends for strings.
@@ -78,6 +79,7 @@ pub(crate) enum Values {
     Strings,
     /// Not negative.
     Numbers,
+    SignedNumbers,
 }
 
 /// Writes a text result set, in the order head, rows, end.
@@ -99,34 +101,54 @@ impl<'a> TextResult<'a> {
         columns: &[&str],
         values: Values,
     ) -> Self {
-        let mut result = Self {
+        let result = Self {
             out,
             dialect,
             sequence,
             status,
         };
-        result.next(|dialect, out| {
+        result.head(columns, |out, column| column_definition(out, dialect, column, values))
+    }
+
+    /// Writes a server's own column definitions, as the reply to a command.
+    pub(crate) fn with_definitions(
+        out: &'a mut BytesMut,
+        dialect: Dialect,
+        status: Status,
+        definitions: &[Bytes],
+    ) -> Self {
+        let result = Self {
+            out,
+            dialect,
+            sequence: 1,
+            status,
+        };
+        result.head(definitions, |out, definition| out.extend_from_slice(definition))
+    }
+
+    fn head<C>(mut self, columns: &[C], define: impl Fn(&mut BytesMut, &C)) -> Self {
+        self.next(|dialect, out| {
             put_lenenc(out, columns.len() as u64);
             if dialect.cache_metadata {
                 out.extend_from_slice(&[1]);
             }
         });
         for column in columns {
-            result.next(|dialect, out| column_definition(out, dialect, column, values));
+            self.next(|_, out| define(out, column));
         }
-        if !dialect.deprecate_eof {
-            put_eof(result.out, result.sequence, status, 0);
-            result.sequence = result.sequence.wrapping_add(1);
+        if !self.dialect.deprecate_eof {
+            put_eof(self.out, self.sequence, self.status, 0);
+            self.sequence = self.sequence.wrapping_add(1);
         }
-        result
+        self
     }
 
     /// Writes a row, with as many values as there are columns.
-    pub(crate) fn row(&mut self, values: &[Option<&str>]) {
+    pub(crate) fn row(&mut self, values: &[Option<impl AsRef<[u8]>>]) {
         self.next(|_, out| {
             for value in values {
                 match value {
-                    Some(value) => put_string(out, value.as_bytes()),
+                    Some(value) => put_string(out, value.as_ref()),
                     None => out.extend_from_slice(&[0xfb]),
                 }
             }
@@ -196,6 +218,13 @@ fn column_definition(out: &mut BytesMut, dialect: Dialect, name: &str, values: V
     let (collation, width, kind, flags, decimals) = match values {
         Values::Strings => (COLLATION, u32::from(u16::MAX), TYPE_VAR_STRING, 0, DECIMALS_OF_STRINGS),
         Values::Numbers => (NO_COLLATION, WIDTH_OF_NUMBERS, TYPE_LONGLONG, FLAGS_OF_NUMBERS, 0),
+        Values::SignedNumbers => (
+            NO_COLLATION,
+            WIDTH_OF_NUMBERS,
+            TYPE_LONGLONG,
+            FLAGS_OF_NUMBERS & !FLAG_UNSIGNED,
+            0,
+        ),
     };
     for text in ["def", "", "", "", name, ""] {
         put_string(out, text.as_bytes());

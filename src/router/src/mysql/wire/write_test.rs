@@ -21,7 +21,7 @@ fn a_result_set_is_that_of_a_server() {
     let old = dialect(Capabilities::default());
     let mut result = TextResult::begin(&mut out, old, 1, Status::AUTOCOMMIT, &["a"], Values::Strings);
     result.row(&[Some("x")]);
-    result.row(&[None]);
+    result.row(&[None::<&str>]);
     result.end();
     let expected = b"\x01\0\0\x01\x01\
         \x17\0\0\x02\x03def\0\0\0\x01a\0\x0c!\0\xff\xff\0\0\xfd\0\0'\0\0\

@@ -66,7 +66,7 @@ impl Door {
             dials: Arc::default(),
             refusals: Arc::default(),
             closed: Arc::default(),
-            tls: crate::core::sealed::unlocked(&tls.client()),
+            tls: tls.client(),
             config: Arc::new(ArcSwap::from_pointee(settings())),
         }
     }

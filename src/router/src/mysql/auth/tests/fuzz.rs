@@ -14,10 +14,11 @@ use crate::mysql::auth::account::Account;
 use crate::mysql::auth::accounts::{Accounts, Keeper, Snapshot, accounts};
 use crate::mysql::auth::flags::PHASE;
 use crate::mysql::auth::front::Front;
-use crate::mysql::auth::greet::{Peer, greet};
+use crate::mysql::auth::greet::greet;
 use crate::mysql::auth::packet::Packets;
 use crate::mysql::auth::patience::GreetError;
 use crate::mysql::auth::pattern::Origin;
+use crate::mysql::auth::peer::Peer;
 use crate::mysql::auth::response::Response;
 
 fn front(handshake: Duration) -> (Front, Keeper) {
@@ -29,6 +30,7 @@ fn front(handshake: Duration) -> (Front, Keeper) {
     let front = Front {
         accounts,
         credentials: None,
+        lockout: None,
         tls: None,
         offered: 0,
         collation: 45,
@@ -44,10 +46,7 @@ fn live(handshake: Duration) -> Live {
 }
 
 fn peer() -> Peer {
-    Peer {
-        origin: Origin::socket(),
-        connection: 1,
-    }
+    Peer::on_loopback(Origin::socket(), 1)
 }
 
 async fn meet(bytes: &[u8]) -> Result<(), GreetError> {

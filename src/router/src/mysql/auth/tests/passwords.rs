@@ -11,11 +11,12 @@ use super::router::Router;
 use super::server::{Server, cell, complained, said, user};
 use crate::mysql::auth::change::Change;
 use crate::mysql::auth::flags::DEPRECATE_EOF;
-use crate::mysql::auth::greet::{Peer, change, greet};
+use crate::mysql::auth::greet::{change, greet};
 use crate::mysql::auth::login::{LoginError, change_user, login};
 use crate::mysql::auth::packet::{PHASE_MAX, Packets};
 use crate::mysql::auth::patience::GreetError;
 use crate::mysql::auth::pattern::Origin;
+use crate::mysql::auth::peer::Peer;
 use crate::mysql::auth::rows::query;
 
 const WHO: &str = "SELECT CURRENT_USER()";
@@ -86,10 +87,7 @@ async fn users_change_within_a_connection_on_both_sides() {
         .await;
     let door = Door::open(server.socket()).await;
     let router = Router::start(&server, &door, |_| {}).await;
-    let peer = Peer {
-        origin: Origin::socket(),
-        connection: 1,
-    };
+    let peer = Peer::on_loopback(Origin::socket(), 1);
     let (mut client, near) = tokio::io::duplex(4096);
     let as_ann = user("ann", "ann-secret");
     let (accepted, greeted) = tokio::join!(login(&mut client, &as_ann, DEPRECATE_EOF), async {

@@ -20,11 +20,12 @@ use crate::mysql::auth::accounts::{Source, accounts};
 use crate::mysql::auth::agents::Agents;
 use crate::mysql::auth::flags;
 use crate::mysql::auth::front::Front;
-use crate::mysql::auth::greet::{Greeted, Peer, greet};
+use crate::mysql::auth::greet::{Greeted, greet};
 use crate::mysql::auth::login::{LoginError, login};
 use crate::mysql::auth::packet::Packets;
 use crate::mysql::auth::patience::GreetError;
 use crate::mysql::auth::pattern::Origin;
+use crate::mysql::auth::peer::Peer;
 use crate::mysql::auth::proxy_protocol::announcement;
 use crate::mysql::auth::service::ServiceLogin;
 
@@ -74,6 +75,7 @@ impl Router {
         let mut front = Front {
             accounts,
             credentials: None,
+            lockout: None,
             tls: None,
             offered: OFFERED,
             collation: 45,
@@ -176,10 +178,7 @@ async fn receive(client: TcpStream, front: &Front, proxy: ProxyProtocol) -> Resu
     greet(
         client,
         front,
-        &Peer {
-            origin,
-            connection: 4711,
-        },
+        &Peer::on_loopback(origin, 4711),
         &CancellationToken::new(),
     )
     .await

@@ -114,6 +114,9 @@ impl Reply {
     /// one EOF.
     pub(super) fn before_rows(&mut self, run: &mut Run<'_>, length: u32, sequence: u8) -> Result<bool, Malformed> {
         let Some(first) = run.first() else { return Ok(false) };
+        if first == ERR && self.opens_cursor {
+            return self.error(run, length, sequence);
+        }
         if first == EOF && length < PACKET_MAX {
             let Some(status) = Self::peek_status(run, length)? else {
                 return Ok(false);

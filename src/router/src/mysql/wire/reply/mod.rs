@@ -113,6 +113,8 @@ pub(crate) struct Reply {
     swallow: bool,
     notices: Notices,
     many: bool,
+    /// Whether the client has requested a cursor.
+    opens_cursor: bool,
     state: State,
     /// Bytes of the current packet that did not come yet.
     left: u32,
@@ -149,6 +151,7 @@ impl Reply {
             swallow: false,
             notices: Notices::Nothing,
             many: shape == ReplyShape::ResultSets,
+            opens_cursor: false,
             state,
             left: 0,
             continued: false,
@@ -205,6 +208,12 @@ impl Reply {
         if gathers {
             self.gathering = Gathering::On;
         }
+        self
+    }
+
+    /// For an execution that requests a cursor. If it fails, a server sends no EOF between the definitions and the error.
+    pub(crate) const fn opening_cursor(mut self, opens: bool) -> Self {
+        self.opens_cursor = opens;
         self
     }
 

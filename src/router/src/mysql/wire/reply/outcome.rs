@@ -122,6 +122,11 @@ impl First {
         self.value().map_or(Some(0), |_| self.number())
     }
 
+    /// The value as a number that is not negative.
+    pub(crate) fn unsigned(&self) -> Option<u64> {
+        std::str::from_utf8(self.value()?).ok()?.parse().ok()
+    }
+
     /// The value as a number, if it is one.
     pub(crate) fn number(&self) -> Option<i64> {
         std::str::from_utf8(self.value()?).ok()?.parse().ok()
