@@ -29,6 +29,7 @@ SEED ?=
 ONLY ?=
 SUITES ?=
 FROM ?=
+SAMPLE ?=
 MINUTES ?= 120
 TEST ?=
 FRESH ?=
@@ -131,11 +132,11 @@ chaos: setup ## Break a lab in random ways and look whether it heals and loses n
 	@$(CARGO) run --locked --release --package quorate-chaos --bin chaos -- \
 		--rounds $(ROUNDS) $(if $(SEED),--seed $(SEED)) $(if $(ONLY),--only $(ONLY)) $(ARGS)
 
-compat: ## Run a choice of MariaDB's own regression tests directly and through the router; what differs needs a reason (ONLY=select,kill FROM=select ARGS=...)
+compat: ## Run a choice of MariaDB's own regression tests directly and through the router; what differs needs a reason (ONLY=select,vcol.delayed FROM=select SAMPLE=400 SEED=7)
 	@scripts/setup.sh --compat
 	@$(CARGO) build --locked $(AS_TESTED) --features quorate-chaos/compat --bin compat
 	@"$(CARGO_TARGET_DIR)/debug/compat" \
-		$(if $(ONLY),--only $(ONLY)) $(if $(FROM),--from $(FROM)) $(ARGS)
+		$(if $(ONLY),--only $(ONLY)) $(if $(FROM),--from $(FROM)) $(if $(SAMPLE),--sample $(SAMPLE)) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
 compat-redis: ## Run Redis's own test suite directly and through the router; what differs needs a reason (ONLY=unit/multi,unit/scan)
 	@scripts/setup.sh --compat-redis

@@ -11,11 +11,13 @@ mod differ;
 mod reasons;
 pub mod redis;
 mod run;
+mod sample;
 mod stage;
 mod suite;
 
 pub use differ::{Difference, differences};
 pub use reasons::Reasons;
 pub use run::{Compared, Options, Tally, choice, run};
+pub use sample::shuffled;
 pub use stage::Stage;
 pub use suite::{Output, Suite, Way};

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Result;
 use clap::Parser;
 use quorate_chaos::bench::{Figure, Program, Report, Unit, interrupted, say};
-use quorate_chaos::compat::{Compared, Options, Reasons, Tally, choice, run};
+use quorate_chaos::compat::{Compared, Options, Reasons, Tally, choice, run, shuffled};
 
 /// Differences that are told of one file; the JSON has all of them.
 const TOLD_MAX: usize = 5;
@@ -17,9 +17,15 @@ const LINES_MAX: usize = 6;
 /// Runs files of MariaDB's regression suite against a server and through a router, and tells what differs.
 #[derive(Debug, Parser)]
 struct Arguments {
-    /// Only these files, separated by commas; also ones that are not in the usual choice.
+    /// Only these files, separated by commas: `TEST` of the suite `main`, or `SUITE.TEST` of `innodb`, `vcol`, `gcol` or `json`.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
+    /// This many random files of those suites, instead of the usual choice.
+    #[arg(long, conflicts_with = "only")]
+    sample: Option<usize>,
+    /// Selects the sample.
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
     /// Go on with this file of the choice.
     #[arg(long)]
     from: Option<String>,
@@ -35,7 +41,10 @@ impl Arguments {
         if !self.only.is_empty() {
             return Ok(self.only.clone());
         }
-        let mut files = choice(&lists.join("files.txt"))?;
+        let mut files = match self.sample {
+            Some(_) => shuffled(self.seed)?,
+            None => choice(&lists.join("files.txt"))?,
+        };
         if let Some(from) = &self.from {
             let before = files.iter().position(|file| file == from).unwrap_or(files.len());
             files.drain(..before);
@@ -57,10 +66,11 @@ fn measure(arguments: &Arguments, binary: &Path, report: &mut Report) -> Result<
     let mut reasons = Reasons::read(&lists.join("reasons.yaml"))?;
     let options = Options {
         files: arguments.files(&lists)?,
+        sample: arguments.sample,
         limit: Duration::from_secs(arguments.limit),
         stop: interrupted("no further file; taking the lab down …")?,
     };
-    let all = options.files.len();
+    let all = options.sample.unwrap_or(options.files.len());
     say(&format!("{all} files; booting the lab …"));
     let mut nth = 0;
     let tally = run(binary, &mut reasons, &options, &mut |compared| {

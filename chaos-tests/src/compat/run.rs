@@ -14,13 +14,17 @@ use super::stage::Stage;
 use super::suite::{Output, Suite, Way};
 
 /// Tiers that may be lost before it is their fault and not the files'.
-const LOST_MAX: u32 = 5;
+const LOST_MAX: u32 = 10;
+const UNSUPPORTED: &str = "it asks for something that this server does not have";
+const TOO_SLOW: &str = "the direct run did not end in time";
 
 /// What to run.
 #[derive(Debug)]
 pub struct Options {
     /// Names of files, in order.
     pub files: Vec<String>,
+    /// Stop after comparing this many. Files that cannot run directly on the primary are then passed over.
+    pub sample: Option<usize>,
     /// Longest that one run of one file may take.
     pub limit: Duration,
     /// No further file once this is true.
@@ -101,7 +105,7 @@ pub fn run(binary: &Path, reasons: &mut Reasons, options: &Options, each: &mut d
     let mut tally = Tally::default();
     let (mut stage, mut lost) = (None, 0);
     for file in &options.files {
-        if options.stop.load(Ordering::Relaxed) {
+        if options.stop.load(Ordering::Relaxed) || options.sample == Some(tally.files.len()) {
             break;
         }
         let here = match &mut stage {
@@ -113,6 +117,13 @@ pub fn run(binary: &Path, reasons: &mut Reasons, options: &Options, each: &mut d
             (stage, lost) = (None, lost + 1);
             Compared::nothing(file, format!("{error:#}"))
         });
+        if options.sample.is_some()
+            && [UNSUPPORTED, TOO_SLOW]
+                .map(Some)
+                .contains(&compared.not_compared.as_deref())
+        {
+            continue;
+        }
         for difference in &mut compared.differences {
             reasons.explain(file, difference);
         }
@@ -133,11 +144,10 @@ fn compare(stage: &mut Stage, suite: &Suite, file: &str, limit: Duration) -> Res
     };
     let direct = go(&around)?;
     if direct.skipped {
-        let why = "it asks for something that this server does not have";
-        return Ok(Compared::nothing(file, why.to_owned()));
+        return Ok(Compared::nothing(file, UNSUPPORTED.to_owned()));
     }
     if !direct.ended {
-        return Ok(Compared::nothing(file, "the direct run did not end in time".to_owned()));
+        return Ok(Compared::nothing(file, TOO_SLOW.to_owned()));
     }
     let through = go(&between)?;
     let late = || "the run through the router did not end in time".to_owned();

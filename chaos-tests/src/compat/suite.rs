@@ -11,7 +11,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use tempfile::TempDir;
 
 /// Where Debian's package `mariadb-test-data` puts it.
-const FOLDER: &str = "/usr/share/mysql/mysql-test";
+pub(super) const FOLDER: &str = "/usr/share/mysql/mysql-test";
 /// The time zone that the suite expects of servers and clients.
 pub(super) const TIME_ZONE: (&str, &str) = ("TZ", "GMT-3");
 /// What its client says of a file that asks for something that this server does not have.
@@ -105,7 +105,7 @@ impl Suite {
             .arg(format!("--basedir={FOLDER}/"))
             .arg(format!("--tmpdir={}", folder(scratch, "tmp")))
             .arg(format!("--logdir={}", folder(scratch, "log")))
-            .arg(format!("--test-file=main/{file}.test"))
+            .arg(format!("--test-file={}", super::sample::path(file).display()))
             .current_dir(FOLDER)
             .envs([
                 TIME_ZONE,
