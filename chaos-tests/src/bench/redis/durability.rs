@@ -13,7 +13,7 @@ const LOAD: Load = Load {
     clients: 50,
     pipeline: 16,
     commands: 200_000,
-    cpu_most_us: None,
+    cpu_ratio_max: None,
 };
 
 /// Runs `SET` on both listeners `rounds` times, in alternating order. `redis-benchmark` fails at the first error reply.

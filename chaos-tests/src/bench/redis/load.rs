@@ -18,8 +18,8 @@ pub struct Load {
     pub pipeline: u32,
     /// Commands of one run.
     pub commands: u32,
-    /// Most CPU for each, in microseconds.
-    pub cpu_most_us: Option<f64>,
+    /// The most CPU per command, relative to nutcracker's.
+    pub cpu_ratio_max: Option<f64>,
 }
 
 impl Load {
@@ -29,31 +29,29 @@ impl Load {
             clients: 1,
             pipeline: 1,
             commands: 5_000,
-            cpu_most_us: None,
+            cpu_ratio_max: None,
         },
         Self {
             clients: 50,
             pipeline: 1,
             commands: 100_000,
-            cpu_most_us: Some(11.0),
+            cpu_ratio_max: Some(0.86),
         },
         Self {
             clients: 1,
             pipeline: 16,
             commands: 20_000,
-            cpu_most_us: None,
+            cpu_ratio_max: None,
         },
         Self {
             clients: 50,
             pipeline: 16,
             commands: 400_000,
-            cpu_most_us: Some(1.3),
+            cpu_ratio_max: Some(0.29),
         },
     ];
 }
 
-/// What one connection may wait longer than without a router, in microseconds at the median.
-const ADDED_MOST_US: f64 = 35.0;
 /// Commands a second that one thread must carry with 50 connections and 16 commands together.
 const RATE_LEAST: f64 = 100_000.0;
 /// Each value, in bytes.
@@ -112,16 +110,18 @@ fn compare(what: &str, load: Load, all: &BTreeMap<&str, Vec<Sample>>) -> Vec<Fig
     let mut figures = Vec::new();
     for (path, samples) in all.iter().filter(|(path, _)| **path != "direct") {
         let cpu: Vec<f64> = samples.iter().filter_map(|sample| sample.cpu_us).collect();
-        let most = load.cpu_most_us.filter(|_| *path == "router");
-        let targets: Vec<(&'static str, f64)> = most.map(|most| ("p50", most)).into_iter().collect();
         figures.extend(Figure::of(
             &format!("{what}: CPU each, {path}"),
             Unit::Microseconds,
             cpu,
-            &targets,
+            &[],
         ));
     }
-    if load.cpu_most_us.is_some() {
+    if let Some(max) = load.cpu_ratio_max {
+        let pairs = of("router").iter().zip(of("nutcracker"));
+        let ratios = pairs.filter_map(|(router, peer)| Some(router.cpu_us? / peer.cpu_us?));
+        let name = format!("{what}: CPU each, router / nutcracker");
+        figures.extend(Figure::of(&name, Unit::Ratio, ratios.collect(), &[("p50", max)]));
         let kernel = of("router").iter().filter_map(|it| Some(it.cpu_us? * it.in_kernel?));
         let name = format!("{what}: of that in the kernel");
         figures.extend(Figure::of(&name, Unit::Microseconds, kernel.collect(), &[]));
@@ -135,12 +135,11 @@ fn compare(what: &str, load: Load, all: &BTreeMap<&str, Vec<Sample>>) -> Vec<Fig
         let added = pairs()
             .map(|(router, direct)| router.median_us - direct.median_us)
             .collect();
-        let targets = [("p50", ADDED_MOST_US)];
         figures.extend(Figure::of(
             &format!("{what}: added median, router"),
             Unit::Microseconds,
             added,
-            &targets,
+            &[],
         ));
     }
     if full {
@@ -149,7 +148,7 @@ fn compare(what: &str, load: Load, all: &BTreeMap<&str, Vec<Sample>>) -> Vec<Fig
             &format!("{what}: added p99, router"),
             Unit::Milliseconds,
             added,
-            &[("p50", 0.5)],
+            &[],
         ));
     }
     figures

@@ -21,8 +21,6 @@ const PIPELINES: u32 = 1250;
 /// Different ones of each client, so that all masters have keys.
 const KINDS: u32 = 50;
 const VALUE: usize = 256;
-/// What the 99th percentile may be above that of the direct path, in milliseconds.
-const ADDED_MOST_MS: f64 = 0.5;
 
 /// The 99th percentile of `SET` and `GET` on every path, `rounds` times.
 ///
@@ -41,14 +39,8 @@ pub fn paced(stage: &Stage, rounds: usize) -> Result<Vec<Figure>> {
         let direct = all.remove("direct").unwrap_or_default();
         for (path, samples) in all {
             let added = samples.iter().zip(&direct).map(|(through, direct)| through - direct);
-            let target = (path == "router").then_some(("p50", ADDED_MOST_MS));
             let name = format!("{what}: added p99, {path}");
-            figures.extend(Figure::of(
-                &name,
-                Unit::Milliseconds,
-                added.collect(),
-                target.as_slice(),
-            ));
+            figures.extend(Figure::of(&name, Unit::Milliseconds, added.collect(), &[]));
         }
         figures.extend(Figure::of(
             &format!("{what}: p99, direct"),

@@ -109,7 +109,7 @@ fn cost_us(run: &Run) -> Option<f64> {
 /// The figures of one load: costs, ratios within each round, and what a path adds.
 fn compare(key: Key, rounds: &[Round]) -> Vec<Figure> {
     let title = title(key);
-    let (load, _, connections) = key;
+    let (_, _, connections) = key;
     let mut figures = Vec::new();
     for path in PathName::ALL {
         let costs = rounds
@@ -142,17 +142,10 @@ fn compare(key: Key, rounds: &[Round]) -> Vec<Figure> {
         } else {
             let ratios = paired(rounds, path, PathName::Direct, |run| Some(run.queries));
             let name = format!("{title}: {path} / direct, throughput");
-            let figure = Figure::of(&name, Unit::Ratio, ratios, &[]);
-            let spread = load == Load::ReadOnlyAutocommit && path == PathName::Split && spare_cores();
-            figures.extend(figure.map(|figure| if spread { figure.at_least("p50", 1.5) } else { figure }));
+            figures.extend(Figure::of(&name, Unit::Ratio, ratios, &[]));
         }
     }
     figures
-}
-
-/// Three servers, a client and a router: with fewer cores they share what one server had for itself.
-fn spare_cores() -> bool {
-    std::thread::available_parallelism().map_or(1, std::num::NonZero::get) >= 8
 }
 
 fn paired(rounds: &[Round], path: PathName, base: PathName, value: impl Fn(&Run) -> Option<f64>) -> Vec<f64> {

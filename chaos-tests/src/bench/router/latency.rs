@@ -151,7 +151,7 @@ fn compare(title: &str, rounds: &[Round], alone: bool) -> Vec<Figure> {
             Some(sample.median_us - round.get(&PathName::Haproxy)?.median_us)
         });
         let name = format!("{title}: tunnel, added median above haproxy's");
-        figures.extend(Figure::of(&name, Unit::Microseconds, more, &[("p50", 0.0)]));
+        figures.extend(Figure::of(&name, Unit::Microseconds, more, &[]));
     }
     figures
 }

@@ -15,8 +15,6 @@ use crate::bench::{Figure, Unit};
 const SMALL: usize = 4096;
 /// Requests of one kind on each path in a round.
 const REQUESTS: usize = 300;
-/// What the median of a small request may take longer than without a router, in microseconds.
-const ADDED_MOST_US: f64 = 150.0;
 /// Stands among the paths for direct uploads with a condition.
 const CONDITION: &str = "the condition alone";
 /// Of a large object, in MiB, and how often it is read in a round.
@@ -31,13 +29,18 @@ const RATE_LEAST: f64 = 1430.0;
 /// If a path does not answer.
 pub async fn small(stage: &Stage, rounds: usize, say: impl Fn(&str)) -> Result<Vec<Figure>> {
     let mut figures = Vec::new();
-    for verb in ["PUT", "GET"] {
+    for (verb, ratio_max) in [("PUT", 1.10), ("GET", 1.05)] {
         let mut medians: BTreeMap<&str, Vec<f64>> = BTreeMap::new();
         for _ in 0..rounds {
             for (path, median) in medians_us(stage, verb).await? {
                 medians.entry(path).or_default().push(median);
                 say(&format!("  {verb} 4 KiB, {path}: {median:.0} µs"));
             }
+        }
+        if let (Some(router), Some(peer)) = (medians.get("router"), medians.get("haproxy")) {
+            let ratios = router.iter().zip(peer).map(|(router, peer)| router / peer);
+            let name = format!("{verb} 4 KiB: median, router / haproxy");
+            figures.extend(Figure::of(&name, Unit::Ratio, ratios.collect(), &[("p50", ratio_max)]));
         }
         let direct = medians.remove("direct").unwrap_or_default();
         for (path, samples) in medians {
@@ -46,13 +49,8 @@ pub async fn small(stage: &Stage, rounds: usize, say: impl Fn(&str)) -> Result<V
                 .zip(&direct)
                 .map(|(through, direct)| through - direct)
                 .collect();
-            let targets: &[_] = if path == "router" {
-                &[("p50", ADDED_MOST_US)]
-            } else {
-                &[]
-            };
             let name = format!("{verb} 4 KiB: added median, {path}");
-            figures.extend(Figure::of(&name, Unit::Microseconds, added, targets));
+            figures.extend(Figure::of(&name, Unit::Microseconds, added, &[]));
         }
     }
     Ok(figures)

@@ -42,6 +42,8 @@ enum Part {
     Sysbench,
     /// Throughput at the default read consistency level, relative to `session`.
     Consistency,
+    /// Heavy reads on three servers with equal CPU quotas, relative to the primary alone. Needs root; runs only if named.
+    ScaleOut,
     /// A result of 1 GiB.
     Bulk,
     /// Ten thousand idle sessions.
@@ -97,6 +99,12 @@ async fn measure(arguments: &Arguments, binary: &Path, report: &mut Report) -> R
         report
             .figures
             .extend(router::consistency_cost(&stage, &arguments.plan(), say)?);
+    }
+    if arguments.only.contains(&Part::ScaleOut) {
+        say("reading heavily with a CPU quota for each server:");
+        report
+            .figures
+            .extend(router::scale_out(&stage, &arguments.plan(), say).await?);
     }
     if arguments.wants(Part::Bulk) {
         say("fetching a gibibyte on each path:");
