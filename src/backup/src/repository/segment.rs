@@ -5,7 +5,7 @@ use std::io::Seek as _;
 use quorate_model::{Gtid, UnixMillis};
 use tokio::io::AsyncRead;
 
-use super::codec::{INDEX_BYTES_MAX, Section, read_chunk};
+use super::codec::{CHUNK_BYTES, INDEX_BYTES_MAX, Section, read_chunk};
 use super::file::Destination;
 use super::lineage::{escape, unescape};
 use super::{Entry, Lineage, StoredFile};
@@ -13,8 +13,9 @@ use crate::{Context as _, Error, Progress, Result};
 
 /// The directory with one archive for each cluster.
 pub(crate) const BINLOG: &str = "binlog";
-/// A larger compressed segment is spooled to a temporary file.
-const SPOOL_MEMORY_BYTES: usize = 8 << 20;
+/// A larger compressed segment is spooled to a temporary file. Keep this small: after freeing a block, glibc retains up to twice its size
+/// in every thread's arena.
+const SPOOL_MEMORY_BYTES: usize = CHUNK_BYTES;
 
 /// The transactions and the time that a segment covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
