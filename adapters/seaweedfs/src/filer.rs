@@ -19,7 +19,7 @@ use crate::rules::{Rules, placement};
 use crate::{Client, Error, watch};
 
 /// A server that does not know this call lives, too.
-const PING: &str = "/filer_pb.SeaweedFiler/Ping";
+pub(crate) const PING: &str = "/filer_pb.SeaweedFiler/Ping";
 /// For what takes milliseconds.
 const LIMIT: Duration = Duration::from_secs(5);
 /// For a place for data. Where a new volume is needed it takes longer, and nothing hangs on the answer.
@@ -38,7 +38,7 @@ const POLICIES: (&str, &str) = ("/etc/quorate", "storage-policy.json");
 /// Holds one repair marker per bucket, which S3 routers poll.
 const REPAIRS: &str = "/etc/quorate/repairs";
 /// Of a file that everybody who may enter can read.
-const MODE: u32 = 0o644;
+pub(crate) const MODE: u32 = 0o644;
 
 impl Client {
     /// The SeaweedFS release that the tests run.
@@ -383,6 +383,7 @@ async fn write(filer: &Server, (folder, name): (&str, &str), content: Vec<u8>, n
         modified: now_unix_s,
         mode: MODE,
         created: now_unix_s,
+        ttl_s: 0,
     };
     let entry = Entry {
         name: name.to_owned(),

@@ -15,6 +15,7 @@ mod lock;
 mod masters;
 mod members;
 mod messages;
+mod notices;
 mod one_machine;
 mod policies;
 mod pool;
@@ -33,6 +34,7 @@ pub use cluster_status::{StatusClient, named_folders, named_home, named_masters,
 pub use error::Error;
 pub use lock::Lock;
 pub use members::probe_silence;
+pub use notices::{Notice, Notices};
 pub use one_machine::ONE_MACHINE_ENV;
 pub use round::Round;
 pub use tls::{Tls, security};

@@ -5,6 +5,7 @@
 //!   libraries  client libraries of four languages
 //!   during     an upload in parts, a load of a model and a change of policy meet a loss
 //!   failover   writers and readers while servers are killed and frozen: nothing confirmed is lost, nothing fails
+//!   restarts   gateways and filers are drained before a planned stop
 //!   hung       a server hangs with its parent, for longer than clients wait
 //!   lost       all copies of a volume are gone
 //!   slow       uploads and copies that take long, or are overtaken
@@ -39,6 +40,7 @@ mod outage;
 mod pacing;
 mod reply;
 mod requests;
+mod restarts;
 mod slow;
 mod strangers;
 mod world;
@@ -81,6 +83,7 @@ fn main() -> ExitCode {
             hung::ALONE,
             lost::ALONE,
             failover::ALONE,
+            restarts::ALONE,
             strangers::ALONE,
         ],
     };

@@ -2,11 +2,13 @@
 //!
 //! A frozen volume server keeps its connections: writes through it wait for up to two minutes, and the master counts it as healthy for
 //! 80 seconds. So the agent kills and restarts it, which loses nothing that the kernel has. `timeouts` and `relay` end connections to
-//! lost machines, `masters` and `members` those to unresponsive servers.
+//! lost machines, `masters` and `members` those to unresponsive servers. Before a planned stop, `drain` moves the S3
+//! routers away from a gateway or filer.
 
 mod blocklist;
 mod command_line;
 pub mod decision;
+mod drain;
 pub mod filer_config;
 pub mod filer_schema;
 mod fsync;

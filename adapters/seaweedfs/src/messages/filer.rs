@@ -11,6 +11,7 @@ pub(crate) struct FilerConfiguration {
     pub(crate) buckets: String,
 }
 
+/// `DeleteEntry` has the same fields.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Lookup {
     #[prost(string, tag = "1")]
@@ -46,6 +47,9 @@ pub(crate) struct Attributes {
     pub(crate) mode: u32,
     #[prost(int64, tag = "6")]
     pub(crate) created: i64,
+    /// From `created`; zero: no expiry.
+    #[prost(int32, tag = "10")]
+    pub(crate) ttl_s: i32,
 }
 
 #[derive(Clone, PartialEq, Message)]

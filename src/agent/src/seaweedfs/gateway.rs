@@ -120,7 +120,7 @@ fn socket_path(command: CommandLine<'_>) -> Option<String> {
 }
 
 /// The filer with which the gateway starts.
-fn own_filer(command: CommandLine<'_>) -> Option<String> {
+pub(super) fn own_filer(command: CommandLine<'_>) -> Option<String> {
     if !command.roles().contains(&ServerRole::Filer) {
         return Some(command.value("filer").unwrap_or_else(|| "localhost:8888".to_owned()));
     }

@@ -20,7 +20,7 @@ use super::command_line::CommandLine;
 use super::relay::{Relay, front};
 use super::restarts::{self, WatchedFiles};
 use super::store_proxy::StoreProxy;
-use super::{fsync, gateway, masters, members, status, timeouts};
+use super::{drain, fsync, gateway, masters, members, status, timeouts};
 use crate::host::error::ServeError;
 use crate::host::node::Node;
 use crate::host::options::NodeOptions;
@@ -118,9 +118,13 @@ async fn supervise(
     gateway: &gateway::Monitor<'_>,
 ) -> Result<ExitStatus, ServeError> {
     let (command, mut signals) = (CommandLine(&options.command), StopSignals::listen()?);
-    let stop = async |server: &mut Process| {
+    let drain_and_stop = async |server: &mut Process| {
         node.set_state(ProcessState::Stopping);
-        server.stop().await
+        let drained = Box::pin(drain::run(&gateway.client, command, server.pid()));
+        tokio::select! {
+            status = server.wait() => status,
+            () = drained => server.stop().await,
+        }
     };
     let status = loop {
         let files = WatchedFiles::read(&options.restart_for).await?;
@@ -135,11 +139,11 @@ async fn supervise(
         };
         tokio::select! {
             status = server.wait() => break status,
-            () = signals.received() => break stop(&mut server).await,
+            () = signals.received() => break drain_and_stop(&mut server).await,
             never = timeouts => match never {},
             never = status::probe(node, command, pid) => match never {},
             () = files.changed(node, options.restart_within) => {
-                stop(&mut server).await?;
+                drain_and_stop(&mut server).await?;
             }
             () = restarts::resumed(node), if command.runs(&["filer", "s3"]) => {
                 // Before the log line: this is a race with the server.
@@ -148,7 +152,8 @@ async fn supervise(
             }
             lost = restarts::stuck(node, gateway, pid) => {
                 warn!(?lost, "the S3 gateway is stuck on a lost filer: the server is restarted, so that it uses its own filer");
-                stop(&mut server).await?;
+                node.set_state(ProcessState::Stopping);
+                server.stop().await?;
             }
             () = restarts::frozen(node, pid) => {
                 warn!("the server is frozen: it is killed and restarted");

@@ -34,6 +34,19 @@ pub(super) fn idle_peers(ports: &BTreeSet<u16>, idle: Duration) -> io::Result<Ve
         .collect())
 }
 
+/// The distinct local addresses of the connections at these local `ports`, among the sockets whose inode `is_own` accepts.
+///
+/// # Errors
+/// As [`idle_peers`].
+pub(super) fn local_addresses(ports: &BTreeSet<u16>, is_own: impl Fn(u32) -> bool) -> io::Result<BTreeSet<SocketAddr>> {
+    let ends = sockets(StateFlags::ESTABLISHED)?
+        .filter(|it| ports.contains(&it.header.socket_id.source_port) && is_own(it.header.inode))
+        .map(|it| it.header.socket_id);
+    Ok(ends
+        .map(|it| (it.source_address.to_canonical(), it.source_port).into())
+        .collect())
+}
+
 /// The address of a listener at `port`, preferring one that is not on loopback.
 pub(super) fn listening_ip(port: u16) -> Option<IpAddr> {
     let listeners = sockets(StateFlags::LISTEN).ok()?.map(|it| it.header.socket_id);

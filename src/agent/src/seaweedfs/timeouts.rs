@@ -74,7 +74,7 @@ pub(super) async fn keep(pid: u32, limit: Duration, blocklist: &Blocklist) {
 }
 
 /// The server's sockets, with their file numbers.
-fn sockets(pid: u32) -> BTreeMap<Inode, i32> {
+pub(super) fn sockets(pid: u32) -> BTreeMap<Inode, i32> {
     let files = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
     let socket = |file: fs::DirEntry| {
         let target = fs::read_link(file.path()).ok()?;

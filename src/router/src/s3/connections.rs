@@ -4,6 +4,7 @@
 
 use std::io;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -65,6 +66,8 @@ pub(super) struct Connections {
     tls: Option<Arc<ClientConfig>>,
     /// The oldest first, each with the time when it was given back.
     idle: Mutex<Vec<(Moment, Connection)>>,
+    /// The server is about to stop, or has not returned yet.
+    is_draining: AtomicBool,
     tasks: TaskTracker,
     stop: CancellationToken,
 }
@@ -88,6 +91,7 @@ impl Connections {
             address: address.to_owned(),
             tls,
             idle: Mutex::default(),
+            is_draining: AtomicBool::new(false),
             tasks: tasks.clone(),
             stop: stop.clone(),
         })
@@ -95,6 +99,17 @@ impl Connections {
 
     pub(super) fn address(&self) -> &str {
         &self.address
+    }
+
+    pub(super) fn is_draining(&self) -> bool {
+        self.is_draining.load(Ordering::Relaxed)
+    }
+
+    /// No idle connection to a draining server is kept: its agent waits until all are closed.
+    pub(super) fn set_draining(&self, is_draining: bool) {
+        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        self.is_draining.store(is_draining, Ordering::Relaxed);
+        idle.clear();
     }
 
     /// Sends a request of the router's own, without a body.
@@ -175,6 +190,9 @@ impl Connections {
     /// Its answer was read to the end.
     fn give_back(&self, connection: Connection) {
         let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        if self.is_draining() {
+            return;
+        }
         if idle.len() == KEPT_MAX {
             idle.remove(0);
         }

@@ -221,7 +221,8 @@ pub(super) async fn entry(filer: &Arc<Connections>, path: &str) -> Option<Value>
     json(filer, &format!("{path}?metadata=true")).await
 }
 
-async fn json(filer: &Arc<Connections>, path: &str) -> Option<Value> {
+/// The JSON document at a path; null for a 404, and none if the filer fails.
+pub(super) async fn json(filer: &Arc<Connections>, path: &str) -> Option<Value> {
     let request = Request::get(path).header(HOST, filer.address());
     let request = request.header(ACCEPT, "application/json").body(empty()).ok()?;
     let answer = filer.send(request).await.ok()?;

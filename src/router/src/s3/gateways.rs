@@ -15,6 +15,7 @@ use tokio_util::task::TaskTracker;
 use super::clock::Offset;
 use super::connections::Answered;
 use super::connections::{Connections, Failure};
+use super::drain::Drain;
 use super::filers::{Filers, HEALTH_PATH};
 use super::late::Late;
 use super::payload::Payload;
@@ -50,6 +51,8 @@ const USUAL_OF: u64 = 16;
 /// A gateway may be silent for so many times the usual time, up to a limit.
 const SLOW: u32 = 4;
 const SILENCE_MAX: Duration = Duration::from_secs(15);
+/// A draining gateway ranks as if a request had tried it this often, so it is used only when the others keep failing.
+const DRAINING_TRIES: usize = 4;
 
 /// One gateway.
 #[derive(Debug)]
@@ -113,6 +116,7 @@ pub(super) struct Gateways {
     turn: AtomicUsize,
     pub(super) late: Late,
     pub(super) stragglers: Stragglers,
+    pub(super) drain: Arc<Drain>,
     /// Behind the gateways.
     pub(super) filers: Arc<Filers>,
     reads: Successes,
@@ -137,6 +141,7 @@ impl Gateways {
             turn: AtomicUsize::new(0),
             late: Late::default(),
             stragglers: Stragglers::default(),
+            drain: Arc::default(),
             filers: Arc::new(filers),
             reads: Successes::default(),
             writes: Successes::default(),
@@ -150,6 +155,8 @@ impl Gateways {
             let watching = gateway.clone().watch();
             tasks.spawn(stop.clone().run_until_cancelled_owned(watching));
         }
+        let gateways = self.all.iter().map(|gateway| &gateway.connections);
+        self.drain.start(gateways, &self.filers, tasks, stop);
     }
 
     pub(super) fn all(&self) -> &[Arc<Gateway>] {
@@ -185,7 +192,7 @@ impl Gateways {
         if writes { &self.writes } else { &self.reads }
     }
 
-    /// The one with the fewest requests under way; one that was `asked` already, is in doubt, or is `avoided`, only if there is no other.
+    /// The one with the fewest requests under way; one that is draining, was `asked` already, is in doubt, or is `avoided`, only if there is no other.
     pub(super) fn choose(
         &self,
         writes: bool,
@@ -204,7 +211,7 @@ impl Gateways {
             let is_unknown = writes && gateway.known().is_none();
             (
                 is_unknown,
-                times,
+                times + if gateway.is_draining() { DRAINING_TRIES } else { 0 },
                 doubted,
                 is_avoided,
                 gateway.under_way.load(Ordering::Relaxed),
@@ -251,6 +258,11 @@ impl Gateways {
 impl Gateway {
     pub(super) fn address(&self) -> &str {
         self.connections.address()
+    }
+
+    /// It cannot take locks without its first filer, so it is drained with that.
+    fn is_draining(&self) -> bool {
+        self.connections.is_draining() || self.first_filer.as_ref().is_some_and(|filer| filer.is_draining())
     }
 
     const fn trust(&self, writes: bool) -> &Trust {

@@ -35,6 +35,21 @@ fn a_second_opinion_comes_from_another_gateway_unless_that_fails() {
 }
 
 #[test]
+fn a_draining_gateway_is_the_last_resort() {
+    let gateways = at(&["a:1", "b:1"]);
+    gateways.all[0].connections.set_draining(true);
+    gateways.all[1].doubt(true);
+    let mut asked = Vec::new();
+    for _ in 0..=DRAINING_TRIES {
+        asked.push(gateways.choose(true, &asked, None).unwrap().clone());
+    }
+    assert_eq!(
+        Vec::from_iter(asked.iter().map(|it| it.address())),
+        ["b:1", "b:1", "b:1", "b:1", "a:1"]
+    );
+}
+
+#[test]
 fn versions_are_read() {
     let of = |server: &'static str| {
         let mut headers = HeaderMap::new();

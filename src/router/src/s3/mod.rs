@@ -20,6 +20,7 @@ mod clock;
 mod completion;
 mod connections;
 mod directory;
+mod drain;
 mod filers;
 mod gateways;
 mod hazard;

@@ -108,11 +108,13 @@ impl Race<'_> {
         }
     }
 
-    /// Waits until no other upload of the same object can undo this one: it has ended, or would fail.
+    /// Waits until no other upload of the same object can undo this one: it has ended, or would fail. Also waits out a filer's
+    /// planned stop.
     pub(super) async fn give_way(&self) {
         if !matches!(self.ask.kind, Kind::Put | Kind::Copy | Kind::Change) {
             return;
         }
+        self.gateways.drain.hold_write().await;
         self.gateways.stragglers.outlast(self.ask).await;
         let path = self.ask.head.uri.path();
         let _turn = self.gateways.late.queue_up(path).await;

@@ -1,0 +1,114 @@
+//! Drain notices: empty files with which an agent announces a planned stop to the S3 routers (docs/decisions/seaweedfs-restarts.md).
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use crate::call::Server;
+use crate::filer::{MODE, PING};
+use crate::messages::Created;
+use crate::messages::filer::{Attributes, CreateEntry, Entry, ListEntries, Listed, Lookup};
+use crate::{Client, Error};
+
+/// The directory that routers poll.
+const NOTICES: &str = "/etc/quorate/draining";
+/// For each call. A busy store needs over a second, and a stop must not wait long for one that hangs.
+const CALL_MAX: Duration = Duration::from_secs(3);
+/// The filers delete a notice that its agent could not withdraw. It outlasts any drain.
+const TTL_S: i32 = 15;
+const GATEWAY_PREFIX: &str = "gateway@";
+
+/// A server that is about to stop, by an HTTP address at which routers reach it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Notice {
+    /// An S3 gateway.
+    Gateway(SocketAddr),
+    /// A filer.
+    Filer(SocketAddr),
+}
+
+impl Notice {
+    fn name(self) -> String {
+        match self {
+            Self::Gateway(address) => format!("{GATEWAY_PREFIX}{address}"),
+            Self::Filer(address) => format!("filer@{address}"),
+        }
+    }
+}
+
+/// The drain notices in the metadata store, through one filer.
+#[derive(Debug)]
+pub struct Notices(Server);
+
+impl Client {
+    /// Connects to the first of these filers that answers. It needs no master.
+    ///
+    /// # Errors
+    /// None answers.
+    pub async fn notices(&self, filers: &[String]) -> Result<Notices, Error> {
+        for address in filers {
+            if let Some(filer) = self.answering(address, PING, CALL_MAX).await {
+                return Ok(Notices(filer));
+            }
+        }
+        Err(Error::NoFiler(filers.join(", ")))
+    }
+}
+
+impl Notices {
+    /// Makes routers drain a server.
+    ///
+    /// # Errors
+    /// The filer or its store fails.
+    pub async fn publish(&self, notice: Notice, now_unix_s: i64) -> Result<(), Error> {
+        let attributes = Attributes {
+            size: 0,
+            modified: now_unix_s,
+            mode: MODE,
+            created: now_unix_s,
+            ttl_s: TTL_S,
+        };
+        let request = CreateEntry {
+            folder: NOTICES.to_owned(),
+            entry: Some(Entry {
+                name: notice.name(),
+                attributes: Some(attributes),
+                content: Vec::new(),
+            }),
+        };
+        let call = "/filer_pb.SeaweedFiler/CreateEntry";
+        let Created { error } = self.0.ask(call, request, CALL_MAX).await?;
+        self.0.accepted(call, error)
+    }
+
+    /// Deletes a notice, which tells routers that the server stops now.
+    ///
+    /// # Errors
+    /// The filer or its store fails.
+    pub async fn withdraw(&self, notice: Notice) -> Result<(), Error> {
+        let request = Lookup {
+            folder: NOTICES.to_owned(),
+            name: notice.name(),
+        };
+        let call = "/filer_pb.SeaweedFiler/DeleteEntry";
+        let Created { error } = self.0.ask(call, request, CALL_MAX).await?;
+        self.0.accepted(call, error)
+    }
+
+    /// Whether any gateway is being drained.
+    ///
+    /// # Errors
+    /// The filer or its store fails.
+    pub async fn has_gateway(&self) -> Result<bool, Error> {
+        let request = ListEntries {
+            folder: NOTICES.to_owned(),
+            start: GATEWAY_PREFIX.to_owned(),
+            inclusive: true,
+            limit: 1,
+        };
+        let mut found = false;
+        let each = |listed: Listed| found |= listed.entry.is_some_and(|it| it.name.starts_with(GATEWAY_PREFIX));
+        let call = "/filer_pb.SeaweedFiler/ListEntries";
+        self.0.follow(call, request, CALL_MAX, each).await?;
+        Ok(found)
+    }
+}
