@@ -14,6 +14,7 @@ mod load;
 mod outage;
 mod peers;
 mod repair;
+mod restarts;
 mod triton;
 
 pub use clients::{clients, memory};
@@ -22,4 +23,5 @@ pub use load::{large, small};
 pub use outage::{Fault, outages};
 pub use peers::{Path, Stage};
 pub use repair::repairs;
+pub use restarts::restarts;
 pub use triton::triton;

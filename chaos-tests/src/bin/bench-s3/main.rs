@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use clap::{Parser, ValueEnum};
-use quorate_chaos::bench::s3::{Fault, Stage, clients, elections, large, memory, outages, repairs, small, triton};
+use quorate_chaos::bench::s3::{
+    Fault, Stage, clients, elections, large, memory, outages, repairs, restarts, small, triton,
+};
 use quorate_chaos::bench::{Program, say};
 use quorate_chaos::lab::Lab;
 
@@ -43,6 +45,8 @@ enum Part {
     Load,
     /// Volume servers that are killed and frozen under load.
     Outage,
+    /// Planned restarts of a gateway, a filer and the leading master under load.
+    Restarts,
     /// NVIDIA Triton while the whole store is away.
     Triton,
     /// A thousand clients, and the router's memory.
@@ -67,7 +71,7 @@ fn main() -> Result<ExitCode> {
                 .figures
                 .extend(apart(|| elections(binary, Duration::from_mins(arguments.minutes)))?);
         }
-        if ![Part::Load, Part::Outage, Part::Triton, Part::Clients]
+        if ![Part::Load, Part::Outage, Part::Restarts, Part::Triton, Part::Clients]
             .into_iter()
             .any(wants)
         {
@@ -88,6 +92,11 @@ fn main() -> Result<ExitCode> {
                     .figures
                     .extend(outages(&lab, &stage, (fault, arguments.uploads), arguments.rounds, say).await?);
             }
+        }
+        if wants(Part::Restarts) {
+            report
+                .figures
+                .extend(restarts(&lab, &stage, arguments.rounds, say).await?);
         }
         if wants(Part::Clients) {
             report.figures.extend(memory(&stage).await?);
