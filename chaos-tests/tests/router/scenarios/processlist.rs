@@ -45,7 +45,10 @@ fn listed(world: &World) -> Result<()> {
         let mut guest = World::login(&address);
         guest.user = GUEST.to_owned();
         let error = Session::open(&guest)?.refused(&format!("KILL {id}"))?;
-        ensure!(error.text == format!("You are not owner of thread {id}"), "{error}");
+        ensure!(
+            error.text == format!("#HY000You are not owner of thread {id}"),
+            "{error}"
+        );
         operator.run(&format!("KILL QUERY {id}"))?;
         ensure!(
             victim.reply()?.error().is_some_and(|error| error.code == 1317),
