@@ -13,6 +13,7 @@ use crate::world::{PASSWORD, World};
 pub(super) const CASES: &[Case] = &[
     ("a_lock_taken_by_stored_code_lasts_as_long_as_its_session", hidden_locks),
     ("a_lock_that_cannot_be_kept_ends_its_session", lost_lock),
+    ("a_lock_taken_on_a_replica_ends_its_session", replica_lock),
     (
         "a_client_that_disconnects_during_a_statement_loses_its_locks",
         disconnect,
@@ -137,6 +138,34 @@ fn lost_lock(world: &World) -> Result<()> {
     Ok(())
 }
 
+fn replica_lock(world: &World) -> Result<()> {
+    world.make(&[
+        "CREATE OR REPLACE FUNCTION take_if(wanted INT) RETURNS INT NO SQL RETURN IF(wanted, GET_LOCK('replica', 0), 0)",
+    ])?;
+    let mut session = world.session()?;
+    // A function that takes no lock leaves the session alone.
+    let primary = world.primary_id()?;
+    until("a read-only transaction on a replica", || {
+        session.run("START TRANSACTION READ ONLY")?;
+        let is_ready = session.value("SELECT @@server_id")? != primary && session.value("SELECT take_if(0)").is_ok();
+        if !is_ready {
+            session.run("ROLLBACK")?;
+        }
+        Ok(is_ready)
+    })?;
+    session.run("COMMIT")?;
+    session.run("/* quorate route to replica */ START TRANSACTION READ ONLY")?;
+    ensure!(session.value("SELECT take_if(1)")? == "1");
+    session.run("COMMIT")?;
+    let error = session.refused("SELECT 1")?;
+    ensure!(error.code == 1927 && error.text.contains("on a replica"), "{error}");
+    for node in world.replicas()? {
+        let sql = format!("/* quorate route to node {node} */ SELECT IS_FREE_LOCK('replica')");
+        ensure!(world.session()?.value(&sql)? == "1", "{node}");
+    }
+    Ok(())
+}
+
 fn disconnect(world: &World) -> Result<()> {
     let mut server = world.direct()?;
     let mut sessions = [world.session()?, world.session()?];
@@ -167,7 +196,7 @@ fn diagnostics(world: &World) -> Result<()> {
         ("INSERT IGNORE INTO small VALUES (1000), ('x')", &questions[..]),
         ("SELECT v, 1 / 0, CAST('x' AS INT) FROM small", &questions),
         ("SELECT * FROM missing", &questions),
-        ("UPDATE small SET v = v + 1", &["SELECT ROW_COUNT()"]),
+        ("UPDATE small SET v = v + 1", &["SELECT ROW_COUNT()"; 2]),
         ("SELECT * FROM small", &["SELECT FOUND_ROWS()"]),
     ] {
         let mut replies = Vec::new();

@@ -55,7 +55,7 @@ pub(crate) async fn encode<S: Stream>(
         Box::pin(prepare(connection, state, id)).await?;
     }
     if state.last_insert_id.is_missing_for(command) {
-        return Err(EncodeError::State("what LAST_INSERT_ID() gives".to_owned()));
+        return Err(EncodeError::State("the value of LAST_INSERT_ID()".to_owned()));
     }
     // A server executes a pipelined command even after it has refused a setting, so a command with lasting effects waits.
     if !connection.state.restore(state)

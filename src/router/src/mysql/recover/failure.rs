@@ -34,6 +34,8 @@ pub(crate) enum Failure {
     },
     /// Stored code had taken user locks on a connection that the session could not keep.
     LocksReleased,
+    /// Stored code took user locks in a read-only transaction on a replica.
+    LocksOnReplica,
 }
 
 impl Failure {
@@ -44,7 +46,7 @@ impl Failure {
             Self::Interrupted { .. } => (1317, "70100"),
             Self::Unknown { .. } => (1180, "08007"),
             Self::ResultLost { .. } => (1180, "HY000"),
-            Self::StateLost { .. } | Self::LocksReleased => (1927, "70100"),
+            Self::StateLost { .. } | Self::LocksReleased | Self::LocksOnReplica => (1927, "70100"),
         }
     }
 }
@@ -67,6 +69,10 @@ impl fmt::Display for Failure {
             Self::LocksReleased => f.write_str(
                 "this session's user locks were released: a stored routine or trigger took them, and half of `pool.max_backends` \
                  was already reserved for such sessions. Reconnect, and raise `pool.max_backends` or call GET_LOCK() directly",
+            ),
+            Self::LocksOnReplica => f.write_str(
+                "a stored routine took a user lock in a read-only transaction on a replica, where it excludes no other session. \
+                 The lock was released. Reconnect, and add /* quorate route to primary */ to the START TRANSACTION",
             ),
         }
     }

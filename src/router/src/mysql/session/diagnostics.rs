@@ -34,6 +34,13 @@ impl SavedDiagnostics {
         self.counters.get(counter as usize).cloned().flatten()
     }
 
+    /// The router has answered a question with a result set, which sets `ROW_COUNT()` like any other.
+    pub(crate) fn answered(&mut self) {
+        if let Some(row_count) = self.counters.get_mut(Counter::RowCount as usize) {
+            *row_count = Some(Bytes::from_static(b"-1"));
+        }
+    }
+
     /// The result of `SHOW WARNINGS` or `SHOW ERRORS`.
     pub(crate) fn conditions(&self, only_errors: bool, offset: u64, limit: u64) -> Option<ResultSet> {
         let all = self.conditions.as_ref()?;

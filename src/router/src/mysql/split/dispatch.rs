@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::failover::{ATTEMPTS_MAX, Retry};
 use super::follow_up;
+use super::release::release_replica_locks;
 use super::session::Session;
 use crate::mysql::backend::connection::ConnectionLost;
 use crate::mysql::exchange::encode::{EncodeError, encode};
@@ -80,7 +81,6 @@ impl Session {
                 Ok(Response::Killed) => return self.send_killed(Kill::Query).await.map(|()| None),
                 Ok(Response::ReadOnly) => return Box::pin(self.refuse_write()).await.map(|()| None),
                 Ok(Response::StateRefused(why)) if side == Side::Primary || only_primary => {
-                    let why = format!("state ({why})");
                     let failure = Failure::StateLost { why };
                     self.send_failure(&failure).await?;
                     return Err(SessionEnd::Reported(failure.to_string()));
@@ -160,6 +160,10 @@ impl Session {
         self.publish();
         if let Some(follow_up) = follow_up {
             Box::pin(follow_up::run(self, follow_up, request, side, outcome)).await;
+        }
+        let replica = self.backends.get(Side::Replica).map(|it| &it.connection.state);
+        if replica.is_some_and(|it| it.ran_stored_code && !it.in_transaction()) {
+            Box::pin(release_replica_locks(&mut self.state, &mut self.backends)).await;
         }
         // A connection cannot return to having no default database.
         let replica = self.backends.get(Side::Replica).map(|it| &it.connection.state);

@@ -62,7 +62,7 @@ pub(super) async fn send_number(session: &mut Session, column: &str, number: u64
 /// Answers a question about the previous statement from its saved diagnostics. False if a server must answer.
 pub(super) async fn saved_diagnostics(session: &mut Session, len: usize) -> Result<bool, SessionEnd> {
     let (text, status) = (session.client.body(len).to_vec(), session.state.status);
-    let Diagnostics::Saved(saved) = &session.state.diagnostics else {
+    let Diagnostics::Saved(saved) = &mut session.state.diagnostics else {
         return Ok(false);
     };
     match diagnostics::parse(&text, session.state.dialect) {
@@ -83,6 +83,7 @@ pub(super) async fn saved_diagnostics(session: &mut Session, len: usize) -> Resu
         }
         None => return Ok(false),
     }
+    saved.answered();
     Ok(true)
 }
 
