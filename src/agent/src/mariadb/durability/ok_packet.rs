@@ -36,6 +36,10 @@ impl OkPacket {
 
     fn read_variables(&mut self, mut rest: &[u8]) -> Option<()> {
         let _info = string(&mut rest)?;
+        // If the default database is in ucs2, utf16 or utf32, the server pads the length to one character.
+        while let [0, unpadded @ ..] = rest {
+            rest = unpadded;
+        }
         let mut changes = string(&mut rest)?;
         while let Some(&kind) = changes.split_off_first() {
             let mut change = string(&mut changes)?;

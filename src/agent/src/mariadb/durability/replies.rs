@@ -245,8 +245,11 @@ mod tests {
     fn a_tracked_gtid_does_not_cover_a_later_result() {
         let tracked = packet(1, b"\0\x01\0\x02\x40\0\0\0\x12\0\x10\x09last_gtid\x050-1-7");
         let mut replies = logged_in();
-        replies.expect(Effect::Write, 1, at(1));
-        assert_eq!(replies.inspect(&tracked).last_gtid, Some("0-1-7".parse().unwrap()));
+        let padded = packet(1, b"\0\x01\0\x02\x40\0\0\0\0\x12\0\x10\x09last_gtid\x050-1-7");
+        for reply in [&tracked, &padded] {
+            replies.expect(Effect::Write, 1, at(1));
+            assert_eq!(replies.inspect(reply).last_gtid, Some("0-1-7".parse().unwrap()));
+        }
         replies.expect(Effect::Write, 1, at(2));
         assert_eq!(replies.inspect(&[tracked, packet(2, DONE)].concat()).last_gtid, None);
     }

@@ -97,6 +97,12 @@ impl<'a> OkPacket<'a> {
         let warnings = fields.u16()?;
         let info = if fields.is_empty() { &[][..] } else { fields.string()? };
         let tracked = if session_track && status.any(Status::STATE_CHANGED) && !fields.is_empty() {
+            // If the default database is in ucs2, utf16 or utf32, the server pads the length to one character.
+            while let [0, rest @ ..] = fields.0
+                && !rest.is_empty()
+            {
+                fields.0 = rest;
+            }
             fields.string()?
         } else {
             &[]

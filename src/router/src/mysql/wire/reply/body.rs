@@ -121,7 +121,8 @@ impl Reply {
             let Some(status) = Self::peek_status(run, length)? else {
                 return Ok(false);
             };
-            if status.any(Status::CURSOR_EXISTS) {
+            // A procedure's own cursor sets the flag too, on results that are never the last.
+            if status.any(Status::CURSOR_EXISTS) && !status.any(Status::MORE_RESULTS) {
                 return self.ok(run, length, sequence);
             }
         }

@@ -215,7 +215,7 @@ pub(super) fn client_bytes(parts: &[Part], dialect: Dialect, first: u8, mut stat
             Part::Plain(payload) => frame(&mut out, &mut sequence, payload),
             Part::LastDefinition(payload) => {
                 frame(&mut out, &mut sequence, payload);
-                let cursor = matches!(parts.get(index + 1), Some(Part::Ok(_, ok)) if ok.status & 0x40 != 0);
+                let cursor = matches!(parts.get(index + 1), Some(Part::Ok(_, ok)) if ok.status & 0x48 == 0x40);
                 if !dialect.deprecate_eof && !cursor {
                     frame(&mut out, &mut sequence, &eof(0, status));
                 }
