@@ -19,11 +19,17 @@ pub(super) const CASES: &[Case] = &[
         disconnect,
     ),
     ("results_of_the_previous_statement_survive_pooling", diagnostics),
+    ("a_statement_without_a_table_keeps_the_warnings", tableless),
     ("a_warning_does_not_keep_a_connection_from_other_sessions", warning),
     ("set_global_applies_to_new_sessions_on_every_server", globals),
     ("max_user_connections_counts_open_sessions", connection_limit),
     ("max_password_errors_blocks_an_account", password_errors),
     ("a_failing_cursor_sends_no_extra_eof", failing_cursor),
+    (
+        "a_procedure_with_an_open_cursor_returns_empty_results",
+        procedure_cursor,
+    ),
+    ("a_default_database_may_have_a_wide_character_set", wide_database),
 ];
 
 /// Several times the idle time of [`pooling`], during which a session may wrongly lose its connection.
@@ -222,6 +228,25 @@ fn diagnostics(world: &World) -> Result<()> {
     Ok(())
 }
 
+fn tableless(world: &World) -> Result<()> {
+    world.make(&["CREATE OR REPLACE TABLE tiny (v TINYINT) SELECT 1 AS v"])?;
+    for warns in [
+        "INSERT IGNORE INTO tiny VALUES (1000)",
+        "/* quorate route to replica */ SELECT 1 / 0 FROM tiny LIMIT 1",
+    ] {
+        for (next, warnings) in [("SELECT 1", 1), ("SELECT v FROM tiny", 0)] {
+            for login in [world.around()?, world.through()?] {
+                let mut session = Session::open(&login)?;
+                session.run(warns)?;
+                session.run(next)?;
+                let found = session.rows("SHOW WARNINGS")?;
+                ensure!(found.len() == warnings, "{warns}; {next}: {found:?}");
+            }
+        }
+    }
+    Ok(())
+}
+
 fn warning(world: &World) -> Result<()> {
     let router = Sidecar::start(world, "warning", |config| config.pool.max_backends = 1)?;
     let login = World::login(&router.rw);
@@ -339,6 +364,39 @@ fn failing_cursor(world: &World) -> Result<()> {
             kinds.push(first_bytes);
         }
         ensure!(kinds[0] == kinds[1], "flags {flags:x}, cursor {cursor}: {kinds:x?}");
+    }
+    Ok(())
+}
+
+fn procedure_cursor(world: &World) -> Result<()> {
+    world.make(&[
+        "CREATE OR REPLACE PROCEDURE cursing() BEGIN DECLARE c CURSOR FOR SELECT 1; OPEN c; \
+                  SELECT 1 AS none LIMIT 0; SELECT 2 AS two; END",
+    ])?;
+    for flags in [0, caps::DEPRECATE_EOF] {
+        let mut session = Session::open(&Login {
+            caps: flags,
+            ..world.through()?
+        })?;
+        let sets = session.run("CALL cursing()")?.sets;
+        let rows: Vec<usize> = sets.iter().map(|set| set.rows.len()).collect();
+        ensure!(rows == [0, 1], "flags {flags:x}: {sets:?}");
+        ensure!(session.value("SELECT 5")? == "5");
+    }
+    Ok(())
+}
+
+fn wide_database(world: &World) -> Result<()> {
+    let mut session = Session::open(&world.as_admin(world.through()?)?)?;
+    for charset in ["ucs2", "utf16", "utf32"] {
+        session.run(&format!("CREATE OR REPLACE DATABASE wide CHARACTER SET {charset}"))?;
+        session.run("USE wide")?;
+        session.run("CREATE TABLE t (id INT PRIMARY KEY)")?;
+        let before = session.value("SHOW QUORATE TOKEN")?;
+        session.run("INSERT INTO t VALUES (7)")?;
+        ensure!(session.value("SHOW QUORATE TOKEN")? != before, "{charset}: no GTID");
+        ensure!(session.value("/* quorate route to replica */ SELECT id FROM t")? == "7");
+        session.run("DROP DATABASE wide")?;
     }
     Ok(())
 }

@@ -44,6 +44,8 @@ pub(crate) enum ConnectionLost {
     Epoch(Epoch),
     #[error("the server closed the connection")]
     Closed,
+    #[error("the server has stopped answering")]
+    Silent,
     #[error("the connection to the server broke")]
     Broken(#[source] io::Error),
     /// The connection does not have the session's state, and may have unread replies.

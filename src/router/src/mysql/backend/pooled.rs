@@ -105,7 +105,11 @@ impl Backend {
     }
 
     /// Hands a pooled connection to a session. `server` is the current record of its node.
-    pub(super) fn reuse(&mut self, place: Place<PoolKey, Self>, server: &Server) {
+    pub(super) fn reuse(&mut self, place: Place<PoolKey, Self>, server: &Arc<Server>) {
+        // A connection that still answers leads to the process that now runs at its address.
+        if self.server.endpoint == server.endpoint {
+            self.server = server.clone();
+        }
         self.place = Some(place);
         self.connection.state.reset();
         self.connection.state.defaults = server.defaults();

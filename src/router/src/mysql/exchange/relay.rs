@@ -1,6 +1,7 @@
 //! Sends a queued command, and streams its reply to the client.
 
 use std::io::{self, IoSlice};
+use std::ops::ControlFlow;
 
 use quorate_api::clock::Clock;
 use quorate_model::Moment;
@@ -11,6 +12,7 @@ use super::error::{Delivered, ExchangeError};
 use crate::mysql::backend::connection::{Connection, ConnectionLost, Stream};
 use crate::mysql::backend::internal::Preamble;
 use crate::mysql::fleet::positions::Fleet;
+use crate::mysql::fleet::silence::Silence;
 use crate::mysql::recover::plan::Answered;
 use crate::mysql::session::request::Request;
 use crate::mysql::session::route::Side;
@@ -58,11 +60,39 @@ pub(crate) struct Exchange<'a, C, S> {
     pub(crate) request: &'a Request,
     /// Learns of a commit before the client does, which may read it through another session at once.
     pub(crate) fleet: &'a Fleet,
+    /// Present if another server could run the command instead, until its reply begins.
+    pub(crate) silence: Option<&'a Silence>,
 }
 
 impl<C: Stream, S: Stream> Exchange<'_, C, S> {
     /// Runs the command that [`super::encode::encode`] has queued.
     pub(crate) async fn run(mut self, reply: Reply, clock: Clock) -> Result<Response, ExchangeError> {
+        let started = match self.silence {
+            None => self.start(clock).await?,
+            Some(silence) => tokio::select! {
+                biased;
+                started = self.start(clock) => started?,
+                () = silence.outlasts(clock) => return Err(ConnectionLost::Silent.into()),
+            },
+        };
+        let started = match started {
+            ControlFlow::Continue(started) => started,
+            ControlFlow::Break(response) => return Ok(response),
+        };
+        let mut delivered = Delivered::NOTHING;
+        match self.deliver(reply, &mut delivered).await {
+            Ok((outcome, checksum)) => Ok(Response::Delivered {
+                outcome,
+                checksum,
+                started,
+            }),
+            Err(ExchangeError::Server(lost, _)) => Err(ExchangeError::Server(lost, delivered)),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Everything before the client receives a byte. Returns when the server started the command, or why its reply is withheld.
+    async fn start(&mut self, clock: Clock) -> Result<ControlFlow<Response, Moment>, ExchangeError> {
         let request = self.request;
         self.connection.flush().await?;
         if !request.whole {
@@ -75,27 +105,18 @@ impl<C: Stream, S: Stream> Exchange<'_, C, S> {
         };
         let started = clock.now();
         let withheld = match preamble {
-            Preamble::Killed => return Ok(Response::Killed),
-            Preamble::Refused(why) => return Ok(Response::StateRefused(why)),
-            _ if request.shape() == ReplyShape::None => return Ok(Response::None),
+            Preamble::Killed => return Ok(ControlFlow::Break(Response::Killed)),
+            Preamble::Refused(why) => return Ok(ControlFlow::Break(Response::StateRefused(why))),
+            _ if request.shape() == ReplyShape::None => return Ok(ControlFlow::Break(Response::None)),
             Preamble::Behind => Some(Response::Behind),
             Preamble::Done if request.whole && self.connection.state.side == Side::Replica => self.declined().await?,
             Preamble::Done => None,
         };
-        if let Some(response) = withheld {
-            Box::pin(self.connection.discard(request)).await?;
-            return Ok(response);
-        }
-        let mut delivered = Delivered::NOTHING;
-        match self.deliver(reply, &mut delivered).await {
-            Ok((outcome, checksum)) => Ok(Response::Delivered {
-                outcome,
-                checksum,
-                started,
-            }),
-            Err(ExchangeError::Server(lost, _)) => Err(ExchangeError::Server(lost, delivered)),
-            Err(error) => Err(error),
-        }
+        let Some(response) = withheld else {
+            return Ok(ControlFlow::Continue(started));
+        };
+        Box::pin(self.connection.discard(request)).await?;
+        Ok(ControlFlow::Break(response))
     }
 
     /// Bytes of the command that are still at the front of the client's buffer.

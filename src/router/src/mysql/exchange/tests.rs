@@ -17,6 +17,7 @@ use super::error::{Delivered, ExchangeError};
 use super::relay::{Exchange, Response};
 use crate::mysql::backend::connection::{Connection, ConnectionLost};
 use crate::mysql::fleet::positions::Fleet;
+use crate::mysql::fleet::silence::Silence;
 use crate::mysql::recover::plan::Answered;
 use crate::mysql::session::backend_state::{BackendState, READ_ONLY, TRACKING};
 use crate::mysql::session::defaults::Defaults;
@@ -42,6 +43,7 @@ struct Bench {
     state: SessionState,
     application: DuplexStream,
     server: DuplexStream,
+    silence: Arc<Silence>,
 }
 
 fn connection(side: Side) -> (Connection<DuplexStream>, DuplexStream) {
@@ -92,6 +94,7 @@ impl Bench {
             state: SessionState::new(Key::new(1), None, Causal::Session),
             application,
             server,
+            silence: Arc::default(),
         }
     }
 
@@ -114,6 +117,7 @@ impl Bench {
             connection: &mut self.connection,
             request: &request,
             fleet: &Fleet::new(),
+            silence: Some(&self.silence),
         };
         let response = exchange.run(reply, Clock).await?;
         if let Response::Delivered { outcome, .. } = &response {
@@ -208,6 +212,26 @@ async fn a_loss_at_any_byte_reports_what_the_client_has() {
         };
         assert!(reply.starts_with(&got));
         assert_eq!(delivered, Delivered { answered, next }, "at byte {cut}");
+    }
+}
+
+#[tokio::test]
+async fn a_read_leaves_a_silent_replica_only_before_its_reply_begins() {
+    let reply = value("0123456789");
+    for (replies, leaves) in [
+        (vec![], true),
+        (vec![ok(), ok()], true),
+        (vec![ok(), ok(), reply[..reply.len() - 1].into()], false),
+    ] {
+        let mut bench = Bench::new(Side::Replica);
+        bench.silence.requested(Clock.now());
+        bench.silence.confirm();
+        let result = bench.run("SELECT v FROM t", None, &replies).now_or_never();
+        let left = matches!(
+            result,
+            Some(Err(ExchangeError::Server(ConnectionLost::Silent, Delivered::NOTHING)))
+        );
+        assert_eq!((left, unread(&mut bench.application).is_empty()), (leaves, leaves));
     }
 }
 

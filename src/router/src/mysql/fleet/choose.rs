@@ -23,6 +23,9 @@ const LAG_BELIEVED_MIN: Duration = Duration::from_millis(500);
 const NEAR: (u64, u64) = (5, 4);
 /// How much cheaper another server must be than the attached one.
 const STAY: u64 = 2;
+/// How long a session keeps a replica that it has changed to. Under load, costs swing by more than [`STAY`] between two statements,
+/// and each change costs a reset and three statements.
+const SETTLE: Duration = Duration::from_secs(1);
 /// Below this, latencies are noise of this machine and not a property of a server; also that of an unknown server.
 const LATENCY_FLOOR_US: u64 = 200;
 
@@ -38,6 +41,8 @@ pub(crate) struct Ask<'a> {
     pub(crate) primary: ReadPrimary,
     /// The node that the session has a reading connection to.
     pub(crate) attached: Option<&'a NodeId>,
+    /// When the session last changed from one replica to another.
+    pub(crate) moved: Option<Moment>,
     /// Grows by one with each choice of the router: whose turn it is among equals.
     pub(crate) turn: usize,
 }
@@ -101,6 +106,7 @@ impl Ask<'_> {
             monitor: reads.monitor(),
             primary: reads.primary,
             attached: None,
+            moved: None,
             turn: 0,
         }
     }
@@ -152,7 +158,8 @@ pub(crate) fn choose(view: &View, ask: &Ask<'_>) -> Choice {
         return fallback(view, ask);
     };
     let attached = fit().find(|server| Some(server.node()) == ask.attached);
-    let stays = attached.filter(|server| cost(server, ask.token) <= lowest.saturating_mul(STAY));
+    let has_just_moved = ask.moved.is_some_and(|moved| ask.now.since(moved) < SETTLE);
+    let stays = attached.filter(|server| has_just_moved || cost(server, ask.token) <= lowest.saturating_mul(STAY));
     let near = |server: &&Arc<Server>| cost(server, ask.token).saturating_mul(NEAR.1) <= lowest.saturating_mul(NEAR.0);
     let server = stays.or_else(|| {
         // Costs move while this runs, so the lowest may be gone by now: then anyone who is fit.
@@ -247,7 +254,7 @@ impl fmt::Display for Finding {
             Some(unfit) => write!(f, "{} is not read: {unfit}", self.node),
             None => write!(
                 f,
-                "{} is fit: cost {} ({} under way, {} us to answer{})",
+                "{} is fit: cost {} ({} running, {} us to answer{})",
                 self.node,
                 self.cost,
                 self.outstanding,

@@ -48,6 +48,7 @@ fn ask(turn: usize) -> Ask<'static> {
         monitor: Duration::from_millis(100),
         primary: ReadPrimary::Fallback,
         attached: None,
+        moved: None,
         turn,
     }
 }
@@ -86,6 +87,25 @@ fn a_slow_server_gets_less_and_a_session_does_not_hop_for_a_trifle() {
     assert_eq!(chosen(&fleet, &attached), "m2", "not twice as dear");
     let _busy = server(&fleet, "m2").load.begin();
     assert_eq!(chosen(&fleet, &attached), "m3");
+}
+
+#[test]
+fn a_session_that_has_just_moved_leaves_only_an_unfit_replica() {
+    let fleet = fleet(Some("m1"), &["m2", "m3"]);
+    healthy(&fleet);
+    let _busy = [0; 5].map(|_| server(&fleet, "m2").load.begin());
+    let m2 = "m2".into();
+    let moved = |ago: Duration| Ask {
+        attached: Some(&m2),
+        moved: Some(Moment::from_micros(
+            NOW.as_micros() - u64::try_from(ago.as_micros()).unwrap(),
+        )),
+        ..ask(0)
+    };
+    assert_eq!(chosen(&fleet, &moved(SETTLE / 2)), "m2");
+    assert_eq!(chosen(&fleet, &moved(SETTLE)), "m3");
+    server(&fleet, "m2").load.failed(NOW);
+    assert_eq!(chosen(&fleet, &moved(SETTLE / 2)), "m3");
 }
 
 #[test]
@@ -151,7 +171,7 @@ fn explanations_name_every_replica_and_its_reason() {
     assert_eq!(
         said,
         [
-            "m2 is fit: cost 300 (0 under way, 300 us to answer)",
+            "m2 is fit: cost 300 (0 running, 300 us to answer)",
             "m3 is not read: 2500 ms behind, more than 1000 ms",
             "m4 is not read: its lag was not measured recently",
         ]

@@ -25,6 +25,7 @@ pub(crate) mod registry;
 pub(crate) mod replays;
 pub(crate) mod rights;
 pub(crate) mod show;
+pub(crate) mod silence;
 
 mod place;
 mod shelf;

@@ -8,6 +8,7 @@
 //! Without an account of its own the router reads no positions; then no replica's lag is known and none is read.
 
 use std::collections::BTreeMap;
+use std::future::pending;
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -22,7 +23,7 @@ use tokio_util::task::TaskTracker;
 use super::choose::{Ask, Unfit, judge};
 use super::lag::{Reading, Reference};
 use super::position::{Answer, INDEX_QUERY, QUESTION, Role, parse, parse_index};
-use super::positions::{Fleet, Server};
+use super::positions::{Fleet, Load, Server};
 use super::registry::Registry;
 use crate::config::{Config, Live};
 use crate::core::connections::Connections;
@@ -36,6 +37,10 @@ use crate::mysql::door::Visitor;
 const PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
 /// Longest login, and longest answer: a server that takes longer is not read from, and asked on a new connection.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
+/// A node is silent once a request has been unanswered for this long. New reads avoid it from about the same time.
+const OVERDUE: Duration = Duration::from_millis(400);
+/// How often an overdue request is compared with the other servers' answers.
+const OVERDUE_RECHECK: Duration = Duration::from_millis(50);
 /// How often a replica that has left the table is checked while clients still have connections to it.
 const UNLISTED_EVERY: Duration = Duration::from_secs(5);
 /// How often gauges are set.
@@ -126,6 +131,7 @@ impl Shared {
             self.reference().closed(now);
         }
         self.monitor.fleet.index.follow(table, now);
+        let former = Arc::clone(&self.monitor.fleet.view());
         self.monitor.fleet.follow(table);
         let watch = |endpoint: &Endpoint, role| Watch {
             endpoint: endpoint.clone(),
@@ -144,8 +150,9 @@ impl Shared {
             if !stays {
                 watching.cancel();
             }
-            if !stays && watch.role == Role::Replica && watch.epoch == table.epoch {
-                let unlisted = self.clone().watch_unlisted(watch.clone());
+            let is_unlisted = !stays && watch.role == Role::Replica && watch.epoch == table.epoch;
+            if let Some(server) = former.server(node).filter(|_| is_unlisted) {
+                let unlisted = self.clone().watch_unlisted(watch.clone(), server.load.clone());
                 watchers.tasks.spawn(stop.clone().run_until_cancelled_owned(unlisted));
             }
             stays
@@ -230,7 +237,7 @@ impl Shared {
 
     /// A replica that has left the table may only lag, and finishes its reads. One that hangs never would, and its kernel keeps their
     /// connections alive.
-    async fn watch_unlisted(self: Arc<Self>, Watch { endpoint, epoch, .. }: Watch) {
+    async fn watch_unlisted(self: Arc<Self>, Watch { endpoint, epoch, .. }: Watch, load: Arc<Load>) {
         let (monitor, node) = (&self.monitor, &endpoint.node);
         let mut was_silent = false;
         while self.server(node).is_none() && monitor.connections.any_at(epoch, node) {
@@ -238,7 +245,7 @@ impl Shared {
                 return;
             };
             let login = Service::connect(&monitor.visitor, &endpoint, epoch, Access::Read, &account, ANSWER_MAX);
-            was_silent = match login.await.map(drop) {
+            was_silent = match self.noting_silence(&load, login).await.map(drop) {
                 Err(error) if error.is_silence() || error.is_unreachable() || error.is_unidentified() => {
                     if was_silent {
                         tracing::warn!(%node, "a replica does not answer: its connections are closed");
@@ -299,7 +306,10 @@ impl Shared {
                 return trouble(MonitorFailure::Query, "it left the route table".to_owned());
             };
             let (known, asked) = (server.applied(), monitor.clock.now());
-            let rows = match service.rows(&QUESTION, ANSWER_MAX).await {
+            let rows = match self
+                .noting_silence(&server.load, service.rows(&QUESTION, ANSWER_MAX))
+                .await
+            {
                 Ok(rows) => rows,
                 Err(error) => return failed(MonitorFailure::Query, &error),
             };
@@ -319,6 +329,37 @@ impl Shared {
                 return failed(MonitorFailure::Query, &error);
             }
         }
+    }
+
+    /// Runs a request to a node, and tells its reads if it is overdue. If no other server answers either, the router itself is
+    /// stalled or cut off, and the reads have nowhere to go.
+    async fn noting_silence<T>(
+        &self,
+        load: &Arc<Load>,
+        request: impl Future<Output = Result<T, ServiceError>>,
+    ) -> Result<T, ServiceError> {
+        let (fleet, now) = (&self.monitor.fleet, self.monitor.clock.now());
+        let since = load.silence.requested(now);
+        let answered_later = |server: &Arc<Server>| {
+            !Arc::ptr_eq(&server.load, load) && server.lag().is_some_and(|lag| lag.at > since.after(OVERDUE / 2))
+        };
+        let report = async {
+            sleep(OVERDUE.saturating_sub(now.since(since))).await;
+            while !fleet.view().servers().any(answered_later) {
+                sleep(OVERDUE_RECHECK).await;
+            }
+            load.silence.confirm();
+            pending().await
+        };
+        let result = tokio::select! {
+            biased;
+            result = request => result,
+            never = report => never,
+        };
+        if !result.as_ref().is_err_and(|it| it.is_silence() || it.is_unreachable()) {
+            load.silence.answered();
+        }
+        result
     }
 
     /// Serves requests for the read index until the next poll is due.

@@ -17,6 +17,7 @@ use tokio::sync::watch;
 use super::agent_positions::AgentPositions;
 use super::pulse::Pulse;
 use super::read_index::ReadIndex;
+use super::silence::Silence;
 use crate::mysql::session::defaults::Defaults;
 
 /// How long a server that failed is chosen last. The supervisors take it off the table in about the same time.
@@ -79,6 +80,7 @@ pub(crate) struct Load {
     latency_us: AtomicU64,
     shunned_until_us: AtomicU64,
     pub(crate) pulse: Arc<Pulse>,
+    pub(crate) silence: Silence,
 }
 
 /// A lag and when it was measured.
@@ -305,6 +307,7 @@ impl Load {
             latency_us: AtomicU64::new(0),
             shunned_until_us: AtomicU64::new(0),
             pulse: Arc::default(),
+            silence: Silence::default(),
         })
     }
 

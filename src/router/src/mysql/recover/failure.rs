@@ -63,8 +63,8 @@ impl fmt::Display for Failure {
             ),
             Self::StateLost { why } => write!(
                 f,
-                "the server was lost, and with it the connection's state: {why}; work that was neither committed nor prepared is rolled \
-                 back, reconnect"
+                "the session's state could not be moved to another server after a failover, switchover or broken connection: {why}; \
+                 work that was neither committed nor prepared is rolled back, reconnect"
             ),
             Self::LocksReleased => f.write_str(
                 "this session's user locks were released: a stored routine or trigger took them, and half of `pool.max_backends` \

@@ -66,7 +66,7 @@ pub(crate) enum Action {
     /// Bring the session's state to a new server and send the command again. The transaction, if any, is over.
     Repeat,
     /// The transaction is over. Send the command again, to a new server, without it.
-    Anew {
+    RepeatOutside {
         /// What the session has now seen; 0 if nothing was committed.
         seq: u64,
     },
@@ -99,7 +99,7 @@ enum Committed {
     /// The verdict's result is the answer.
     Answer,
     /// The command is carried out again, without the transaction that it has ended.
-    Anew,
+    RepeatOutside,
     /// The client has a part of the answer already; the rest is lost.
     ResultLost,
     /// A statement of a transaction is durable without it.
@@ -169,8 +169,8 @@ pub(crate) fn after(then: Then, verdict: Verdict) -> Next {
                 doom,
             };
         }
-        (Verdict::Committed { seq, .. } | Verdict::CommittedUnknownResult { seq, .. }, Committed::Anew) => {
-            return Next::Do(Action::Anew { seq });
+        (Verdict::Committed { seq, .. } | Verdict::CommittedUnknownResult { seq, .. }, Committed::RepeatOutside) => {
+            return Next::Do(Action::RepeatOutside { seq });
         }
         (Verdict::Committed { seq, .. } | Verdict::CommittedUnknownResult { seq, .. }, Committed::PartDurable) => {
             Failure::Unknown {
@@ -242,8 +242,8 @@ fn within(standing: Standing<'_>, log: &TransactionLog) -> Action {
         InFlight::Write { mark: Mark::Text, .. } if !log.wrote() => alone(standing),
         InFlight::Write { .. } | InFlight::Other => Action::Fail(untraceable()),
         InFlight::Ends if log.is_empty() => Action::Repeat,
-        InFlight::Ends if !log.wrote() => Action::Anew { seq: 0 },
-        InFlight::Ends => commit(log, Committed::Anew, go_on(), None),
+        InFlight::Ends if !log.wrote() => Action::RepeatOutside { seq: 0 },
+        InFlight::Ends => commit(log, Committed::RepeatOutside, go_on(), None),
         InFlight::Commit => commit(log, Committed::Answer, go_on(), None),
         InFlight::Rollback => Action::AnswerOk,
         InFlight::Fetch => Action::Fail(restart("the cursor was lost with its server")),

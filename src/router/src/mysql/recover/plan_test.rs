@@ -143,8 +143,8 @@ fn a_transaction_is_replayed_and_its_commit_resolved() {
         (UNMARKED, "unknown", "unknown"),
         (
             InFlight::Ends,
-            "anew { seq: 0 }",
-            "? anew { seq: 5 } / replay / unknown",
+            "repeatoutside { seq: 0 }",
+            "? repeatoutside { seq: 5 } / replay / unknown",
         ),
         (InFlight::Commit, "answerok", "? ok / replay / unknown"),
         (InFlight::Rollback, "answerok", "answerok"),
@@ -258,7 +258,7 @@ fn check(standing: Standing<'_>) {
         InFlight::Idle | InFlight::Harmless | InFlight::Rollback | InFlight::Fetch => false,
     };
     let action = at_loss(standing);
-    let again = |action: &Action| matches!(action, Action::Repeat | Action::Replay | Action::Anew { .. });
+    let again = |action: &Action| matches!(action, Action::Repeat | Action::Replay | Action::RepeatOutside { .. });
     assert!(
         !(may_have_happened && (again(&action) || action == Action::AnswerOk)),
         "{standing:?}: {action:?}"
@@ -296,7 +296,7 @@ fn check_verdicts(standing: Standing<'_>, then: &Then, may_go_on: bool) {
         if committed && may_go_on && standing.in_flight == InFlight::Ends {
             assert_eq!(
                 next,
-                Next::Do(Action::Anew { seq: 1 }),
+                Next::Do(Action::RepeatOutside { seq: 1 }),
                 "its result is that of what comes next"
             );
             continue;

@@ -47,7 +47,7 @@ pub(crate) fn while_idle(state: &mut SessionState) {
         Action::Close(failure) => (failure, true),
         Action::Reattach
         | Action::Repeat
-        | Action::Anew { .. }
+        | Action::RepeatOutside { .. }
         | Action::Replay
         | Action::AnswerOk
         | Action::Resolve(_) => return,

@@ -57,6 +57,8 @@ pub(crate) struct SessionState {
     pub(crate) status: Status,
     /// Where the last statement ran.
     pub(crate) last: Side,
+    /// When it last changed from one replica to another.
+    pub(crate) moved: Option<Moment>,
     /// Where a cursor is open, or long data waits for its execution.
     pub(crate) cursor: Option<Side>,
     /// Precedes every text that changes rows.
@@ -119,6 +121,7 @@ impl SessionState {
             running_since: Moment::ZERO,
             status: Status::AUTOCOMMIT,
             last: Side::Primary,
+            moved: None,
             cursor: None,
             marker: Marker::of(key),
             key,
@@ -211,6 +214,10 @@ impl SessionState {
         let mut needs = self.needs(text, verdict);
         if self.unmarked {
             needs = needs.unmarked();
+        }
+        let keeps_conditions = !needs.sees_data && !needs.facts.has(Facts::READS_SERVER_SETTING);
+        if needs.place == Place::Anywhere && keeps_conditions && matches!(self.diagnostics, Diagnostics::Conditions) {
+            (needs.place, needs.why) = (Place::WhereLast, "a statement without a table keeps the warnings");
         }
         if self.chains && matches!(needs.effect, Effect::Commit | Effect::Rollback) {
             needs.effect = Effect::Unknown;

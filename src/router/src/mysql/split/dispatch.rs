@@ -38,11 +38,14 @@ impl Session {
             return Ok(None);
         }
         let (mut request, mut only_primary, mut behind) = (*request, false, false);
+        let mut left_silent = false;
         for _ in 0..ATTEMPTS_MAX {
             let mut decision = decide(&request.needs, &self.backends.standing(&self.state));
             if only_primary {
                 decision.side = Side::Primary;
             }
+            // Only once, so that slow replicas cannot use up the attempts.
+            let is_movable = !left_silent && self.reads().is_movable(&decision, &request.needs);
             let began = self.split.clock.now();
             let Some((side, wait)) = self.attach(&decision, &request).await? else {
                 return Ok(None);
@@ -50,7 +53,7 @@ impl Session {
             self.reads().await_primary(side, &request).await;
             let had_primary = wait.is_some() && self.split.fleet.index.state().outage.is_none();
             let seen = self.split.fleet.watermark();
-            match self.exchange(side, &request, wait).await {
+            match self.exchange(side, &request, wait, is_movable).await {
                 Ok(Response::Delivered {
                     outcome,
                     checksum,
@@ -88,6 +91,7 @@ impl Session {
                 Ok(Response::StateRefused(_)) => only_primary = true,
                 Err(ExchangeError::Client(error)) => return Err(error.into()),
                 Err(ExchangeError::Server(lost, delivered)) => {
+                    left_silent |= matches!(lost, ConnectionLost::Silent);
                     if Box::pin(self.recover(&request, side, (lost, delivered), seen)).await? == Retry::No {
                         return Ok(None);
                     }
@@ -104,7 +108,13 @@ impl Session {
     }
 
     /// One attempt on an attached connection, after a `wait` for a sequence number. Closes a connection that it leaves unusable.
-    async fn exchange(&mut self, side: Side, request: &Request, wait: Option<u64>) -> Result<Response, ExchangeError> {
+    async fn exchange(
+        &mut self,
+        side: Side,
+        request: &Request,
+        wait: Option<u64>,
+        is_movable: bool,
+    ) -> Result<Response, ExchangeError> {
         let backend = self.backends.get_mut(side);
         let backend = backend.ok_or(ConnectionLost::Closed)?;
         let (_outstanding, connection) = (backend.server.load.begin(), &mut backend.connection);
@@ -117,6 +127,7 @@ impl Session {
                     connection,
                     request,
                     fleet: &self.split.fleet,
+                    silence: (is_movable && side == Side::Replica).then_some(&backend.server.load.silence),
                 };
                 exchange.run(reply, self.split.clock).await?
             }

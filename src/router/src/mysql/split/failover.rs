@@ -219,7 +219,7 @@ impl Session {
         match action {
             // The next attempt on the primary first replays an open transaction.
             Action::Reattach | Action::Repeat | Action::Replay | Action::Resolve(_) => {}
-            Action::Anew { seq } => self.transaction_ended(seq),
+            Action::RepeatOutside { seq } => self.transaction_ended(seq),
             Action::AnswerOk => {
                 self.transaction_ended(0);
                 self.client.send_status(self.state.status).await?;

@@ -89,6 +89,11 @@ impl ReadRouter<'_> {
             .filter(|_| is_required && decision.side == Side::Replica)
     }
 
+    /// Whether any server could take over a read from a replica that has stopped answering.
+    pub(super) fn is_movable(&self, decision: &Decision, needs: &Needs) -> bool {
+        decision.side == Side::Replica && decision.node.is_none() && self.required_replica(decision, needs).is_none()
+    }
+
     /// The sequence number that a read must see, apart from the read index.
     pub(super) fn must_see(&self, needs: &Needs) -> u64 {
         let seen = match self.level(needs) {
@@ -109,6 +114,7 @@ impl ReadRouter<'_> {
             monitor: live.reads.monitor(),
             primary: live.reads.primary,
             attached: attached.or_else(|| self.state.observed.replica().map(Server::node)),
+            moved: self.state.moved,
             turn,
         }
     }
@@ -146,7 +152,7 @@ impl ReadRouter<'_> {
                 Choice::Replica { server, covers } => {
                     let attached = self.backends.get(Side::Replica);
                     if attached.is_some_and(|it| Arc::ptr_eq(&it.server, &server))
-                        || Box::pin(self.attach_replica(&server, epoch)).await
+                        || Box::pin(self.attach_unless_silent(&server, epoch, decision)).await
                     {
                         let wait = (!covers).then_some(token);
                         return Some(Reader::Replica { wait });
@@ -190,8 +196,24 @@ impl ReadRouter<'_> {
         format!("no replica may answer this read ({found}), and {primary}")
     }
 
+    /// Without waiting for the dial's timeout if the replica stops answering, unless a hint names it.
+    async fn attach_unless_silent(&mut self, server: &Arc<Server>, epoch: Epoch, decision: &Decision) -> bool {
+        let clock = self.split.clock;
+        tokio::select! {
+            biased;
+            attached = self.attach_replica(server, epoch) => attached,
+            () = server.load.silence.outlasts(clock), if decision.node.is_none() => {
+                server.load.failed(clock.now());
+                false
+            }
+        }
+    }
+
     /// Changes to another replica.
     pub(super) async fn attach_replica(&mut self, server: &Arc<Server>, epoch: Epoch) -> bool {
+        if self.backends.has(Side::Replica) {
+            self.state.moved = Some(self.split.clock.now());
+        }
         self.backends.release(Side::Replica, self.state, &self.split.connector);
         self.backends.close(Side::Replica, self.state);
         let Err(error) = self.connect(server, epoch, Access::Read).await else {

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use quorate_api::clock::Clock;
 use quorate_model::Moment;
 
 use super::follow_up::read_last_insert_id;
@@ -51,7 +52,17 @@ pub(super) struct Release<'a> {
 impl Release<'_> {
     /// Releases the connection on one side, unless the session needs it.
     pub(super) async fn run(mut self, side: Side, occasion: Occasion) {
-        match self.prepare(side, occasion).await {
+        let replica = self.backends.get(side).filter(|_| side == Side::Replica);
+        let prepared = match replica.map(|backend| backend.server.load.clone()) {
+            None => self.prepare(side, occasion).await,
+            // The client's next command waits for this.
+            Some(load) => tokio::select! {
+                biased;
+                prepared = self.prepare(side, occasion) => prepared,
+                () = load.silence.outlasts(Clock) => Err(ConnectionLost::Silent),
+            },
+        };
+        match prepared {
             Ok(true) => self.backends.release(side, self.state, self.connector),
             Ok(false) => {}
             Err(_) => self.backends.lose(side, self.state),

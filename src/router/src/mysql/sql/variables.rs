@@ -39,7 +39,7 @@ pub(crate) const SESSION_DEFAULTS: [&str; 30] = [
 ];
 
 /// Read to learn which server answers.
-const SERVER_IDENTITY: [&str; 6] = ["datadir", "hostname", "port", "report_host", "server_id", "socket"];
+const SERVER_IDENTITY: [&str; 5] = ["hostname", "port", "report_host", "server_id", "socket"];
 
 /// What reading `@@name` or `@@scope.name` implies; given without the signs.
 pub(super) fn facts(variable: &[u8]) -> Facts {
