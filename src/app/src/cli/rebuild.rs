@@ -154,7 +154,7 @@ fn would(plan: &RebuildPlan, was_unprotected: bool) -> String {
     let much = match (plan.bytes, plan.copying_ms) {
         (Some(bytes), Some(ms)) => format!("{}, about {} if 64 MiB/s are allowed", Bytes(bytes), time::span(ms)),
         _ => format!(
-            "the size is not known yet, nor whether {node} has space for it: the agent of {from} measures it in a while"
+            "the size is not known yet, nor whether {node} has space for it: the agent of {from} has not measured it yet"
         ),
     };
     format!("would replace the data directory of {node} by a copy of {from}'s: {much}")
@@ -171,7 +171,7 @@ async fn led(console: Console, client: &Client) -> anyhow::Result<String> {
         };
         if let (PhaseView::Open, Some(primary)) = (cluster.phase, &cluster.primary) {
             progress.done();
-            return Ok(format!("{primary} leads in epoch {}", cluster.epoch));
+            return Ok(format!("{primary} is the primary in epoch {}", cluster.epoch));
         }
         let is_missing = |node: &&NodeStatus| {
             matches!(node.state, NodeStateView::Silent | NodeStateView::Unknown) && node.rebuild.is_none()

@@ -178,7 +178,7 @@ fn remove(view: &View<'_>, primary: &NodeId, failing: &Failing, draft: &mut Draf
     let node = &failing.node;
     let what = format!("removal of {node} from the ack set ({})", failing.why);
     let Some(report) = view.fresh(primary) else {
-        draft.hold(what, format!("word of {primary}"), None);
+        draft.hold(what, format!("a report from {primary}"), None);
         return;
     };
     let serving = matches!(report.progress, Progress::Serving { epoch } if epoch == view.epoch());
@@ -259,7 +259,7 @@ fn fault(view: &View<'_>, node: &NodeId) -> Option<String> {
     }
     let strayed = facts(report).and_then(|facts| facts.strayed.as_ref());
     if let Some(strayed) = strayed.filter(|_| !needed(view, node)) {
-        return Some(format!("it alone {strayed}"));
+        return Some(format!("only this node {strayed}"));
     }
     if let Some(why) = outdated(view, node) {
         return Some(why);
@@ -267,7 +267,7 @@ fn fault(view: &View<'_>, node: &NodeId) -> Option<String> {
     if !report.vouch && view.in_phase() > patience {
         // Nothing to be patient for: what it received is not to be had until it has been salvaged.
         return Some(match &report.server {
-            ServerState::Running { .. } => "it does not vouch for what it has received".to_owned(),
+            ServerState::Running { .. } => "its received position is not reliable".to_owned(),
             ServerState::Down { .. } | ServerState::Starting => "its server is down".to_owned(),
         });
     }

@@ -259,7 +259,7 @@ fn propose(view: &View<'_>, best: &Candidate<'_>, ack_set: BTreeMap<NodeId, Inca
 const fn words(ground: &Ground) -> &'static str {
     match ground.kind {
         Kind::Revoked => {
-            "every member of the ack set is revoked and vouches, and it has received no less than any of them"
+            "every member of the ack set is revoked and has confirmed its position, and none has received more"
         }
         Kind::Dead => "the old primary is down and its whole binlog was received",
         Kind::Frozen => "the old primary is frozen, and this node has received all of its writes",

@@ -132,7 +132,9 @@ pub(crate) fn able(view: &View<'_>) -> Forecast {
                 note.push_str(&format!(", but most routers cannot connect to it at {why}"));
             }
             if let Some(strayed) = &facts.strayed {
-                note.push_str(&format!(", as the last resort after half a minute: it alone {strayed}"));
+                note.push_str(&format!(
+                    ", as the last resort after half a minute: only this node {strayed}"
+                ));
             }
             Forecast {
                 note,
@@ -304,7 +306,7 @@ fn living<'a>(view: &View<'a>, member: &NodeId) -> Result<&'a ServerFacts, Strin
         return Err(format!("{member} may hold acknowledged writes, and {why}"));
     }
     if !report.vouch {
-        return Err(format!("{member} does not vouch for what it has received"));
+        return Err(format!("{member} cannot confirm its received position"));
     }
     Ok(facts)
 }

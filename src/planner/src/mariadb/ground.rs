@@ -57,7 +57,7 @@ pub(crate) fn member_position<'a>(view: &View<'a>, member: &NodeId) -> Result<&'
     }
     if !report.vouch {
         return Err(format!(
-            "{member}, which does not vouch for everything that it has received ({heard})"
+            "{member}, which cannot confirm its received position ({heard})"
         ));
     }
     facts(report).map(|facts| &facts.received).ok_or_else(|| {

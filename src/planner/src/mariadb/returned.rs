@@ -8,7 +8,7 @@ use super::view::{View, facts, ms};
 /// Why the last primary may open again, or what speaks against it.
 pub(crate) fn returned(view: &View<'_>) -> Result<Vec<Evidence>, String> {
     let Some(primary) = view.state.primary.as_ref() else {
-        return Err("an election is under way".to_owned());
+        return Err("an election is in progress".to_owned());
     };
     if view.seen.stopped.contains(primary) {
         return Err(format!("{primary} was stopped on purpose"));

@@ -59,7 +59,7 @@ pub fn switchover_precheck(
 pub(crate) fn precheck<'a>(view: &View<'a>, target: Option<&NodeId>) -> Result<&'a NodeId, Refused> {
     let Some(primary) = view.state.primary.as_ref().filter(|_| view.state.phase == Phase::Open) else {
         return Err(Refused::new(
-            format!("epoch {} is not open: a change of primary is under way", view.epoch()),
+            format!("epoch {} is not open: a change of primary is in progress", view.epoch()),
             "wait until it is open; `explain` shows what it waits for",
         ));
     };

@@ -59,7 +59,7 @@ fn a_member_that_does_not_vouch_blocks() {
     scene.again("m3", |report| report.vouch = false);
     let plan = scene.plan();
     assert_eq!(plan.elects(), None);
-    assert!(plan.waits_for("m3, which does not vouch"));
+    assert!(plan.waits_for("m3, which cannot confirm"));
 }
 
 #[test]

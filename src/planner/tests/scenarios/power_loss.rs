@@ -114,7 +114,7 @@ fn a_salvage_that_lost_something_blocks_with_a_reason() {
     scene.hear(revoked("m2", 2, "0-1-100"));
     scene.hear(revoked("m3", 2, "0-1-70"));
     scene.again("m3", |report| report.vouch = false);
-    assert!(scene.plan().waits_for("m3, which does not vouch"));
+    assert!(scene.plan().waits_for("m3, which cannot confirm"));
     scene.again("m1", |report| report.final_binlog = Some(set("0-1-100")));
     assert_eq!(
         scene.plan().elects(),

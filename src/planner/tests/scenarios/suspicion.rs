@@ -175,7 +175,7 @@ fn silence_without_a_successor_is_held_back() {
     scene.again("m3", |report| report.vouch = false);
     let plan = scene.plan();
     assert_eq!(plan.begins(), None, "the writes may still go on");
-    assert!(plan.waits_for("a successor: m3 does not vouch"));
+    assert!(plan.waits_for("a successor: m3 cannot confirm"));
 }
 
 #[test]

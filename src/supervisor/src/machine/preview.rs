@@ -141,7 +141,7 @@ impl Machine {
         }
         Err(Denied::Unfit {
             why: format!("{node} is not being rebuilt"),
-            hint: "`quorate status` shows what is under way".to_owned(),
+            hint: "`quorate status` shows what is in progress".to_owned(),
         })
     }
 

@@ -172,7 +172,7 @@ impl History {
             };
             let incident = Incident {
                 at: now,
-                problem: format!("{} leads slots {slots} no longer", name_of(&before, former)),
+                problem: format!("{} no longer owns slots {slots}", name_of(&before, former)),
                 steps: vec![format!("{} took over", name_of(members, new)), cost, id.to_string()],
                 failed: None,
             };
@@ -266,7 +266,7 @@ mod tests {
         sees(&mut history, "c");
         let incidents = shown(&history, None);
         assert_eq!(incidents.len(), 1);
-        assert_eq!(incidents[0].problem, "a:6379 leads slots 0-5 no longer");
+        assert_eq!(incidents[0].problem, "a:6379 no longer owns slots 0-5");
         assert_eq!(incidents[0].steps[0], "c:6379 took over");
         history.push(
             Incident {

@@ -59,7 +59,7 @@ impl ApiError {
             ),
             Denied::LeadershipLost => Self::new(
                 ErrorCode::Uncertain,
-                "leadership ended while the change was under way",
+                "leadership ended while the change was in progress",
                 "check `quorate events` before you repeat it",
             ),
             Denied::Paused { by, why } => Self::new(
@@ -69,7 +69,7 @@ impl ApiError {
             ),
             Denied::NotOpen { phase } => Self::new(
                 ErrorCode::WrongPhase,
-                format!("a change of primary is under way ({})", word(phase)),
+                format!("a change of primary is in progress ({})", word(phase)),
                 "wait until the epoch is open; `quorate explain` shows what it waits for",
             ),
             Denied::StaleEpoch { current } => Self::new(

@@ -263,7 +263,7 @@ impl Machine {
                 return;
             }
             (Step::StopReceiving, StepResult::Done(facts)) if facts.io != IoThread::No => {
-                self.trouble = Some("the receiving thread does not stop".into());
+                self.trouble = Some("the replica I/O thread does not stop".into());
                 self.retry_at = now.after(self.settings.retry_after);
                 return;
             }

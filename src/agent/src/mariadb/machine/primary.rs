@@ -20,7 +20,7 @@ impl Machine {
     pub(super) fn be_primary(&mut self, epoch: Epoch, operation: OperationId, required: &GtidSet) {
         match self.role() {
             None => {
-                self.trouble = Some("the server is down; it is promoted only as it stood when it was chosen".into());
+                self.trouble = Some("the server has stopped since its election, and needs a new one".into());
                 self.boot_when_due();
             }
             Some(Role::Gated) => self.start_step(Step::Salvage),
@@ -51,7 +51,7 @@ impl Machine {
     /// A server makes Quorate's own accounts anew when it starts. The next epoch begins with them.
     fn restart_for_accounts(&mut self, epoch: Epoch) {
         self.findings.retain(|finding| finding.code != REPLICAS_ACCOUNT);
-        self.kill("only a new start brings the replicas' account back");
+        self.kill("a restart recreates the replication account");
         self.trouble = Some(format!(
             "the replicas' account is missing, so no replica could acknowledge epoch {epoch}; the server recreates it at startup"
         ).into());

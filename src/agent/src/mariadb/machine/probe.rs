@@ -147,7 +147,7 @@ impl Machine {
         self.probes.take_disk(disk, self.now);
         // It may sleep for a minute, and cannot be asked before it has started.
         if is_mended && was_full && matches!(self.server, Server::Starting { .. }) {
-            self.kill("it may have met the full disk while it started");
+            self.kill("the disk may have been full during its startup");
         }
         // The pauses between starts have grown long for a reason that is gone.
         if is_mended && self.failed_starts > 0 {
@@ -178,7 +178,7 @@ impl Machine {
             .is_some_and(|primary| commits || !self.lease.holds(primary.epoch, self.now));
         let sleeps = self.up().is_some_and(|up| up.boot == boot) && self.has_room_again();
         if sleeps && !stays {
-            self.kill("it slept on after its full disk had room again");
+            self.kill("it was still waiting for disk space after space was freed");
         } else if sleeps {
             self.probes.asleep = Some(self.now);
         }

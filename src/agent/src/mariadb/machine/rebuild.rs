@@ -26,7 +26,7 @@ impl Machine {
             return;
         }
         match &self.server {
-            Server::Up(_) | Server::Starting { .. } => self.kill("a copy takes the place of its data"),
+            Server::Up(_) | Server::Starting { .. } => self.kill("its data directory is replaced by a copy"),
             // The dead server's binlog is still being read.
             Server::Down(down) if !down.examined => {}
             Server::Down(_) => self.want_rebuild(job),

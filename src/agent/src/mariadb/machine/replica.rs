@@ -159,7 +159,7 @@ impl Machine {
             let applied = facts.applied.clone();
             if error_number(&why) == Some(LOGGED_ALREADY) && self.salvaged_again.as_ref() != Some(&applied) {
                 self.salvaged_again = Some(applied);
-                self.kill("only a new start gets its applier past a transaction that it has already");
+                self.kill("its applier needs a restart to skip a transaction that is already applied");
                 return;
             }
             self.trouble = Some(format!("{why}; received transactions wait to be applied").into());
@@ -185,8 +185,8 @@ impl Machine {
         let since = *self.halted.get_or_insert(self.now);
         if self.now < since.after(HALTED_MAX) {
             let text = format!(
-                "somebody stopped its applier, and received transactions wait: START SLAVE there lets it go on; \
-                 after {} min it does so by itself",
+                "its applier was stopped manually, with transactions in the relay log: run START SLAVE there; \
+                 after {} min the agent does",
                 HALTED_MAX.as_secs() / 60
             );
             self.trouble = Some(StuckReason::new(StuckCode::ApplierStopped, text));

@@ -42,7 +42,7 @@ pub(crate) fn joins(view: &View<'_>, primary: &NodeId, report: &AgentReport) -> 
         return Err("a history without errant transactions".to_owned());
     };
     if let Some(strayed) = theirs.strayed.as_ref().filter(|_| !needed(view, node)) {
-        return Err(format!("its rebuild: it alone {strayed}"));
+        return Err(format!("its rebuild: only this node {strayed}"));
     }
     if let Some(why) = outdated(view, node) {
         return Err(format!("its upgrade: {why}"));

@@ -92,7 +92,7 @@ fn of_links(machine: &Machine, now: Moment) -> Vec<FindingView> {
     let mut findings = Vec::new();
     findings.extend(machine.unreachable_doors(now).into_iter().map(|problem| {
         found("door.unreachable", SeverityView::Critical, problem, "availability: their clients cannot use this node, also when it is the primary",
-            "compare its `door` in the supervisors' configuration with the agent's, and check `door.routers` and the firewalls; if it leads and some routers still reach it, `quorate switchover --to` a node that all reach")
+            "compare its `door` in the supervisors' configuration with the agent's, and check `door.routers` and the firewalls; if it is the primary and some routers still reach it, `quorate switchover --to` a node that all reach")
     }));
     findings.extend(status::cuts(machine, now).into_iter().map(|problem| {
         found(

@@ -261,7 +261,7 @@ fn service(blocked: Option<&Blocked>, group: &Group, state: &State) -> impl Iter
         }
         // A change of primary is called blocked only after some seconds.
         let meanwhile = if blocked.is_none() && state.phase == Phase::Open {
-            "; writes go on meanwhile"
+            "; writes continue meanwhile"
         } else {
             ""
         };

@@ -313,7 +313,7 @@ fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView, settled: bool)
                 "router.holds",
                 SeverityView::Notice,
                 format!("clients of router {id} wait for a server: {held}"),
-                "none: they go on as soon as there is a primary",
+                "none: they continue as soon as there is a primary",
                 "`quorate explain` shows what that waits for",
             ));
         }
