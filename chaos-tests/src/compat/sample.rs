@@ -20,6 +20,9 @@ const EXCLUDED: &str = r"(?imx)
   | (change|reset|start|stop)\s+(master|slave|replica) | sql_log_bin | binlog_format | read_only | gtid | rpl_semi
   | (into|from|update|table|tables)\s+mysql\.(user|global_priv|db|proc|\w+_priv)\b | drop\s+database\s+mysql\b";
 
+/// Their direct run alone stops replication, or occupies the replicas for minutes.
+const STALL_REPLICAS: [&str; 4] = ["ctype_eucjpms", "ctype_euckr", "events_1", "ssl_compress"];
+
 /// The path within the suite's folder of `name`, which is `SUITE.TEST`, or `TEST` of `main`.
 pub(super) fn path(name: &str) -> PathBuf {
     let (suite, test) = name
@@ -62,6 +65,7 @@ pub fn shuffled(seed: u64) -> Result<Vec<String>> {
     for end in (1..names.len()).rev() {
         names.swap(end, rng.index(end + 1));
     }
+    names.retain(|name| !STALL_REPLICAS.contains(&name.as_str()));
     Ok(names)
 }
 
