@@ -20,8 +20,8 @@ const CONDITION: &str = "the condition alone";
 /// Of a large object, in MiB, and how often it is read in a round.
 const LARGE_MIB: u32 = 64;
 const READS: u32 = 8;
-/// MiB that one core of the router must carry in a second.
-const RATE_LEAST: f64 = 1430.0;
+/// The router's MiB per CPU second, relative to HAProxy's.
+const RATE_RATIO_MIN: f64 = 1.2;
 
 /// One connection that writes and reads 4 KiB.
 ///
@@ -119,16 +119,19 @@ pub async fn large(stage: &Stage, rounds: usize, say: impl Fn(&str)) -> Result<V
             rates.entry(path.name).or_default().push(rate);
         }
     }
+    let ratio = rates
+        .get("router")
+        .zip(rates.get("haproxy"))
+        .and_then(|(router, peer)| {
+            let ratios = router.iter().zip(peer).map(|(router, peer)| router / peer);
+            let name = format!("GET {LARGE_MIB} MiB: for each second of CPU, router / haproxy");
+            Some(Figure::of(&name, Unit::Ratio, ratios.collect(), &[])?.at_least("p50", RATE_RATIO_MIN))
+        });
     let figures = rates.into_iter().filter_map(|(path, rates)| {
         let name = format!("GET {LARGE_MIB} MiB: for each second of CPU, {path}");
-        let figure = Figure::of(&name, Unit::MebibytesPerSecond, rates, &[])?;
-        Some(if path == "router" {
-            figure.at_least("p50", RATE_LEAST)
-        } else {
-            figure
-        })
+        Figure::of(&name, Unit::MebibytesPerSecond, rates, &[])
     });
-    Ok(figures.collect())
+    Ok(figures.chain(ratio).collect())
 }
 
 /// The paths, beginning with another one in each round.
