@@ -67,6 +67,24 @@ def the_primarys_machine_freezes():
     lose_primary("freeze")
 
 
+def a_replicas_machine_loses_power():
+    """With and without the leading supervisor on it. Prints the longest wait of each round."""
+    apart()
+    for nth in range(int(os.environ.get("ROUNDS") or 2)):
+        primary, leader = machine_of_primary(), machine_of_leader()
+        others = [it for it in NODES if it != primary]
+        node = next((it for it in others if (it == leader) == bool(nth % 2)), others[0])
+        say(f"{node} has a replica" + " and the leading supervisor" * (node == leader))
+        before, begun = quorate.primary(), time.time()
+        with ledger.watched(hit=[node]):
+            with without(node, "kill"):
+                time.sleep(8)
+                spared = ledger.entries("mariadb", [it for it in NODES if it != node], begun)
+                say(f"longest SQL wait while it was away: {max(it['ended'] - it['begun'] for it in spared):.2f} s")
+            quorate.protected()
+        assert quorate.primary() == before, "the loss of a replica caused a failover"
+
+
 def machines_fail_one_right_after_the_other():
     seed, rounds = int(os.environ.get("SEED") or 1), int(os.environ.get("ROUNDS") or 3)
     chance = random.Random(seed)

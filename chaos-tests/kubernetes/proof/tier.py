@@ -127,6 +127,7 @@ SCENARIOS = [
     triton_infers_while_the_primarys_machine_loses_power,
     faults.the_primarys_machine_is_cut_off,
     faults.the_primarys_machine_freezes,
+    faults.a_replicas_machine_loses_power,
     faults.a_pod_gets_a_new_address_while_dns_answers_the_old_one,
     faults.an_application_has_its_router_from_its_start_to_its_end,
     faults.every_pod_is_restarted_with_a_switchover_first,

@@ -31,7 +31,9 @@ class Mariadb:
         self.cursor.execute("INSERT INTO app.ledger VALUES (%s, @@hostname)", [key])
 
     def read(self, key):
-        return self.cursor.execute("SELECT id FROM app.ledger WHERE id = %s", [key]) and self.cursor.fetchone()[0]
+        # Without the hint, a read this light stays on the primary.
+        hint = "/* quorate route to replica */ " * (int(key[-1]) % 2)
+        return self.cursor.execute(hint + "SELECT id FROM app.ledger WHERE id = %s", [key]) and self.cursor.fetchone()[0]
 
 
 class Service(Mariadb):
