@@ -217,7 +217,7 @@ impl Reader<'_> {
             );
             let end = end_of_file(&eof)?;
             self.column_ends.push(self.kept.len() - 1);
-            if matches!(end, End::Ok { status, .. } if status & CURSOR != 0) {
+            if matches!(end, End::Ok { status, .. } if status & (CURSOR | MORE_RESULTS) == CURSOR) {
                 return Ok(Set {
                     columns: names(&columns),
                     rows: Vec::new(),

@@ -373,11 +373,12 @@ fn procedure_cursor(world: &World) -> Result<()> {
         "CREATE OR REPLACE PROCEDURE cursing() BEGIN DECLARE c CURSOR FOR SELECT 1; OPEN c; \
                   SELECT 1 AS none LIMIT 0; SELECT 2 AS two; END",
     ])?;
-    for flags in [0, caps::DEPRECATE_EOF] {
-        let mut session = Session::open(&Login {
-            caps: flags,
-            ..world.through()?
-        })?;
+    for (flags, login) in [
+        (0, world.around()?),
+        (0, world.through()?),
+        (caps::DEPRECATE_EOF, world.through()?),
+    ] {
+        let mut session = Session::open(&Login { caps: flags, ..login })?;
         let sets = session.run("CALL cursing()")?.sets;
         let rows: Vec<usize> = sets.iter().map(|set| set.rows.len()).collect();
         ensure!(rows == [0, 1], "flags {flags:x}: {sets:?}");
