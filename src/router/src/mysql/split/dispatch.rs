@@ -98,13 +98,17 @@ impl Session {
                 }
             }
         }
-        let why = if behind {
-            NONE_CAUGHT_UP
-        } else {
-            self.state.end_transaction();
-            "the server was lost on every retry of this statement"
-        };
-        self.send_unavailable(why).await.map(|()| None)
+        self.give_up(behind).await.map(|()| None)
+    }
+
+    /// After the last attempt. `behind` if replicas were reached, but had not caught up.
+    async fn give_up(&mut self, behind: bool) -> Result<(), SessionEnd> {
+        if behind {
+            return self.send_unavailable(NONE_CAUGHT_UP).await;
+        }
+        self.state.end_transaction();
+        self.send_unavailable("the server was lost on every retry of this statement")
+            .await
     }
 
     /// One attempt on an attached connection, after a `wait` for a sequence number. Closes a connection that it leaves unusable.
