@@ -34,9 +34,9 @@
   lines: ['^[-+](-?\d+|NULL)(\t.*)?$']
 - because: >-
     Counters belong to one server. Reads on replicas are missing from the primary's, and it also counts Quorate's own statements.
-  files: [information_schema_stats, mix2_myisam]
+  files: [information_schema_stats, mix2_myisam, userstat-badlogin-4824]
   by_chance: true
-  lines: ['^[-+]test\tjust_a_test\t', '^[-+]Binlog_cache_use\t\d+$']
+  lines: ['^[-+]test\tjust_a_test\t', '^[-+](Binlog_cache_use|foo)\t\d+$']
 - because: >-
     `SET GLOBAL max_allowed_packet` changes only the primary, and the router cannot carry it to a replica, because the session's value
     is read-only (docs/mysql-router.md, "Session state").

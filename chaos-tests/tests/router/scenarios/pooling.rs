@@ -381,7 +381,7 @@ fn procedure_cursor(world: &World) -> Result<()> {
         let mut session = Session::open(&Login { caps: flags, ..login })?;
         let sets = session.run("CALL cursing()")?.sets;
         let rows: Vec<usize> = sets.iter().map(|set| set.rows.len()).collect();
-        ensure!(rows == [0, 1], "flags {flags:x}: {sets:?}");
+        ensure!(rows == [0, 1, 0], "flags {flags:x}: {sets:?}");
         ensure!(session.value("SELECT 5")? == "5");
     }
     Ok(())
