@@ -171,7 +171,7 @@ mod tests {
             change: Change::Begin {
                 epoch: Epoch(7),
                 cause,
-                evidence: vec![quorate_model::Evidence::new("s1", "seen")],
+                evidence: vec![quorate_model::mariadb::Evidence::new("s1", "seen")],
             },
         };
         Proposal::new(&command).unwrap()
@@ -209,7 +209,7 @@ mod tests {
     fn a_state_of_a_newer_build_is_refused() {
         let mut written = serde_json::to_value(Tier::default()).unwrap();
         state(&serde_json::to_vec(&written).unwrap()).unwrap();
-        let before = serde_json::to_vec(&quorate_model::State::default()).unwrap();
+        let before = serde_json::to_vec(&quorate_model::mariadb::State::default()).unwrap();
         assert_eq!(state(&before).unwrap(), Tier::default());
         written["shards"] = json!({"a": 1});
         let why = state(&serde_json::to_vec(&written).unwrap()).unwrap_err();

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::{PoisonError, RwLock};
 use std::time::Duration;
 
-use quorate_model::Gtid;
+use quorate_model::mariadb::Gtid;
 
 use crate::error::SqlError;
 use crate::layout::Layout;

@@ -4,7 +4,7 @@ use std::env;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quorate_model::ServerVersion;
+use quorate_model::mariadb::ServerVersion;
 use tokio::process::Command;
 use tokio::time::timeout;
 

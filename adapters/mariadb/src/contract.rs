@@ -31,7 +31,7 @@ pub struct Rule {
 /// present time and would overflow.
 pub const ACK_TIMEOUT_MS: &str = "3153600000000";
 
-/// [`quorate_model::LOCAL_DOMAIN`] as a variable's value.
+/// [`quorate_model::mariadb::LOCAL_DOMAIN`] as a variable's value.
 const LOCAL_DOMAIN_TEXT: &str = "1000000000";
 
 const fn rule(variable: &'static str, value: &'static str, scope: Scope, lost: &'static str) -> Rule {
@@ -247,9 +247,9 @@ mod tests {
             let mut rules = rules_for(armed, open).filter(|rule| rule.variable == "gtid_domain_id");
             rules.next().map(|rule| rule.value.parse::<u32>().unwrap())
         };
-        assert_eq!(domain(false, false), Some(quorate_model::LOCAL_DOMAIN));
-        assert_eq!(domain(true, false), Some(quorate_model::HISTORY_DOMAIN));
-        assert_eq!(domain(true, true), Some(quorate_model::HISTORY_DOMAIN));
+        assert_eq!(domain(false, false), Some(quorate_model::mariadb::LOCAL_DOMAIN));
+        assert_eq!(domain(true, false), Some(quorate_model::mariadb::HISTORY_DOMAIN));
+        assert_eq!(domain(true, true), Some(quorate_model::mariadb::HISTORY_DOMAIN));
     }
 
     #[test]

@@ -15,7 +15,7 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_model::{GtidSet, HISTORY_DOMAIN};
+use quorate_model::mariadb::{GtidSet, HISTORY_DOMAIN};
 
 use crate::connect::Connector;
 use crate::doctor::{InMemory, in_memory, named};

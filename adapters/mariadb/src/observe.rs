@@ -7,7 +7,8 @@ use std::io;
 use std::time::Duration;
 
 use mysql_async::Row;
-use quorate_model::{GtidSet, IoThread, legacy};
+use quorate_model::legacy;
+use quorate_model::mariadb::{GtidSet, IoThread};
 use tokio::time::timeout;
 
 use crate::error::SqlError;
@@ -163,9 +164,9 @@ impl Facts {
     /// The same in the words that agents report to the supervisors. The lag comes from the heartbeat row, which is read
     /// by [`crate::probe::newest_heartbeat`] because it is a table.
     #[must_use]
-    pub fn report(&self, lag: Option<Duration>) -> quorate_model::ServerFacts {
+    pub fn report(&self, lag: Option<Duration>) -> quorate_model::mariadb::ServerFacts {
         let replication = self.replication.as_ref();
-        quorate_model::ServerFacts {
+        quorate_model::mariadb::ServerFacts {
             binlog_pos: self.binlog_pos.clone(),
             binlog_state: self.binlog_state.clone(),
             applied: self.applied(),

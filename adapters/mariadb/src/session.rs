@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use mysql_async::prelude::{FromValue, Queryable};
 use mysql_async::{Conn, Row};
-use quorate_model::HISTORY_DOMAIN;
+use quorate_model::mariadb::HISTORY_DOMAIN;
 use tokio::time::{Instant, timeout};
 
 use crate::error::SqlError;

@@ -13,7 +13,7 @@ use std::io::{self, Read as _, Seek as _, SeekFrom};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-use quorate_model::{GtidSet, HISTORY_DOMAIN};
+use quorate_model::mariadb::{GtidSet, HISTORY_DOMAIN};
 
 use crate::durable::sync_parent;
 use crate::parse::LogError;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use mysql_async::Row;
-use quorate_model::{GtidSet, HISTORY_DOMAIN};
+use quorate_model::mariadb::{GtidSet, HISTORY_DOMAIN};
 use tokio::time::sleep;
 
 use crate::active_binlog::{Position, committed};

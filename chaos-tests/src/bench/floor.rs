@@ -11,7 +11,8 @@ use quorate_mariadb::act::{
     Backlog, EpochRow, Events, Source, arm, attach, drain, open_writes, salvage, stop_receiving, write_epoch_row,
 };
 use quorate_mariadb::observe;
-use quorate_model::{Epoch, GtidSet};
+use quorate_model::Epoch;
+use quorate_model::mariadb::GtidSet;
 
 mod trio;
 

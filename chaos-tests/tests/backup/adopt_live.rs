@@ -131,7 +131,7 @@ impl Site {
 
     /// Waits until the follower has applied everything that the source has now.
     fn sync(&self, follower: &mut Background) {
-        let wanted: quorate_model::GtidSet = self.source("SELECT @@gtid_binlog_pos").parse().unwrap();
+        let wanted: quorate_model::mariadb::GtidSet = self.source("SELECT @@gtid_binlog_pos").parse().unwrap();
         let applied = until("the tier catches up", || {
             assert!(follower.0.try_wait()?.is_none(), "the follower has exited");
             let started = sql(
@@ -140,7 +140,7 @@ impl Site {
             ) == "2";
             Ok(started
                 && sql(&self.lab, "SELECT gtid FROM quorate_adopt.progress")
-                    .parse::<quorate_model::GtidSet>()?
+                    .parse::<quorate_model::mariadb::GtidSet>()?
                     .covers(&wanted))
         });
         applied.unwrap();

@@ -10,7 +10,7 @@ use quorate_chaos::lab::{ClusterStatus, Lab};
 use quorate_chaos::nemesis;
 use quorate_chaos::wait::until;
 use quorate_chaos::wire::{Login, Session};
-use quorate_model::RouterReport;
+use quorate_model::mariadb::RouterReport;
 
 use super::{Alone, RECOVERY};
 

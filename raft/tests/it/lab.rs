@@ -5,7 +5,8 @@ use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_model::{Change, ClusterSpec, Command, OperationId, Policy, UnixMillis};
+use quorate_model::mariadb::{ClusterSpec, Policy};
+use quorate_model::{Change, Command, OperationId, UnixMillis};
 use quorate_raft::{Config, Formation, LogError, Member, Node, Profile, Role, StartError, Tls};
 use tempfile::TempDir;
 use tokio::runtime::{Builder, Runtime};

@@ -85,7 +85,7 @@ pub(crate) async fn compare_fenced(
     Ok(())
 }
 
-pub(crate) fn require_position(follower: &Follower, source: &quorate_model::GtidSet) -> Result<()> {
+pub(crate) fn require_position(follower: &Follower, source: &quorate_model::mariadb::GtidSet) -> Result<()> {
     if follower.applied() == source {
         return Ok(());
     }

@@ -4,7 +4,7 @@
 //! interruption it is looked up in the tier's binlog.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use quorate_model::{Gtid, GtidSet};
+use quorate_model::mariadb::{Gtid, GtidSet};
 
 use crate::binlog::event::{Event, Group, STATEMENT_FORMAT};
 use crate::binlog::position;

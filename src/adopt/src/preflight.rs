@@ -382,7 +382,7 @@ async fn require_privileges(source: &mut Session) -> Result<()> {
     ))
 }
 
-async fn probe_binlog(source: &Endpoint, start: &quorate_model::GtidSet) -> Result<()> {
+async fn probe_binlog(source: &Endpoint, start: &quorate_model::mariadb::GtidSet) -> Result<()> {
     let mut stream = Stream::open(source, start).await?;
     while !matches!(stream.next().await?, Event::Format(_)) {}
     Ok(())

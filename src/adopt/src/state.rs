@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_model::GtidSet;
+use quorate_model::mariadb::GtidSet;
 use serde::{Deserialize, Serialize};
 
 use crate::binlog::position;

@@ -9,7 +9,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use quorate_mariadb::binaries::Binaries;
-use quorate_model::GtidSet;
+use quorate_model::mariadb::GtidSet;
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep, timeout};

@@ -12,25 +12,19 @@
 //!                                                        └──► disk: the promise, before anything else; report
 //! ```
 //!
-//! Start with [`machine::Machine`], then `shell.rs`, which carries out its effects, and `run.rs`, which puts an agent together.
+//! Start with [`machine::Machine`], then `mariadb/shell.rs`, which carries out its effects, and `mariadb/run.rs`, which puts an agent together.
 
-mod adopt;
-mod config;
 mod error;
 mod host;
 mod mariadb;
-mod prepare;
 pub mod redis;
-mod run;
 pub mod seaweedfs;
-mod shell;
-mod tuning;
 
-pub use adopt::{AdoptError, Adopted, adopt_datadir, adopt_scratch_datadir};
-pub use config::{Config, Door, Metrics, Rebuild, Relay, Server, Sizes, Supervisor, Timing};
 pub use error::{Error, MemoryError};
 pub use host::error::ServeError;
 pub use host::options::{LinkOptions, NodeOptions};
+pub use mariadb::adopt::{AdoptError, Adopted, adopt_datadir, adopt_scratch_datadir};
+pub use mariadb::config::{Config, Door, Metrics, Rebuild, Relay, Server, Sizes, Supervisor, Timing};
 pub use mariadb::machine;
-pub use run::{run, run_with_build};
-pub use tuning::check_include;
+pub use mariadb::run::{run, run_with_build};
+pub use mariadb::tuning::check_include;

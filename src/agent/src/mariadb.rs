@@ -1,9 +1,15 @@
 //! The agent's work on MariaDB: its decisions, the server process, the door, replication and rebuilds.
 
+pub(crate) mod adopt;
+pub(crate) mod config;
 pub(crate) mod door;
 pub(crate) mod durability;
 pub(crate) mod feed;
 pub mod machine;
 pub(crate) mod memory_tables;
+pub(crate) mod prepare;
 pub(crate) mod rebuild;
+pub(crate) mod run;
 pub(crate) mod server;
+pub(crate) mod shell;
+pub(crate) mod tuning;

@@ -10,7 +10,7 @@
 
 use std::io;
 
-use quorate_model::{Gtid, HISTORY_DOMAIN};
+use quorate_model::mariadb::{Gtid, HISTORY_DOMAIN};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader};

@@ -3,10 +3,8 @@
 use std::collections::BTreeMap;
 
 use quorate_model::cluster::Engine;
-use quorate_model::{
-    AgentReport, ClusterId, Epoch, LeaseGrant, NodeId, Opinion, Order, RouteTable, RouterId, RouterReport,
-    SupervisorId, VoterView, backup, redis, seaweedfs,
-};
+use quorate_model::mariadb::{AgentReport, LeaseGrant, Order, RouteTable, RouterReport, VoterView};
+use quorate_model::{ClusterId, Epoch, NodeId, Opinion, RouterId, SupervisorId, backup, redis, seaweedfs};
 use serde::{Deserialize, Serialize};
 
 use crate::BuildInfo;

@@ -4,7 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Pause, UnixMillis};
+use crate::UnixMillis;
+use crate::mariadb::Pause;
 
 /// The state of the server process that an agent runs.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]

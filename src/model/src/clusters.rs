@@ -7,9 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::backup::Backup;
 use crate::cluster::{Engine, Note, Origin, RECORD_FORMAT, Record, RecordChange, Records, Shared};
+use crate::mariadb::{JournalEntry, State};
 use crate::redis::{Map, MapUpdate, Redis};
 use crate::seaweedfs::Seaweedfs;
-use crate::{Change, ClusterId, Command, Epoch, JournalEntry, OperationId, Refusal, Reply, State, UnixMillis};
+use crate::{Change, ClusterId, Command, Epoch, OperationId, Refusal, Reply, UnixMillis};
 
 /// The first [format](crate::FORMAT) with [`Change::RedisMapped`].
 const FORMAT_OF_MAPS: u32 = 2;

@@ -1,7 +1,7 @@
 //! Tests of how commands reach their clusters, in every log format.
 
 use super::*;
-use crate::{ClusterSpec, Policy};
+use crate::mariadb::{ClusterSpec, Policy};
 
 fn command(cluster: &str, key: &str, change: Change) -> Command {
     Command {

@@ -7,12 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::backup::Backup;
 use crate::cluster::RecordChange;
+use crate::mariadb::{Admission, ClusterSpec, Evidence, Gtid, GtidSet};
 use crate::redis::{MapUpdate, Redis};
 use crate::seaweedfs::Seaweedfs;
-use crate::{
-    Admission, ClusterId, ClusterSpec, Epoch, Evidence, Gtid, GtidSet, Incarnation, NodeId, OperationId, RouterId,
-    UnixMillis,
-};
+use crate::{ClusterId, Epoch, Incarnation, NodeId, OperationId, RouterId, UnixMillis};
 
 /// One Raft log entry: an irreversible fact. A repeated `key` changes nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

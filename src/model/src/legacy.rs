@@ -8,7 +8,8 @@ mod tests;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::{EvidenceCode, ExitKind, ExitReason, NodeId, StuckCode, StuckReason};
+use crate::NodeId;
+use crate::mariadb::{EvidenceCode, ExitKind, ExitReason, StuckCode, StuckReason};
 
 const SHUTDOWN: &str = "left with code 0";
 const DATA_MISSING: &str = "its data files are gone";

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use quorate_api::BuildInfo;
 use quorate_api::tls::{Role, Tls};
-use quorate_model::RouteTable;
+use quorate_model::mariadb::RouteTable;
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;

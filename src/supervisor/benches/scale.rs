@@ -13,13 +13,11 @@
 )]
 
 #[expect(dead_code, reason = "shared with the tests, which use more of it")]
-#[path = "../src/machine/tests/rig.rs"]
+#[path = "../src/mariadb/machine/tests/rig.rs"]
 mod rig;
 
-/// As the shared file knows it.
-mod machine {
-    pub(crate) use quorate_supervisor::machine::{Effect, Event, Machine, Settings};
-}
+// The shared file imports from `crate::mariadb`.
+use quorate_supervisor::mariadb;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -29,7 +27,7 @@ use quorate_api::clock::Clock;
 use quorate_model::UnixMillis;
 use serde_json::json;
 
-use crate::machine::Event;
+use crate::mariadb::machine::Event;
 use crate::rig::{Rig, proposed};
 
 const NODES: [&str; 3] = ["m1", "m2", "m3"];

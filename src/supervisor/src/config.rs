@@ -6,7 +6,8 @@ use std::path::PathBuf;
 
 use quorate_api::pki::{PkiError, Renewer};
 use quorate_api::tls::TlsFiles;
-use quorate_model::{ClusterSpec, NodeId, NodeSpec, SupervisorId};
+use quorate_model::mariadb::{ClusterSpec, NodeSpec};
+use quorate_model::{NodeId, SupervisorId};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

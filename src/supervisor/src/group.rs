@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::rest::{MemberRole, MemberView, RaftView};
-use quorate_model::{Hindrance, Moment, Plan, SupervisorId};
+use quorate_model::mariadb::{Hindrance, Plan};
+use quorate_model::{Moment, SupervisorId};
 use quorate_planner::mariadb::{doubt, if_behind};
 use quorate_raft::Node;
 
 use crate::config::PeerConfig;
-use crate::machine::Machine;
+use crate::mariadb::machine::Machine;
 pub(crate) use crate::runner::SILENT_AFTER;
 use crate::runner::Voter;
 

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::{ClusterSpec, DiskSpace, Policy, UnixMillis, VoterView};
+use quorate_model::mariadb::{ClusterSpec, Policy, VoterView};
+use quorate_model::{DiskSpace, UnixMillis};
 
 use super::*;
-use crate::machine::{Effect, Event, Settings, Standing};
+use crate::mariadb::machine::{Effect, Event, Settings, Standing};
 
 const START: Moment = Moment::from_micros(1_000_000_000);
 

@@ -8,11 +8,11 @@
 //!                             └──────────────── quorate-raft ───────────────────┘
 //! ```
 //!
-//! MariaDB's decisions are in [`machine`]; those of [`redis`] and [`seaweedfs`] are controllers of the [`runner`].
+//! MariaDB's decisions are in [`mariadb::machine`]; those of [`redis`] and [`seaweedfs`] are controllers of the [`runner`].
 //! None of them has IO; the rest carries events in and effects out. Start there, then [`run`].
 
 pub mod config;
-pub mod machine;
+pub mod mariadb;
 pub mod redis;
 pub mod rest;
 pub mod runner;
@@ -21,14 +21,12 @@ pub mod seaweedfs;
 mod backup;
 mod builds;
 mod certificates;
-mod core;
 mod engines;
 mod error;
 mod group;
-mod lanes;
+mod kubernetes;
 mod link;
 mod metric;
-mod pods;
 mod run;
 mod stragglers;
 mod tier;

@@ -24,7 +24,8 @@ pub(crate) use greet::Rules;
 pub(crate) use listen::listen;
 
 use quorate_api::tls::PeerName;
-use quorate_model::{ClusterId, LeaseGrant, Order};
+use quorate_model::ClusterId;
+use quorate_model::mariadb::{LeaseGrant, Order};
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
 

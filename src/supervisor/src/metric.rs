@@ -8,10 +8,11 @@ use metrics::{Gauge, counter, describe_counter, describe_gauge, describe_histogr
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use quorate_api::rest::{SeaweedfsStatus, SeverityView};
 use quorate_api::tls::Life;
-use quorate_model::{Moment, NodeId, NodeState, Phase, Plan, Task};
+use quorate_model::mariadb::{NodeState, Phase, Plan, Task};
+use quorate_model::{Moment, NodeId};
 
 use crate::group::{Group, SILENT_AFTER, Voters};
-use crate::machine::{Machine, ProposalOutcome};
+use crate::mariadb::machine::{Machine, ProposalOutcome};
 use crate::runner::Voter;
 use crate::tier::TierMachine;
 

@@ -5,7 +5,7 @@
 //!   Driver (servers) ◄─────────Output── Runner ◄─Effect──┘
 //! ```
 //!
-//! [`Runner`] has no IO, so the simulation drives it as `shell` does in production. MariaDB's [`Machine`](crate::machine::Machine)
+//! [`Runner`] has no IO, so the simulation drives it as `shell` does in production. MariaDB's [`Machine`](crate::mariadb::machine::Machine)
 //! has its own state and protocol, and uses the same authority, proposal and declaration components.
 
 mod authority;

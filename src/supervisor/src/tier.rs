@@ -6,12 +6,10 @@ use std::time::Duration;
 
 use quorate_api::link::Declarations;
 use quorate_model::cluster::{EngineKind, RECORD_FORMAT, RecordChange};
-use quorate_model::{
-    Change, ClusterId, Finding, Moment, PLANNER, RouterId, RouterReport, Seen, Severity, SupervisorId, Tier, VoterView,
-    backup,
-};
+use quorate_model::mariadb::{PLANNER, RouterReport, Seen, VoterView};
+use quorate_model::{Change, ClusterId, Finding, Moment, RouterId, Severity, SupervisorId, Tier, backup};
 
-use crate::machine::{Done, Effect, Event};
+use crate::mariadb::machine::{Done, Effect, Event};
 use crate::runner::{
     Authority, Completion, Denied, Draft, FormatNegotiation, Health, Proposals, RequestId, Settings, Voter, differs,
 };

@@ -1,6 +1,7 @@
 //! Tests of the format negotiation.
 
-use quorate_model::{ClusterSpec, FORMAT, Policy, State};
+use quorate_model::FORMAT;
+use quorate_model::mariadb::{ClusterSpec, Policy, State};
 
 use super::*;
 use crate::runner::ProposalOutcome;

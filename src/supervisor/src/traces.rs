@@ -19,7 +19,7 @@ use tracing::Level;
 use self::observed::{RedisFailovers, SeaweedfsFailovers};
 use self::span::{Span, TARGET};
 use crate::engines::Engines;
-use crate::lanes::{Directory, Lanes};
+use crate::mariadb::lanes::{Directory, Lanes};
 use crate::runner::{Environment, Leadership};
 
 /// Half the interval at which a cluster's status is published.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::HISTORY_DOMAIN;
+use quorate_model::mariadb::HISTORY_DOMAIN;
 
 use super::attach::require_no_loss;
 use super::domain::write_for_all;

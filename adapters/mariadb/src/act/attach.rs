@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::{GtidSet, LOCAL_DOMAIN};
+use quorate_model::mariadb::{GtidSet, LOCAL_DOMAIN};
 
 use super::position::set_position;
 use super::relay::unapplied;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use mysql_async::Row;
-use quorate_model::HISTORY_DOMAIN;
+use quorate_model::mariadb::HISTORY_DOMAIN;
 
 use super::ActError;
 use crate::error::SqlError;

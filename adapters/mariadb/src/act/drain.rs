@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::GtidSet;
+use quorate_model::mariadb::GtidSet;
 
 use super::ActError;
 use crate::observe::{Facts, observe};

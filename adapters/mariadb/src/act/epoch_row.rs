@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{Epoch, Gtid, HISTORY_DOMAIN, NodeId, OperationId};
+use quorate_model::mariadb::{Gtid, HISTORY_DOMAIN};
+use quorate_model::{Epoch, NodeId, OperationId};
 
 use super::ActError;
 use super::arm::require_armed;

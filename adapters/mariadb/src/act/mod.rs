@@ -32,7 +32,7 @@ pub use strict::set_strict;
 
 use std::time::Duration;
 
-use quorate_model::GtidSet;
+use quorate_model::mariadb::GtidSet;
 
 use crate::error::SqlError;
 use crate::parse::LogError;

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use quorate_model::{Gtid, GtidSet, LOCAL_DOMAIN};
+use quorate_model::mariadb::{Gtid, GtidSet, LOCAL_DOMAIN};
 
 use super::ActError;
 use crate::parse::LogError;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::IoThread;
+use quorate_model::mariadb::IoThread;
 
 use super::{ActError, Source};
 use crate::observe::observe;

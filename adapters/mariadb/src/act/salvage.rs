@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use quorate_model::{Gtid, GtidSet, IoThread, LOCAL_DOMAIN};
+use quorate_model::mariadb::{Gtid, GtidSet, IoThread, LOCAL_DOMAIN};
 
 use super::relay::{Unapplied, unapplied};
 use super::{ActError, drain};

@@ -8,7 +8,7 @@ use std::fs::File;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use quorate_model::{Gtid, LOCAL_DOMAIN, ServerVersion};
+use quorate_model::mariadb::{Gtid, LOCAL_DOMAIN, ServerVersion};
 
 use super::{GtidPosition, Jump};
 use crate::active_binlog::Position;

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::{Epoch, Gtid, GtidSet, HISTORY_DOMAIN, LOCAL_DOMAIN};
+use quorate_model::Epoch;
+use quorate_model::mariadb::{Gtid, GtidSet, HISTORY_DOMAIN, LOCAL_DOMAIN};
 use serde::{Deserialize, Serialize};
 
 /// The last GTID of each replicated domain.

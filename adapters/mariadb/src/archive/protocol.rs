@@ -1,6 +1,7 @@
 //! The frames between the backup worker and an agent.
 
-use quorate_model::{GtidSet, ServerVersion, UnixMillis};
+use quorate_model::UnixMillis;
+use quorate_model::mariadb::{GtidSet, ServerVersion};
 use serde::{Deserialize, Serialize};
 
 use super::{GtidPosition, Jump};

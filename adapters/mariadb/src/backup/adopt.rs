@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quorate_model::{Gtid, GtidSet};
+use quorate_model::mariadb::{Gtid, GtidSet};
 
 use super::BackupError;
 use crate::config::ServerConfig;

@@ -6,7 +6,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use quorate_model::{Gtid, GtidSet};
+use quorate_model::mariadb::{Gtid, GtidSet};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 use super::BackupError;

@@ -6,7 +6,7 @@ use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use quorate_model::GtidSet;
+use quorate_model::mariadb::GtidSet;
 use tokio::process::{Child, ChildStderr};
 use tokio::sync::watch;
 

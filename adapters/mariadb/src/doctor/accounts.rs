@@ -1,7 +1,8 @@
 //! Accounts that undermine the promise: writers that ignore `read_only`, logins that the door would hand to anybody, and a
 //! missing account of the routers.
 
-use quorate_model::{Finding, LOCAL_DOMAIN, Severity};
+use quorate_model::mariadb::LOCAL_DOMAIN;
+use quorate_model::{Finding, Severity};
 use serde::Deserialize;
 
 use crate::error::SqlError;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::ALIKE;
+use quorate_model::mariadb::ALIKE;
 
 use crate::error::SqlError;
 use crate::session::{Deadline, Session, cell};

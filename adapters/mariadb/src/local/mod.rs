@@ -1,6 +1,6 @@
 //! What this server logged for itself while it was not the primary, and whether that left its data as they were.
 //!
-//! It stands in a GTID domain that nobody replicates ([`quorate_model::LOCAL_DOMAIN`]), so it stops no replication; but positions
+//! It stands in a GTID domain that nobody replicates ([`quorate_model::mariadb::LOCAL_DOMAIN`]), so it stops no replication; but positions
 //! do not show it either. So each such statement is read from the binlog before a position of this server is reported. The
 //! verdict is kept in the data directory, since binlogs are purged. See docs/decisions/mariadb-gtids.md.
 
@@ -12,7 +12,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use quorate_model::GtidSet;
+use quorate_model::mariadb::GtidSet;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 

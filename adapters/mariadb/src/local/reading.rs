@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::thread::sleep;
 use std::time::Duration;
 
-use quorate_model::{Gtid, GtidSet, LOCAL_DOMAIN};
+use quorate_model::mariadb::{Gtid, GtidSet, LOCAL_DOMAIN};
 
 use super::harmless::harmless;
 use crate::parse::LogError;

@@ -11,7 +11,7 @@ use std::fs::File;
 use std::io::{self, BufReader, Read, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
 
-use quorate_model::Gtid;
+use quorate_model::mariadb::Gtid;
 
 use super::LogError;
 

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_model::{Gtid, GtidSet};
+use quorate_model::mariadb::{Gtid, GtidSet};
 
 use super::LogError;
 use super::event::{EventReader, Kind};

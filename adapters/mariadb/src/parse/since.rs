@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_model::GtidSet;
+use quorate_model::mariadb::GtidSet;
 
 use super::LogError;
 use super::event::{EventReader, Kind};

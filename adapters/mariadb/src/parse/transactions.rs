@@ -5,7 +5,7 @@ use std::io::{self, BufRead as _, BufReader, Read as _, Seek as _, SeekFrom};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use quorate_model::{Gtid, ServerVersion};
+use quorate_model::mariadb::{Gtid, ServerVersion};
 
 use super::LogError;
 use super::event::{

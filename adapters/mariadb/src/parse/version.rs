@@ -1,6 +1,6 @@
 //! The server's version, from the line that `mariadbd --version` prints, and whether the failover protocol holds on it.
 
-use quorate_model::ServerVersion;
+use quorate_model::mariadb::ServerVersion;
 
 /// The series that the tests run on, oldest first, each from the release on that truncates unacknowledged transactions when it is
 /// booted with `--init-rpl-role=SLAVE` (MDEV-33465).

@@ -4,7 +4,7 @@ use std::fmt;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 
-use quorate_model::{ExitKind, ExitReason};
+use quorate_model::mariadb::{ExitKind, ExitReason};
 
 /// How a server ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use quorate_model::{GtidSet, HISTORY_DOMAIN};
+use quorate_model::mariadb::{GtidSet, HISTORY_DOMAIN};
 
 use super::statement::{Change, change};
 use crate::parse::LogError;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::GtidSet;
+use quorate_model::mariadb::GtidSet;
 use serde::{Deserialize, Serialize};
 
 use super::{EventName, Schedule};
@@ -98,7 +98,7 @@ pub(super) async fn read(session: &mut Session, deadline: Deadline) -> Result<Re
     Ok(Record {
         position: position
             .parse()
-            .map_err(|error: quorate_model::ParseGtidError| unexpected(error.to_string()))?,
+            .map_err(|error: quorate_model::mariadb::ParseGtidError| unexpected(error.to_string()))?,
         schedule: Schedule(entries.into_iter().map(|entry| (entry.event, entry.enabled)).collect()),
     })
 }

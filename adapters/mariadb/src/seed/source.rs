@@ -5,7 +5,7 @@ use std::io::{self, Read as _};
 use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
-use quorate_model::ServerVersion;
+use quorate_model::mariadb::ServerVersion;
 use rustix::fs::{FlockOperation, fcntl_lock};
 use rustix::io::Errno;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use mysql_async::prelude::Queryable as _;
 use quorate_mariadb::act::arm;
 use quorate_mariadb::backup::{Adoption, adopt};
-use quorate_model::GtidSet;
+use quorate_model::mariadb::GtidSet;
 
 use crate::support::{LIMIT, Node, secrets};
 

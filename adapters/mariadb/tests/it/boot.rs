@@ -1,7 +1,7 @@
 //! A booted server stands behind the gate.
 
 use quorate_mariadb::doctor::{Role, examine};
-use quorate_model::GtidSet;
+use quorate_model::mariadb::GtidSet;
 
 use crate::support::{LIMIT, Node, secrets};
 

@@ -2,7 +2,7 @@
 
 use mysql_async::prelude::Queryable;
 use quorate_mariadb::doctor::{Role, examine, restore, settings};
-use quorate_model::ALIKE;
+use quorate_model::mariadb::ALIKE;
 
 use crate::support::{LIMIT, Node, secrets};
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use mysql_async::prelude::Queryable;
 use quorate_mariadb::act::{ActError, Events, arm, drain, open_writes, salvage, stop_receiving};
 use quorate_mariadb::parse::groups::binlog_end;
-use quorate_model::{GtidSet, IoThread};
+use quorate_model::mariadb::{GtidSet, IoThread};
 
 use tokio_util::task::TaskTracker;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use mysql_async::prelude::Queryable;
 use quorate_mariadb::act::{arm, salvage, stop_receiving};
 use quorate_mariadb::doctor::{Role, examine};
-use quorate_model::{GtidSet, HISTORY_DOMAIN};
+use quorate_model::mariadb::{GtidSet, HISTORY_DOMAIN};
 
 use crate::support::{Cluster, LIMIT, Node, Relay, secrets, until};
 

@@ -6,7 +6,7 @@ use mysql_async::prelude::Queryable as _;
 use quorate_mariadb::parse::groups::binlog_end;
 use quorate_mariadb::parse::index::log_files;
 use quorate_mariadb::tail::{Tail, cut, trim};
-use quorate_model::GtidSet;
+use quorate_model::mariadb::GtidSet;
 
 use crate::support::Node;
 

@@ -71,7 +71,8 @@ fn require(holds: bool, what: impl FnOnce() -> String) -> Result<(), Breach> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_model::{Cause, GtidSet};
+    use quorate_model::Cause;
+    use quorate_model::mariadb::GtidSet;
 
     use super::super::Decision;
     use super::*;

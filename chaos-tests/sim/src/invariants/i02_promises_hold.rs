@@ -40,7 +40,7 @@ pub fn check(trace: &Trace) -> Result<(), Breach> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_model::{Order, Task};
+    use quorate_model::mariadb::{Order, Task};
 
     use super::super::Act;
     use super::*;

@@ -46,7 +46,8 @@ pub fn check(trace: &Trace) -> Result<(), Breach> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_model::{Epoch, GtidSet};
+    use quorate_model::Epoch;
+    use quorate_model::mariadb::GtidSet;
 
     use super::super::Election;
     use super::*;

@@ -3,7 +3,7 @@
 //!
 //! Source: `failover.md` §3.8, I15; a node restarted in place could otherwise show rows that were never acknowledged (M6).
 
-use quorate_model::DoorState;
+use quorate_model::mariadb::DoorState;
 
 use super::{Breach, Trace};
 

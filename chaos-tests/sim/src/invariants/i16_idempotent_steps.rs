@@ -29,7 +29,8 @@ pub fn check(trace: &Trace) -> Result<(), Breach> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_model::{Epoch, Order, Task};
+    use quorate_model::Epoch;
+    use quorate_model::mariadb::{Order, Task};
 
     use super::super::Act;
     use super::*;

@@ -2,7 +2,7 @@
 //!
 //! Source: `failover.md` §3.8, I17; Orchestrator leaves half-done failovers behind (openark #1296).
 
-use quorate_model::Phase;
+use quorate_model::mariadb::Phase;
 
 use super::{Breach, Trace};
 

@@ -3,7 +3,7 @@
 //!
 //! Source: `failover.md` §3.8, I18.
 
-use quorate_model::Phase;
+use quorate_model::mariadb::Phase;
 
 use super::{Breach, Trace};
 

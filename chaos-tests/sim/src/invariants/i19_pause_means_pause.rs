@@ -50,7 +50,8 @@ pub fn check(trace: &Trace) -> Result<(), Breach> {
 mod tests {
     use std::collections::BTreeMap;
 
-    use quorate_model::{Epoch, GtidSet};
+    use quorate_model::Epoch;
+    use quorate_model::mariadb::GtidSet;
 
     use super::super::Decision;
     use super::*;

@@ -29,7 +29,8 @@ pub fn check(trace: &Trace) -> Result<(), Breach> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_model::{HeldBack, Moment, Observations, State};
+    use quorate_model::Moment;
+    use quorate_model::mariadb::{HeldBack, Observations, State};
 
     use super::super::Planned;
     use super::*;

@@ -6,9 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_model::{
-    Change, DoorState, Epoch, GtidSet, Moment, NodeId, Observations, Order, Phase, Plan, RouterId, State,
-};
+use quorate_model::mariadb::{DoorState, GtidSet, Observations, Order, Phase, Plan, State};
+use quorate_model::{Change, Epoch, Moment, NodeId, RouterId};
 
 /// A client's write, unique in the run.
 pub type Row = u64;

@@ -1,9 +1,9 @@
 //! What can happen at a point in time.
 
 use quorate_agent::machine as agent;
-use quorate_model::{LeaseGrant, Order, RouteTable, RouterReport, State, VoterView};
+use quorate_model::mariadb::{LeaseGrant, Order, RouteTable, RouterReport, State, VoterView};
 use quorate_router::machine as router;
-use quorate_supervisor::machine as supervisor;
+use quorate_supervisor::mariadb::machine as supervisor;
 
 use crate::kernel::clock::Micros;
 
@@ -224,7 +224,7 @@ pub(crate) enum Answer {
 /// What goes over a link from an agent or a router to a supervisor.
 #[derive(Debug, Clone)]
 pub(crate) enum Upward {
-    Report(Box<quorate_model::AgentReport>),
+    Report(Box<quorate_model::mariadb::AgentReport>),
     Router(RouterReport),
 }
 

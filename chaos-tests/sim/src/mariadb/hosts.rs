@@ -3,11 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_agent::machine::{self as agent, Binlog, Door, Durable, Target};
-use quorate_model::{
-    AgentReport, DoorState, Incarnation, NodeId, OperationId, RouteTable, RouterId, RouterReport, SupervisorId,
-};
+use quorate_model::mariadb::{AgentReport, DoorState, RouteTable, RouterReport};
+use quorate_model::{Incarnation, NodeId, OperationId, RouterId, SupervisorId};
 use quorate_router::machine as router;
-use quorate_supervisor::machine as supervisor;
+use quorate_supervisor::mariadb::machine as supervisor;
 
 use super::event::What;
 use super::nodes::database::{Disk, Server};

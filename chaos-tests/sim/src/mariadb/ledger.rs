@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use quorate_model::{Command, FORMAT, State};
+use quorate_model::mariadb::State;
+use quorate_model::{Command, FORMAT};
 
 use super::event::Agreed;
 use crate::Breach;

@@ -1,7 +1,7 @@
 //! After the storm: the tier must come back by itself, with everything that was promised.
 
-use quorate_model::{IoThread, Phase};
-use quorate_supervisor::machine::Request;
+use quorate_model::mariadb::{IoThread, Phase};
+use quorate_supervisor::mariadb::machine::Request;
 
 use super::event::What;
 use super::faults::maintenance;

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use quorate_agent::machine::Step;
-use quorate_model::{DoorState, Epoch, NodeId, Phase, State};
+use quorate_model::mariadb::{DoorState, Phase, State};
+use quorate_model::{Epoch, NodeId};
 
 use super::ledger::Promise;
 use super::nodes::servers::step_epoch;

@@ -7,7 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_model::{Change, Command, DoorState, Epoch, Moment, State};
+use quorate_model::mariadb::{DoorState, State};
+use quorate_model::{Change, Command, Epoch, Moment};
 
 use super::ledger::Promise;
 use super::world::World;
@@ -108,7 +109,7 @@ impl World {
         self.truth.boots.push(Boot {
             node: node.id.clone(),
             read_only: server.read_only,
-            replicating: server.applier || server.io != quorate_model::IoThread::No,
+            replicating: server.applier || server.io != quorate_model::mariadb::IoThread::No,
             armed: server.armed,
             door_closed: node.agent.door.state == DoorState::Closed,
         });

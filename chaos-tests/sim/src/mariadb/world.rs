@@ -1,6 +1,7 @@
 //! The world: every machine, its disk, what lies between them, and the queue of what happens next.
 
-use quorate_model::{ClusterId, ClusterSpec, NodeId, NodeSpec, Policy, RouterId, SupervisorId};
+use quorate_model::mariadb::{ClusterSpec, NodeSpec, Policy};
+use quorate_model::{ClusterId, NodeId, RouterId, SupervisorId};
 
 use super::config::Config;
 use super::event::What;

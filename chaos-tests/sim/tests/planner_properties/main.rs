@@ -10,7 +10,8 @@ mod world;
 mod histories {
     use proptest::prelude::*;
     use proptest::strategy::ValueTree;
-    use quorate_model::{Epoch, Phase};
+    use quorate_model::Epoch;
+    use quorate_model::mariadb::Phase;
     use quorate_sim::invariants::{history, i05_no_lost_ack, i18_opens_when_whole};
 
     use super::node::Server;

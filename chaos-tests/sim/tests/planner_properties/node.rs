@@ -5,7 +5,8 @@ mod report;
 
 use std::collections::BTreeSet;
 
-use quorate_model::{Admission, Epoch, Gtid, GtidSet, Incarnation, NodeId, OperationId, Order, Task};
+use quorate_model::mariadb::{Admission, Gtid, GtidSet, Order, Task};
+use quorate_model::{Epoch, Incarnation, NodeId, OperationId};
 
 /// One transaction; `uid` tells apart two with one GTID.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -6,10 +6,10 @@ mod traffic;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use quorate_model::{
-    AgentReport, Change, ClusterId, ClusterSpec, Command, DoorState, Epoch, Moment, NodeId, NodeSpec, NodeState,
-    Observations, OperationId, Order, Plan, Policy, State, SupervisorId, UnixMillis,
+use quorate_model::mariadb::{
+    AgentReport, ClusterSpec, DoorState, NodeSpec, NodeState, Observations, Order, Plan, Policy, State,
 };
+use quorate_model::{Change, ClusterId, Command, Epoch, Moment, NodeId, OperationId, SupervisorId, UnixMillis};
 use quorate_planner::plan;
 use quorate_sim::invariants::{Breach, Ending, Node as Truth, Row, Trace, instant};
 

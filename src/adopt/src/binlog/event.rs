@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Buf as _;
-use quorate_model::Gtid;
+use quorate_model::mariadb::Gtid;
 
 use super::query::Query;
 use crate::catalog::is_system;

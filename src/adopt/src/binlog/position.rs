@@ -1,6 +1,6 @@
 //! Binlog positions, with one GTID for each replication domain.
 
-use quorate_model::{Gtid, GtidSet};
+use quorate_model::mariadb::{Gtid, GtidSet};
 
 use crate::error::{Error, Result};
 use crate::session::{Session, literal};

@@ -3,7 +3,7 @@
 use std::io;
 
 use quorate_mariadb::raw::Raw;
-use quorate_model::GtidSet;
+use quorate_model::mariadb::GtidSet;
 use tokio::io::{AsyncReadExt as _, BufReader};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::time::timeout;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::http::StatusCode;
 use quorate_api::tls::Tls;
-use quorate_model::{AgentReport, DoorState, IoThread, LeaseKind, RebuildProgress, RebuildStep, ServerState};
+use quorate_model::mariadb::{AgentReport, DoorState, IoThread, LeaseKind, RebuildProgress, RebuildStep, ServerState};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;

@@ -11,7 +11,7 @@ use quorate_api::link::{LinkError, Purpose, receive, send};
 use quorate_mariadb::act::{ActError, drain};
 use quorate_mariadb::memory_tables::{Locked, begin_to_fill, fill};
 use quorate_mariadb::{Connector, Layout, SqlError};
-use quorate_model::GtidSet;
+use quorate_model::mariadb::GtidSet;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;

@@ -30,8 +30,9 @@ pub const fn may_restart(trigger: Trigger, hold: Option<Hold>) -> Result<(), Hol
 
 #[cfg(test)]
 mod tests {
+    use quorate_model::UnixMillis;
+    use quorate_model::mariadb::Pause;
     use quorate_model::seaweedfs::AgentOrder;
-    use quorate_model::{Pause, UnixMillis};
 
     use super::*;
 

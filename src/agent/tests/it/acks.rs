@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use mysql_async::prelude::Queryable as _;
-use quorate_model::AgentReport;
+use quorate_model::mariadb::AgentReport;
 use tokio_util::task::TaskTracker;
 
 use crate::support::{Cluster, facts, timed};
@@ -48,7 +48,9 @@ async fn only_the_ack_set_acknowledges_and_joining_it_acknowledges_what_was_rece
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_promotion_is_ready_only_when_the_ack_set_has_the_epoch_row() {
     let cluster = Cluster::gated(&["m1", "m2"]).await;
-    cluster.promote("m1", 1, &["m9"], &quorate_model::GtidSet::new()).await;
+    cluster
+        .promote("m1", 1, &["m9"], &quorate_model::mariadb::GtidSet::new())
+        .await;
     cluster.follow("m2", 1, "m1").await;
     cluster.attached("m2").await;
     let waits = |report: &AgentReport| facts(report).filter(|facts| facts.waiting_commits > 0);
@@ -56,9 +58,9 @@ async fn a_promotion_is_ready_only_when_the_ack_set_has_the_epoch_row() {
     tokio::time::sleep(Duration::from_millis(300)).await;
     assert!(matches!(
         cluster.supervisor.last("m1").unwrap().progress,
-        quorate_model::Progress::Busy { .. }
+        quorate_model::mariadb::Progress::Busy { .. }
     ));
     cluster
-        .elect("m1", 1, &[], &["m2"], &quorate_model::GtidSet::new())
+        .elect("m1", 1, &[], &["m2"], &quorate_model::mariadb::GtidSet::new())
         .await;
 }

@@ -1,5 +1,6 @@
 use mysql_async::prelude::Queryable as _;
-use quorate_model::{DoorState, Epoch, Progress, ServerState, Task};
+use quorate_model::Epoch;
+use quorate_model::mariadb::{DoorState, Progress, ServerState, Task};
 
 use crate::support::{Cluster, LIMIT, timed};
 
@@ -25,7 +26,7 @@ async fn a_killed_replica_comes_back_by_itself_and_vouches_after_its_salvage() {
     let boot = cluster.supervisor.last("m2").unwrap().boot_nonce;
     crate::support::kill(cluster.pid("m2"));
     // A level, not an edge: a slow reader may find it started again.
-    let died = |report: &quorate_model::AgentReport| {
+    let died = |report: &quorate_model::mariadb::AgentReport| {
         (report.boot_nonce > boot || matches!(report.server, ServerState::Down { .. })).then_some(())
     };
     timed(
@@ -33,7 +34,7 @@ async fn a_killed_replica_comes_back_by_itself_and_vouches_after_its_salvage() {
         cluster.supervisor.until("m2", "died", died),
     )
     .await;
-    let back = |report: &quorate_model::AgentReport| {
+    let back = |report: &quorate_model::mariadb::AgentReport| {
         let follows = matches!(report.progress, Progress::Following { epoch: Epoch(1), .. });
         (report.boot_nonce > boot && report.vouch && follows).then_some(())
     };
@@ -55,8 +56,9 @@ async fn the_promise_outlives_the_agent() {
     let boot = cluster.supervisor.last("m1").unwrap().boot_nonce;
     let config = cluster.agents["m1"].config.clone();
     cluster.start(config);
-    let again =
-        |report: &quorate_model::AgentReport| (report.boot_nonce > boot && report.vouch).then_some(report.clone());
+    let again = |report: &quorate_model::mariadb::AgentReport| {
+        (report.boot_nonce > boot && report.vouch).then_some(report.clone())
+    };
     let report = cluster.supervisor.until("m1", "back", again).await;
     assert_eq!(report.promised, Epoch(5));
     cluster.follow("m1", 4, "m1").await;
@@ -75,7 +77,7 @@ async fn a_primary_that_is_asked_to_stop_hands_over_first() {
         .await;
     let limit = std::time::Duration::from_secs(5);
     cluster.supervisor.order("m1", 2, Task::Freeze { limit }).await;
-    let frozen = |report: &quorate_model::AgentReport| match &report.progress {
+    let frozen = |report: &quorate_model::mariadb::AgentReport| match &report.progress {
         Progress::Frozen {
             epoch: Epoch(2),
             position,
@@ -87,7 +89,7 @@ async fn a_primary_that_is_asked_to_stop_hands_over_first() {
         cluster.supervisor.until("m1", "frozen", frozen),
     )
     .await;
-    let reached = |report: &quorate_model::AgentReport| {
+    let reached = |report: &quorate_model::mariadb::AgentReport| {
         crate::support::facts(report).filter(|facts| facts.received.covers(&position))
     };
     timed(
@@ -106,7 +108,8 @@ async fn a_primary_that_is_asked_to_stop_hands_over_first() {
         .await
         .unwrap()
         .unwrap();
-    let ready = |report: &quorate_model::AgentReport| matches!(report.progress, Progress::Ready { .. }).then_some(());
+    let ready =
+        |report: &quorate_model::mariadb::AgentReport| matches!(report.progress, Progress::Ready { .. }).then_some(());
     cluster.supervisor.until("m2", "ready", ready).await;
     cluster.open_under("m2", 2, &["m3"]).await;
 }

@@ -1,5 +1,6 @@
 use mysql_async::prelude::Queryable as _;
-use quorate_model::{AgentReport, DoorState, Epoch, Progress, ServerState, Task};
+use quorate_model::Epoch;
+use quorate_model::mariadb::{AgentReport, DoorState, Progress, ServerState, Task};
 use tokio::time::Instant;
 
 use crate::support::{Cluster, facts, kill, timed};

@@ -1,5 +1,6 @@
 use mysql_async::prelude::Queryable as _;
-use quorate_model::{AgentReport, DoorState, Epoch, LeaseKind, Progress, Task};
+use quorate_model::Epoch;
+use quorate_model::mariadb::{AgentReport, DoorState, LeaseKind, Progress, Task};
 
 use crate::support::{Cluster, timed};
 
@@ -71,7 +72,7 @@ async fn a_replica_keeps_the_door_open_and_then_delays_its_revocation() {
         client.query_drop("SELECT 1").await.is_err(),
         "out before the grantor confirms"
     );
-    assert_eq!(revoked.io, quorate_model::IoThread::No);
+    assert_eq!(revoked.io, quorate_model::mariadb::IoThread::No);
     // Its own report takes another link, and may come later.
     let closed = |report: &AgentReport| (report.door == DoorState::Replicas { epoch: Epoch(1) }).then_some(());
     cluster.supervisor.until("m1", "closed", closed).await;

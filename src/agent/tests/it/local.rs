@@ -1,5 +1,5 @@
 use mysql_async::prelude::Queryable as _;
-use quorate_model::AgentReport;
+use quorate_model::mariadb::AgentReport;
 
 use crate::support::{Cluster, facts, timed};
 

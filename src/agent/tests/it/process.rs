@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use mysql_async::prelude::Queryable as _;
 use quorate_agent::Config;
-use quorate_model::{AgentReport, Epoch, GtidSet, Task};
+use quorate_model::Epoch;
+use quorate_model::mariadb::{AgentReport, GtidSet, Task};
 use quorate_testkit::require_root;
 use rustix::process::{Pid, Signal, WaitOptions, waitpid};
 use tokio_util::task::TaskTracker;

@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use mysql_async::prelude::Queryable as _;
-use quorate_model::{GtidSet, RebuildStep, Task};
+use quorate_model::mariadb::{GtidSet, RebuildStep, Task};
 use tokio::time::Instant;
 
 use crate::support::{Cluster, facts};
@@ -94,7 +94,7 @@ fn alone(cluster: &Cluster, packed: bool) -> Duration {
     start.elapsed()
 }
 
-async fn until(cluster: &Cluster, node: &str, holds: impl Fn(&quorate_model::AgentReport) -> bool) {
+async fn until(cluster: &Cluster, node: &str, holds: impl Fn(&quorate_model::mariadb::AgentReport) -> bool) {
     let waiting = async {
         loop {
             let report = cluster.supervisor.last(node);

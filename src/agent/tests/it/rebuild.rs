@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use mysql_async::prelude::Queryable as _;
 use mysql_async::{Conn, OptsBuilder};
-use quorate_model::{AgentReport, GtidSet, RebuildStep, ServerState, Task};
+use quorate_model::mariadb::{AgentReport, GtidSet, RebuildStep, ServerState, Task};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;

@@ -4,7 +4,7 @@ use mysql_async::Conn;
 use mysql_async::prelude::Queryable as _;
 use quorate_api::binlog::{Key, Search};
 use quorate_api::link::{DoorHello, DoorWelcome, Purpose, send};
-use quorate_model::{Gtid, Task};
+use quorate_model::mariadb::{Gtid, Task};
 use tokio::io::AsyncReadExt as _;
 
 use crate::support::{Cluster, kill, timed};

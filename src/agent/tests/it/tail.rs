@@ -10,7 +10,7 @@ use quorate_mariadb::Layout;
 use quorate_mariadb::backup::{Tools, find_lost, write_lost};
 use quorate_mariadb::parse::index::log_files;
 use quorate_mariadb::tail::cut;
-use quorate_model::{AgentReport, GtidSet, ServerState, Task};
+use quorate_model::mariadb::{AgentReport, GtidSet, ServerState, Task};
 use tokio_util::task::TaskTracker;
 
 use crate::support::{Cluster, facts, kill};

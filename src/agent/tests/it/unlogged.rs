@@ -1,7 +1,7 @@
 //! Configurations that keep writes out of the binlog.
 
 use mysql_async::prelude::Queryable as _;
-use quorate_model::{AgentReport, GtidSet};
+use quorate_model::mariadb::{AgentReport, GtidSet};
 
 use crate::support::Cluster;
 

@@ -1,6 +1,6 @@
 //! `GET /v1/status`.
 
-use quorate_model::Pause;
+use quorate_model::mariadb::Pause;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 

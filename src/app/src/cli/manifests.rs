@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use quorate_kubernetes::Kubernetes;
-use quorate_model::Gtid;
+use quorate_model::mariadb::Gtid;
 
 use crate::config::decode;
 use crate::manifests::{self, Custody};

@@ -7,7 +7,8 @@ use std::path::PathBuf;
 
 use clap::ArgGroup;
 use quorate_api::rest::{RestoreRequest, RestoreScope};
-use quorate_model::{Gtid, UnixMillis};
+use quorate_model::UnixMillis;
+use quorate_model::mariadb::Gtid;
 
 use super::backup::local::RepositoryOptions;
 use super::backup::parse_time;

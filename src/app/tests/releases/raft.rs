@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use quorate_api::pki::Authority;
 use quorate_api::tls::{Role, Tls};
-use quorate_model::{Cause, JOURNAL_MAX, Phase, State, Tier};
+use quorate_model::mariadb::{JOURNAL_MAX, Phase, State};
+use quorate_model::{Cause, Tier};
 use quorate_raft::{COMMAND_VERSION, Config, HandshakeLimit, Member, Node, Profile, Revocations};
 use serde_json::{Value, json};
 

@@ -2,7 +2,8 @@
 
 use std::io::Seek as _;
 
-use quorate_model::{Gtid, UnixMillis};
+use quorate_model::UnixMillis;
+use quorate_model::mariadb::Gtid;
 use tokio::io::AsyncRead;
 
 use super::codec::{CHUNK_BYTES, INDEX_BYTES_MAX, Section, read_chunk};

@@ -4,7 +4,8 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use quorate_model::{Gtid, UnixMillis};
+use quorate_model::UnixMillis;
+use quorate_model::mariadb::Gtid;
 use rand::rngs::StdRng;
 use rand::{RngCore as _, SeedableRng as _};
 use tempfile::TempDir;

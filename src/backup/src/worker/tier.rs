@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use quorate_api::tls::Tls;
-use quorate_model::Endpoint;
 use quorate_model::backup::{MariadbSource, Order};
+use quorate_model::mariadb::Endpoint;
 use tokio::sync::{OnceCell, Semaphore, watch};
 use tokio::time::timeout;
 

@@ -6,8 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{Spec, Task};
 use crate::cluster::JobId;
+use crate::mariadb::Timeline;
 use crate::seaweedfs::PolicyFile;
-use crate::{ClusterId, Epoch, NodeId, Timeline};
+use crate::{ClusterId, Epoch, NodeId};
 
 /// The tier's clusters and the jobs to run. It stays in force while there is no quorum.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

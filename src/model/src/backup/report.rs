@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::{EngineKind, JobId, JobState};
+use crate::mariadb::Gtid;
 use crate::seaweedfs::PolicyFile;
-use crate::{Finding, Gtid, UnixMillis};
+use crate::{Finding, UnixMillis};
 
 /// The limit of [`JobOutcome::output`].
 pub const OUTPUT_BYTES_MAX: usize = 128 * 1024;

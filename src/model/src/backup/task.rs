@@ -4,7 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Gtid, UnixMillis};
+use crate::UnixMillis;
+use crate::mariadb::Gtid;
 
 /// A job for the backup worker. It starts from the beginning after a worker restart.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

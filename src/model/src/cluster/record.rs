@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, VecDeque};
 use serde::{Deserialize, Serialize};
 
 use super::{Engine, EngineKind, Job, JobId, JobState, Note, RecordChange, Shared};
-use crate::{Epoch, EventDetail, JOURNAL_MAX, JournalEntry, OperationId, Pause, Refusal, Reply, UnixMillis};
+use crate::mariadb::{EventDetail, JOURNAL_MAX, JournalEntry, Pause};
+use crate::{Epoch, OperationId, Refusal, Reply, UnixMillis};
 
 /// Jobs kept per cluster. The oldest finished job is dropped first.
 pub const JOBS_MAX: usize = 64;

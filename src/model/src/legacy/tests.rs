@@ -3,10 +3,11 @@
 use serde_json::{from_value, json, to_value};
 
 use super::{DataMark, REPLICA_STALLED, error_number, is_redis_promotion, replication_error};
-use crate::{
-    Cause, Change, ClusterSpec, Command, Epoch, Evidence, EvidenceCode, ExitKind, ExitReason, NodeId, NodeSpec, Phase,
-    Policy, Progress, Reply, ServerState, State, StuckCode, StuckReason,
+use crate::mariadb::{
+    ClusterSpec, Evidence, EvidenceCode, ExitKind, ExitReason, NodeSpec, Phase, Policy, Progress, ServerState, State,
+    StuckCode, StuckReason,
 };
+use crate::{Cause, Change, Command, Epoch, NodeId, Reply};
 
 fn stuck(code: StuckCode, text: &str) -> Progress {
     Progress::Stuck {

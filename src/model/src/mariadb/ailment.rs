@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{AgentReport, ExitReason, GtidSet, IoThread, Moment, Progress, ServerFacts, ServerState, StuckReason};
+use crate::Moment;
+use crate::mariadb::{AgentReport, ExitReason, GtidSet, IoThread, Progress, ServerFacts, ServerState, StuckReason};
 
 /// Replication that stopped is taken up again every few seconds, and then shows no error for a moment. Only a longer calm ends it.
 const RETRY_GAP: Duration = Duration::from_secs(5);

@@ -5,10 +5,8 @@ mod nodes;
 use std::collections::BTreeMap;
 
 use crate::mariadb::state::{EpochRecord, EventDetail, JournalEntry, Operation, Pause};
-use crate::{
-    Admission, Cause, Change, Command, Epoch, Evidence, Gtid, GtidSet, HISTORY_MAX, Incarnation, JOURNAL_MAX, NodeId,
-    Phase, Refusal, Reply, State, Term,
-};
+use crate::mariadb::{Admission, Evidence, Gtid, GtidSet, HISTORY_MAX, JOURNAL_MAX, Phase, State, Term};
+use crate::{Cause, Change, Command, Epoch, Incarnation, NodeId, Refusal, Reply};
 
 /// Consent to lose what a node had holds for the election that begins within this time, in milliseconds.
 const CONSENT_MS: u64 = 60_000;

@@ -84,7 +84,7 @@ impl fmt::Display for Gtid {
 ///
 /// It stands both for a *position* (one GTID a domain: everything up to it, `gtid_slave_pos`) and for a *binlog state*
 /// (one GTID a domain and server, `gtid_binlog_state`). Sequence numbers are compared within a domain; that is
-/// sound only between nodes whose histories agree, which [`crate::Timeline::errant`] decides first.
+/// sound only between nodes whose histories agree, which [`crate::mariadb::Timeline::errant`] decides first.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct GtidSet(BTreeMap<(u32, u32), u64>);
 

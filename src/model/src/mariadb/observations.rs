@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    AgentReport, Ailment, ClusterId, DiskSpace, Epoch, ExitKind, GtidSet, LOCAL_DOMAIN, Moment, NodeId, Phase,
-    Progress, RouterId, RouterReport, ServerState, SupervisorId,
+use crate::mariadb::{
+    AgentReport, Ailment, ExitKind, GtidSet, LOCAL_DOMAIN, Phase, Progress, RouterReport, ServerState,
 };
+use crate::{ClusterId, DiskSpace, Epoch, Moment, NodeId, RouterId, SupervisorId};
 
 /// A value and when it arrived here.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Admission, Epoch, GtidSet, NodeId, OperationId};
+use crate::mariadb::{Admission, GtidSet};
+use crate::{Epoch, NodeId, OperationId};
 
 /// An absolute order: what the node shall *be*. Carrying it out twice is harmless.
 ///
@@ -46,7 +47,7 @@ pub enum Task {
         source: NodeId,
         /// `host:port` of its agent's door.
         source_door: String,
-        /// End of what the primary once logged for itself ([`crate::LOCAL_DOMAIN`]): the replica begins after it. Otherwise the
+        /// End of what the primary once logged for itself ([`crate::mariadb::LOCAL_DOMAIN`]): the replica begins after it. Otherwise the
         /// primary would look for it in binlogs that are long or purged.
         #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
         source_local: GtidSet,

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Change, Epoch, GtidSet, Moment, NodeId, Order, RouteTable, StuckCode};
+use crate::mariadb::{GtidSet, Order, RouteTable, StuckCode};
+use crate::{Change, Epoch, Moment, NodeId};
 
 /// What the planner decided: dry run, explanation and live decision in one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -22,7 +22,7 @@ pub struct Rebuild {
     /// The node is lost for good while nobody leads: what only it had may be lost with it. Until the next epoch is open.
     #[serde(default)]
     pub accept_loss: bool,
-    /// Who asked: [`crate::PLANNER`] or an operator's name.
+    /// Who asked: [`crate::mariadb::PLANNER`] or an operator's name.
     pub by: String,
     /// Why.
     pub why: String,

@@ -6,10 +6,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::legacy::{deserialize_exit, deserialize_stuck, serialize_exit, serialize_stuck};
-use crate::{
-    Admission, DiskSpace, Epoch, ExitReason, Finding, Gtid, GtidSet, Incarnation, NodeId, RebuildProgress,
-    ServerVersion, StuckReason,
-};
+use crate::mariadb::{Admission, ExitReason, Gtid, GtidSet, RebuildProgress, ServerVersion, StuckReason};
+use crate::{DiskSpace, Epoch, Finding, Incarnation, NodeId};
 
 /// One agent's view of its node, sent at an interval and at once when something changed.
 ///
@@ -25,7 +23,7 @@ pub struct AgentReport {
     pub server_id: u32,
     /// Changes at every start of the server.
     pub boot_nonce: u64,
-    /// Number of this report, echoed in [`crate::LeaseGrant`].
+    /// Number of this report, echoed in [`crate::mariadb::LeaseGrant`].
     pub seq: u64,
     /// Highest epoch promised, on disk.
     pub promised: Epoch,
@@ -40,7 +38,7 @@ pub struct AgentReport {
     pub admitted: Admission,
     /// The server process.
     pub server: ServerState,
-    /// [`crate::Order::index`] of the last accepted order of the promised epoch; 0 if there is none. A node is out of the ack set for
+    /// [`crate::mariadb::Order::index`] of the last accepted order of the promised epoch; 0 if there is none. A node is out of the ack set for
     /// good only when the order that shuts it out was taken: one that let it in may still be on its way.
     #[serde(default)]
     pub order_index: u64,
@@ -65,7 +63,7 @@ pub struct AgentReport {
     /// The version of the server program; none from agents that do not tell it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<ServerVersion>,
-    /// Settings that must be the same on every node ([`crate::ALIKE`]), by name; none until they were read.
+    /// Settings that must be the same on every node ([`crate::mariadb::ALIKE`]), by name; none until they were read.
     #[serde(default)]
     pub alike: BTreeMap<String, String>,
     /// Size of the data directory; 0 until it was measured. What a rebuild from here would copy.
@@ -183,7 +181,7 @@ pub struct ServerFacts {
     pub replication_error: Option<String>,
     /// Age of the newest heartbeat row applied; milliseconds.
     pub lag_ms: Option<u64>,
-    /// End of what it logged for itself ([`crate::LOCAL_DOMAIN`]). The positions above leave that out.
+    /// End of what it logged for itself ([`crate::mariadb::LOCAL_DOMAIN`]). The positions above leave that out.
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
     pub local: GtidSet,
     /// What this server alone did, beginning with the verb, so that its data differ though its positions do not: only a rebuild

@@ -4,10 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    Admission, Cause, ClusterSpec, EmptyAckSet, Epoch, Evidence, GtidSet, Incarnation, NodeId, OperationId, Rebuild,
-    Timeline, UnixMillis, legacy,
-};
+use crate::mariadb::{Admission, ClusterSpec, EmptyAckSet, Evidence, GtidSet, Rebuild, Timeline};
+use crate::{Cause, Epoch, Incarnation, NodeId, OperationId, UnixMillis, legacy};
 
 /// Epochs kept with their evidence; older ones are in the journal only.
 pub const HISTORY_MAX: usize = 64;

@@ -2,8 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::mariadb::{Gtid, GtidSet, HISTORY_DOMAIN};
 use crate::tier::epoch::next_block;
-use crate::{Epoch, Gtid, GtidSet, HISTORY_DOMAIN, NodeId};
+use crate::{Epoch, NodeId};
 
 /// One primary's right to write: sequence numbers `first..=last` of `domain` under `server_id`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

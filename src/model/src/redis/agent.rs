@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{NodeId, Policy};
 use crate::agent::{Hold, ProcessState, is_in_force};
-use crate::{DiskSpace, Pause, UnixMillis};
+use crate::mariadb::Pause;
+use crate::{DiskSpace, UnixMillis};
 
 /// The state of one server. Sent to every supervisor on each change, and at least once a second.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::agent::{Hold, ProcessState, is_in_force};
-use crate::{DiskSpace, Pause, UnixMillis};
+use crate::mariadb::Pause;
+use crate::{DiskSpace, UnixMillis};
 
 /// The state of one `weed` process. Sent to every supervisor on each change, and at least once a second.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,7 +1,7 @@
 //! How the agreed log and state may grow without a break.
 //!
 //! A supervisor that meets what it does not understand stands still. So whatever is new in a [`Command`](crate::Command), in the
-//! [`State`](crate::State) or in the declaration is written only once the format is agreed that has it, and that is agreed once
+//! [`State`](crate::mariadb::State) or in the declaration is written only once the format is agreed that has it, and that is agreed once
 //! every supervisor has said for a while that it understands it. Until then each of them can go back to the older build.
 //!
 //! To bring something new: raise [`FORMAT`] and say here what is in it; write it only where `tier.format` is high enough; leave

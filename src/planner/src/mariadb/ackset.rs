@@ -6,7 +6,8 @@ mod protection;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_model::{Incarnation, NodeId, Phase, Progress, ServerState};
+use quorate_model::mariadb::{Phase, Progress, ServerState};
+use quorate_model::{Incarnation, NodeId};
 
 use join::{joins, propose};
 

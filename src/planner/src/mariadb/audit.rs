@@ -7,7 +7,8 @@ mod rebuilds;
 mod safety;
 mod seed;
 
-use quorate_model::{Moment, Observations, Plan, State};
+use quorate_model::Moment;
+use quorate_model::mariadb::{Observations, Plan, State};
 
 use findings::{Case, Findings};
 

@@ -5,7 +5,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{AgentReport, Cause, Evidence, EvidenceCode, NodeId, Progress, ServerFacts, ServerState};
+use quorate_model::mariadb::{AgentReport, Evidence, EvidenceCode, Progress, ServerFacts, ServerState};
+use quorate_model::{Cause, NodeId};
 
 use super::draft::Draft;
 use super::forecast::alternatives;

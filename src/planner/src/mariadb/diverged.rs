@@ -1,6 +1,7 @@
 //! What keeps a node from replicating: a history or data of its own, a server that is too old, or a gate that it has to pass first.
 
-use quorate_model::{AgentReport, NodeId, Progress, ServerFacts, ServerState};
+use quorate_model::NodeId;
+use quorate_model::mariadb::{AgentReport, Progress, ServerFacts, ServerState};
 
 use super::stream::needed;
 use super::versions::outdated;

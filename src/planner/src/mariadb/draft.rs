@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use quorate_model::{Change, Epoch, GtidSet, HeldBack, Moment, NodeId, Order, Reason, State, Task};
+use quorate_model::mariadb::{GtidSet, HeldBack, Order, Reason, State, Task};
+use quorate_model::{Change, Epoch, Moment, NodeId};
 
 /// A plan in the making.
 #[derive(Debug)]

@@ -4,7 +4,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_model::{AgentReport, Cause, Change, Evidence, GtidSet, Incarnation, NodeId, Progress, ServerFacts};
+use quorate_model::mariadb::{AgentReport, Evidence, GtidSet, Progress, ServerFacts};
+use quorate_model::{Cause, Change, Incarnation, NodeId};
 
 use super::draft::Draft;
 use super::ground::{Ground, Kind};

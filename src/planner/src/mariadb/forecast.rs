@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{Forecast, IoThread, NodeId, Phase, Progress, ServerFacts};
+use quorate_model::NodeId;
+use quorate_model::mariadb::{Forecast, IoThread, Phase, Progress, ServerFacts};
 
 use super::elect::rank;
 use super::ground::Ground;

@@ -1,6 +1,7 @@
 //! The first primary ever: only on evidence that all nodes are empty, or all hold the same [seed](super::seed).
 
-use quorate_model::{Cause, Change, Epoch, Evidence, NodeId, Task};
+use quorate_model::mariadb::{Evidence, Task};
+use quorate_model::{Cause, Change, Epoch, NodeId};
 
 use super::draft::Draft;
 use super::seed;

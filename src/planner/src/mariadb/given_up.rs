@@ -4,7 +4,8 @@
 //! up; whoever is there with most leads. A lost node that comes back after all holds what its successor lacks: that makes it diverged, and its
 //! rebuild writes the difference out as SQL.
 
-use quorate_model::{Evidence, GtidSet, NodeId, Rebuild};
+use quorate_model::NodeId;
+use quorate_model::mariadb::{Evidence, GtidSet, Rebuild};
 
 use super::ground::{Ground, Grounds, Kind, member_position};
 use super::view::{View, facts, ms, revoked};

@@ -1,6 +1,7 @@
 //! What an election may rest on, in words that [`super::safe`] and its single grounds share.
 
-use quorate_model::{Evidence, GtidSet, NodeId, Progress, ServerState};
+use quorate_model::NodeId;
+use quorate_model::mariadb::{Evidence, GtidSet, Progress, ServerState};
 
 use super::view::{View, facts, ms, revoked};
 

@@ -4,7 +4,8 @@
 use std::iter::once;
 use std::time::Duration;
 
-use quorate_model::{Cause, Change, Evidence, EvidenceCode, NodeId, legacy};
+use quorate_model::mariadb::{Evidence, EvidenceCode};
+use quorate_model::{Cause, Change, NodeId, legacy};
 
 use super::draft::Draft;
 use super::reach::{UNREACHED_FOR, is_alternative, unheard_router, unreachable, unreached_since};

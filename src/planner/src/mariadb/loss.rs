@@ -1,6 +1,7 @@
 //! What an operator would give up with a node that is lost for good: [`super::given_up`], asked beforehand.
 
-use quorate_model::{Moment, NodeId, Observations, Phase, State};
+use quorate_model::mariadb::{Observations, Phase, State};
+use quorate_model::{Moment, NodeId};
 
 use super::refused::Refused;
 use super::service;

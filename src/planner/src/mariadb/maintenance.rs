@@ -5,7 +5,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{Cause, Change, EmptyAckSet, Evidence, Moment, NodeId, Observations, Phase, State};
+use quorate_model::mariadb::{EmptyAckSet, Evidence, Observations, Phase, State};
+use quorate_model::{Cause, Change, Moment, NodeId};
 
 use super::draft::Draft;
 use super::refused::Refused;

@@ -7,9 +7,10 @@
 use std::time::Duration;
 
 use quorate_model::legacy::error_number;
-use quorate_model::{
-    AgentReport, Ailing, Ailment, ExitKind, IoThread, Moment, NodeId, Phase, ServerFacts, ServerState, StuckCode,
+use quorate_model::mariadb::{
+    AgentReport, Ailing, Ailment, ExitKind, IoThread, Phase, ServerFacts, ServerState, StuckCode,
 };
+use quorate_model::{Moment, NodeId};
 
 use super::diverged::diverged;
 use super::versions::outdated;

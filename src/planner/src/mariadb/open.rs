@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{
-    Admission, Change, Evidence, Gtid, GtidSet, Moment, NodeId, OperationId, Phase, Progress, ReadFence, RouterId, Task,
-};
+use quorate_model::mariadb::{Admission, Evidence, Gtid, GtidSet, Phase, Progress, ReadFence, Task};
+use quorate_model::{Change, Moment, NodeId, OperationId, RouterId};
 
 use super::ackset;
 use super::draft::Draft;

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::{Change, Forecast, Moment, NodeId, Observations, Phase, Plan, State, Task};
+use quorate_model::mariadb::{Forecast, Observations, Phase, Plan, State, Task};
+use quorate_model::{Change, Moment, NodeId};
 
 use super::draft::Draft;
 use super::switchover::{self, Stage};

@@ -4,7 +4,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{Admission, EpochRecord, EvidenceCode, Moment, NodeId, RouterId, RouterReport};
+use quorate_model::mariadb::{Admission, EpochRecord, EvidenceCode, RouterReport};
+use quorate_model::{Moment, NodeId, RouterId};
 
 use super::view::View;
 

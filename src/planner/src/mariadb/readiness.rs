@@ -5,7 +5,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{AgentReport, Finding, NodeId, ServerFacts};
+use quorate_model::mariadb::{AgentReport, ServerFacts};
+use quorate_model::{Finding, NodeId};
 
 use super::view::{View, ms};
 

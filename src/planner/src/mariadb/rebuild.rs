@@ -9,7 +9,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{Change, Moment, NodeId, Observations, PLANNER, Phase, RebuildPolicy, State, Task, room_for_copy};
+use quorate_model::mariadb::{Observations, PLANNER, Phase, RebuildPolicy, State, Task, room_for_copy};
+use quorate_model::{Change, Moment, NodeId};
 
 use super::draft::Draft;
 use super::forecast::last_one;

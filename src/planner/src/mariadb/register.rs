@@ -1,6 +1,7 @@
 //! Which data directory and `server_id` belongs to a node.
 
-use quorate_model::{AgentReport, Change, NodeId};
+use quorate_model::mariadb::AgentReport;
+use quorate_model::{Change, NodeId};
 
 use super::draft::Draft;
 use super::view::View;

@@ -1,6 +1,6 @@
 //! What the other nodes shall be once a primary is elected: its replicas, by way of the gate, unless they have diverged.
 
-use quorate_model::Task;
+use quorate_model::mariadb::Task;
 
 use super::diverged::{Step, step};
 use super::draft::Draft;

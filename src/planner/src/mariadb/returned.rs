@@ -1,7 +1,8 @@
 //! A primary that died in a pause and came back by itself with all its data. That it opens again is the one thing that is begun in
 //! a pause (invariant I19): nothing changes its place, and the alternative is an outage until somebody looks.
 
-use quorate_model::{Evidence, NodeId};
+use quorate_model::NodeId;
+use quorate_model::mariadb::Evidence;
 
 use super::view::{View, facts, ms};
 

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use quorate_model::{NodeId, Task};
+use quorate_model::NodeId;
+use quorate_model::mariadb::Task;
 
 use super::draft::Draft;
 use super::rebuild;

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_model::{Admission, Change, Phase, Progress, RouterId};
+use quorate_model::mariadb::{Admission, Phase, Progress};
+use quorate_model::{Change, RouterId};
 
 use super::draft::Draft;
 use super::view::View;

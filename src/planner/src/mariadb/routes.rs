@@ -1,6 +1,7 @@
 //! What the routers follow.
 
-use quorate_model::{Admission, Cause, DoorState, Endpoint, IoThread, NodeId, Phase, Progress, RouteTable};
+use quorate_model::mariadb::{Admission, DoorState, Endpoint, IoThread, Phase, Progress, RouteTable};
+use quorate_model::{Cause, NodeId};
 
 use super::draft::Draft;
 use super::view::{View, facts, revoked};

@@ -14,7 +14,8 @@
 //! What a node says of its promise and of its final positions stays true, so the age of a member's report does not
 //! matter; that the candidate still lives does, so its report must be fresh.
 
-use quorate_model::{Cause, Evidence, Gtid, NodeId, Phase, Progress, ServerFacts, ServerState};
+use quorate_model::mariadb::{Evidence, Gtid, Phase, Progress, ServerFacts, ServerState};
+use quorate_model::{Cause, NodeId};
 
 use super::given_up::given_up;
 use super::ground::{Ground, Grounds, Kind, member_position};

@@ -4,7 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::{Change, Gtid, NodeId, Rebuild, Task};
+use quorate_model::mariadb::{Gtid, Rebuild, Task};
+use quorate_model::{Change, NodeId};
 
 use super::draft::Draft;
 use super::versions::unlike;

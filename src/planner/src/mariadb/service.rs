@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{Blocked, NodeId, Phase, Progress};
+use quorate_model::NodeId;
+use quorate_model::mariadb::{Blocked, Phase, Progress};
 
 use super::forecast::last_one;
 use super::reach::{cut, is_beyond_all_routers, unreached_since};

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{NodeId, Phase, Progress, ServerState};
+use quorate_model::NodeId;
+use quorate_model::mariadb::{Phase, Progress, ServerState};
 
 use super::forecast;
 use super::needs::need;

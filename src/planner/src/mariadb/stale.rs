@@ -3,10 +3,11 @@
 //! A plan takes the agreed state for the truth. That holds on a leader whom a majority acknowledges. Any other supervisor may have
 //! missed a failover, and would then call a sound cluster blocked and advise giving up its data.
 
-use quorate_model::{
-    AgentReport, Blocked, ClusterSpec, Forecast, Moment, NodeId, NodeRole, NodeState, NodeVerdict, Observations, Phase,
-    Plan, Progress, State,
+use quorate_model::mariadb::{
+    AgentReport, Blocked, ClusterSpec, Forecast, NodeRole, NodeState, NodeVerdict, Observations, Phase, Plan, Progress,
+    State,
 };
+use quorate_model::{Moment, NodeId};
 
 use super::verdict::verdict;
 use super::view::{View, facts};

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{AgentReport, Ailing, IoThread, NodeId, Progress};
+use quorate_model::NodeId;
+use quorate_model::mariadb::{AgentReport, Ailing, IoThread, Progress};
 
 use super::view::{View, facts};
 

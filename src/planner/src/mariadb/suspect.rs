@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{AgentReport, Cause, Evidence, Moment, NodeId, Progress, ServerState};
+use quorate_model::mariadb::{AgentReport, Evidence, Progress, ServerState};
+use quorate_model::{Cause, Moment, NodeId};
 
 use super::draft::Draft;
 use super::reach::{UNREACHED_FOR, is_alternative, unreached_since};

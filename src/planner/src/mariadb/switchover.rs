@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use quorate_model::{
-    AgentReport, Change, DoorState, Evidence, GtidSet, IoThread, Moment, NodeId, Observations, Phase, Progress,
-    ServerFacts, ServerState, State,
+use quorate_model::mariadb::{
+    AgentReport, DoorState, Evidence, GtidSet, IoThread, Observations, Phase, Progress, ServerFacts, ServerState, State,
 };
+use quorate_model::{Change, Moment, NodeId};
 
 use super::draft::Draft;
 use super::elect::rank;

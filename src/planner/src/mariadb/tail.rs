@@ -5,7 +5,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{AgentReport, ExitKind, Gtid, GtidSet, HISTORY_DOMAIN, NodeId, Phase, ServerState};
+use quorate_model::NodeId;
+use quorate_model::mariadb::{AgentReport, ExitKind, Gtid, GtidSet, HISTORY_DOMAIN, Phase, ServerState};
 
 use super::ground::{Kind, member_position};
 use super::safe::grounds;

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_model::{
-    AgentReport, Ailing, Bytes, Finding, GtidSet, IoThread, NodeId, NodeRole, NodeState, NodeVerdict, Phase, Progress,
-    RebuildProgress, RebuildStep, ServerFacts, ServerState, StuckCode,
+use quorate_model::mariadb::{
+    AgentReport, Ailing, GtidSet, IoThread, NodeRole, NodeState, NodeVerdict, Phase, Progress, RebuildProgress,
+    RebuildStep, ServerFacts, ServerState, StuckCode,
 };
+use quorate_model::{Bytes, Finding, NodeId};
 
 use super::diverged::diverged;
 use super::stream::streams;

@@ -4,7 +4,8 @@
 //! `CREATE TABLE` gets another collation, and nobody notices. So the older ones lead as long as one of them can, and an older one
 //! follows a newer one only if otherwise nobody could acknowledge; then the role goes to it as soon as it has caught up.
 
-use quorate_model::{NodeId, Series};
+use quorate_model::NodeId;
+use quorate_model::mariadb::Series;
 
 use super::stream::needed;
 use super::view::View;

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use quorate_model::{
-    AgentReport, ClusterSpec, Epoch, Gtid, GtidSet, Moment, NodeId, Observations, Policy, Progress, RebuildProgress,
-    ServerFacts, ServerState, State, VoterView,
+use quorate_model::mariadb::{
+    AgentReport, ClusterSpec, Gtid, GtidSet, Observations, Policy, Progress, RebuildProgress, ServerFacts, ServerState,
+    State, VoterView,
 };
+use quorate_model::{Epoch, Moment, NodeId};
 
 /// A voter's view older than this says nothing.
 const VOTER_FRESH: Duration = Duration::from_secs(1);

@@ -1,6 +1,7 @@
 //! What an operator can do while nobody can lead. For people; nothing is decided by it.
 
-use quorate_model::{AgentReport, GtidSet, NodeId, PLANNER, Phase, Rebuild, RebuildStep, ServerFacts};
+use quorate_model::NodeId;
+use quorate_model::mariadb::{AgentReport, GtidSet, PLANNER, Phase, Rebuild, RebuildStep, ServerFacts};
 
 use super::view::{View, facts, revoked};
 

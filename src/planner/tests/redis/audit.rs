@@ -1,8 +1,9 @@
 //! The audit refuses unsafe steps whatever planned them, and the planner respects the record.
 
 use quorate_model::cluster::Record;
+use quorate_model::mariadb::Pause;
 use quorate_model::redis::{Grace, Policy, Redis, Spec, Step};
-use quorate_model::{Moment, Pause, UnixMillis};
+use quorate_model::{Moment, UnixMillis};
 use quorate_planner::redis::{Offsets, Violation, assess, audit, switchover_target};
 
 use crate::scene::{Scene, id};

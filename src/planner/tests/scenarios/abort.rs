@@ -1,6 +1,7 @@
 //! A handover that does not succeed: the old primary leads on, under the new epoch; or it dies in the middle.
 
-use quorate_model::{DoorState, Epoch, Progress, Task};
+use quorate_model::Epoch;
+use quorate_model::mariadb::{DoorState, Progress, Task};
 
 use super::scene::{Ask, Scene, following, node, ready, revoked, set};
 

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{Change, EmptyAckSet, Incarnation, ServerState, Task};
+use quorate_model::mariadb::{EmptyAckSet, ServerState, Task};
+use quorate_model::{Change, Incarnation};
 
 use super::scene::{Ask, Scene, following, incarnation, node, serving};
 

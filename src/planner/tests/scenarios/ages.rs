@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{Change, IoThread, NodeState, ServerState, Task};
+use quorate_model::Change;
+use quorate_model::mariadb::{IoThread, NodeState, ServerState, Task};
 
 use super::scene::{Ask, Scene, following, incarnation, node, serving};
 

@@ -1,6 +1,7 @@
 //! Planted bugs: plans that a broken planner would make. The audit must catch each.
 
-use quorate_model::{Cause, Change, Epoch, EpochRecord, GtidSet, Order, Plan, RouteTable, RouterId, Task};
+use quorate_model::mariadb::{EpochRecord, GtidSet, Order, Plan, RouteTable, Task};
+use quorate_model::{Cause, Change, Epoch, RouterId};
 use quorate_planner::audit;
 
 use super::scene::{Scene, following, gated, incarnation, node, ready, revoked, set};
@@ -25,7 +26,7 @@ fn elect(scene: &Scene, candidate: &str, required: &str, ack_set: &[&str]) -> Ch
         required: set(required),
         ack_set: ack_set.iter().map(|name| (node(name), incarnation(name))).collect(),
         positions: [].into(),
-        evidence: vec![quorate_model::Evidence::new("test", "planted")],
+        evidence: vec![quorate_model::mariadb::Evidence::new("test", "planted")],
     }
 }
 
@@ -109,7 +110,7 @@ fn an_abort_that_forgets_who_could_acknowledge() {
     );
     scene.again("m1", |report| {
         report.promised = Epoch(2);
-        report.progress = quorate_model::Progress::Frozen {
+        report.progress = quorate_model::mariadb::Progress::Frozen {
             epoch: Epoch(2),
             position: set("0-1-110"),
         };
@@ -125,7 +126,7 @@ fn an_epoch_that_jumps_or_begins_in_a_pause() {
     let begin = |epoch: u64| Change::Begin {
         epoch: Epoch(epoch),
         cause: Cause::PrimaryDown,
-        evidence: vec![quorate_model::Evidence::new("m1", "dead")],
+        evidence: vec![quorate_model::mariadb::Evidence::new("m1", "dead")],
     };
     assert!(with(&scene, begin(3)).contains(&"I1"));
     assert!(with(&scene, begin(1)).contains(&"I1"));
@@ -146,7 +147,7 @@ fn a_bootstrap_over_data() {
     let change = Change::Begin {
         epoch: Epoch(1),
         cause: Cause::Bootstrap,
-        evidence: vec![quorate_model::Evidence::new("m1", "untouched")],
+        evidence: vec![quorate_model::mariadb::Evidence::new("m1", "untouched")],
     };
     assert!(with(&scene, change).contains(&"I4"));
 }
@@ -157,7 +158,7 @@ fn an_opening_before_the_epoch_row_or_before_the_readers_are_gone() {
     let open = Change::Open {
         epoch: Epoch(2),
         barrier: "0-2-101".parse().unwrap(),
-        evidence: vec![quorate_model::Evidence::new("m2", "ready")],
+        evidence: vec![quorate_model::mariadb::Evidence::new("m2", "ready")],
     };
     assert!(with(&scene, open.clone()).contains(&"I15"));
     scene.hear(ready("m2", 2, "0-2-101", &["m3"]));
@@ -270,7 +271,7 @@ fn a_lease_or_a_route_for_an_epoch_that_is_not_open() {
     assert!(leased.contains(&"I10"));
     let routed = found(&scene, |plan| {
         plan.routes = Some(RouteTable {
-            writable: Some(quorate_model::Endpoint {
+            writable: Some(quorate_model::mariadb::Endpoint {
                 node: node("m2"),
                 door: "m2:4000".to_owned(),
             }),

@@ -1,6 +1,6 @@
 //! The words: what an operator reads when nothing is promoted, and when something is.
 
-use quorate_model::Plan;
+use quorate_model::mariadb::Plan;
 
 use super::scene::{Scene, revoked};
 

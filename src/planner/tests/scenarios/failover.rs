@@ -1,6 +1,7 @@
 //! From a dead primary to an elected one: what is safe, who is chosen, what blocks.
 
-use quorate_model::{Change, Incarnation, Phase, Progress, ServerState, Task};
+use quorate_model::mariadb::{Phase, Progress, ServerState, Task};
+use quorate_model::{Change, Incarnation};
 
 use super::scene::{Ask, Scene, following, node, revoked, set};
 
@@ -232,7 +233,7 @@ fn an_errant_tail_excludes_a_candidate() {
 #[test]
 fn a_new_leader_continues_where_its_predecessor_fell() {
     let mut scene = Scene::failed_over();
-    scene.seen = quorate_model::Observations::new("s2".into(), scene.now);
+    scene.seen = quorate_model::mariadb::Observations::new("s2".into(), scene.now);
     let plan = scene.plan();
     assert!(plan.changes.is_empty());
     scene.hear(revoked("m2", 2, "0-1-100"));
@@ -243,7 +244,7 @@ fn a_new_leader_continues_where_its_predecessor_fell() {
 #[test]
 fn an_empty_ack_set_is_never_a_proof() {
     let mut scene = Scene::open();
-    scene.policy(|policy| policy.empty_ack_set = quorate_model::EmptyAckSet::Degrade);
+    scene.policy(|policy| policy.empty_ack_set = quorate_model::mariadb::EmptyAckSet::Degrade);
     for rest in [vec!["m2"], vec![]] {
         let ack_set = rest
             .iter()

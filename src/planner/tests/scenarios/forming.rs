@@ -1,6 +1,7 @@
 //! The first primary, and what looks like it but is not.
 
-use quorate_model::{Cause, Epoch, Phase, Progress, ServerState, Task};
+use quorate_model::mariadb::{Phase, Progress, ServerState, Task};
+use quorate_model::{Cause, Epoch};
 
 use super::scene::{Ask, Scene, gated, incarnation, node, revoked};
 

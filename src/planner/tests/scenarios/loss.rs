@@ -1,6 +1,7 @@
 //! Nodes that are lost for good while nobody leads.
 
-use quorate_model::{Cause, Change, Epoch, Incarnation, Phase, ServerState, Task};
+use quorate_model::mariadb::{Phase, ServerState, Task};
+use quorate_model::{Cause, Change, Epoch, Incarnation};
 use quorate_planner::{Loss, loss_precheck};
 
 use super::scene::{Ask as _, Scene, gated, incarnation, node, ready, revoked, serving, set};

@@ -1,6 +1,7 @@
 //! Maintenance mode for one node.
 
-use quorate_model::{Cause, Change, EmptyAckSet, Epoch, PLANNER, Plan, Progress};
+use quorate_model::mariadb::{EmptyAckSet, PLANNER, Plan, Progress};
+use quorate_model::{Cause, Change, Epoch};
 use quorate_planner::{audit, maintenance_precheck, rebuild_precheck, switchover_precheck};
 
 use super::scene::{Ask, Scene, following, node, revoked, serving, set, spec};

@@ -1,6 +1,7 @@
 //! From elected to open: the order, the proof of the ack set, and the read fence.
 
-use quorate_model::{Admission, Epoch, Phase, ReadFence, Task};
+use quorate_model::Epoch;
+use quorate_model::mariadb::{Admission, Phase, ReadFence, Task};
 
 use super::scene::{Ask, Scene, following, node, ready, set};
 

@@ -1,6 +1,7 @@
 //! What is done in a pause: nothing, but that a primary which comes back by itself opens again.
 
-use quorate_model::{Cause, Change, Epoch, ExitKind, ExitReason, Incarnation, Progress, ServerState, Task};
+use quorate_model::mariadb::{ExitKind, ExitReason, Progress, ServerState, Task};
+use quorate_model::{Cause, Change, Epoch, Incarnation};
 
 use super::scene::{Ask, Scene, node, ready, revoked, set};
 

@@ -1,6 +1,7 @@
 //! Everything goes dark and comes back, in any order.
 
-use quorate_model::{Cause, Moment, Observations, Phase, Progress, ServerState, Task};
+use quorate_model::mariadb::{Observations, Phase, Progress, ServerState, Task};
+use quorate_model::{Cause, Moment};
 
 use super::scene::{Ask, Scene, gated, node, revoked, serving, set};
 

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{Cause, Link, Progress};
+use quorate_model::Cause;
+use quorate_model::mariadb::{Link, Progress};
 use quorate_planner::switchover_precheck;
 
 use super::scene::{Ask, Scene, following, node, revoked};

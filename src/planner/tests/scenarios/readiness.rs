@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{Cause, Epoch, Finding, NodeState, Phase, Progress, ServerState, Severity};
+use quorate_model::mariadb::{NodeState, Phase, Progress, ServerState};
+use quorate_model::{Cause, Epoch, Finding, Severity};
 use quorate_planner::switchover_precheck;
 
 use super::scene::{Ask, Scene, following, node, revoked, set};

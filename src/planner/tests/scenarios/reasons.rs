@@ -1,6 +1,7 @@
 //! Decisions follow the code of a reason, whatever its message says.
 
-use quorate_model::{Epoch, ExitKind, ExitReason, Progress, ServerState, StuckCode, StuckReason};
+use quorate_model::Epoch;
+use quorate_model::mariadb::{ExitKind, ExitReason, Progress, ServerState, StuckCode, StuckReason};
 
 use super::scene::{Ask, Scene, node, set};
 

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use quorate_model::{
-    Change, DiskSpace, EmptyAckSet, Epoch, Finding, Incarnation, NodeState, OperationId, Phase, Progress,
-    RebuildPolicy, RebuildProgress, RebuildStep, ServerState, Severity, Task,
+use quorate_model::mariadb::{
+    EmptyAckSet, NodeState, Phase, Progress, RebuildPolicy, RebuildProgress, RebuildStep, ServerState, Task,
 };
+use quorate_model::{Change, DiskSpace, Epoch, Finding, Incarnation, OperationId, Severity};
 use quorate_planner::rebuild_precheck;
 
 use super::scene::{Ask, Scene, following, gated, incarnation, node, ready, revoked, serving, spec};
@@ -452,7 +452,7 @@ fn the_last_one_that_can_acknowledge_is_not_given_up() {
             cluster: "lab".into(),
             key: OperationId::new("register"),
             at: quorate_model::UnixMillis(0),
-            by: quorate_model::PLANNER.to_owned(),
+            by: quorate_model::mariadb::PLANNER.to_owned(),
             change: Change::NodeRegistered {
                 node: node("m2"),
                 incarnation: Incarnation::new("empty"),
@@ -571,7 +571,7 @@ fn an_operator_is_told_where_a_copy_would_come_from_or_why_there_is_none() {
 #[test]
 fn the_second_reading_finds_a_directory_that_is_given_up_without_need() {
     let scene = Scene::open();
-    let found = |plan: &quorate_model::Plan| {
+    let found = |plan: &quorate_model::mariadb::Plan| {
         let violations = quorate_planner::audit(plan, &scene.state, &scene.seen, scene.now);
         violations.into_iter().map(|it| it.what).collect::<Vec<_>>().join("; ")
     };

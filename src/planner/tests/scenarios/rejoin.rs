@@ -1,6 +1,7 @@
 //! What a returning node shall be.
 
-use quorate_model::{DoorState, Epoch, NodeState, Phase, Task};
+use quorate_model::Epoch;
+use quorate_model::mariadb::{DoorState, NodeState, Phase, Task};
 
 use super::scene::{Ask, Scene, following, node, ready, revoked, serving, set};
 

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{Cause, DiskSpace, Progress, room_for_copy};
+use quorate_model::mariadb::{Progress, room_for_copy};
+use quorate_model::{Cause, DiskSpace};
 use quorate_planner::rebuild_precheck;
 
 use super::scene::{Ask as _, Scene, following, node};

@@ -1,6 +1,7 @@
 //! Routers: admitted, confirmed, forgotten; and the table that they follow.
 
-use quorate_model::{Admission, Change, DoorState, Endpoint, Epoch, Plan, RouterId, ServerState, Task};
+use quorate_model::mariadb::{Admission, DoorState, Endpoint, Plan, ServerState, Task};
+use quorate_model::{Change, Epoch, RouterId};
 
 use super::scene::{Ask, Scene, node, revoked, serving, set};
 

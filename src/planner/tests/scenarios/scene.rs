@@ -6,10 +6,12 @@ mod reports;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use quorate_model::mariadb::{
+    Admission, AgentReport, ClusterSpec, DoorState, GtidSet, IoThread, Link, NodeSpec, Observations, Plan, Policy,
+    Progress, RouterReport, Seen, ServerFacts, ServerState, State, VoterView,
+};
 use quorate_model::{
-    Admission, AgentReport, Cause, Change, ClusterId, ClusterSpec, Command, DoorState, Epoch, GtidSet, IoThread, Link,
-    Moment, NodeId, NodeSpec, Observations, OperationId, Plan, Policy, Progress, Reply, RouterId, RouterReport, Seen,
-    ServerFacts, ServerState, State, SupervisorId, UnixMillis, VoterView,
+    Cause, Change, ClusterId, Command, Epoch, Moment, NodeId, OperationId, Reply, RouterId, SupervisorId, UnixMillis,
 };
 use quorate_planner::{audit, plan};
 

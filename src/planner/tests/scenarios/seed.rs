@@ -1,6 +1,7 @@
 //! A cluster that starts from an adopted data directory.
 
-use quorate_model::{AgentReport, Cause, Epoch, Incarnation, Progress};
+use quorate_model::mariadb::{AgentReport, Progress};
+use quorate_model::{Cause, Epoch, Incarnation};
 
 use super::scene::{Ask, Scene, gated, node, revoked, set};
 

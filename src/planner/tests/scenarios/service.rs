@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use quorate_model::{
-    AgentReport, Change, EmptyAckSet, Incarnation, Link, NodeRole, NodeState, Phase, Progress, ServerState, State,
+use quorate_model::mariadb::{
+    AgentReport, EmptyAckSet, Link, NodeRole, NodeState, Phase, Progress, ServerState, State,
 };
+use quorate_model::{Change, Incarnation};
 use quorate_planner::mariadb::{doubt, if_behind};
 use quorate_planner::rebuild_precheck;
 

@@ -1,6 +1,7 @@
 //! Nodes whose positions are in order and whose data are not.
 
-use quorate_model::{Cause, Change, Epoch, NodeState, Phase, ServerState, Task};
+use quorate_model::mariadb::{NodeState, Phase, ServerState, Task};
+use quorate_model::{Cause, Change, Epoch};
 use quorate_planner::rebuild_precheck;
 
 use super::scene::{Ask, Scene, following, incarnation, node, ready, revoked, serving, set};

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{Cause, Change, DoorState, Incarnation, Progress, ServerState};
+use quorate_model::mariadb::{DoorState, Progress, ServerState};
+use quorate_model::{Cause, Change, Incarnation};
 
 use super::scene::{Ask, Scene, node, set};
 

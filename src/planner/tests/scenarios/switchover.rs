@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{Cause, Epoch, Phase, Progress, Task};
+use quorate_model::mariadb::{Phase, Progress, Task};
+use quorate_model::{Cause, Epoch};
 use quorate_planner::switchover_precheck;
 
 use super::scene::{Ask, Scene, following, node, set};

@@ -1,6 +1,7 @@
 //! How much of its binlog a primary keeps that was killed.
 
-use quorate_model::{Change, Epoch, GtidSet, Incarnation, NodeId};
+use quorate_model::mariadb::GtidSet;
+use quorate_model::{Change, Epoch, Incarnation, NodeId};
 
 use super::scene::{Ask as _, Scene, node, ready, revoked, set};
 

@@ -1,6 +1,7 @@
 //! A node whose server runs, and whose agent cannot make it a replica.
 
-use quorate_model::{Change, IoThread, Progress};
+use quorate_model::Change;
+use quorate_model::mariadb::{IoThread, Progress};
 use quorate_planner::rebuild_precheck;
 
 use super::scene::{Ask as _, Scene, incarnation, node};

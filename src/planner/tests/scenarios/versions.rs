@@ -1,6 +1,7 @@
 //! Nodes with different major versions of MariaDB, as while a tier is upgraded.
 
-use quorate_model::{Cause, Epoch, NodeState, ServerVersion, Task};
+use quorate_model::mariadb::{NodeState, ServerVersion, Task};
+use quorate_model::{Cause, Epoch};
 use quorate_planner::{rebuild_precheck, switchover_precheck};
 
 use super::scene::{Ask, Scene, following, node, ready, revoked, serving, set};

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use quorate_model::{Endpoint, Moment, NodeId};
+use quorate_model::mariadb::Endpoint;
+use quorate_model::{Moment, NodeId};
 
 use crate::core::route::{Access, Route};
 
@@ -93,7 +94,8 @@ impl Drop for Share {
 
 #[cfg(test)]
 mod tests {
-    use quorate_model::{Epoch, RouteTable};
+    use quorate_model::Epoch;
+    use quorate_model::mariadb::RouteTable;
 
     use super::*;
     use crate::core::route::Routes;

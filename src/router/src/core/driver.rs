@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::clock::Clock;
-use quorate_model::{Epoch, NodeId, RouteTable, RouterReport};
+use quorate_model::mariadb::{RouteTable, RouterReport};
+use quorate_model::{Epoch, NodeId};
 use tokio::sync::{mpsc, watch};
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;

@@ -13,7 +13,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{ClusterId, Epoch, Moment, RouteTable, RouterId, RouterReport};
+use quorate_model::mariadb::{RouteTable, RouterReport};
+use quorate_model::{ClusterId, Epoch, Moment, RouterId};
 
 /// How often the machine looks at its load.
 pub const TICK_EVERY: Duration = Duration::from_millis(250);

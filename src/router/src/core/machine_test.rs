@@ -1,7 +1,7 @@
 //! The promises of the router's decision code, one by one.
 
 use proptest::prelude::*;
-use quorate_model::Endpoint;
+use quorate_model::mariadb::Endpoint;
 
 use super::*;
 

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use quorate_api::clock::Clock;
 use quorate_api::dials::Dials;
-use quorate_model::{Endpoint, Epoch, Moment, NodeId, RouteTable};
+use quorate_model::mariadb::{Endpoint, RouteTable};
+use quorate_model::{Epoch, Moment, NodeId};
 use tokio::sync::watch;
 
 /// What a connection is for.

@@ -6,7 +6,8 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use quorate_model::{ClusterId, RouteTable};
+use quorate_model::ClusterId;
+use quorate_model::mariadb::RouteTable;
 use serde::{Deserialize, Serialize};
 
 use crate::Error;

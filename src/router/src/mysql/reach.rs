@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use quorate_api::clock::Clock;
-use quorate_model::{Endpoint, Epoch, NodeId, RouteTable};
+use quorate_model::mariadb::{Endpoint, RouteTable};
+use quorate_model::{Epoch, NodeId};
 use tokio::sync::watch;
 use tokio::time::sleep;
 

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use quorate_model::{Endpoint, Epoch};
+use quorate_model::Epoch;
+use quorate_model::mariadb::Endpoint;
 use tokio::sync::watch;
 use tokio::time::sleep;
 

@@ -6,7 +6,8 @@ use std::sync::{Arc, Mutex};
 
 use quorate_api::link::{self, DoorHello, DoorWelcome, Purpose, RefusalCode};
 use quorate_api::tls::{Role, peer_name};
-use quorate_model::{Endpoint, Epoch};
+use quorate_model::Epoch;
+use quorate_model::mariadb::Endpoint;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream, UnixStream};
 use tokio::sync::watch;

@@ -173,7 +173,7 @@ async fn no_epoch_is_confirmed_that_the_old_one_has_not_left() {
     supervisor.push(table(2, 20, None, &[]));
     supervisor.push(table(4, 21, None, &[]));
     loop {
-        let told: quorate_model::RouteTable = soon("a table", link::receive(&mut old)).await.unwrap();
+        let told: quorate_model::mariadb::RouteTable = soon("a table", link::receive(&mut old)).await.unwrap();
         assert!(told.epoch >= Epoch(3));
         if told.epoch == Epoch(4) {
             break;

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use quorate_api::link::{self, FromSupervisor, Hello, Peer, RefusalCode, ToSupervisor, Welcome};
 use quorate_api::tls::{Role, peer_name};
-use quorate_model::{Epoch, RouteTable, RouterReport, SupervisorId};
+use quorate_model::mariadb::{RouteTable, RouterReport};
+use quorate_model::{Epoch, SupervisorId};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;

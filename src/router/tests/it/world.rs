@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use quorate_api::pki::Authority;
 use quorate_api::tls::{Role, Tls, TlsFiles};
-use quorate_model::{Endpoint, Epoch, RouteTable};
+use quorate_model::Epoch;
+use quorate_model::mariadb::{Endpoint, RouteTable};
 use quorate_router::{Config, Limits, Listen, Router, ServerSide};
 use tempfile::TempDir;
 use tokio::io::AsyncReadExt as _;

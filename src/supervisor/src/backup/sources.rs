@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::backup::{MariadbNode, MariadbSource, Order, RedisSource, SeaweedfsSource};
-use quorate_model::{ClusterId, Phase, State, Tier};
+use quorate_model::mariadb::{Phase, State};
+use quorate_model::{ClusterId, Tier};
 
 use super::Context;
 use crate::config::Config;

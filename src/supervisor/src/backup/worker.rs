@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use quorate_model::Moment;
 use quorate_model::backup::{Backup, Change, Report, Worker};
 use quorate_model::cluster::{Note, RecordChange};
-use quorate_model::{Moment, Seen};
+use quorate_model::mariadb::Seen;
 
 use super::Context;
 use crate::runner::Agent;

@@ -255,7 +255,8 @@ fn check_address(field: &str, value: &str) -> Result<(), ConfigError> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_model::{NodeId, Policy};
+    use quorate_model::NodeId;
+    use quorate_model::mariadb::Policy;
 
     use super::*;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::{EmptyAckSet, Policy, ReadFence, RebuildPolicy};
+use quorate_model::mariadb::{EmptyAckSet, Policy, ReadFence, RebuildPolicy};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

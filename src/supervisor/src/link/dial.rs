@@ -10,7 +10,8 @@ use quorate_api::backoff::Backoff;
 use quorate_api::link::{Hello, LinkError, PROTOCOL, Peer, RefusalCode, ToSupervisor, Welcome, receive, send};
 use quorate_api::tls::{Role, Tls, TlsError, server_name};
 use quorate_dns::Freshness;
-use quorate_model::{ClusterId, SupervisorId, VoterView};
+use quorate_model::mariadb::VoterView;
+use quorate_model::{ClusterId, SupervisorId};
 use rustix::net::sockopt::set_tcp_user_timeout;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -19,8 +20,8 @@ use tokio_rustls::TlsConnector;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
-use crate::core::Views;
 use crate::engines::Engines;
+use crate::mariadb::core::Views;
 
 /// For the connection, TLS and the greeting.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);

@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::outlet::Outlet;
-use crate::lanes::Issued;
+use crate::mariadb::lanes::Issued;
 
 /// Links that are written to before the thread's other tasks get a turn: a few milliseconds.
 const BATCH: usize = 512;
@@ -109,7 +109,8 @@ impl Drop for Subscription<'_> {
 #[cfg(test)]
 mod tests {
     use quorate_api::link::{FromSupervisor, receive};
-    use quorate_model::{Epoch, RouteTable};
+    use quorate_model::Epoch;
+    use quorate_model::mariadb::RouteTable;
     use tokio::io::{DuplexStream, duplex};
 
     use super::*;

@@ -10,7 +10,7 @@ use super::fanout::Fanout;
 use super::greet::Rules;
 use crate::builds::Builds;
 use crate::certificates::Certificates;
-use crate::core::Input;
+use crate::mariadb::core::Input;
 
 /// What every session needs.
 #[derive(Debug)]

@@ -10,7 +10,7 @@ use quorate_model::cluster::EngineKind;
 use quorate_model::{ClusterId, SupervisorId};
 
 use crate::engines::Engines;
-use crate::lanes::Directory;
+use crate::mariadb::lanes::Directory;
 
 /// The longest name of a SeaweedFS agent, which no certificate limits.
 const NODE_BYTES_MAX: usize = 255;
@@ -174,7 +174,7 @@ mod tests {
     use tokio::sync::watch;
 
     use super::*;
-    use crate::lanes::Listed;
+    use crate::mariadb::lanes::Listed;
 
     fn listed(node: &str) -> Listed {
         Listed {

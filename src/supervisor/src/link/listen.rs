@@ -23,7 +23,7 @@ use tracing::{debug, warn};
 use super::greet::Identity;
 use super::outlet::End;
 use super::{Gate, LinkEvent, Live, session, thread};
-use crate::core::Input;
+use crate::mariadb::core::Input;
 
 /// Open links of agents and supervisors: room for a thousand clusters of three.
 const SERVERS_MAX: usize = 4096;

@@ -10,8 +10,9 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use quorate_api::link::{FromSupervisor, LinkError, ToSupervisor, encode, receive_known};
 use quorate_api::tls::{PeerName, Role};
+use quorate_model::mariadb::{LeaseGrant, Order};
 use quorate_model::redis::PublishedMaps;
-use quorate_model::{ClusterId, LeaseGrant, Order, backup, redis, seaweedfs};
+use quorate_model::{ClusterId, backup, redis, seaweedfs};
 use tokio::io::{AsyncRead, AsyncWrite, split};
 use tokio::sync::watch;
 use tokio::time::{Instant, interval_at, sleep, timeout};
@@ -19,8 +20,8 @@ use tokio::time::{Instant, interval_at, sleep, timeout};
 use super::fanout::Subscribers;
 use super::outlet::{End, Outlet};
 use super::{Gate, LinkEvent, Outbox};
-use crate::core::Input;
-use crate::lanes::Directory;
+use crate::mariadb::core::Input;
+use crate::mariadb::lanes::Directory;
 
 /// A peer that says nothing for so long is gone; agents, routers and supervisors all speak several times a second.
 const SILENCE_MAX: Duration = Duration::from_secs(10);

@@ -17,7 +17,7 @@ use super::auth::{Admin, Operator};
 use super::error::ApiError;
 use super::extract::Body;
 use super::operation::{reason, status};
-use crate::machine::{Done, Request};
+use crate::mariadb::machine::{Done, Request};
 use crate::tier::TierRequest;
 
 /// Bytes a second that a rebuild is estimated with before it begins: what agents take unless `bandwidth_mib` says otherwise.

@@ -6,7 +6,8 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use metrics_exporter_prometheus::PrometheusHandle;
 use quorate_api::rest::ErrorCode;
-use quorate_model::{ClusterId, Moment, State};
+use quorate_model::mariadb::State;
+use quorate_model::{ClusterId, Moment};
 use quorate_raft::Node;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::time::timeout;
@@ -18,13 +19,13 @@ use super::keys::Keys;
 use crate::builds::Builds;
 use crate::certificates::Certificates;
 use crate::config::{Config, PeerConfig};
-use crate::core::Input;
 use crate::engines::Engines;
 use crate::group::Group;
-use crate::lanes::{Directory, Issued, Lanes};
-use crate::machine::{Denied, Done, Machine, Request};
+use crate::kubernetes::Signer;
+use crate::mariadb::core::Input;
+use crate::mariadb::lanes::{Directory, Issued, Lanes};
+use crate::mariadb::machine::{Denied, Done, Machine, Request};
 use crate::metric;
-use crate::pods::Signer;
 use crate::tier::TierRequest;
 
 /// For the machine's answer to a change.

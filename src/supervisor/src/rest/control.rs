@@ -20,7 +20,7 @@ use super::extract::Body;
 use super::keys::Access as _;
 use super::operation::{self, Envelope, OperationResponses, reason, submit_shared};
 use super::views::EngineClusters;
-use crate::machine::{Asked, Denied, Done, Request};
+use crate::mariadb::machine::{Asked, Denied, Done, Request};
 use crate::runner::{Accepted, Operation};
 use crate::tier::TierRequest;
 

@@ -4,9 +4,9 @@ use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use quorate_api::rest::{ErrorBody, ErrorCode};
-use quorate_model::Phase;
+use quorate_model::mariadb::Phase;
 
-use crate::machine::Denied;
+use crate::mariadb::machine::Denied;
 
 /// A refusal.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use quorate_api::clock::Clock;
 use quorate_api::rest::{EngineView, SampleView, SeriesView, ServerRole, ServerView, VitalsView};
-use quorate_model::{Epoch, HISTORY_DOMAIN, Moment, NodeRole, UnixMillis};
+use quorate_model::mariadb::{HISTORY_DOMAIN, NodeRole};
+use quorate_model::{Epoch, Moment, UnixMillis};
 use tokio::sync::Mutex;
 
 use super::api::Api;
 use super::clusters::ClusterRef;
 use super::views::millis;
-use crate::machine::Machine;
+use crate::mariadb::machine::Machine;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 /// Five minutes.

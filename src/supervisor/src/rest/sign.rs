@@ -14,7 +14,7 @@ use super::api::Api;
 use super::auth::bearer;
 use super::error::ApiError;
 use super::extract::Body;
-use crate::pods::SignError;
+use crate::kubernetes::SignError;
 
 /// How long a request waits for its turn.
 const TURN_MAX: Duration = Duration::from_secs(2);

@@ -6,12 +6,11 @@ use quorate_api::rest::{
     ClusterSummary, EndpointView, EpochView, EvidenceView, ExplainView, ForecastView, HeldBackView, PauseView,
     ReasonView, RouteView, ViolationView,
 };
-use quorate_model::{
-    Change, Endpoint, EpochRecord, Forecast, HeldBack, Hindrance, Moment, Pause, Plan, RouteTable, Task,
-};
+use quorate_model::mariadb::{Endpoint, EpochRecord, Forecast, HeldBack, Hindrance, Pause, Plan, RouteTable, Task};
+use quorate_model::{Change, Moment};
 
 use crate::group::Group;
-use crate::machine::Machine;
+use crate::mariadb::machine::Machine;
 use crate::runner::Voter;
 
 mod doctor;

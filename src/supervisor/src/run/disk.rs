@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::core::Input;
+use crate::mariadb::core::Input;
 
 /// Between two measurements. The forecast depends on it.
 const EVERY: Duration = Duration::from_secs(2);

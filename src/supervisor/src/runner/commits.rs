@@ -4,7 +4,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use quorate_model::cluster::{Engine, Origin, Record, RecordChange, Shared};
-use quorate_model::{Change, ClusterId, Moment, OperationId, PLANNER, Pause, Reply, Tier};
+use quorate_model::mariadb::{PLANNER, Pause};
+use quorate_model::{Change, ClusterId, Moment, OperationId, Reply, Tier};
 
 use super::{Accepted, Controller, Denied, Draft, Output, Proposals, RequestId, Settings, Submission};
 

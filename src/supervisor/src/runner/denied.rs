@@ -1,6 +1,7 @@
 //! Why an operator's request is refused.
 
-use quorate_model::{Epoch, NodeId, Phase};
+use quorate_model::mariadb::Phase;
+use quorate_model::{Epoch, NodeId};
 
 /// Number of a request, chosen by the shell.
 pub type RequestId = u64;

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_model::{ClusterId, DiskSpace, FORMAT, Hindrance, Moment, Seen, SupervisorId, VoterView};
+use quorate_model::mariadb::{Hindrance, Seen, VoterView};
+use quorate_model::{ClusterId, DiskSpace, FORMAT, Moment, SupervisorId};
 
 use super::Authority;
 

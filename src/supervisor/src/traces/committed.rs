@@ -3,7 +3,8 @@
 use std::collections::VecDeque;
 
 use quorate_model::cluster::{Engine, JobState, Records};
-use quorate_model::{Cause, EpochRecord, UnixMillis};
+use quorate_model::mariadb::EpochRecord;
+use quorate_model::{Cause, UnixMillis};
 
 use super::span::Span;
 
@@ -86,7 +87,8 @@ pub(super) fn jobs<E: Engine>(engine: &'static str, before: &Records<E>, after: 
 mod tests {
     use std::collections::BTreeMap;
 
-    use quorate_model::{Epoch, GtidSet};
+    use quorate_model::Epoch;
+    use quorate_model::mariadb::GtidSet;
 
     use super::*;
 

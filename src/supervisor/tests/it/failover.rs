@@ -6,7 +6,7 @@ use quorate_api::rest::{
     MemberRole, NodeRoleView, NodeStateView, PauseRequest, PhaseView, ReasonRequest, StatusView, SwitchoverRequest,
 };
 use quorate_api::tls::Role;
-use quorate_model::{Progress, RouteTable};
+use quorate_model::mariadb::{Progress, RouteTable};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::TaskTracker;

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use quorate_api::link::{FromSupervisor, Hello, PROTOCOL, Peer, ToSupervisor, Welcome, receive, send};
 use quorate_api::tls::{Role, Tls, server_name};
-use quorate_model::{
-    Admission, AgentReport, DoorState, Epoch, Gtid, GtidSet, IoThread, LeaseKind, NodeId, Order, ProbeFacts, Progress,
-    RouteTable, RouterReport, ServerFacts, ServerState, Task,
+use quorate_model::mariadb::{
+    Admission, AgentReport, DoorState, Gtid, GtidSet, IoThread, LeaseKind, Order, ProbeFacts, Progress, RouteTable,
+    RouterReport, ServerFacts, ServerState, Task,
 };
+use quorate_model::{Epoch, NodeId};
 use tokio::io::split;
 use tokio::net::TcpStream;
 use tokio::sync::Notify;

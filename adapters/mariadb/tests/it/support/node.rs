@@ -9,7 +9,8 @@ use quorate_mariadb::config::{ServerConfig, Tuning};
 use quorate_mariadb::install::{clone_initialised, restore};
 use quorate_mariadb::process::{Launch, ProcessError, Server};
 use quorate_mariadb::{Connector, Facts, Layout, Session, observe};
-use quorate_model::{Epoch, Gtid, GtidSet};
+use quorate_model::Epoch;
+use quorate_model::mariadb::{Gtid, GtidSet};
 use tempfile::TempDir;
 
 use super::{LIMIT, Relay, binaries, secrets, spec, template, timed, until};

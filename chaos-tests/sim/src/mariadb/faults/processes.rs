@@ -1,7 +1,7 @@
 //! Processes that die or stand still, and what operators ask for meanwhile.
 
 use quorate_model::NodeId;
-use quorate_supervisor::machine::Request;
+use quorate_supervisor::mariadb::machine::Request;
 
 use crate::kernel::clock::Micros;
 use crate::mariadb::event::Fault;

@@ -4,7 +4,7 @@ mod effects;
 mod rebuild;
 
 use quorate_agent::machine::{Door, Durable, Event, Identity, Machine, Settings};
-use quorate_model::DoorState;
+use quorate_model::mariadb::DoorState;
 
 use crate::kernel::clock::Micros;
 use crate::mariadb::event::What;

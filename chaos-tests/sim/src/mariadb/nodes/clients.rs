@@ -1,6 +1,6 @@
 //! Clients behind routers: writers of unique values and readers, one connection each, one question at a time.
 
-use quorate_model::DoorState;
+use quorate_model::mariadb::DoorState;
 
 use crate::kernel::clock::Micros;
 use crate::mariadb::event::{Answer, What};

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use quorate_agent::machine::Probe;
-use quorate_model::{Gtid, GtidSet, IoThread, ServerFacts};
+use quorate_model::mariadb::{Gtid, GtidSet, IoThread, ServerFacts};
 
 use crate::kernel::Rng;
 use crate::kernel::clock::Micros;

@@ -1,7 +1,7 @@
 //! Streams from a primary to its replicas, through the tunnel between two agents, and the acknowledgements back.
 
 use quorate_agent::machine::{Event, Target};
-use quorate_model::IoThread;
+use quorate_model::mariadb::IoThread;
 
 use crate::kernel::clock::Micros;
 use crate::mariadb::event::What;

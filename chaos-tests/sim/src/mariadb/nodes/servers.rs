@@ -1,7 +1,8 @@
 //! Server processes: start behind the gate, crash, steps.
 
 use quorate_agent::machine::{Binlog, Disk, Event, Probe, Step, StepResult};
-use quorate_model::{Epoch, IoThread};
+use quorate_model::Epoch;
+use quorate_model::mariadb::IoThread;
 
 use crate::mariadb::event::What;
 use crate::mariadb::nodes::database::{Freeze, Server, Txn, Waiter};
@@ -268,7 +269,7 @@ impl World {
         self.step_done(at, id, Ok(()));
     }
 
-    fn drain(&mut self, at: usize, id: u64, received: &quorate_model::GtidSet, again: What) {
+    fn drain(&mut self, at: usize, id: u64, received: &quorate_model::mariadb::GtidSet, again: What) {
         let node = &self.nodes[at];
         if node.disk.position(node.disk.end()).covers(received) {
             self.step_done(at, id, Ok(()));

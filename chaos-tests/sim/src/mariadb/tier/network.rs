@@ -2,7 +2,7 @@
 
 use quorate_agent::machine as agent;
 use quorate_router::machine as router;
-use quorate_supervisor::machine as supervisor;
+use quorate_supervisor::mariadb::machine as supervisor;
 
 use crate::kernel::clock::Micros;
 use crate::mariadb::event::{Downward, Upward, What};

@@ -3,8 +3,9 @@
 
 use std::sync::Arc;
 
-use quorate_model::{Cause, Change, Command, Phase, Reply, State};
-use quorate_supervisor::machine::{self as supervisor, ProposalOutcome};
+use quorate_model::mariadb::{Phase, State};
+use quorate_model::{Cause, Change, Command, Reply};
+use quorate_supervisor::mariadb::machine::{self as supervisor, ProposalOutcome};
 
 use crate::kernel::clock::Micros;
 use crate::mariadb::event::What;

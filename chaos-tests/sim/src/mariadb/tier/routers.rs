@@ -1,6 +1,7 @@
 //! The router's shell: carries out what the real machine decides.
 
-use quorate_model::{ClusterId, Epoch, RouteTable};
+use quorate_model::mariadb::RouteTable;
+use quorate_model::{ClusterId, Epoch};
 use quorate_router::machine::{Effect, Event, Load, Machine};
 
 use crate::kernel::clock::Micros;

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use quorate_model::{UnixMillis, VoterView};
-use quorate_supervisor::machine::{Asked, Effect, Event, Machine, Request, Settings};
+use quorate_model::UnixMillis;
+use quorate_model::mariadb::VoterView;
+use quorate_supervisor::mariadb::machine::{Asked, Effect, Event, Machine, Request, Settings};
 
 use crate::kernel::clock::Micros;
 use crate::mariadb::event::{Downward, What};

@@ -1,6 +1,7 @@
 //! A node that is made anew from another one's data.
 
-use quorate_model::{Incarnation, NodeId, OperationId, Task};
+use quorate_model::mariadb::Task;
+use quorate_model::{Incarnation, NodeId, OperationId};
 
 use super::{Node, Server, Txn};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_model::{
+use quorate_model::mariadb::{
     AgentReport, DoorState, Gtid, IoThread, LeaseKind, ProbeFacts, Progress, RebuildProgress, RebuildStep, ServerFacts,
     ServerState, Task,
 };

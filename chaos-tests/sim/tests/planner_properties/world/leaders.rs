@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_model::{
-    AgentReport, Cause, Change, Command, NodeId, Observations, Order, Phase, Plan, Progress, Reply, Seen, ServerState,
-    State, Task, VoterView,
+use quorate_model::mariadb::{
+    AgentReport, Observations, Order, Phase, Plan, Progress, Seen, ServerState, State, Task, VoterView,
 };
+use quorate_model::{Cause, Change, Command, NodeId, Reply};
 use quorate_planner::{audit, plan, switchover_precheck};
 use quorate_sim::invariants::{Decision, Election, Opening, Planned, Row};
 

@@ -3,7 +3,8 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use quorate_model::{NodeId, RouterId, RouterReport, Seen};
+use quorate_model::mariadb::{RouterReport, Seen};
+use quorate_model::{NodeId, RouterId};
 use quorate_sim::invariants::{Discard, Revocation, Row, Write};
 
 use super::World;

@@ -231,7 +231,8 @@ mod tests {
 
     use quorate_api::link::LoginAs;
     use quorate_mariadb::Layout;
-    use quorate_model::{Admission, DoorState, Epoch, Finding, Moment, Severity};
+    use quorate_model::mariadb::{Admission, DoorState};
+    use quorate_model::{Epoch, Finding, Moment, Severity};
     use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
     use tokio::io::AsyncReadExt as _;
 

@@ -95,7 +95,7 @@ async fn a_client_that_comes_early_waits_and_one_that_comes_late_does_not() {
         gate.apply(open(2, &[]));
         tokio::task::yield_now().await;
         let mut door = open(2, &[]);
-        door.admitted = quorate_model::Admission::Any;
+        door.admitted = quorate_model::mariadb::Admission::Any;
         gate.apply(door);
     };
     let (pass, ()) = tokio::join!(early, opening);

@@ -1,6 +1,6 @@
 //! Finds assignments that keep a session's writes from the replicas.
 
-use quorate_model::LOCAL_DOMAIN;
+use quorate_model::mariadb::LOCAL_DOMAIN;
 
 use super::lexer::Token;
 

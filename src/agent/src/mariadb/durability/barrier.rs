@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quorate_mariadb::active_binlog::{ActiveBinlog, Position, committed};
 use quorate_mariadb::{Connector, Layout, Session, SqlError};
-use quorate_model::Gtid;
+use quorate_model::mariadb::Gtid;
 use tokio::sync::{Notify, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};

@@ -1,6 +1,6 @@
 //! Reads the status flags and tracked variables of an OK packet.
 
-use quorate_model::Gtid;
+use quorate_model::mariadb::Gtid;
 
 const IN_TRANSACTION: u16 = 0x0001;
 const NO_BACKSLASH_ESCAPES: u16 = 0x0200;

@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 
 use quorate_mariadb::active_binlog::Position;
-use quorate_model::Gtid;
+use quorate_model::mariadb::Gtid;
 
 use super::Effect;
 use super::ok_packet::OkPacket;

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use quorate_model::Moment;
 use quorate_model::legacy::error_number;
-use quorate_model::{ExitReason, GtidSet, IoThread, Moment, Order, ServerFacts, Task};
+use quorate_model::mariadb::{ExitReason, GtidSet, IoThread, Order, ServerFacts, Task};
 
 use super::server::{Down, PendingStep, Role, Server, Up};
 use super::{Binlog, Effect, Machine, Step, StepResult};

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_model::{Admission, DoorState, LeaseKind, Moment, NodeId, Task};
+use quorate_model::mariadb::{Admission, DoorState, LeaseKind, Task};
+use quorate_model::{Moment, NodeId};
 
 use super::server::Role;
 use super::{Door, Effect, Machine, Target};

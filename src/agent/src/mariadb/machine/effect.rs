@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_model::{Admission, AgentReport, DoorState, Epoch, GtidSet, Incarnation, NodeId, OperationId};
+use quorate_model::mariadb::{Admission, AgentReport, DoorState, GtidSet};
+use quorate_model::{Epoch, Incarnation, NodeId, OperationId};
 
 use super::Durable;
 
@@ -205,6 +206,6 @@ impl Job {
     /// end, even after a restart of the agent, is known to be carried out.
     #[must_use]
     pub fn incarnation(&self, node: &NodeId) -> Incarnation {
-        quorate_model::made_by(&self.operation, node)
+        quorate_model::mariadb::made_by(&self.operation, node)
     }
 }

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_model::{
-    DiskSpace, Epoch, ExitReason, Finding, Gtid, GtidSet, LeaseGrant, Moment, NodeId, Order, RebuildProgress,
-    ServerFacts, ServerVersion, StuckReason,
+use quorate_model::mariadb::{
+    ExitReason, Gtid, GtidSet, LeaseGrant, Order, RebuildProgress, ServerFacts, ServerVersion, StuckReason,
 };
+use quorate_model::{DiskSpace, Epoch, Finding, Moment, NodeId};
 
 use super::{Durable, Identity, Probe};
 

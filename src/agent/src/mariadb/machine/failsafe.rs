@@ -4,7 +4,8 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use quorate_model::{Epoch, Moment, NodeId, Task};
+use quorate_model::mariadb::Task;
+use quorate_model::{Epoch, Moment, NodeId};
 
 use super::server::Role;
 use super::{Durable, Effect, Machine, Settings};

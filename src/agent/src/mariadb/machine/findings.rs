@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{Finding, Moment, ServerFacts, Severity};
+use quorate_model::mariadb::ServerFacts;
+use quorate_model::{Finding, Moment, Severity};
 
 use super::server::Role;
 use super::{Disk, Machine};

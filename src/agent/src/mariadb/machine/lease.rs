@@ -3,7 +3,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use quorate_model::{Epoch, LeaseGrant, LeaseKind, Moment};
+use quorate_model::mariadb::{LeaseGrant, LeaseKind};
+use quorate_model::{Epoch, Moment};
 
 use super::Machine;
 

@@ -41,7 +41,8 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_model::{Epoch, Finding, GtidSet, Incarnation, Moment, NodeId, Order, ServerVersion, StuckReason, Task};
+use quorate_model::mariadb::{GtidSet, Order, ServerVersion, StuckReason, Task};
+use quorate_model::{Epoch, Finding, Incarnation, Moment, NodeId};
 
 pub use durable::Durable;
 pub use effect::{Binlog, Door, Effect, Job, Probe, Step, Target};

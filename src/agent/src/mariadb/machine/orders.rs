@@ -1,6 +1,7 @@
 //! Which orders are accepted, and the promise.
 
-use quorate_model::{Epoch, Order, Task};
+use quorate_model::Epoch;
+use quorate_model::mariadb::{Order, Task};
 
 use super::{Durable, Effect, Machine, Step};
 

@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_model::{
-    Epoch, Finding, GtidSet, LOCAL_DOMAIN, NodeId, OperationId, Severity, StuckCode, StuckReason, Task,
-};
+use quorate_model::mariadb::{GtidSet, LOCAL_DOMAIN, StuckCode, StuckReason, Task};
+use quorate_model::{Epoch, Finding, NodeId, OperationId, Severity};
 
 use super::server::{Primary, Role};
 use super::{Effect, Machine, Step};

@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{DiskSpace, GtidSet, Moment, ProbeFacts, Task};
+use quorate_model::mariadb::{GtidSet, ProbeFacts, Task};
+use quorate_model::{DiskSpace, Moment};
 
 use super::server::Server;
 use super::{Disk, Effect, Machine, Probe, Settings};

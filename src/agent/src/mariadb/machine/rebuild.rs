@@ -6,7 +6,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{Epoch, Progress, RebuildProgress, RebuildStep};
+use quorate_model::Epoch;
+use quorate_model::mariadb::{Progress, RebuildProgress, RebuildStep};
 
 use super::server::{Down, Server};
 use super::{Effect, Identity, Job, Machine};

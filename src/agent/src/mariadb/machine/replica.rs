@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use quorate_model::legacy::error_number;
-use quorate_model::{Epoch, GtidSet, IoThread, Moment, NodeId, StuckCode, StuckReason, Task};
+use quorate_model::mariadb::{GtidSet, IoThread, StuckCode, StuckReason, Task};
+use quorate_model::{Epoch, Moment, NodeId};
 
 use super::server::{Role, Server, Up};
 use super::{Disk, Machine, Step};

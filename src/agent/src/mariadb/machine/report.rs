@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use quorate_model::{
-    AgentReport, Epoch, LeaseKind, Moment, ProbeFacts, Progress, RebuildProgress, ServerFacts, ServerState, Task,
+use quorate_model::mariadb::{
+    AgentReport, LeaseKind, ProbeFacts, Progress, RebuildProgress, ServerFacts, ServerState, Task,
 };
+use quorate_model::{Epoch, Moment};
 
 use super::server::{Role, Server};
 use super::{Effect, Machine, Settings, Step};
@@ -253,7 +254,7 @@ fn frame(report: &AgentReport) -> AgentReport {
     }
 }
 
-fn positions(report: &AgentReport) -> Option<(&quorate_model::GtidSet, &quorate_model::GtidSet)> {
+fn positions(report: &AgentReport) -> Option<(&quorate_model::mariadb::GtidSet, &quorate_model::mariadb::GtidSet)> {
     match &report.server {
         ServerState::Running { facts, .. } => Some((&facts.received, &facts.binlog_pos)),
         ServerState::Down { .. } | ServerState::Starting => None,

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use quorate_model::{Epoch, ExitReason, Gtid, GtidSet, Moment, NodeId, ServerFacts};
+use quorate_model::mariadb::{ExitReason, Gtid, GtidSet, ServerFacts};
+use quorate_model::{Epoch, Moment, NodeId};
 
 use super::{Machine, Step};
 

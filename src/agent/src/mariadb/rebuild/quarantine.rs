@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use quorate_api::clock::Clock;
 use quorate_mariadb::backup::tree_bytes;
-use quorate_model::{Finding, GtidSet, Incarnation, NodeId, OperationId, Severity, UnixMillis};
+use quorate_model::mariadb::GtidSet;
+use quorate_model::{Finding, Incarnation, NodeId, OperationId, Severity, UnixMillis};
 use serde::{Deserialize, Serialize};
 
 /// Folder in the node's home.

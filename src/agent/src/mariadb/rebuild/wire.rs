@@ -6,7 +6,7 @@
 
 use std::io;
 
-use quorate_model::GtidSet;
+use quorate_model::mariadb::GtidSet;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 

@@ -12,7 +12,7 @@ use quorate_mariadb::config::ServerConfig;
 use quorate_mariadb::identity::{IDENTITY_FILE, Identity};
 use quorate_mariadb::process::Launch;
 use quorate_model::legacy::DataMark;
-use quorate_model::{GtidSet, RebuildProgress, RebuildStep};
+use quorate_model::mariadb::{GtidSet, RebuildProgress, RebuildStep};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use tokio::sync::{mpsc, watch};
@@ -44,7 +44,7 @@ pub(crate) struct Worker {
     pub(crate) caller: Caller,
     pub(crate) events: mpsc::Sender<Event>,
     pub(crate) wanted: watch::Receiver<Option<Job>>,
-    pub(crate) config: crate::config::Rebuild,
+    pub(crate) config: crate::mariadb::config::Rebuild,
 }
 
 /// What an attempt came to.

@@ -8,7 +8,7 @@ use quorate_mariadb::observe;
 use quorate_mariadb::parse::groups::binlog_end;
 use quorate_mariadb::process::{ProcessError, Server};
 use quorate_mariadb::{Facts, Session};
-use quorate_model::ExitReason;
+use quorate_model::mariadb::ExitReason;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 

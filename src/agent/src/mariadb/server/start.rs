@@ -11,7 +11,7 @@ use quorate_mariadb::parse::groups::Place;
 use quorate_mariadb::process::{ProcessError, Server};
 use quorate_mariadb::tail::{self, Tail, engine_end, is_within};
 use quorate_model::legacy::DataMark;
-use quorate_model::{ExitKind, ExitReason};
+use quorate_model::mariadb::{ExitKind, ExitReason};
 
 use super::Site;
 use crate::mariadb::machine::Binlog;

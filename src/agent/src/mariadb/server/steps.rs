@@ -9,7 +9,7 @@ use quorate_mariadb::act::{
 };
 use quorate_mariadb::filters::forestall;
 use quorate_mariadb::{Session, SqlError, observe};
-use quorate_model::{GtidSet, ServerFacts, StuckCode, StuckReason};
+use quorate_model::mariadb::{GtidSet, ServerFacts, StuckCode, StuckReason};
 use tokio::sync::mpsc;
 
 use super::{Job, Site, refill};

@@ -1,10 +1,11 @@
 //! Decisions for the master `m`, whose replica is `r`.
 
 use quorate_model::agent::Hold;
+use quorate_model::mariadb::Pause;
 use quorate_model::redis::{
     AgentOrder, Failing, NodeId, NodeLine, Policy, Replication, Role, Sight, Sights, SlotSet, Step, View,
 };
-use quorate_model::{Moment, Pause, UnixMillis};
+use quorate_model::{Moment, UnixMillis};
 use quorate_planner::redis::{AofExtent, Offsets};
 use quorate_redis::Protection;
 use serde_json::json;

@@ -10,9 +10,8 @@ use mysql_async::{Conn, OptsBuilder};
 use quorate_agent::{Config, Door, Error, Rebuild, Relay, Server, Sizes, Supervisor, Timing, run};
 use quorate_api::pki::Authority;
 use quorate_api::tls::Role;
-use quorate_model::{
-    Admission, AgentReport, GtidSet, IoThread, NodeId, Progress, RouterId, ServerFacts, ServerState, Task,
-};
+use quorate_model::mariadb::{Admission, AgentReport, GtidSet, IoThread, Progress, ServerFacts, ServerState, Task};
+use quorate_model::{NodeId, RouterId};
 use quorate_testkit::{free_address, scratch};
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
@@ -236,7 +235,7 @@ impl Cluster {
         self.serve(node, epoch, ack_set).await;
         self.supervisor.lease(node, epoch);
         let open = |report: &AgentReport| {
-            matches!(report.door, quorate_model::DoorState::Open { epoch: of } if of.0 == epoch).then_some(())
+            matches!(report.door, quorate_model::mariadb::DoorState::Open { epoch: of } if of.0 == epoch).then_some(())
         };
         let what = format!("{node}: Serve ordered → door open, epoch {epoch}");
         timed(&what, self.supervisor.until(node, "open", open)).await;

@@ -44,7 +44,7 @@ const ROUTE: &str = r#"\.route\(\s*"(/[^"]*)""#;
 const CODE: &str = r#""([a-z_]+\.[a-z_]+)""#;
 const FINDING_SOURCES: &str = concat!(
     "^(adapters/mariadb/src/doctor|src/agent/src/(mariadb|host|shell)|src/model/src/(mariadb|tier)|src/planner/src/mariadb",
-    "|src/supervisor/src/(rest/views|machine|certificates|group))"
+    "|src/supervisor/src/(rest/views|(mariadb/)?machine|certificates|group))"
 );
 
 /// Strings that look like a finding code and are none: file names and `weed shell` commands.

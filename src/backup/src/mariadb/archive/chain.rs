@@ -3,7 +3,8 @@
 use std::fmt;
 
 use quorate_mariadb::archive::Jump;
-use quorate_model::{Gtid, UnixMillis};
+use quorate_model::UnixMillis;
+use quorate_model::mariadb::Gtid;
 use serde::{Deserialize, Serialize};
 
 use super::store::jumps;

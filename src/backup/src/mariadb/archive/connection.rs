@@ -9,7 +9,8 @@ use quorate_api::link::{DoorHello, DoorWelcome, PROTOCOL, Purpose, receive, send
 use quorate_api::tls::{Role, Tls, server_name};
 use quorate_dns::Freshness;
 use quorate_mariadb::archive::{Reply, Request};
-use quorate_model::{ClusterId, Endpoint, Epoch, NodeId};
+use quorate_model::mariadb::Endpoint;
+use quorate_model::{ClusterId, Epoch, NodeId};
 use rustix::net::sockopt::set_tcp_user_timeout;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;

@@ -4,7 +4,8 @@ use std::collections::VecDeque;
 use std::path::Path;
 
 use futures_util::TryStreamExt as _;
-use quorate_model::{Gtid, UnixMillis};
+use quorate_model::UnixMillis;
+use quorate_model::mariadb::Gtid;
 use serde::{Deserialize, Serialize};
 
 use super::chain::Chain;

@@ -5,7 +5,8 @@ use std::fs::File;
 use std::path::Path;
 
 use futures_util::TryStreamExt as _;
-use quorate_model::{Gtid, GtidSet, HISTORY_DOMAIN, UnixMillis};
+use quorate_model::UnixMillis;
+use quorate_model::mariadb::{Gtid, GtidSet, HISTORY_DOMAIN};
 
 use super::base::Details;
 use super::chain::{Chain, Point, Span};

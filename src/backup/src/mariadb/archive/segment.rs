@@ -11,7 +11,8 @@ use quorate_mariadb::archive::GtidPosition;
 use quorate_mariadb::parse::LogError;
 use quorate_mariadb::parse::event::MAGIC;
 use quorate_mariadb::parse::transactions::{Transaction, TransactionReader};
-use quorate_model::{Gtid, HISTORY_DOMAIN, UnixMillis};
+use quorate_model::UnixMillis;
+use quorate_model::mariadb::{Gtid, HISTORY_DOMAIN};
 
 use super::events::Summary;
 use crate::repository::{Lineage, Segment, SegmentRange};

@@ -9,7 +9,8 @@ use std::time::Duration;
 use quorate_mariadb::active_binlog::Position;
 use quorate_mariadb::archive::{Cursor, GtidPosition, Jump, Next, oldest_unarchived};
 use quorate_mariadb::parse::event::MAGIC;
-use quorate_model::{Gtid, GtidSet, UnixMillis};
+use quorate_model::UnixMillis;
+use quorate_model::mariadb::{Gtid, GtidSet};
 use quorate_testkit::{Mariadb, program, scratch};
 use tempfile::TempDir;
 

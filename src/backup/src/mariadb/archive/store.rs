@@ -6,7 +6,8 @@ use std::io::Seek as _;
 use std::path::PathBuf;
 
 use quorate_mariadb::archive::{GtidPosition, Jump};
-use quorate_model::{ServerVersion, UnixMillis};
+use quorate_model::UnixMillis;
+use quorate_model::mariadb::ServerVersion;
 use serde::{Deserialize, Serialize};
 
 use super::chain::Point;

@@ -1,6 +1,6 @@
 //! Applies the archived binlog as a relay log, so that it has the same effect as on a replica.
 
-use quorate_model::GtidSet;
+use quorate_model::mariadb::GtidSet;
 use tokio::time::Instant;
 
 use super::Outcome;

@@ -3,7 +3,8 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use quorate_model::{Gtid, UnixMillis};
+use quorate_model::UnixMillis;
+use quorate_model::mariadb::Gtid;
 use serde::Serialize;
 
 use super::Selection;

@@ -1,7 +1,8 @@
 //! Nodes: their declaration, maintenance mode, data directories and rebuilds.
 
 use crate::mariadb::state::NodeRecord;
-use crate::{Change, ClusterSpec, Command, Incarnation, NodeId, PLANNER, Pause, Phase, Rebuild, Refusal, State};
+use crate::mariadb::{ClusterSpec, PLANNER, Pause, Phase, Rebuild, State};
+use crate::{Change, Command, Incarnation, NodeId, Refusal};
 
 impl State {
     pub(super) fn declare(&mut self, spec: &ClusterSpec) -> Result<(&'static str, String), Refusal> {

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::{AgentReport, Change, Evidence, Incarnation, NodeId};
+use quorate_model::mariadb::{AgentReport, Evidence};
+use quorate_model::{Change, Incarnation, NodeId};
 
 use crate::mariadb::draft::Draft;
 use crate::mariadb::stream::{needed, streams};

@@ -1,6 +1,7 @@
 //! An ack set that is empty, by agreement: commits go on without a second copy until a replica can acknowledge again.
 
-use quorate_model::{Change, Evidence, NodeId};
+use quorate_model::mariadb::Evidence;
+use quorate_model::{Change, NodeId};
 
 use super::join::{joins, propose};
 use crate::mariadb::draft::Draft;

@@ -2,10 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::{
-    Admission, Cause, Change, Epoch, HISTORY_DOMAIN, Incarnation, NodeId, Order, Phase, Progress, ReadFence, RouterId,
-    ServerState, Task,
-};
+use quorate_model::mariadb::{Admission, HISTORY_DOMAIN, Order, Phase, Progress, ReadFence, ServerState, Task};
+use quorate_model::{Cause, Change, Epoch, Incarnation, NodeId, RouterId};
 
 use super::findings::{Case, Findings, report};
 use super::{rebuilds, safety, seed};

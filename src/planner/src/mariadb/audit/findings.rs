@@ -1,6 +1,7 @@
 //! What the parts of the audit read and write.
 
-use quorate_model::{AgentReport, Moment, NodeId, Observations, Plan, State};
+use quorate_model::mariadb::{AgentReport, Observations, Plan, State};
+use quorate_model::{Moment, NodeId};
 
 /// A plan that breaks an invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]

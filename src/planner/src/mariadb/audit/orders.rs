@@ -1,6 +1,7 @@
 //! Orders, lease and routes may only repeat what is agreed.
 
-use quorate_model::{NodeId, Phase, Progress, Task};
+use quorate_model::NodeId;
+use quorate_model::mariadb::{Phase, Progress, Task};
 
 use super::changes::all_replaced;
 use super::findings::{Case, Findings};
@@ -88,7 +89,7 @@ fn follow(case: &Case<'_>, node: &NodeId, findings: &mut Findings) {
     let Some(report) = case.seen.agents.get(node).map(|seen| &seen.value) else {
         return;
     };
-    let quorate_model::ServerState::Running { facts, .. } = &report.server else {
+    let quorate_model::mariadb::ServerState::Running { facts, .. } = &report.server else {
         findings.require(false, "I12", || {
             format!("{node} is ordered to follow without a check of its received position")
         });

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{
-    AgentReport, Incarnation, IoThread, NodeId, OperationId, PLANNER, Phase, Progress, RebuildPolicy, ServerState,
-};
+use quorate_model::mariadb::{AgentReport, IoThread, PLANNER, Phase, Progress, RebuildPolicy, ServerState};
+use quorate_model::{Incarnation, NodeId, OperationId};
 
 use super::findings::{Case, Findings, report};
 use super::seed;

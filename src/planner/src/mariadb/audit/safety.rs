@@ -1,6 +1,7 @@
 //! Was the election safe? Derived again from the agreed state and the reports alone.
 
-use quorate_model::{AgentReport, Cause, Change, DoorState, GtidSet, NodeId, Progress, ServerFacts, ServerState};
+use quorate_model::mariadb::{AgentReport, DoorState, GtidSet, Progress, ServerFacts, ServerState};
+use quorate_model::{Cause, Change, NodeId};
 
 use super::findings::{Case, Findings, report};
 use super::seed;

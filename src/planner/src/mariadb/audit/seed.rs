@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use quorate_model::{Epoch, Gtid, NodeId, ServerState};
+use quorate_model::mariadb::{Gtid, ServerState};
+use quorate_model::{Epoch, NodeId};
 
 use super::findings::{Case, Findings, report};
 

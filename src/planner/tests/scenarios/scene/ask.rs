@@ -1,6 +1,7 @@
 //! Short questions about a plan.
 
-use quorate_model::{Cause, Change, NodeId, Plan, Task};
+use quorate_model::mariadb::{Plan, Task};
+use quorate_model::{Cause, Change, NodeId};
 
 use super::node;
 

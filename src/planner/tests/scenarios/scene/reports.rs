@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_model::{
-    Admission, AgentReport, DoorState, Epoch, Incarnation, IoThread, LeaseKind, ProbeFacts, Progress, RouterId,
-    ServerFacts, ServerState,
+use quorate_model::mariadb::{
+    Admission, AgentReport, DoorState, IoThread, LeaseKind, ProbeFacts, Progress, ServerFacts, ServerState,
 };
+use quorate_model::{Epoch, Incarnation, RouterId};
 
 use super::{node, set};
 

@@ -7,7 +7,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use quorate_api::link::{self, LinkError};
-use quorate_model::{Epoch, RouteTable};
+use quorate_model::Epoch;
+use quorate_model::mariadb::RouteTable;
 use thiserror::Error;
 use tokio::net::UnixStream;
 use tokio::sync::watch;

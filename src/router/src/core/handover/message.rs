@@ -3,7 +3,8 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use quorate_model::{ClusterId, Epoch, RouteTable, RouterId};
+use quorate_model::mariadb::RouteTable;
+use quorate_model::{ClusterId, Epoch, RouterId};
 use serde::{Deserialize, Serialize};
 
 /// Version of these messages; another one is refused.

@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quorate_api::link::{self, LinkError};
-use quorate_model::{Epoch, RouteTable};
+use quorate_model::Epoch;
+use quorate_model::mariadb::RouteTable;
 use rustix::net::sockopt::socket_peercred;
 use rustix::process::geteuid;
 use tokio::net::{UnixListener, UnixStream};

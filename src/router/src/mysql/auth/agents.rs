@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use quorate_api::link::{LinkError, receive, send};
 use quorate_api::login::{Answer, Listed, Proof, Proven, Question};
-use quorate_model::{Endpoint, Epoch};
+use quorate_model::Epoch;
+use quorate_model::mariadb::Endpoint;
 use thiserror::Error;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};

@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_model::{Endpoint, Epoch};
+use quorate_model::Epoch;
+use quorate_model::mariadb::Endpoint;
 use thiserror::Error;
 use tokio::time::timeout;
 use zeroize::Zeroizing;

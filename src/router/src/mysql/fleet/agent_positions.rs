@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use quorate_api::clock::Clock;
 use quorate_api::link::{PositionReply, PositionRequest, receive, send};
-use quorate_model::{Endpoint, Epoch, Moment};
+use quorate_model::mariadb::Endpoint;
+use quorate_model::{Epoch, Moment};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 

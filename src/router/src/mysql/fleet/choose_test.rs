@@ -1,7 +1,8 @@
 //! Nobody unfit is ever chosen, load spreads, sessions stay, and a fallback to the primary says why.
 
 use proptest::prelude::*;
-use quorate_model::{Endpoint, Epoch, RouteTable};
+use quorate_model::Epoch;
+use quorate_model::mariadb::{Endpoint, RouteTable};
 
 use super::*;
 use crate::mysql::fleet::positions::Fleet;

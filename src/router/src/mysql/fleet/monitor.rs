@@ -14,7 +14,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use quorate_api::clock::Clock;
-use quorate_model::{Endpoint, Epoch, Moment, NodeId};
+use quorate_model::mariadb::Endpoint;
+use quorate_model::{Epoch, Moment, NodeId};
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;

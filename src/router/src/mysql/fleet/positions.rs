@@ -11,7 +11,8 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use arc_swap::{ArcSwap, Guard};
-use quorate_model::{Endpoint, Epoch, Moment, NodeId, RouteTable};
+use quorate_model::mariadb::{Endpoint, RouteTable};
+use quorate_model::{Epoch, Moment, NodeId};
 use tokio::sync::watch;
 
 use super::agent_positions::AgentPositions;

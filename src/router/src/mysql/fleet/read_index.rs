@@ -6,7 +6,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{Epoch, Moment, RouteTable};
+use quorate_model::mariadb::RouteTable;
+use quorate_model::{Epoch, Moment};
 use tokio::sync::{Notify, watch};
 
 /// Shared by the monitor, which samples, and the sessions.

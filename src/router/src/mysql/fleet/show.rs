@@ -192,7 +192,8 @@ const fn command_name(command: u8) -> &'static str {
 mod tests {
     use std::net::SocketAddr;
 
-    use quorate_model::{Endpoint, Epoch, RouteTable};
+    use quorate_model::Epoch;
+    use quorate_model::mariadb::{Endpoint, RouteTable};
 
     use super::*;
 

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_model::{Epoch, Gtid};
+use quorate_model::Epoch;
+use quorate_model::mariadb::Gtid;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::binlog::hunt::{Hunt, Logged};

@@ -3,7 +3,8 @@
 use std::io;
 
 use quorate_api::binlog::{Key, Search};
-use quorate_model::{Epoch, Gtid};
+use quorate_model::Epoch;
+use quorate_model::mariadb::Gtid;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::oneshot;
 use tokio::time::Instant;

@@ -4,7 +4,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_model::{Endpoint, Epoch};
+use quorate_model::Epoch;
+use quorate_model::mariadb::Endpoint;
 
 use crate::core::route::Access;
 use crate::mysql::auth::service::{Service, ServiceError, ServiceLogin};

@@ -1,8 +1,9 @@
 //! Validates requests and turns them into tasks. The worker checks what depends on the repository or on an engine.
 
 use quorate_api::rest::{BackupFindRequest, ErrorCode, RestoreRequest, RestoreScope};
+use quorate_model::UnixMillis;
 use quorate_model::backup::{Find, Restore, RestorePoint, Scope, TableName, Target, Task};
-use quorate_model::{Gtid, UnixMillis};
+use quorate_model::mariadb::Gtid;
 
 use crate::rest::error::ApiError;
 

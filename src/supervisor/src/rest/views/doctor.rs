@@ -3,12 +3,13 @@
 use std::cmp::Reverse;
 
 use quorate_api::rest::{DoctorView, FindingView, NodeFindings, NodeStatus, PauseView, SeverityView};
-use quorate_model::{ClusterId, Finding, Moment, NodeId, Plan, SupervisorId, differing};
+use quorate_model::mariadb::{Plan, differing};
+use quorate_model::{ClusterId, Finding, Moment, NodeId, SupervisorId};
 
 use super::{forecast, millis, overview, status};
 use crate::group::{Group, SILENT_AFTER};
-use crate::lanes::Lanes;
-use crate::machine::Machine;
+use crate::mariadb::lanes::Lanes;
+use crate::mariadb::machine::Machine;
 use crate::rest::clusters::ClusterRef;
 use crate::runner::Voter;
 

@@ -3,7 +3,8 @@
 use std::collections::VecDeque;
 
 use quorate_api::rest::{EngineView, EventPage, EventView};
-use quorate_model::{JOURNAL_MAX, JournalEntry, Tier};
+use quorate_model::Tier;
+use quorate_model::mariadb::{JOURNAL_MAX, JournalEntry};
 
 use crate::rest::clusters::ClusterRef;
 

@@ -7,7 +7,7 @@ use super::status::{cluster, worth_a_look};
 use super::{EngineClusters, millis};
 use crate::builds::Component;
 use crate::group::Group;
-use crate::lanes::Lanes;
+use crate::mariadb::lanes::Lanes;
 use crate::rest::api::Api;
 use crate::runner::Voter as _;
 

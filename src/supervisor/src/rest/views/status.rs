@@ -6,15 +6,16 @@ use quorate_api::clock::Clock;
 use quorate_api::rest::{
     ClusterStatus, NodeRoleView, NodeStateView, NodeStatus, PhaseView, RebuildStepView, RebuildView, RouterStatus,
 };
-use quorate_model::{
-    Admission, Blocked, ClusterSpec, Moment, NodeId, NodeRole, NodeState, NodeVerdict, Phase, Plan, Progress, Rebuild,
-    RebuildProgress, RebuildStep, RouterId, Severity, State, SupervisorId, UnixMillis,
+use quorate_model::mariadb::{
+    Admission, Blocked, ClusterSpec, NodeRole, NodeState, NodeVerdict, Phase, Plan, Progress, Rebuild, RebuildProgress,
+    RebuildStep, State,
 };
+use quorate_model::{Moment, NodeId, RouterId, Severity, SupervisorId, UnixMillis};
 
 use super::overview::supervisors;
 use super::{forecast, held_back, millis, pause};
 use crate::group::{Group, SILENT_AFTER};
-use crate::machine::Machine;
+use crate::mariadb::machine::Machine;
 use crate::runner::Voter as _;
 
 pub(super) fn cluster(machine: &Machine, plan: &Plan, now: Moment, group: &Group) -> ClusterStatus {

@@ -1,7 +1,8 @@
 //! Carries out what an agent's machine decides.
 
 use quorate_agent::machine::{Door, Effect, Event};
-use quorate_model::{AgentReport, DoorState, Epoch, ServerState};
+use quorate_model::Epoch;
+use quorate_model::mariadb::{AgentReport, DoorState, ServerState};
 
 use crate::mariadb::event::{Upward, What};
 use crate::mariadb::links::Dialler;

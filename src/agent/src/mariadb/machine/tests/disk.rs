@@ -1,4 +1,4 @@
-use quorate_model::{ServerFacts, ServerState, Task};
+use quorate_model::mariadb::{ServerFacts, ServerState, Task};
 
 use super::rig::Rig;
 use crate::mariadb::machine::{Disk, Event, Probe};

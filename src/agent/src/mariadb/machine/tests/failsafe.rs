@@ -1,6 +1,7 @@
 use std::time::Duration;
 
-use quorate_model::{DoorState, Epoch, LeaseKind, Progress, Task};
+use quorate_model::Epoch;
+use quorate_model::mariadb::{DoorState, LeaseKind, Progress, Task};
 
 use super::rig::Rig;
 use crate::mariadb::machine::{Durable, Effect, Event};

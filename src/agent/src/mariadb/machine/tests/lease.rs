@@ -1,4 +1,5 @@
-use quorate_model::{DoorState, Epoch, LeaseKind, Moment};
+use quorate_model::mariadb::{DoorState, LeaseKind};
+use quorate_model::{Epoch, Moment};
 
 use super::rig::Rig;
 use crate::mariadb::machine::{Effect, Event};

@@ -1,4 +1,5 @@
-use quorate_model::{Epoch, Order, Progress, Task};
+use quorate_model::Epoch;
+use quorate_model::mariadb::{Order, Progress, Task};
 
 use super::rig::Rig;
 use crate::mariadb::machine::{Durable, Effect, Event};

@@ -1,6 +1,7 @@
 use std::time::Duration;
 
-use quorate_model::{DoorState, Epoch, Progress, ServerFacts, ServerState, Task};
+use quorate_model::Epoch;
+use quorate_model::mariadb::{DoorState, Progress, ServerFacts, ServerState, Task};
 
 use super::rig::{Rig, promote, set};
 use crate::mariadb::machine::{Binlog, Durable, Effect, Event, Probe, StepResult};
@@ -67,7 +68,7 @@ fn the_fence_is_confirmed_only_when_the_server_is_reaped() {
     let mut rig = Rig::serving(1);
     let effects = rig.machine.handle(
         rig.now,
-        Event::Order(quorate_model::Order {
+        Event::Order(quorate_model::mariadb::Order {
             epoch: Epoch(2),
             index: 99,
             unprotected: false,
@@ -421,7 +422,7 @@ fn a_primary_without_protection_that_leads_on_protects_commits_before_its_epoch_
     };
     rig.index += 1;
     let index = rig.index;
-    rig.event(Event::Order(quorate_model::Order {
+    rig.event(Event::Order(quorate_model::mariadb::Order {
         epoch: Epoch(1),
         index,
         unprotected: true,

@@ -1,6 +1,7 @@
 use std::time::Duration;
 
-use quorate_model::{Incarnation, Progress, RebuildProgress, RebuildStep, ServerState, Task};
+use quorate_model::Incarnation;
+use quorate_model::mariadb::{Progress, RebuildProgress, RebuildStep, ServerState, Task};
 
 use super::rig::Rig;
 use crate::mariadb::machine::{Durable, Effect, Event, Identity, Job};

@@ -1,6 +1,7 @@
 use std::time::Duration;
 
-use quorate_model::{DoorState, Epoch, IoThread, Progress, ServerState, StuckCode, Task};
+use quorate_model::Epoch;
+use quorate_model::mariadb::{DoorState, IoThread, Progress, ServerState, StuckCode, Task};
 
 use super::rig::{Rig, set};
 use crate::mariadb::machine::{Effect, Event, StepResult};

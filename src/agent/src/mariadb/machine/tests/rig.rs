@@ -3,9 +3,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use quorate_model::{
-    AgentReport, Epoch, Gtid, IoThread, LeaseGrant, Moment, NodeId, Order, Progress, ServerFacts, Task,
-};
+use quorate_model::mariadb::{AgentReport, Gtid, IoThread, LeaseGrant, Order, Progress, ServerFacts, Task};
+use quorate_model::{Epoch, Moment, NodeId};
 
 use crate::mariadb::machine::{Door, Durable, Effect, Event, Identity, Machine, Settings, Step, StepResult, Target};
 
@@ -27,7 +26,7 @@ pub(super) struct Rig {
     pending: VecDeque<Event>,
 }
 
-pub(super) fn set(text: &str) -> quorate_model::GtidSet {
+pub(super) fn set(text: &str) -> quorate_model::mariadb::GtidSet {
     text.parse().unwrap()
 }
 

@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use quorate_model::Task;
+use quorate_model::mariadb::Task;
 
 use super::rig::Rig;
 use crate::mariadb::machine::{Effect, Event};

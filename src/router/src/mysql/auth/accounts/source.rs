@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::chain;
-use quorate_model::Endpoint;
+use quorate_model::mariadb::Endpoint;
 use tokio::time::Instant;
 
 use super::Snapshot;

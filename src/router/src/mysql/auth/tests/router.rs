@@ -147,7 +147,7 @@ impl Router {
             .subscribe()
             .borrow()
             .writable()
-            .map(|_| quorate_model::RouteTable {
+            .map(|_| quorate_model::mariadb::RouteTable {
                 cluster: "lab".into(),
                 epoch: Epoch(2),
                 index: 2,

@@ -6,7 +6,8 @@ use quorate_api::rest::{
     ClusterStatus, FindingView, HeldBackView, MemberRole, NodeRoleView, NodeStateView, NodeStatus, PauseView,
     PhaseView, RebuildStepView, RouterStatus, SeverityView, SupervisorStatus,
 };
-use quorate_model::{Epoch, GtidSet, HISTORY_DOMAIN, StuckCode};
+use quorate_model::Epoch;
+use quorate_model::mariadb::{GtidSet, HISTORY_DOMAIN, StuckCode};
 
 use super::found;
 use crate::group::{RAFT_PORT, SILENT_AFTER};

@@ -1,0 +1,354 @@
+//! Puts an agent together: checks everything first, then listens, then lets the machine decide.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_api::BuildInfo;
+use quorate_api::clock::Clock;
+use quorate_api::files::raise_file_limit;
+use quorate_api::link::{FailsafeGrant, FromSupervisor, Hello, PROTOCOL, Peer};
+use quorate_api::tls::{Role, Tls, keep_fresh};
+use quorate_api::uplink::{Frame, Link};
+use quorate_mariadb::Connector;
+use quorate_mariadb::act::Source;
+use quorate_mariadb::secrets::Secrets;
+use quorate_model::mariadb::GtidSet;
+use quorate_model::{ClusterId, NodeId};
+use tokio::net::TcpListener;
+use tokio::sync::{Notify, mpsc, watch};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::error::Error;
+use crate::host::health;
+use crate::host::memory;
+use crate::host::peers::Peers;
+use crate::host::signals::Signals;
+use crate::mariadb::config::Config;
+use crate::mariadb::door::{Gate, Listener, Passwords, Positions, Searches, room_to_wait};
+use crate::mariadb::durability::Durability;
+use crate::mariadb::feed::{Answers, Caller, OwnServer, Relay, Stream};
+use crate::mariadb::machine;
+use crate::mariadb::machine::{Event, Job, Machine, Target};
+use crate::mariadb::prepare::{Prepared, prepare_server};
+use crate::mariadb::rebuild::{Donor, Worker};
+use crate::mariadb::server::{BinlogWatch, Mood, Site, watch_disk};
+use crate::mariadb::shell::Shell;
+
+/// Events that wait for the owner task.
+const EVENTS_MAX: usize = 256;
+/// Answers to failsafe questions that wait.
+const ANSWERS_MAX: usize = 4;
+/// Tasks that do not end by themselves are left behind; the process ends anyway.
+const TASKS_END_MAX: Duration = Duration::from_secs(2);
+
+/// Runs an agent until it is asked to stop, by a signal or by `shutdown`, and its server is dead.
+///
+/// # Errors
+/// If the agent cannot start; nothing was changed then but what was missing.
+pub async fn run(config: Config, shutdown: CancellationToken) -> Result<(), Error> {
+    run_with_build(config, BuildInfo::new(None), shutdown).await
+}
+
+/// As [`run`], reporting `build` to the supervisors.
+///
+/// # Errors
+/// As [`run`].
+pub async fn run_with_build(config: Config, build: BuildInfo, shutdown: CancellationToken) -> Result<(), Error> {
+    let complaints = config.complaints();
+    if !complaints.is_empty() {
+        return Err(Error::Config(complaints));
+    }
+    raise_file_limit();
+    let tls = load_tls(&config)?;
+    let secrets = Secrets::from_dir(&config.secrets_dir).map_err(Error::Secrets)?;
+    let listeners = Listeners::bind(&config).await?;
+    let mut signals = Signals::listen().map_err(Error::Signals)?;
+    let server = tokio::select! {
+        server = prepare_server(&config, &secrets) => server?,
+        () = signals.asked(&shutdown) => return Ok(()),
+    };
+    tracing::info!(node = config.node, incarnation = %server.identity.incarnation, "agent starts");
+    quorate_dns::persist(config.server.home.join(quorate_dns::CACHE_FILE));
+
+    let (events, inbox) = mpsc::channel(EVENTS_MAX);
+    let agent = Agent {
+        caller: Caller {
+            client: tls.client(),
+            tls: tls.clone(),
+            cluster: ClusterId::new(config.cluster.as_str()),
+            node: NodeId::new(config.node.as_str()),
+        },
+        tls,
+        peers: Arc::default(),
+        events,
+        tasks: TaskTracker::new(),
+        stop: CancellationToken::new(),
+        config,
+        build,
+    };
+    let _stop_at_the_end = agent.stop.clone().drop_guard();
+    agent.spawn(agent.signals(signals, shutdown));
+    agent.spawn(keep_fresh(agent.tls.clone(), agent.stop.clone()));
+    agent.spawn(agent.peers.clone().run(agent.stop.clone()));
+    let (disk, asked) = mpsc::channel(1);
+    watch_disk(agent.config.server.home.clone(), asked, agent.events.clone()).map_err(Error::DiskProbe)?;
+    let shell = agent.assemble(server, secrets, listeners, disk);
+    shell.run(inbox).await;
+    agent.stop.cancel();
+    agent.tasks.close();
+    if tokio::time::timeout(TASKS_END_MAX, agent.tasks.wait()).await.is_err() {
+        tracing::warn!("some tasks did not end in time");
+    }
+    Ok(())
+}
+
+/// What every part is given.
+struct Agent {
+    config: Config,
+    build: BuildInfo,
+    caller: Caller,
+    tls: Arc<Tls>,
+    peers: Arc<Peers>,
+    events: mpsc::Sender<Event>,
+    tasks: TaskTracker,
+    stop: CancellationToken,
+}
+
+impl Agent {
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.tasks.spawn(task);
+    }
+
+    fn signals(&self, signals: Signals, shutdown: CancellationToken) -> impl Future<Output = ()> + Send + use<> {
+        signals.run(self.tls.clone(), self.events.clone(), shutdown, self.stop.clone())
+    }
+
+    /// Starts every task but the owner's.
+    fn assemble(&self, server: Prepared, secrets: Secrets, listeners: Listeners, disk: mpsc::Sender<()>) -> Shell {
+        let stop = || self.stop.clone();
+        let identity = machine::Identity {
+            node: self.caller.node.clone(),
+            incarnation: server.identity.incarnation.clone(),
+            server_id: server.identity.server_id,
+        };
+        let machine = Machine::new(identity, self.config.timing.settings(), server.durable, Clock.now());
+        let (memory, wanted) = watch::channel(None);
+        self.spawn(memory::keep(server.memory.clone(), wanted, self.events.clone(), stop()));
+
+        let nudge = Arc::new(Notify::new());
+        let (relay, target) = watch::channel(None);
+        let site = self.site(server, secrets, &listeners.relay, nudge.clone(), target.clone());
+        let clients_max = usize::try_from(self.config.door.connections_max).unwrap_or(usize::MAX);
+        let gate = Gate::new(clients_max, site.binlog.clone());
+        let rebuild = self.rebuilds(site.clone());
+        let donor = Donor::new(
+            site.launch.layout.clone(),
+            site.secrets.agent.clone(),
+            self.config.rebuild.bandwidth_mib,
+        );
+        let door = Listener {
+            gate: gate.clone(),
+            tls: self.tls.clone(),
+            cluster: self.caller.cluster.clone(),
+            socket: site.config.layout.socket().to_owned(),
+            direct_clients: self.config.door.direct_clients,
+            routers: self.config.door.routers.clone(),
+            events: self.events.clone(),
+            tasks: self.tasks.clone(),
+            donor: donor.clone(),
+            waiting: room_to_wait(),
+            passwords: Passwords::new(site.clone()),
+            positions: Positions::default(),
+            searches: Searches::new(site.secrets.replication.clone()),
+            site: site.clone(),
+        };
+        self.spawn(door.run(listeners.door, stop()));
+        let stream = Stream::new(self.events.clone(), nudge);
+        let answers = self.feed(listeners.relay, stream.clone(), &site, target);
+        let reports = self.links();
+        let (said, heard) = watch::channel(None);
+        if let Some(listener) = listeners.health {
+            let tls = self.tls.clone();
+            self.spawn(health::serve(listener, heard, gate.clone(), donor.clone(), tls, stop()));
+        }
+        Shell {
+            machine,
+            site,
+            gate,
+            stream,
+            memory,
+            relay,
+            rebuild,
+            donor,
+            reports,
+            answers,
+            said,
+            peers: self.peers.clone(),
+            disk,
+            boot: None,
+            own: Vec::new(),
+        }
+    }
+
+    fn rebuilds(&self, site: Arc<Site>) -> watch::Sender<Option<Job>> {
+        let (rebuild, wanted) = watch::channel(None);
+        let worker = Worker {
+            site,
+            caller: self.caller.clone(),
+            events: self.events.clone(),
+            wanted,
+            config: self.config.rebuild,
+        };
+        self.spawn(worker.run(self.stop.clone()));
+        rebuild
+    }
+
+    fn site(
+        &self,
+        server: Prepared,
+        secrets: Secrets,
+        relay: &TcpListener,
+        nudge: Arc<Notify>,
+        primary: watch::Receiver<Option<Target>>,
+    ) -> Arc<Site> {
+        let configured = self.config.relay.listen;
+        let relay = relay.local_addr().unwrap_or(configured);
+        Arc::new(Site {
+            node: self.caller.node.clone(),
+            connector: Connector::new(&server.launch.layout, &secrets.agent),
+            durability: Durability::new(&server.launch.layout, self.config.door.allow_unlogged_writes),
+            launch: server.launch,
+            config: server.config,
+            source: Source {
+                host: relay.ip().to_string(),
+                port: relay.port(),
+                account: secrets.replication.clone(),
+                local: GtidSet::new(),
+            },
+            secrets,
+            events: self.events.clone(),
+            tasks: self.tasks.clone(),
+            nudge,
+            mood: Mood::new(),
+            binlog: Arc::<BinlogWatch>::default(),
+            laboratory: self.config.door.listen.ip().is_loopback(),
+            caller: self.caller.clone(),
+            primary,
+            own: OwnServer::new(),
+        })
+    }
+
+    fn feed(
+        &self,
+        listener: TcpListener,
+        stream: Arc<Stream>,
+        site: &Site,
+        target: watch::Receiver<Option<Target>>,
+    ) -> Answering {
+        let (answers, answered) = mpsc::channel(ANSWERS_MAX);
+        let feed = Relay {
+            caller: self.caller.clone(),
+            target: target.clone(),
+            stream,
+            relay_logs: site.connector.relay_logs().clone(),
+            own: site.own.clone(),
+            tasks: self.tasks.clone(),
+        };
+        self.spawn(feed.run(listener, self.stop.clone()));
+        let failsafe = Answers {
+            caller: self.caller.clone(),
+            target,
+            events: self.events.clone(),
+            answers: answered,
+        };
+        self.spawn(failsafe.run(self.stop.clone()));
+        answers
+    }
+
+    fn links(&self) -> watch::Sender<Option<Frame>> {
+        let (reports, frames) = watch::channel(None);
+        for supervisor in &self.config.supervisors {
+            let (caller, peers) = (self.caller.clone(), self.peers.clone());
+            let link = Link {
+                address: supervisor.address.clone(),
+                hello: Hello {
+                    protocol: PROTOCOL,
+                    cluster: self.caller.cluster.clone(),
+                    peer: Peer::Agent {
+                        node: self.caller.node.clone(),
+                    },
+                    build: Some(self.build.clone()),
+                },
+                tls: self.tls.clone(),
+                reports: frames.clone(),
+                translate: Box::new(move |frame| translate(frame, &caller, &peers)),
+                events: self.events.clone(),
+                linked: Arc::default(),
+                renewed: self.tls.changes(),
+            };
+            self.spawn(link.run(self.stop.clone()));
+        }
+        reports
+    }
+}
+
+/// Returns orders and leases as events for the machine, and handles the other frames itself.
+fn translate(frame: FromSupervisor, caller: &Caller, peers: &Peers) -> Option<Event> {
+    match frame {
+        FromSupervisor::Order(order) => return Some(Event::Order(order)),
+        FromSupervisor::Lease(grant) => return Some(Event::Lease(grant)),
+        FromSupervisor::Certificate(pem) => caller.tls.adopt(&pem),
+        FromSupervisor::Doors(mut doors) => {
+            doors.remove(&caller.node);
+            quorate_dns::prefetch(doors.values());
+            peers.doors.send_replace(doors);
+        }
+        _ => {}
+    }
+    None
+}
+
+type Answering = mpsc::Sender<FailsafeGrant>;
+
+/// Everything that is listened on, taken before anything is changed.
+struct Listeners {
+    door: TcpListener,
+    relay: TcpListener,
+    health: Option<TcpListener>,
+}
+
+impl Listeners {
+    async fn bind(config: &Config) -> Result<Self, Error> {
+        let door = listen("door.listen", config.door.listen).await?;
+        let relay = listen("relay.listen", config.relay.listen).await?;
+        let health = match &config.metrics {
+            Some(metrics) => Some(listen("metrics.listen", metrics.listen).await?),
+            None => None,
+        };
+        Ok(Self { door, relay, health })
+    }
+}
+
+fn load_tls(config: &Config) -> Result<Arc<Tls>, Error> {
+    let tls = Tls::load(&config.tls).map_err(Error::Tls)?;
+    let own = tls.own().map_err(Error::Tls)?;
+    let (found, wanted) = (own.holder.to_string(), Role::Agent.dns_name(&config.node));
+    if found != wanted {
+        return Err(Error::WrongCertificate { found, wanted });
+    }
+    if !own.is_for(&config.cluster) {
+        return Err(Error::WrongCertificate {
+            found: format!("{found} of cluster `{}`", own.clusters.join("`, `")),
+            wanted: format!("{wanted} of cluster `{}`", config.cluster),
+        });
+    }
+    Ok(tls)
+}
+
+async fn listen(field: &'static str, address: SocketAddr) -> Result<TcpListener, Error> {
+    TcpListener::bind(address)
+        .await
+        .map_err(|source| Error::Listen { field, address, source })
+}

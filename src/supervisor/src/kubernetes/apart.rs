@@ -1,0 +1,99 @@
+//! Keeps the leading supervisor off the primary's machine. If one power cut takes both, an election comes before the failover, and the new
+//! leader must wait out a whole lease: 3.8 s instead of 1.7 s.
+
+use quorate_api::clock::Clock;
+use quorate_kubernetes::PodView;
+use quorate_model::{Moment, SupervisorId};
+
+use crate::engines::Engines;
+use crate::mariadb::lanes::Lanes;
+
+/// For about so long after a repair of SeaweedFS only the leader knows which volumes must rest, unless the record is replicated.
+const REPAIR_REST_MS: u64 = 11 * 60 * 1000;
+
+/// The voter that should lead instead. None while anything is amiss: then the leader has better things to do.
+pub(super) fn successor(
+    lanes: &mut Lanes,
+    now: Moment,
+    pods: &[PodView],
+    (me, voters): (&str, &[String]),
+) -> Option<String> {
+    let clusters = lanes.directory().load_full();
+    let primaries = clusters
+        .values()
+        .map(|it| Some(it.routes.borrow().as_ref()?.table.writable.as_ref()?.node.to_string()));
+    let primaries: Vec<String> = primaries.collect::<Option<_>>()?;
+    let better = with_fewer(pods, &primaries, me, voters)?;
+    let (voter, agents) = (
+        SupervisorId::new(better),
+        clusters.values().map(|it| it.nodes.len()).sum(),
+    );
+    let heard: usize = lanes
+        .machines()
+        .map(|machine| machine.agents_heard_by(&voter, now))
+        .sum::<Option<_>>()?;
+    let is_calm = is_idle(lanes.engines());
+    let is_paused = lanes.machines().any(|machine| machine.state().paused.is_some());
+    let has_routers = lanes
+        .machines()
+        .all(|machine| machine.compare_routers(&voter, now).is_le());
+    (heard >= agents && has_routers && is_calm && !is_paused).then(|| better.to_owned())
+}
+
+/// Whether a change of leader would interrupt no job and no SeaweedFS repair.
+fn is_idle(engines: &Engines) -> bool {
+    let lately = Clock.unix().0.saturating_sub(REPAIR_REST_MS);
+    let mut redis = engines.redis.values().map(|handle| handle.snapshot());
+    let mut stores = engines.seaweedfs.values().map(|handle| handle.snapshot());
+    redis.all(|cluster| cluster.record.active_jobs().next().is_none())
+        && stores.all(|store| {
+            let is_calm = store.status.as_ref().is_none_or(|status| {
+                status.troubles.is_empty()
+                    && (store.is_replicated || status.repairs.iter().all(|repair| repair.at_unix_ms < lately))
+            });
+            is_calm && store.record.active_jobs().next().is_none()
+        })
+}
+
+/// A voter whose machine has fewer primaries than this one's, so that handovers come to an end. All voters must be ready.
+fn with_fewer<'a>(pods: &[PodView], primaries: &[String], me: &str, voters: &'a [String]) -> Option<&'a str> {
+    let machine = |name: &str| {
+        pods.iter()
+            .find(|pod| pod.ready && pod.object.name == name)?
+            .machine
+            .as_ref()
+    };
+    let beside = |voter: &str| {
+        let own = machine(voter)?;
+        Some(primaries.iter().filter(|primary| machine(primary) == Some(own)).count())
+    };
+    let counts: Option<Vec<_>> = voters
+        .iter()
+        .map(|voter| Some((beside(voter)?, voter.as_str())))
+        .collect();
+    let (fewest, voter) = counts?.into_iter().min()?;
+    (fewest < beside(me)?).then_some(voter)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_leadership_moves_only_to_a_machine_with_fewer_primaries() {
+        let mut pods = ["s1", "s2", "s3", "a1", "b2", "c3"].map(|name| {
+            let mut pod = PodView::default();
+            (pod.object.name, pod.machine, pod.ready) = (name.to_owned(), Some(name[1..].to_owned()), true);
+            pod
+        });
+        let (voters, primaries) = (
+            ["s1", "s2", "s3"].map(str::to_owned),
+            ["a1", "b2", "c3"].map(str::to_owned),
+        );
+        assert_eq!(with_fewer(&pods, &primaries[..2], "s1", &voters), Some("s3"));
+        assert_eq!(with_fewer(&pods, &primaries[..1], "s3", &voters), None);
+        assert_eq!(with_fewer(&pods, &primaries, "s2", &voters), None);
+        pods[1].ready = false;
+        assert_eq!(with_fewer(&pods, &primaries[..2], "s1", &voters), None);
+    }
+}

@@ -1,0 +1,302 @@
+//! Tells Kubernetes what the leading supervisor knows: roles, decisions, and which routers are lost. Nothing waits for it.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use quorate_api::chain;
+use quorate_api::clock::Clock;
+use quorate_kubernetes::{Kubernetes, KubernetesError, PodView};
+use quorate_model::cluster::Engine as _;
+use quorate_model::mariadb::{JournalEntry, RouterReport};
+use quorate_model::{ClusterId, Moment, RouterId};
+use quorate_raft::{Node, Role};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::sleep;
+use tracing::{info, warn};
+
+use super::apart;
+use super::news::{self, ROLE_LABEL};
+use super::sign::router_id;
+use crate::config::KubernetesConfig;
+use crate::engines::Engines;
+use crate::mariadb::core::Input;
+use crate::mariadb::lanes::{Directory, Lanes, Listed};
+use crate::runner::{Controller, Handle};
+
+/// By this label our pods are found.
+const OURS: &str = "app.kubernetes.io/part-of=quorate";
+/// Label with the name of a part; `CLUSTER-router` for the routers behind a cluster's Services.
+const PART: &str = "app.kubernetes.io/name";
+const ROUND_EVERY: Duration = Duration::from_secs(1);
+/// How often pods are listed, and how long a failure is waited out.
+const LIST_EVERY: Duration = Duration::from_secs(5);
+/// After a handover of the leadership that failed.
+const HANDOVER_RETRY: Duration = Duration::from_secs(600);
+/// A new leader publishes what is younger than this: its predecessor may not have. Kubernetes forgets events after an hour.
+const EVENT_AGE_MAX_MS: u64 = 30 * 60 * 1000;
+/// Decisions of a cluster that are published in one round.
+const EVENTS_MAX: usize = 16;
+
+/// What it needs.
+#[derive(Debug)]
+pub(crate) struct Mirror {
+    pub(crate) kubernetes: Kubernetes,
+    pub(crate) config: KubernetesConfig,
+    pub(crate) node: Node,
+    pub(crate) clusters: Arc<ArcSwap<Directory>>,
+    pub(crate) tier: ClusterId,
+    pub(crate) engines: Arc<Engines>,
+    pub(crate) core: mpsc::Sender<Input>,
+}
+
+/// What was told of a cluster while this supervisor leads.
+#[derive(Debug, Default)]
+struct Told {
+    /// Labels that were written since the pods were listed.
+    roles: BTreeMap<String, &'static str>,
+    /// Log index of the last decision that was published.
+    published: Option<u64>,
+    /// Routers that were taken out and not heard since. If their kubelet takes them in again, it knows better.
+    silent: BTreeSet<String>,
+}
+
+impl Mirror {
+    /// Never ends.
+    pub(crate) async fn run(self) {
+        loop {
+            sleep(ROUND_EVERY).await;
+            self.while_leading().await;
+        }
+    }
+
+    fn leads(&self) -> bool {
+        self.node.leadership().borrow().role == Role::Leader
+    }
+
+    async fn while_leading(&self) {
+        let (begun, mut told, mut complaints) = (Clock.now(), BTreeMap::new(), BTreeSet::new());
+        let mut stay_until = begun.after(LIST_EVERY);
+        while self.leads() {
+            let failures = match self.kubernetes.discover(OURS).await {
+                Ok(pods) => {
+                    if Clock.now() >= stay_until && self.give_way(&pods).await.is_some() {
+                        stay_until = Clock.now().after(HANDOVER_RETRY);
+                    }
+                    self.rounds(&pods, &mut told, begun).await
+                }
+                Err(error) => vec![error],
+            };
+            for error in failures.iter().filter(|error| !complaints.contains(&error.to_string())) {
+                warn!(
+                    error = chain(error),
+                    "Kubernetes cannot be kept up to date; failover does not depend on it"
+                );
+            }
+            complaints = failures.iter().map(ToString::to_string).collect();
+            if !failures.is_empty() {
+                sleep(LIST_EVERY).await;
+            }
+        }
+    }
+
+    /// Until the pods must be listed again, or something fails. A right that is missing for one duty does not stop the others.
+    async fn rounds(
+        &self,
+        pods: &[PodView],
+        told: &mut BTreeMap<ClusterId, Told>,
+        begun: Moment,
+    ) -> Vec<KubernetesError> {
+        let (listed, clusters, mut failures) = (Clock.now(), self.clusters.load_full(), Vec::new());
+        told.values_mut().for_each(|told| told.roles.clear());
+        while failures.is_empty() && Clock.now().since(listed) < LIST_EVERY {
+            for (id, cluster) in clusters.iter() {
+                if !self.leads() || failures.iter().any(KubernetesError::is_outage) {
+                    return failures;
+                }
+                let told = told.entry(id.clone()).or_default();
+                let nodes: Vec<&PodView> = pods
+                    .iter()
+                    .filter(|pod| cluster.nodes.contains(&pod.object.name))
+                    .collect();
+                // One that has just begun may not have heard everybody.
+                if self.config.endpoints && Clock.now().since(begun) > RouterReport::AGE_MAX {
+                    failures.extend(self.take_out(id, &cluster.name, pods, told).await.err());
+                }
+                if self.config.role_labels {
+                    failures.extend(self.label(cluster, &nodes, told).await.err());
+                }
+                if self.config.events && !nodes.is_empty() {
+                    let state = self.node.state().mariadb(id).cloned().unwrap_or_default();
+                    failures.extend(self.publish(&state.journal, &nodes, told).await.err());
+                }
+            }
+            if !self.leads() || failures.iter().any(KubernetesError::is_outage) {
+                return failures;
+            }
+            if clusters.is_empty() && self.config.endpoints && Clock.now().since(begun) > RouterReport::AGE_MAX {
+                let told = told.entry(self.tier.clone()).or_default();
+                failures.extend(self.take_out(&self.tier, self.tier.as_str(), pods, told).await.err());
+            }
+            if self.config.events {
+                failures.extend(
+                    self.publish_records(|all, name| all.redis.get(name), pods, told)
+                        .await
+                        .err(),
+                );
+                failures.extend(
+                    self.publish_records(|all, name| all.seaweedfs.get(name), pods, told)
+                        .await
+                        .err(),
+                );
+                failures.extend(
+                    self.publish_records(|all, _| all.backup.as_ref(), pods, told)
+                        .await
+                        .err(),
+                );
+            }
+            sleep(ROUND_EVERY).await;
+        }
+        failures
+    }
+
+    /// During a failover the old labels stay.
+    async fn label(&self, cluster: &Listed, nodes: &[&PodView], told: &mut Told) -> Result<(), KubernetesError> {
+        let primary = cluster
+            .routes
+            .borrow()
+            .as_ref()
+            .and_then(|it| it.table.writable.clone());
+        let Some(primary) = primary else { return Ok(()) };
+        for (pod, role) in news::roles(nodes, primary.node.as_str()) {
+            if told.roles.insert(pod.clone(), role) != Some(role) {
+                self.kubernetes.label(&pod, ROLE_LABEL, role).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Publishes an engine's committed events on the pods of its agents, or on the supervisors if no agent is linked.
+    async fn publish_records<C: Controller>(
+        &self,
+        find: for<'a> fn(&'a Engines, &str) -> Option<&'a Handle<C>>,
+        pods: &[PodView],
+        told: &mut BTreeMap<ClusterId, Told>,
+    ) -> Result<(), KubernetesError> {
+        let (tier, me) = (self.node.state(), self.node.leader().map(|(_, member)| member.name));
+        for (name, record) in C::Engine::records(&tier) {
+            let Some(handle) = find(&self.engines, name.as_str()) else {
+                continue;
+            };
+            let mut about: Vec<&PodView> = pods
+                .iter()
+                .filter(|pod| handle.orders.borrow().contains_key(&pod.object.name))
+                .collect();
+            if about.is_empty() {
+                about.extend(pods.iter().find(|pod| Some(&pod.object.name) == me.as_ref()));
+            }
+            let key = ClusterId::new(format!("{}/{name}", C::Engine::KIND.as_str()));
+            self.publish(&record.events, &about, told.entry(key).or_default())
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// The journal is the buffer while the API server is away.
+    async fn publish(
+        &self,
+        journal: &VecDeque<JournalEntry>,
+        nodes: &[&PodView],
+        told: &mut Told,
+    ) -> Result<(), KubernetesError> {
+        let oldest = Clock.unix().0.saturating_sub(EVENT_AGE_MAX_MS);
+        let from =
+            journal.partition_point(|entry| told.published.map_or(entry.at.0 < oldest, |last| entry.index <= last));
+        for entry in journal.range(from..).take(EVENTS_MAX) {
+            for event in news::events(nodes, entry) {
+                self.kubernetes.publish(event).await?;
+            }
+            told.published = Some(entry.index);
+        }
+        Ok(())
+    }
+
+    /// Kubernetes would lead connections to a router on a dead machine for forty seconds.
+    async fn take_out(
+        &self,
+        id: &ClusterId,
+        name: &str,
+        pods: &[PodView],
+        told: &mut Told,
+    ) -> Result<(), KubernetesError> {
+        let part = format!("{name}-router");
+        let routers: Vec<&PodView> = pods.iter().filter(|pod| pod.labels.get(PART) == Some(&part)).collect();
+        let mut heard = self.heard(id.clone(), &routers).await.unwrap_or_default();
+        told.silent.retain(|pod| heard.get(pod) == Some(&false));
+        heard.retain(|name, _| routers.iter().any(|pod| pod.ready && pod.object.name == *name));
+        for pod in news::silent(&heard) {
+            if !told.silent.contains(pod) {
+                self.kubernetes
+                    .mark_unready(pod, "this router does not report to the supervisors")
+                    .await?;
+                info!(pod, "removed an unresponsive router from its Services");
+                told.silent.insert(pod.clone());
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether the router in each of these pods reports. None while the supervisor stops.
+    async fn heard(&self, id: ClusterId, pods: &[&PodView]) -> Option<BTreeMap<String, bool>> {
+        let names: Vec<String> = pods.iter().map(|pod| pod.object.name.clone()).collect();
+        let namespace = self.kubernetes.namespace().to_owned();
+        self.look(move |lanes, now| {
+            let routers = lanes
+                .get(&id)
+                .map_or_else(|| lanes.tier().routers(), |lane| &lane.machine.observations().routers);
+            let heard = names.into_iter().map(|pod| {
+                let router = RouterId::from(router_id(&namespace, &pod).as_str());
+                let seen = routers.get(&router);
+                (
+                    pod,
+                    seen.is_some_and(|seen| now.since(seen.at) <= RouterReport::AGE_MAX),
+                )
+            });
+            Some(heard.collect())
+        })
+        .await
+    }
+
+    /// Hands the leadership to a supervisor that is further from the primaries. None if there is none.
+    async fn give_way(&self, pods: &[PodView]) -> Option<()> {
+        let voters = self.node.members().into_iter().filter(|(_, _, votes)| *votes);
+        let voters: BTreeMap<String, _> = voters.map(|(id, member, _)| (member.name, id)).collect();
+        let (me, names, pods) = (
+            self.node.leader()?.1.name,
+            Vec::from_iter(voters.keys().cloned()),
+            pods.to_vec(),
+        );
+        let to = self
+            .look(move |lanes, now| apart::successor(lanes, now, &pods, (&me, &names)))
+            .await?;
+        info!(
+            to,
+            "handing over the leadership: one power cut would take this supervisor and a primary"
+        );
+        if let Err(error) = self.node.transfer_leadership(*voters.get(&to)?).await {
+            warn!(%error, "the leadership was not handed over");
+        }
+        Some(())
+    }
+
+    async fn look<T: Send + 'static>(
+        &self,
+        look: impl FnOnce(&mut Lanes, Moment) -> Option<T> + Send + 'static,
+    ) -> Option<T> {
+        let (answer, answered) = oneshot::channel();
+        let look = Box::new(move |lanes: &mut Lanes, now| drop(answer.send(look(lanes, now))));
+        self.core.send(Input::Look(look)).await.ok()?;
+        answered.await.ok()?
+    }
+}

@@ -1,0 +1,101 @@
+//! What Kubernetes does not know yet of a cluster. No IO.
+
+use std::collections::BTreeMap;
+
+use quorate_kubernetes::{Event, PodView};
+use quorate_model::mariadb::JournalEntry;
+
+/// Label with the role of a database pod.
+pub(super) const ROLE_LABEL: &str = "quorate.io/role";
+
+/// The database pods whose label is wrong, with the right one.
+pub(super) fn roles(pods: &[&PodView], primary: &str) -> BTreeMap<String, &'static str> {
+    let role = |pod: &PodView| {
+        if pod.object.name == primary {
+            "primary"
+        } else {
+            "replica"
+        }
+    };
+    pods.iter()
+        .filter(|pod| pod.labels.get(ROLE_LABEL).is_none_or(|label| label != role(pod)))
+        .map(|pod| (pod.object.name.clone(), role(pod)))
+        .collect()
+}
+
+/// Of the ready routers behind a Service, each with whether it is heard, those that shall leave it. If none is heard the fault may be this
+/// supervisor's, and a Service without endpoints helps nobody.
+pub(super) fn silent(routers: &BTreeMap<String, bool>) -> impl Iterator<Item = &String> {
+    let one_is_left = routers.values().any(|heard| *heard);
+    let silent = routers.iter().filter(move |(_, heard)| one_is_left && !**heard);
+    silent.map(|(pod, _)| pod)
+}
+
+/// A decision as events: one on the set of the database pods, and one on each pod that it names.
+pub(super) fn events(pods: &[&PodView], entry: &JournalEntry) -> Vec<Event> {
+    let Some((reason, warning)) = reason(entry) else {
+        return Vec::new();
+    };
+    let words = || entry.what.split(|it: char| !it.is_alphanumeric() && it != '-');
+    let named = pods
+        .iter()
+        .map(|pod| &pod.object)
+        .filter(|pod| words().any(|word| word == pod.name));
+    let set = pods.iter().find_map(|pod| pod.owner.as_ref());
+    set.into_iter()
+        .chain(named)
+        .map(|about| Event {
+            about: about.clone(),
+            index: entry.index,
+            at_unix_ms: entry.at.0,
+            reason: reason.clone(),
+            message: entry.what.clone(),
+            warning,
+        })
+        .collect()
+}
+
+/// Kubernetes' word for a decision, and whether it is a warning. None for bookkeeping.
+fn reason(entry: &JournalEntry) -> Option<(String, bool)> {
+    let capital = |word: &str| {
+        word.split_at_checked(1)
+            .map(|(first, rest)| first.to_uppercase() + rest)
+    };
+    let reason = match entry.kind.as_str() {
+        "routers_admitted" | "format_raised" => return None,
+        "begin" => "EpochBegan".to_owned(),
+        "elect" => "PrimaryElected".to_owned(),
+        "open" => "PrimaryOpened".to_owned(),
+        kind => kind.split('_').filter_map(capital).collect(),
+    };
+    Some((reason, entry.is_warning()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_router_of_a_service_is_never_taken_out() {
+        let out = |heard: [bool; 2]| -> Vec<String> {
+            let routers = ["a", "b"].map(str::to_owned).into_iter().zip(heard).collect();
+            silent(&routers).cloned().collect()
+        };
+        assert_eq!(out([true, false]), ["b"]);
+        assert_eq!(out([true, true]), [""; 0]);
+        assert_eq!(out([false, false]), [""; 0]);
+    }
+
+    #[test]
+    fn only_wrong_and_missing_labels_are_written() {
+        let pods = [("db-0", Some("primary")), ("db-1", None), ("db-2", Some("replica"))].map(|(name, role)| {
+            let mut pod = PodView::default();
+            pod.object.name = name.to_owned();
+            pod.labels
+                .extend(role.map(|role| (ROLE_LABEL.to_owned(), role.to_owned())));
+            pod
+        });
+        let wanted = [("db-0".to_owned(), "replica"), ("db-1".to_owned(), "primary")];
+        assert_eq!(roles(&pods.each_ref(), "db-1"), wanted.into());
+    }
+}

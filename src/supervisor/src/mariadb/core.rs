@@ -1,0 +1,393 @@
+//! The task that owns the machine: events in, effects out.
+
+mod lead;
+mod perform;
+mod wake;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use quorate_api::clock::Clock;
+use quorate_api::link::ToSupervisor;
+use quorate_api::tls::{PeerName, Role};
+use quorate_model::cluster::RECORD_FORMAT;
+use quorate_model::mariadb::VoterView;
+use quorate_model::{ClusterId, DiskSpace, Moment, NodeId, OperationId, RouterId};
+use quorate_raft::Node;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::{MissedTickBehavior, interval};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use tracing::info;
+
+use crate::config::{Config, PeerConfig};
+use crate::error::Error;
+use crate::group::Group;
+use crate::link::{LinkEvent, Live};
+use crate::mariadb::lanes::Lanes;
+use crate::mariadb::machine::{Asked, Denied, Done, Event, ProposalOutcome, Request, RequestId};
+use crate::metric;
+use crate::runner::Leadership;
+use crate::stragglers::Stragglers;
+use crate::tier::TierRequest;
+
+use wake::Wake;
+
+/// Inputs that may wait; senders wait when it is full.
+pub(crate) const INPUTS_MAX: usize = 1024;
+/// How often time passes for the machine.
+const TICK: Duration = Duration::from_millis(50);
+
+/// Gauges are set, and the leader checks that it hears the agents, this often, in ticks.
+const OBSERVE_TICKS: u64 = 20;
+
+/// What the core is told.
+pub(crate) enum Input {
+    /// A link did something.
+    Link(LinkEvent),
+    /// This supervisor leads, and its state holds everything committed before.
+    Leading {
+        /// The term.
+        term: u64,
+    },
+    /// A proposal ended.
+    Proposed {
+        /// The cluster that it is about.
+        cluster: ClusterId,
+        /// The command's key.
+        key: OperationId,
+        /// How.
+        outcome: ProposalOutcome,
+    },
+    /// An operator asks for something.
+    Ask {
+        /// In which cluster.
+        cluster: ClusterId,
+        /// Who.
+        by: String,
+        /// What.
+        request: Request,
+        /// Where the answer goes.
+        answer: oneshot::Sender<Result<Done, Denied>>,
+    },
+    /// An operator requests something of the tier.
+    AskTier {
+        by: String,
+        request: TierRequest,
+        answer: oneshot::Sender<Result<Done, Denied>>,
+    },
+    /// The room on the disk that holds the log.
+    Disk(DiskSpace),
+    /// A write to that disk has not returned for seconds. The next measurement ends it.
+    DiskHangs,
+    /// Somebody wants to look at the machines.
+    Look(Look),
+}
+
+/// A look at the machines.
+pub(crate) type Look = Box<dyn FnOnce(&mut Lanes, Moment) + Send>;
+
+/// What is seen here of each cluster, for the other supervisors. The number tells a new view from one that was sent already.
+/// The tier's view has the empty id.
+pub(crate) type Views = BTreeMap<ClusterId, (u64, VoterView)>;
+
+/// Whose connection it is: agents and routers belong to a cluster, and their names are unique there.
+pub(crate) type LiveKey = (Option<ClusterId>, PeerName);
+
+impl fmt::Debug for Input {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Link(_) => "Link",
+            Self::Leading { .. } => "Leading",
+            Self::Proposed { .. } => "Proposed",
+            Self::Ask { .. } | Self::AskTier { .. } => "Ask",
+            Self::Disk(_) | Self::DiskHangs => "Disk",
+            Self::Look(_) => "Look",
+        })
+    }
+}
+
+/// The owner of the machines.
+#[derive(Debug)]
+pub(crate) struct Core {
+    /// This supervisor's id.
+    me: String,
+    /// The decisions, cluster by cluster.
+    lanes: Lanes,
+    /// The Raft term in which this supervisor leads.
+    term: Option<u64>,
+    /// The agreement.
+    node: Node,
+    /// The configured supervisors.
+    peers: Vec<PeerConfig>,
+    /// What is told.
+    inputs: mpsc::Receiver<Input>,
+    /// For tasks that report back.
+    back: mpsc::Sender<Input>,
+    /// What the other supervisors are told.
+    views: watch::Sender<Views>,
+    /// The leadership, for the threads of Redis and SeaweedFS clusters.
+    confirmed: watch::Sender<Leadership>,
+    /// For tasks of its own.
+    tasks: TaskTracker,
+    /// For errors about the state in it.
+    data_dir: PathBuf,
+    /// The clusters of the configuration file.
+    declared: Vec<ClusterId>,
+    /// The live connections.
+    live: BTreeMap<LiveKey, Live>,
+    /// Operators who wait.
+    answers: BTreeMap<RequestId, oneshot::Sender<Result<Done, Denied>>>,
+    /// Whether the machine slept.
+    wake: Wake,
+    /// Requests so far.
+    requests: RequestId,
+    /// Checks in a row at which another supervisor heard more agents than this leader.
+    outheard: u32,
+    stragglers: Stragglers,
+    /// Ticks so far.
+    ticks: u64,
+}
+
+impl Core {
+    /// A core that has been told nothing. `inputs` are both ends of what it is told.
+    pub(crate) fn new(
+        config: &Config,
+        node: &Node,
+        lanes: Lanes,
+        (back, inputs): (mpsc::Sender<Input>, mpsc::Receiver<Input>),
+        views: watch::Sender<Views>,
+        confirmed: watch::Sender<Leadership>,
+        tasks: &TaskTracker,
+    ) -> Self {
+        Self {
+            me: config.id.clone(),
+            lanes,
+            term: None,
+            node: node.clone(),
+            peers: config.peers.clone(),
+            inputs,
+            back,
+            views,
+            confirmed,
+            tasks: tasks.clone(),
+            data_dir: config.data_dir.clone(),
+            declared: config.cluster_ids().map(ClusterId::from).collect(),
+            live: BTreeMap::new(),
+            answers: BTreeMap::new(),
+            wake: Wake::new(Clock.now()),
+            requests: 0,
+            outheard: 0,
+            stragglers: Stragglers::default(),
+            ticks: 0,
+        }
+    }
+
+    /// Runs until `stop`, or until it cannot go on.
+    ///
+    /// # Errors
+    /// If Raft has stopped, or the state is another deployment's.
+    pub(crate) async fn run(mut self, stop: CancellationToken) -> Result<(), Error> {
+        let mut applied = self.node.watch_state();
+        let mut leadership = self.node.leadership();
+        let mut not_understood = self.node.not_understood();
+        not_understood.mark_changed();
+        applied.mark_changed();
+        leadership.mark_changed();
+        let mut tick = interval(TICK);
+        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                () = stop.cancelled() => return Ok(()),
+                changed = leadership.changed() => {
+                    changed.map_err(|_| Error::RaftStopped)?;
+                    let now = *leadership.borrow_and_update();
+                    self.leadership(now)?;
+                }
+                changed = applied.changed() => {
+                    changed.map_err(|_| Error::RaftStopped)?;
+                    let tier = applied.borrow_and_update().state.clone();
+                    self.applied(&tier)?;
+                }
+                changed = not_understood.changed() => {
+                    changed.map_err(|_| Error::RaftStopped)?;
+                    let first = not_understood.borrow_and_update().as_ref().map(ToString::to_string);
+                    self.feed_all(&Event::Outdated(first));
+                }
+                input = self.inputs.recv() => match input {
+                    Some(input) => self.input(input),
+                    None => return Ok(()),
+                },
+                _ = tick.tick() => self.tick(),
+            }
+        }
+    }
+
+    fn tick(&mut self) {
+        self.quorum();
+        self.feed_all(&Event::Tick { unix: Clock.unix() });
+        if self.ticks.is_multiple_of(OBSERVE_TICKS) {
+            self.yield_if_cut_off();
+            let group = Group::read(&self.me, &self.peers, &self.node);
+            if let Some(raft) = self.node.metrics() {
+                self.stragglers.note(&raft);
+            }
+            self.tell_standing(&group);
+            for machine in self.lanes.machines() {
+                metric::observe(machine, group.clone(), Clock.now());
+            }
+            if !self.lanes.has_mariadb() {
+                metric::observe_tier(self.lanes.tier(), group, Clock.now());
+            }
+            self.lanes.engines().export();
+        }
+        self.ticks += 1;
+    }
+
+    /// Gives a cluster's machine an event and carries out what it says.
+    fn feed(&mut self, cluster: &ClusterId, event: Event) {
+        // A cluster that was removed meanwhile needs nothing any more.
+        let Some(lane) = self.lanes.get_mut(cluster) else {
+            return;
+        };
+        let effects = lane.machine.handle(Clock.now(), event);
+        for effect in effects {
+            self.perform(cluster, effect);
+        }
+    }
+
+    fn feed_tier(&mut self, event: Event) {
+        for effect in self.lanes.tier_mut().handle(Clock.now(), event) {
+            self.perform(&ClusterId::default(), effect);
+        }
+    }
+
+    /// A router belongs to a MariaDB cluster, or else to the tier.
+    fn feed_from_router(&mut self, cluster: &ClusterId, event: Event) {
+        if self.lanes.get(cluster).is_some() {
+            self.feed(cluster, event);
+        } else {
+            self.feed_tier(event);
+        }
+    }
+
+    /// Gives every machine an event that is about the supervisors.
+    fn feed_all(&mut self, event: &Event) {
+        self.feed_tier(event.clone());
+        for cluster in self.lanes.ids() {
+            self.feed(&cluster, event.clone());
+        }
+    }
+
+    fn input(&mut self, input: Input) {
+        match input {
+            Input::Link(event) => self.link(event),
+            Input::Leading { term } => self.leading(term),
+            Input::Proposed { cluster, key, outcome } => {
+                let done = Event::ProposalDone { key, outcome };
+                self.feed_tier(done.clone());
+                self.feed(&cluster, done);
+            }
+            Input::AskTier { by, request, answer } => {
+                self.requests += 1;
+                self.answers.insert(self.requests, answer);
+                let effect = self.lanes.tier_mut().request(Clock.now(), self.requests, by, request);
+                self.perform(&ClusterId::default(), effect);
+            }
+            Input::Ask {
+                cluster,
+                by,
+                request,
+                answer,
+            } => {
+                self.requests += 1;
+                let id = self.requests;
+                self.answers.insert(id, answer);
+                self.feed(&cluster, Event::Request(Asked { id, by, request }));
+            }
+            Input::Disk(space) => self.feed_all(&Event::Disk(space)),
+            Input::DiskHangs => self.feed_all(&Event::DiskHangs),
+            Input::Look(look) => look(&mut self.lanes, Clock.now()),
+        }
+    }
+
+    fn link(&mut self, event: LinkEvent) {
+        match event {
+            LinkEvent::Up { cluster, peer, live } => {
+                info!(%cluster, %peer, "link up");
+                let key = live_key(&cluster, &peer);
+                let replaces = self.live.get(&key).is_some_and(|old| !live.renews(old));
+                self.live.insert(key, live);
+                if replaces {
+                    let replaced = Event::Replaced { peer: peer.to_string() };
+                    if peer.role == Role::Supervisor {
+                        self.feed_all(&replaced);
+                    } else if matches!(peer.role, Role::Agent | Role::Router) {
+                        self.feed(&cluster, replaced);
+                    }
+                }
+                metric::links(self.live.len());
+                if let Some(node) = agent(&peer) {
+                    self.feed(&cluster, Event::AgentConnected { node });
+                }
+            }
+            LinkEvent::Down {
+                cluster,
+                peer,
+                id,
+                reset,
+            } => {
+                let key = live_key(&cluster, &peer);
+                // The end of a connection that was replaced already is no news.
+                if self.live.get(&key).is_none_or(|live| live.id != id) {
+                    return;
+                }
+                info!(%cluster, %peer, reset, "link down");
+                self.live.remove(&key);
+                metric::links(self.live.len());
+                if let Some(node) = agent(&peer) {
+                    self.feed(&cluster, Event::AgentDisconnected { node, reset });
+                } else if peer.role == Role::Router && reset {
+                    self.feed_from_router(&cluster, Event::RouterLeft(RouterId::new(&peer.name)));
+                } else {
+                    self.lanes.engines().disconnected(cluster.as_str(), peer);
+                }
+            }
+            LinkEvent::Frame { cluster, frame } => self.frame(&cluster, frame),
+        }
+    }
+
+    fn frame(&mut self, cluster: &ClusterId, frame: ToSupervisor) {
+        match frame {
+            ToSupervisor::Agent(report) => self.feed(cluster, Event::Report(report)),
+            ToSupervisor::Router(report) => self.feed_from_router(cluster, Event::RouterReport(report)),
+            ToSupervisor::Tier(view) => self.feed_tier(Event::VoterView(view)),
+            ToSupervisor::Declarations(declarations) => self.lanes.tier_mut().declare(declarations),
+            ToSupervisor::Voter(view) => {
+                // Older supervisors send no view of the tier.
+                if view.understands < RECORD_FORMAT {
+                    self.feed_tier(Event::VoterView(view.clone()));
+                }
+                self.lanes.hear_of(&view, Clock.now());
+                self.feed(&view.cluster.clone(), Event::VoterView(view));
+            }
+            // The links deliver these to their clusters' threads.
+            ToSupervisor::Redis(_)
+            | ToSupervisor::Seaweedfs(_)
+            | ToSupervisor::RedisAgent(_)
+            | ToSupervisor::SeaweedfsAgent(_)
+            | ToSupervisor::Backup(_) => {}
+        }
+    }
+}
+
+fn live_key(cluster: &ClusterId, peer: &PeerName) -> LiveKey {
+    let cluster = (peer.role != Role::Supervisor).then(|| cluster.clone());
+    (cluster, peer.clone())
+}
+
+fn agent(peer: &PeerName) -> Option<NodeId> {
+    (peer.role == Role::Agent).then(|| NodeId::new(&peer.name))
+}

@@ -1,0 +1,239 @@
+//! What Raft tells: the agreed state, who leads, how lately a quorum said so.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_api::clock::Clock;
+use quorate_model::mariadb::Hindrance;
+use quorate_model::{ClusterId, Moment, Reply, SupervisorId, Tier};
+use quorate_raft::{Leadership, Node, Role};
+use tokio::sync::mpsc;
+use tokio::time::sleep;
+use tracing::{info, warn};
+
+use super::{Core, Input};
+use crate::error::Error;
+use crate::group::Group;
+use crate::mariadb::machine::{Event, Machine, ProposalOutcome, Standing};
+use crate::runner::{Voter as _, leads};
+
+/// Pause before leadership is proven again.
+const PROOF_PAUSE: Duration = Duration::from_millis(20);
+/// A quorum of several voters is heard of more often than this.
+const ALONE_AFTER: Duration = Duration::from_millis(300);
+/// Checks, a second apart, before a leader gives way: agents need a moment to dial one that has just started.
+const OUTHEARD_CHECKS: u32 = 3;
+
+impl Core {
+    pub(super) fn leadership(&mut self, now: Leadership) -> Result<(), Error> {
+        match now.role {
+            Role::Leader => {
+                self.tasks.spawn(prove(self.node.clone(), now.term, self.back.clone()));
+            }
+            Role::Stopped => return Err(Error::RaftStopped),
+            Role::Forming | Role::Learner | Role::Follower | Role::Candidate => {
+                if self.term.take().is_some() {
+                    info!(term = now.term, "this supervisor lost the leadership");
+                }
+                self.confirm(None);
+                self.feed_all(&Event::Leadership {
+                    leading: false,
+                    term: now.term,
+                });
+            }
+        }
+        self.tell_standing(&Group::read(&self.me, &self.peers, &self.node));
+        Ok(())
+    }
+
+    /// The proof came: from here the machine may act, if Raft did not move on meanwhile.
+    pub(super) fn leading(&mut self, term: u64) {
+        if !leads(&self.node, term) {
+            return;
+        }
+        info!(term, "this supervisor leads");
+        self.adopt(&self.node.state());
+        self.term = Some(term);
+        self.confirm(None);
+        self.feed_all(&Event::Leadership { leading: true, term });
+        self.quorum();
+    }
+
+    pub(super) fn quorum(&mut self) {
+        if self.term.is_none() {
+            return;
+        }
+        let awake = self.wake.awake_for(Clock.now());
+        let age = match self.node.quorum_acked_age() {
+            Some(age) if age < ALONE_AFTER => Some(age),
+            // A single voter is its own quorum, and Raft has nobody to ask.
+            age => {
+                if self.is_only_voter() {
+                    Some(Duration::ZERO)
+                } else {
+                    age
+                }
+            }
+        };
+        if let Some(age) = age.filter(|age| *age < awake) {
+            if self.lanes.tier().is_founding(Clock.now()) {
+                return self.feed_tier(Event::QuorumAcked { age });
+            }
+            self.confirm(Some(Clock.now().before(age)));
+            self.feed_all(&Event::QuorumAcked { age });
+        }
+    }
+
+    /// Passes the leadership to the clusters' threads. They are woken only for a new term, and read acknowledgements when they run.
+    fn confirm(&self, acked: Option<Moment>) {
+        self.confirmed.send_if_modified(|confirmed| {
+            confirmed.acked = acked;
+            std::mem::replace(&mut confirmed.term, self.term) != self.term
+        });
+    }
+
+    /// Hands the leadership to a supervisor that hears more agents, or as many and more routers. Each such handover is to a better
+    /// place, so they come to an end. A leader that hears nobody passes it on blindly, until it reaches one that does.
+    pub(super) fn yield_if_cut_off(&mut self) {
+        let Some((id, name)) = self
+            .term
+            .and_then(|_| self.better_placed().or_else(|| self.next_if_deaf()))
+        else {
+            self.outheard = 0;
+            return;
+        };
+        self.outheard += 1;
+        if self.outheard.is_multiple_of(OUTHEARD_CHECKS) {
+            warn!(
+                to = name,
+                "handing over the leadership: another supervisor may reach agents or routers that this one cannot"
+            );
+            let node = self.node.clone();
+            self.tasks.spawn(async move {
+                if let Err(error) = node.transfer_leadership(id).await {
+                    warn!(%error, "the leadership was not handed over; trying again");
+                }
+            });
+        }
+    }
+
+    fn better_placed(&mut self) -> Option<(u64, String)> {
+        let now = Clock.now();
+        let here: usize = self.lanes.machines().map(|machine| machine.agents_heard(now)).sum();
+        let voters = self.node.members().into_iter().filter(|(_, _, votes)| *votes);
+        let others = voters.filter_map(|(id, member, _)| {
+            let voter = SupervisorId::new(&member.name);
+            let there: Option<usize> = self
+                .lanes
+                .machines()
+                .map(|machine| machine.agents_heard_by(&voter, now))
+                .sum();
+            let routers: Vec<_> = self
+                .lanes
+                .machines()
+                .map(|it| it.compare_routers(&voter, now))
+                .collect();
+            // Not at the expense of another cluster's routers, which would hand it back.
+            let more_routers = routers.iter().any(|it| it.is_lt()) && routers.iter().all(|it| it.is_le());
+            Some(((there?, more_routers), id, member.name))
+        });
+        others
+            .max()
+            .filter(|(there, ..)| *there > (here, false))
+            .map(|(_, id, name)| (id, name))
+    }
+
+    /// The next voter in turn, if only Raft reaches this leader. The others' views come over links too, so none can be compared.
+    fn next_if_deaf(&mut self) -> Option<(u64, String)> {
+        let now = Clock.now();
+        let is_deaf = |it: &Machine| it.agents_heard(now) == 0 && it.hindrance(now) == Some(Hindrance::Unlinked);
+        let is_unlinked = self.lanes.tier().hindrance(now) == Some(Hindrance::Unlinked);
+        if !is_unlinked || !self.lanes.machines().all(|machine| is_deaf(machine)) {
+            return None;
+        }
+        let voters = self.node.members().into_iter().filter(|(_, _, votes)| *votes);
+        let mut voters: Vec<(u64, String)> = voters.map(|(id, member, _)| (id, member.name)).collect();
+        let own = voters.iter().position(|(_, name)| *name == self.me)?;
+        voters.rotate_left(own);
+        // One that does not take over is passed by the next time.
+        let attempts = usize::try_from(self.outheard / OUTHEARD_CHECKS).ok()?;
+        let next = attempts.checked_rem(voters.len() - 1)?;
+        voters.into_iter().nth(1 + next)
+    }
+
+    /// Tells the machines whether there is a quorum, and which voters the log does not reach.
+    pub(super) fn tell_standing(&mut self, group: &Group) {
+        let late = self.node.metrics().map(|raft| self.stragglers.of(&raft));
+        let late = late.unwrap_or_default();
+        let members = self.node.members().into_iter();
+        let voters = members.filter(|(id, _, votes)| *votes && late.contains(id));
+        let names = voters.map(|(_, member, _)| SupervisorId::new(member.name));
+        let is_led = |machine: &Machine| group.clone().seen_by(machine, Clock.now()).0.view.quorum;
+        let has_quorum = if self.lanes.has_mariadb() {
+            self.lanes.machines().all(|machine| is_led(machine))
+        } else {
+            group.clone().seen_by(self.lanes.tier(), Clock.now()).0.view.quorum
+        };
+        let role = self.node.leadership().borrow().role;
+        self.feed_all(&Event::Standing(Standing {
+            has_quorum,
+            has_vote: matches!(role, Role::Leader | Role::Follower | Role::Candidate),
+            stragglers: names.collect(),
+        }));
+    }
+
+    fn is_only_voter(&self) -> bool {
+        self.node.members().iter().filter(|(_, _, votes)| *votes).count() == 1
+    }
+
+    pub(super) fn applied(&mut self, tier: &Arc<Tier>) -> Result<(), Error> {
+        let known = |id: &ClusterId| tier.clusters.contains_key(id) || tier.removed.contains_key(id);
+        // Some may be new in the file, and others not in it any more. But if it has none of them, this is another tier's folder.
+        if let Some(found) = tier.clusters.keys().next()
+            && !self.declared.iter().any(known)
+        {
+            return Err(Error::ForeignState {
+                data_dir: self.data_dir.clone(),
+                found: found.clone(),
+                wanted: self.declared.iter().map(ToString::to_string).collect(),
+            });
+        }
+        self.adopt(tier);
+        Ok(())
+    }
+
+    fn adopt(&mut self, tier: &Arc<Tier>) {
+        if let Some(effect) = self.lanes.tier_mut().applied(tier.clone()) {
+            self.perform(&ClusterId::default(), effect);
+        }
+        self.lanes.engines().publish_maps(tier);
+        // The lane ends with its cluster, so whoever asked for that gets the answer now.
+        for (cluster, removed) in &tier.removed {
+            let reply = Reply::Applied { index: removed.index };
+            let done = Event::ProposalDone {
+                key: removed.key.clone(),
+                outcome: ProposalOutcome::Replied(reply),
+            };
+            self.feed(cluster, done);
+        }
+        for (cluster, state) in self.lanes.adopt(tier, Clock.now()) {
+            self.feed(&cluster, Event::Applied(state));
+            // One that is new here does not know yet who leads.
+            if let Some(term) = self.term {
+                self.feed(&cluster, Event::Leadership { leading: true, term });
+            }
+        }
+    }
+}
+
+/// Waits until a quorum confirms the leader and its state holds every entry of earlier terms.
+async fn prove(node: Node, term: u64, back: mpsc::Sender<Input>) {
+    while leads(&node, term) {
+        if node.read_index().await.is_ok() {
+            // The core is gone only at the very end.
+            let _ = back.send(Input::Leading { term }).await;
+            return;
+        }
+        sleep(PROOF_PAUSE).await;
+    }
+}

@@ -1,0 +1,94 @@
+//! Carrying out what the machine says.
+
+use quorate_api::tls::{PeerName, Role};
+use quorate_model::{ClusterId, Command, NodeId};
+use quorate_planner::Violation;
+use tracing::{error, info};
+
+use super::{Core, Input};
+use crate::link::Outbox;
+use crate::mariadb::lanes::Issued;
+use crate::mariadb::machine::Effect;
+use crate::metric;
+use crate::runner::commit;
+
+impl Core {
+    pub(super) fn perform(&mut self, cluster: &ClusterId, effect: Effect) {
+        match effect {
+            Effect::Propose(command) => self.propose(command),
+            Effect::Send { node, order } => {
+                metric::order(&order.task);
+                info!(%cluster, %node, epoch = %order.epoch, task = ?order.task, "order");
+                if let Some(outbox) = self.outbox(cluster, &node) {
+                    outbox.orders.send_replace(Some(order));
+                }
+            }
+            Effect::Grant { node, grant } => {
+                if let Some(outbox) = self.outbox(cluster, &node) {
+                    outbox.leases.send_replace(Some(grant));
+                }
+            }
+            Effect::Routes(table) => match Issued::new(table) {
+                Ok(issued) => {
+                    let _ = self
+                        .lanes
+                        .get(cluster)
+                        .map(|lane| lane.routes.send_replace(Some(issued)));
+                }
+                Err(error) => error!(%cluster, %error, "the route table cannot be sent; routers keep the last one"),
+            },
+            Effect::View(view) => {
+                self.views.send_modify(|views| {
+                    let number = views.get(cluster).map_or(0, |(number, _)| number + 1);
+                    views.insert(cluster.clone(), (number, view));
+                });
+            }
+            Effect::Answer { request, answer } => {
+                // An operator who went away needs no answer.
+                let _ = self.answers.remove(&request).map(|waiting| waiting.send(answer));
+            }
+            Effect::Alarm(violations) => {
+                let lane = self.lanes.get(cluster);
+                alarm(
+                    lane.map_or(cluster.as_str(), |lane| lane.machine.settings().spec.name.as_str()),
+                    &violations,
+                );
+            }
+        }
+    }
+
+    fn propose(&self, command: Command) {
+        info!(key = %command.key, by = command.by, change = ?command.change, "proposal");
+        let Some(term) = self.term else { return };
+        let (node, back) = (self.node.clone(), self.back.clone());
+        self.tasks.spawn(async move {
+            let outcome = commit(&node, term, &command).await;
+            let Command { cluster, key, .. } = command;
+            // The core is gone only at shutdown.
+            let _ = back.send(Input::Proposed { cluster, key, outcome }).await;
+        });
+    }
+
+    fn outbox(&self, cluster: &ClusterId, node: &NodeId) -> Option<&Outbox> {
+        let agent = PeerName {
+            role: Role::Agent,
+            name: node.to_string(),
+        };
+        let live = self.live.get(&(Some(cluster.clone()), agent))?;
+        live.outbox.as_ref()
+    }
+}
+
+fn alarm(cluster: &str, violations: &[Violation]) {
+    metric::violations(cluster, violations.len());
+    if violations.is_empty() {
+        info!(cluster, "the audit passes again");
+    }
+    for violation in violations {
+        let (invariant, what) = (violation.invariant, &violation.what);
+        error!(
+            cluster,
+            invariant, what, "the audit stopped a plan: a defect, please report it; nothing is done until it is gone"
+        );
+    }
+}

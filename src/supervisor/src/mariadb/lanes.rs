@@ -1,0 +1,255 @@
+//! One lane per cluster: a machine that decides alone, so that nothing in one cluster waits for another.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use bytes::Bytes;
+use quorate_api::link::{FromSupervisor, LinkError, encode};
+use quorate_model::mariadb::{ClusterSpec, RouteTable, Seen, State, VoterView};
+use quorate_model::{ClusterId, Moment, NodeId, SupervisorId, Tier};
+use tokio::sync::watch;
+use tracing::{info, warn};
+
+use crate::engines::Engines;
+use crate::group::SILENT_AFTER;
+use crate::mariadb::machine::{Machine, Settings};
+use crate::runner::Voter as _;
+use crate::tier::TierMachine;
+
+/// The clusters as links and the API know them.
+pub(crate) type Directory = BTreeMap<ClusterId, Listed>;
+
+/// A route table as it is published: encoded once, however many routers follow.
+#[derive(Debug, Clone)]
+pub(crate) struct Issued {
+    /// What it says.
+    pub(crate) table: RouteTable,
+    /// The frame that carries it.
+    pub(crate) frame: Bytes,
+}
+
+impl Issued {
+    /// The table, ready to be sent.
+    pub(crate) fn new(table: RouteTable) -> Result<Self, LinkError> {
+        let frame = encode(&FromSupervisor::Routes(table.clone()))?.into();
+        Ok(Self { table, frame })
+    }
+}
+
+/// One cluster in the directory.
+#[derive(Debug, Clone)]
+pub(crate) struct Listed {
+    /// Its name for people.
+    pub(crate) name: String,
+    /// Declared nodes.
+    pub(crate) nodes: BTreeSet<String>,
+    /// `host:port` of the agreed nodes' doors.
+    pub(crate) doors: BTreeMap<NodeId, String>,
+    /// Routers, if they are declared.
+    pub(crate) routers: Option<BTreeSet<String>>,
+    /// What its routers follow.
+    pub(crate) routes: watch::Receiver<Option<Issued>>,
+}
+
+/// One cluster's decisions, and what its routers follow.
+#[derive(Debug)]
+pub(crate) struct Lane {
+    /// Who decides.
+    pub(crate) machine: Machine,
+    /// Where route tables go.
+    pub(crate) routes: watch::Sender<Option<Issued>>,
+    routers: Option<BTreeSet<String>>,
+}
+
+/// All lanes, those of the configuration and those that were agreed on without it.
+#[derive(Debug)]
+pub(crate) struct Lanes {
+    all: BTreeMap<ClusterId, Lane>,
+    tier: TierMachine,
+    directory: Arc<ArcSwap<Directory>>,
+    /// Clusters that another supervisor has in its file and that have no lane here: who said so last.
+    undeclared: BTreeMap<ClusterId, Seen<SupervisorId>>,
+    /// Clusters of this supervisor's file that an operator has removed.
+    removed: Vec<ClusterId>,
+    engines: Arc<Engines>,
+}
+
+/// A MariaDB cluster in this supervisor's file.
+#[derive(Debug)]
+pub(crate) struct Declared {
+    pub(crate) spec: ClusterSpec,
+    /// None if the file does not have the cluster, and `spec` is the committed one.
+    pub(crate) digest: Option<String>,
+    /// The routers that may link, if they are listed.
+    pub(crate) routers: Option<BTreeSet<String>>,
+}
+
+impl Lanes {
+    /// Lanes for the declared MariaDB clusters.
+    pub(crate) fn new(tier: TierMachine, declared: Vec<Declared>, engines: Arc<Engines>, now: Moment) -> Self {
+        let lanes = declared
+            .into_iter()
+            .map(|declared| (declared.spec.cluster.clone(), Lane::new(&tier, declared, now)));
+        let lanes = Self {
+            all: lanes.collect(),
+            tier,
+            directory: Arc::default(),
+            undeclared: BTreeMap::new(),
+            removed: Vec::new(),
+            engines,
+        };
+        lanes.list(&Tier::default());
+        lanes
+    }
+
+    /// The directory, kept up to date.
+    pub(crate) fn directory(&self) -> Arc<ArcSwap<Directory>> {
+        self.directory.clone()
+    }
+
+    /// The Redis and SeaweedFS clusters.
+    pub(crate) const fn engines(&self) -> &Arc<Engines> {
+        &self.engines
+    }
+
+    /// The decisions that belong to no cluster.
+    pub(crate) const fn tier(&self) -> &TierMachine {
+        &self.tier
+    }
+
+    pub(crate) const fn tier_mut(&mut self) -> &mut TierMachine {
+        &mut self.tier
+    }
+
+    pub(crate) fn has_mariadb(&self) -> bool {
+        !self.all.is_empty()
+    }
+
+    /// Begins and ends lanes as agreed, and says whose state has changed.
+    pub(crate) fn adopt(&mut self, tier: &Tier, now: Moment) -> Vec<(ClusterId, Arc<State>)> {
+        let before = self.all.len();
+        self.all.retain(|id, lane| {
+            let removed = tier.removed.contains_key(id);
+            if removed && lane.machine.settings().declares.is_some() {
+                self.removed.push(id.clone());
+                warn!(cluster = %id, "removed by an operator; take it out of `clusters`, or give a new one an id of its own");
+            }
+            !removed
+        });
+        let mut relisted = self.all.len() != before;
+        let mut changed = Vec::new();
+        for id in tier.clusters.keys() {
+            let Some(state) = tier.mariadb(id) else { continue };
+            let Some(spec) = &state.spec else { continue };
+            let lane = self.all.entry(id.clone()).or_insert_with(|| {
+                info!(cluster = %id, "agreed, though this supervisor's file does not declare it");
+                let declared = Declared {
+                    spec: spec.clone(),
+                    digest: None,
+                    routers: None,
+                };
+                Lane::new(&self.tier, declared, now)
+            });
+            if !Arc::ptr_eq(lane.machine.state(), state) {
+                relisted |= lane.machine.state().spec != state.spec;
+                changed.push((id.clone(), state.clone()));
+            }
+        }
+        if relisted {
+            self.list(tier);
+        }
+        changed
+    }
+
+    /// One cluster's lane.
+    pub(crate) fn get(&self, cluster: &ClusterId) -> Option<&Lane> {
+        self.all.get(cluster)
+    }
+
+    /// One cluster's lane.
+    pub(crate) fn get_mut(&mut self, cluster: &ClusterId) -> Option<&mut Lane> {
+        self.all.get_mut(cluster)
+    }
+
+    /// Notes another supervisor's view if it is of a cluster that is unknown here.
+    pub(crate) fn hear_of(&mut self, view: &VoterView, now: Moment) {
+        if !self.all.contains_key(&view.cluster) {
+            self.undeclared.retain(|_, seen| now.since(seen.at) < SILENT_AFTER);
+            self.undeclared.insert(
+                view.cluster.clone(),
+                Seen {
+                    at: now,
+                    value: view.voter.clone(),
+                },
+            );
+        }
+    }
+
+    /// Clusters that only others have in their files, each with one of them.
+    pub(crate) fn undeclared(&self, now: Moment) -> impl Iterator<Item = (&ClusterId, &SupervisorId)> {
+        let lately = self
+            .undeclared
+            .iter()
+            .filter(move |(_, seen)| now.since(seen.at) < SILENT_AFTER);
+        lately.map(|(cluster, seen)| (cluster, &seen.value))
+    }
+
+    /// Clusters that were removed, and are still in this supervisor's file.
+    pub(crate) fn removed(&self) -> impl Iterator<Item = &ClusterId> {
+        self.removed.iter()
+    }
+
+    /// The clusters.
+    pub(crate) fn ids(&self) -> Vec<ClusterId> {
+        self.all.keys().cloned().collect()
+    }
+
+    /// The machines, in the order of their clusters' ids.
+    pub(crate) fn machines(&mut self) -> impl Iterator<Item = &mut Machine> {
+        self.all.values_mut().map(|lane| &mut lane.machine)
+    }
+
+    /// Replaces the directory. What was agreed is newer than what the lanes have seen.
+    fn list(&self, tier: &Tier) {
+        let listed = self.all.iter().map(|(id, lane)| {
+            let agreed = tier.mariadb(id).and_then(|state| state.spec.as_ref());
+            let declared = &lane.machine.settings().spec;
+            let spec = agreed.unwrap_or(declared);
+            // A node that is about to be added may dial before it is agreed on.
+            let nodes = spec.nodes.keys().chain(declared.nodes.keys());
+            let listed = Listed {
+                name: spec.name.clone(),
+                nodes: nodes.map(ToString::to_string).collect(),
+                doors: spec
+                    .nodes
+                    .iter()
+                    .map(|(id, node)| (id.clone(), node.door.clone()))
+                    .collect(),
+                routers: lane.routers.clone(),
+                routes: lane.routes.subscribe(),
+            };
+            (id.clone(), listed)
+        });
+        self.directory.store(Arc::new(listed.collect()));
+    }
+}
+
+impl Lane {
+    fn new(tier: &TierMachine, Declared { spec, digest, routers }: Declared, now: Moment) -> Self {
+        let group = &tier.authority().settings;
+        let settings = Settings {
+            me: group.me.clone(),
+            spec,
+            declares: digest,
+            supervisors: group.supervisors,
+            nonce: group.nonce,
+            authority: group.authority,
+        };
+        Self {
+            machine: Machine::new(settings, now),
+            routes: watch::channel(None).0,
+            routers,
+        }
+    }
+}

@@ -1,0 +1,274 @@
+//! The supervisor's decision code: events and time in, effects out. No IO, no clock, no randomness.
+//!
+//! ```text
+//!   Applied, Leadership, QuorumAcked (Raft) ┐                        ┌► Propose ──► Raft
+//!   Report, Connected, Disconnected (agents)┤                        ├► Send, Grant ──► agents
+//!   RouterReport (routers)                  ┼─► Machine::handle ─────┼► Routes ──► routers
+//!   VoterView (other supervisors)           │   observe → plan →     ├► View ──► other supervisors
+//!   Request (operators), Tick (the clock)   ┘   audit → effects      └► Answer ──► operators, Alarm ──► everybody
+//! ```
+//!
+//! Every voter observes; only a leader whom a quorum acknowledged lately acts ([`Machine::may_act`]). It keeps nothing
+//! that a successor would need: a new leader forgets what was in flight, plans again and goes on. At most one proposal is in
+//! flight, so every change is planned on a state that holds all changes before it.
+
+mod decide;
+mod declaration;
+mod event;
+mod lease;
+mod observe;
+mod orders;
+mod preview;
+mod propose;
+mod request;
+mod requests;
+mod rhythm;
+mod rivals;
+mod routes;
+mod vantage;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_model::mariadb::{ClusterSpec, Observations, Plan, Policy, Seen, State, VoterView};
+use quorate_model::{Moment, NodeId, RouterId, SupervisorId, UnixMillis};
+use quorate_planner::Violation;
+
+use crate::runner::{self, Authority, Health, Proposals, Voter};
+
+pub use crate::runner::{Denied, ProposalOutcome, RequestId, Standing};
+pub use event::{Effect, Event};
+pub use request::{Asked, Done, RebuildPreview, Request, SwitchoverPreview};
+
+use orders::Sent;
+use propose::Proposed;
+use rhythm::Rhythm;
+use rivals::Rivalry;
+use routes::Published;
+
+/// A leader plans at least this often, at each tick.
+const SHOWN_MAX: Duration = Duration::from_millis(50);
+
+/// What a machine is told at its start.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Settings {
+    /// Who this is.
+    pub me: SupervisorId,
+    /// The cluster as this supervisor's file declares it; a leader makes that the agreed one, once a majority declares the same.
+    pub spec: ClusterSpec,
+    /// Digest of that declaration; none if the file does not have the cluster, and `spec` is what was agreed.
+    pub declares: Option<String>,
+    /// How many supervisors there are.
+    pub supervisors: usize,
+    /// A number that no other start of any supervisor has; makes the keys of commands unique.
+    pub nonce: u64,
+    /// How old a quorum's last acknowledgement may be while a leader still acts. Being leader is not a right to act.
+    pub authority: Duration,
+}
+
+/// One supervisor's decisions.
+#[derive(Debug)]
+pub struct Machine {
+    settings: Settings,
+    state: Arc<State>,
+    seen: Observations,
+    rhythms: BTreeMap<NodeId, Rhythm>,
+    /// When silence-caused epochs began, newest last.
+    suspicions: VecDeque<Moment>,
+    /// When this supervisor last told the others what it sees, and whether all was calm then.
+    viewed: Option<(Moment, bool)>,
+    authority: Authority,
+    /// Leases granted under a longer term than the present one have ended by then.
+    longer_leases_until: Moment,
+    plan: Option<Arc<Plan>>,
+    /// What people are shown, and when it was planned.
+    shown: Option<(Moment, Arc<Plan>)>,
+    violations: Vec<Violation>,
+    proposals: Proposals<Proposed>,
+    waiting: VecDeque<Asked>,
+    sent: BTreeMap<NodeId, Sent>,
+    published: Option<Published>,
+    rivalry: Rivalry,
+    /// Routers that have closed their link since their last report.
+    left: BTreeSet<RouterId>,
+    /// When any router last reported. Each single one is forgotten after a while.
+    router_heard: Option<Moment>,
+    health: Health,
+}
+
+impl Voter for Machine {
+    fn authority(&self) -> &Authority {
+        &self.authority
+    }
+
+    fn health(&self) -> &Health {
+        &self.health
+    }
+
+    fn peers(&self) -> &BTreeMap<SupervisorId, Seen<VoterView>> {
+        &self.seen.voters
+    }
+
+    fn proposed_since(&self) -> Option<Moment> {
+        self.proposals.in_flight().map(|flight| flight.since)
+    }
+}
+
+impl Machine {
+    /// A machine that has seen nothing.
+    #[must_use]
+    pub fn new(settings: Settings, now: Moment) -> Self {
+        let seen = Observations::new(settings.me.clone(), now);
+        let group = runner::Settings {
+            me: settings.me.clone(),
+            supervisors: settings.supervisors,
+            nonce: settings.nonce,
+            authority: settings.authority,
+        };
+        Self {
+            settings,
+            state: Arc::default(),
+            seen,
+            rhythms: BTreeMap::new(),
+            suspicions: VecDeque::new(),
+            viewed: None,
+            proposals: Proposals::new(&group, "", now),
+            authority: Authority::new(group),
+            longer_leases_until: Moment::ZERO,
+            plan: None,
+            shown: None,
+            violations: Vec::new(),
+            waiting: VecDeque::new(),
+            sent: BTreeMap::new(),
+            published: None,
+            rivalry: Rivalry::default(),
+            left: BTreeSet::new(),
+            router_heard: None,
+            health: Health {
+                started: now,
+                ..Health::default()
+            },
+        }
+    }
+
+    /// Takes an event and answers with what is to be done, in this order.
+    pub fn handle(&mut self, now: Moment, event: Event) -> Vec<Effect> {
+        let mut effects = Vec::new();
+        match event {
+            Event::Applied(state) => self.applied(now, state, &mut effects),
+            Event::Leadership { leading, term } => self.leadership(now, leading.then_some(term), &mut effects),
+            Event::QuorumAcked { age } => self.quorum_acked(now, age, &mut effects),
+            Event::AgentConnected { node } => self.agent_connected(now, &node, &mut effects),
+            Event::AgentDisconnected { node, reset } => self.agent_disconnected(now, node, reset, &mut effects),
+            Event::Replaced { peer } => self.rivalry.replaced(now, peer),
+            Event::Report(report) => self.report(now, *report, &mut effects),
+            Event::RouterReport(report) => self.router_report(now, report, &mut effects),
+            Event::RouterLeft(router) => drop(self.left.insert(router)),
+            Event::VoterView(view) => self.voter_view(now, view, &mut effects),
+            Event::Disk(space) => (self.health.disk, self.health.disk_hangs) = (Some(space), false),
+            Event::DiskHangs => self.health.disk_hangs = true,
+            Event::Outdated(why) => self.health.outdated = why,
+            Event::Standing(standing) => self.stand(now, standing, &mut effects),
+            Event::ProposalDone { key, outcome } => self.proposal_done(now, &key, outcome, &mut effects),
+            Event::Request(asked) => self.request(now, asked, &mut effects),
+            Event::Tick { unix } => self.tick(now, unix, &mut effects),
+        }
+        effects
+    }
+
+    /// Whether this supervisor leads and a quorum acknowledged it lately enough for it to act.
+    #[must_use]
+    pub fn may_act(&self, now: Moment) -> bool {
+        self.authority.may_act(now)
+    }
+
+    /// Peers that are there twice, by their full names: see [`Event::Replaced`].
+    #[must_use]
+    pub fn rivals(&self, now: Moment) -> Vec<&str> {
+        self.rivalry.names(now)
+    }
+
+    /// For how long no router has reported; none if none ever has.
+    #[must_use]
+    pub fn routers_silence(&self, now: Moment) -> Option<Duration> {
+        self.router_heard.map(|at| now.since(at))
+    }
+
+    /// Whether a router has ended: see [`Event::RouterLeft`].
+    #[must_use]
+    pub fn has_left(&self, router: &RouterId) -> bool {
+        self.left.contains(router)
+    }
+
+    /// Whether this supervisor leads; see [`Machine::may_act`].
+    #[must_use]
+    pub const fn leads(&self) -> bool {
+        self.authority.term().is_some()
+    }
+
+    /// The Raft term in which this supervisor leads.
+    #[must_use]
+    pub const fn term(&self) -> Option<u64> {
+        self.authority.term()
+    }
+
+    /// What would be planned on what is known here now; for whoever wants to look, follower or leader.
+    ///
+    /// Up to one tick old: any number of dashboards cost at most one plan per tick, and slow no failover.
+    pub fn look(&mut self, now: Moment) -> Arc<Plan> {
+        let shown = self.shown.as_ref();
+        if let Some((_, plan)) = shown.filter(|(at, _)| now.since(*at) < SHOWN_MAX) {
+            return plan.clone();
+        }
+        let plan = Arc::new(quorate_planner::plan(&self.state, &self.seen, now));
+        self.shown = Some((now, plan.clone()));
+        plan
+    }
+
+    /// The agreed state, as far as it is known here.
+    #[must_use]
+    pub const fn state(&self) -> &Arc<State> {
+        &self.state
+    }
+
+    /// What this supervisor has seen.
+    #[must_use]
+    pub const fn observations(&self) -> &Observations {
+        &self.seen
+    }
+
+    /// The last plan; none while this supervisor does not lead.
+    #[must_use]
+    pub fn plan(&self) -> Option<&Plan> {
+        self.plan.as_deref()
+    }
+
+    /// What the audit found in the last plan. While there is anything, nothing is done.
+    #[must_use]
+    pub fn violations(&self) -> &[Violation] {
+        &self.violations
+    }
+
+    /// What was given at the start.
+    #[must_use]
+    pub const fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
+    fn policy(&self) -> &Policy {
+        self.state
+            .spec
+            .as_ref()
+            .map_or(&self.settings.spec.policy, |spec| &spec.policy)
+    }
+
+    fn tick(&mut self, now: Moment, unix: UnixMillis, effects: &mut Vec<Effect>) {
+        self.proposals.tick(now, unix);
+        self.view_if_due(now, effects);
+        self.decide(now, effects);
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,281 @@
+//! What was seen: reports, links, views. Every voter observes, so that a new leader has its own evidence.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_model::mariadb::{
+    Admission, AgentReport, Link, Phase, Progress, RebuildStep, RouterReport, Seen, ServerState, State, VoterView,
+};
+use quorate_model::{Cause, Moment, NodeId, OperationId};
+
+use super::{Effect, Machine, Standing};
+use crate::runner::Voter as _;
+
+/// How often the other voters are told what is seen here: a little less than two ticks, lest a late tick cost a third one.
+const VIEW_EVERY: Duration = Duration::from_millis(90);
+/// The same while every agent is heard: such a view is evidence against nobody.
+const VIEW_EVERY_CALM: Duration = Duration::from_millis(390);
+/// Over how long silence-caused failovers are counted.
+const SUSPICION_WINDOW: Duration = Duration::from_secs(600);
+
+impl Machine {
+    pub(super) fn applied(&mut self, now: Moment, state: Arc<State>, effects: &mut Vec<Effect>) {
+        if state.index < self.state.index {
+            return;
+        }
+        let before = std::mem::replace(&mut self.state, state);
+        if (before.epoch, before.phase) != (self.state.epoch, self.state.phase) {
+            self.seen.phase_changed(before.phase, self.state.phase, now);
+        }
+        if self.state.phase == Phase::Open {
+            self.seen.failures.clear();
+        }
+        self.policy_changed(now, &before);
+        // A first look at an old log is no news.
+        if before.index > 0 {
+            let news = self.state.history.iter().filter(|record| record.epoch > before.epoch);
+            let suspected = news.filter(|record| {
+                matches!(
+                    record.cause,
+                    Cause::PrimarySilent | Cause::ReplicationCut | Cause::DiskStalled
+                )
+            });
+            self.suspicions.extend(suspected.map(|_| now));
+        }
+        self.settle(effects);
+        self.decide(now, effects);
+    }
+
+    pub(super) fn agent_connected(&mut self, now: Moment, node: &NodeId, effects: &mut Vec<Effect>) {
+        self.seen.links.insert(
+            node.clone(),
+            Link {
+                connected: true,
+                since: now,
+                reset: false,
+            },
+        );
+        self.send_again(node);
+        self.decide(now, effects);
+    }
+
+    pub(super) fn agent_disconnected(&mut self, now: Moment, node: NodeId, reset: bool, effects: &mut Vec<Effect>) {
+        if let Some(rhythm) = self.rhythms.get_mut(&node) {
+            rhythm.interrupt();
+        }
+        self.seen.links.insert(
+            node,
+            Link {
+                connected: false,
+                since: now,
+                reset,
+            },
+        );
+        // At once: the leader may be waiting for a second voter's word.
+        self.view(now, effects);
+        self.decide(now, effects);
+    }
+
+    pub(super) fn report(&mut self, now: Moment, report: AgentReport, effects: &mut Vec<Effect>) {
+        let node = report.node.clone();
+        if !self.is_declared(&node) {
+            return;
+        }
+        let policy = self
+            .state
+            .spec
+            .as_ref()
+            .map_or(&self.settings.spec.policy, |spec| &spec.policy);
+        let rhythm = self.rhythms.entry(node.clone()).or_default();
+        rhythm.beat(now, policy);
+        self.seen.thresholds.insert(node.clone(), rhythm.threshold(policy));
+        let link = self.seen.links.get(&node);
+        if link.is_none_or(|link| !link.connected) {
+            self.seen.links.insert(
+                node.clone(),
+                Link {
+                    connected: true,
+                    since: now,
+                    reset: false,
+                },
+            );
+        }
+        let seq = report.seq;
+        let news = is_news(self.seen.report(&node), &report);
+        if self.state.phase == Phase::Elected
+            && self.state.primary.as_ref() == Some(&node)
+            && let Progress::Stuck { epoch, why } = &report.progress
+            && *epoch == self.state.epoch
+        {
+            self.seen.failed(&report, *epoch, why);
+        }
+        self.seen.hear(now, report);
+        // While the epoch is open, positions move with every report and decide nothing until the next tick.
+        if news || self.state.phase != Phase::Open {
+            self.decide(now, effects);
+        }
+        self.grant(now, &node, seq, effects);
+    }
+
+    pub(super) fn router_report(&mut self, now: Moment, report: RouterReport, effects: &mut Vec<Effect>) {
+        let router = report.router.clone();
+        self.left.remove(&router);
+        self.router_heard = Some(now);
+        let confirmed = report.confirmed;
+        // A router that doors do not admit yet waits for that, and an epoch that is about to open waits for those that have a name. Everything
+        // else can wait for the next tick: ten thousand routers confirm at the same moment.
+        let matters = match &self.state.routers {
+            Admission::Named(names) => self.state.phase != Phase::Open || !names.contains(&router),
+            Admission::Any => false,
+        };
+        let before = self.seen.hear_router(now, report);
+        if matters && before.is_none_or(|before| before.value.confirmed != confirmed) {
+            self.decide(now, effects);
+        }
+    }
+
+    pub(super) fn voter_view(&mut self, now: Moment, mut view: VoterView, effects: &mut Vec<Effect>) {
+        if view.voter == self.settings.me {
+            return;
+        }
+        let voter = view.voter.clone();
+        // One that has just started has not measured it yet.
+        view.disk = view.disk.or_else(|| self.seen.voters.get(&voter)?.value.disk);
+        let disconnected = view.disconnected.clone();
+        let before = self.seen.voters.insert(voter, Seen { at: now, value: view });
+        if before.map_or(!disconnected.is_empty(), |before| {
+            before.value.disconnected != disconnected
+        }) {
+            self.decide(now, effects);
+        }
+    }
+
+    /// Routers come and go for as long as the cluster lives.
+    fn forget_routers(&mut self, now: Moment) {
+        let patience = self.policy().router_patience;
+        self.seen.routers.retain(|_, seen| now.since(seen.at) <= patience);
+        self.left.retain(|router| self.seen.routers.contains_key(router));
+    }
+
+    pub(super) fn view_if_due(&mut self, now: Moment, effects: &mut Vec<Effect>) {
+        let every = |was_calm| {
+            if was_calm && self.is_calm(now) {
+                VIEW_EVERY_CALM
+            } else {
+                VIEW_EVERY
+            }
+        };
+        if self
+            .viewed
+            .is_none_or(|(at, was_calm)| now.since(at) >= every(was_calm))
+        {
+            self.forget_routers(now);
+            self.view(now, effects);
+        }
+    }
+
+    /// A change is told at once: the others show this supervisor by its last view.
+    pub(super) fn stand(&mut self, now: Moment, standing: Standing, effects: &mut Vec<Effect>) {
+        if self.health.standing != standing {
+            self.health.standing = standing;
+            self.view(now, effects);
+        }
+    }
+
+    /// Whether no agent is even half-way to being suspected.
+    fn is_calm(&self, now: Moment) -> bool {
+        let heard = |seen: &Seen<AgentReport>| now.since(seen.at) < self.policy().silence_floor / 2;
+        self.seen.agents.values().all(heard)
+            && self.seen.links.values().all(|link| link.connected)
+            && self.unheard(now).is_empty()
+    }
+
+    /// Declared nodes that were never heard of here, and for how long they could have been.
+    fn unheard(&self, now: Moment) -> BTreeMap<NodeId, Duration> {
+        let spec = self.state.spec.as_ref().unwrap_or(&self.settings.spec);
+        let nodes = spec.nodes.keys().filter(|node| !self.seen.agents.contains_key(*node));
+        nodes
+            .map(|node| {
+                let linked = self.seen.links.get(node).filter(|link| link.connected);
+                let since = linked.map_or(self.health.started, |link| link.since.max(self.health.started));
+                (node.clone(), now.since(since))
+            })
+            .collect()
+    }
+
+    fn view(&mut self, now: Moment, effects: &mut Vec<Effect>) {
+        self.viewed = Some((now, self.is_calm(now)));
+        let unheard = self.unheard(now);
+        let links = self.seen.links.iter();
+        effects.push(Effect::View(VoterView {
+            cluster: self.settings.spec.cluster.clone(),
+            silence: self
+                .seen
+                .agents
+                .iter()
+                .map(|(node, seen)| (node.clone(), now.since(seen.at)))
+                .collect(),
+            disconnected: links
+                .filter(|(_, link)| !link.connected)
+                .map(|(node, _)| node.clone())
+                .collect(),
+            unheard,
+            routers: Some(self.routers_heard(now, RouterReport::AGE_MAX)),
+            declares: self.settings.declares.clone(),
+            ..self.own_view(now)
+        }));
+    }
+
+    /// Counts the suspicions of the last ten minutes.
+    pub(super) fn age_suspicions(&mut self, now: Moment) {
+        while self
+            .suspicions
+            .front()
+            .is_some_and(|&began| now.since(began) > SUSPICION_WINDOW)
+        {
+            self.suspicions.pop_front();
+        }
+        self.seen.recent_suspicions = u32::try_from(self.suspicions.len()).unwrap_or(u32::MAX);
+    }
+
+    fn is_declared(&self, node: &NodeId) -> bool {
+        self.settings.spec.nodes.contains_key(node)
+            || self
+                .state
+                .spec
+                .as_ref()
+                .is_some_and(|spec| spec.nodes.contains_key(node))
+    }
+}
+
+/// Whether a report says something that may change a decision at once. Positions and ages alone do not.
+fn is_news(before: Option<&AgentReport>, after: &AgentReport) -> bool {
+    before.is_none_or(|before| {
+        before.progress != after.progress
+            || server_kind(&before.server) != server_kind(&after.server)
+            || before.boot_nonce != after.boot_nonce
+            || before.incarnation != after.incarnation
+            || (before.promised, before.fenced, before.door) != (after.promised, after.fenced, after.door)
+            || before.ackable != after.ackable
+            || before.admitted != after.admitted
+            || (before.vouch, before.pristine, before.wants_handover)
+                != (after.vouch, after.pristine, after.wants_handover)
+            || before.source_silence.is_some() != after.source_silence.is_some()
+            || before.final_binlog != after.final_binlog
+            || rebuild(before) != rebuild(after)
+    })
+}
+
+fn rebuild(report: &AgentReport) -> Option<(&OperationId, &NodeId, RebuildStep)> {
+    let rebuild = report.rebuild.as_ref()?;
+    Some((&rebuild.operation, &rebuild.source, rebuild.step))
+}
+
+const fn server_kind(server: &ServerState) -> u8 {
+    match server {
+        ServerState::Down { .. } => 0,
+        ServerState::Starting => 1,
+        ServerState::Running { .. } => 2,
+    }
+}

@@ -1,0 +1,179 @@
+//! What a request would do now, or why it cannot: the dry run, and the check before it is proposed.
+
+use std::time::Duration;
+
+use quorate_model::mariadb::{Phase, Rebuild, RouterReport, ServerState};
+use quorate_model::{Epoch, Moment, NodeId};
+use quorate_planner::{Refused, loss_precheck, rebuild_precheck, switchover_precheck};
+
+use super::{Denied, Machine, RebuildPreview, SwitchoverPreview};
+
+/// An agent that was not heard of for this long does not run: they speak several times a second.
+const LEFT_AFTER: Duration = Duration::from_secs(5);
+
+impl Machine {
+    /// What a switchover would do now, or why it cannot.
+    pub(super) fn preview(
+        &self,
+        now: Moment,
+        to: Option<&NodeId>,
+        epoch: Option<Epoch>,
+    ) -> Result<SwitchoverPreview, Denied> {
+        if epoch.is_some_and(|epoch| epoch != self.state.epoch) {
+            return Err(Denied::StaleEpoch {
+                current: self.state.epoch,
+            });
+        }
+        self.must_not_be_paused()?;
+        to.map_or(Ok(()), |node| self.must_be_declared(node))?;
+        let (Phase::Open, Some(from)) = (self.state.phase, &self.state.primary) else {
+            return Err(Denied::NotOpen {
+                phase: self.state.phase,
+            });
+        };
+        let to = switchover_precheck(&self.state, &self.seen, now, to).map_err(unfit)?;
+        Ok(SwitchoverPreview {
+            epoch: self.state.epoch,
+            from: from.clone(),
+            backlog: self.backlog(&to),
+            to,
+            freeze_limit: self.policy().freeze_limit,
+        })
+    }
+
+    /// What a rebuild would do now, or why it cannot.
+    pub(super) fn preview_rebuild(
+        &self,
+        now: Moment,
+        node: &NodeId,
+        from: Option<&NodeId>,
+        unprotected: bool,
+    ) -> Result<RebuildPreview, Denied> {
+        self.must_not_be_paused()?;
+        self.must_be_declared(node)?;
+        from.map_or(Ok(()), |from| self.must_be_declared(from))?;
+        if self.state.phase != Phase::Open && !unprotected {
+            return Err(Denied::NotOpen {
+                phase: self.state.phase,
+            });
+        }
+        let from = rebuild_precheck(&self.state, &self.seen, now, node, from, unprotected).map_err(unfit)?;
+        Ok(RebuildPreview {
+            epoch: self.state.epoch,
+            node: node.clone(),
+            bytes: self.data_bytes(&from),
+            from,
+            lost: None,
+        })
+    }
+
+    /// What giving up a node would mean now, or why that cannot be.
+    pub(super) fn preview_loss(&self, now: Moment, node: &NodeId) -> Result<RebuildPreview, Denied> {
+        self.must_not_be_paused()?;
+        self.must_be_declared(node)?;
+        let loss = loss_precheck(&self.state, &self.seen, now, node).map_err(unfit)?;
+        Ok(RebuildPreview {
+            epoch: self.state.epoch,
+            node: node.clone(),
+            bytes: self.data_bytes(&loss.leader),
+            from: loss.leader,
+            lost: Some(loss.known),
+        })
+    }
+
+    /// Size of a node's data directory, once it was measured.
+    /// The steps that begin or end a node's maintenance.
+    pub(super) fn preview_maintenance(&self, now: Moment, node: &NodeId, on: bool) -> Result<Vec<String>, Denied> {
+        self.must_be_declared(node)?;
+        if !self.state.supports_maintenance() {
+            return Err(Denied::NotReplicated);
+        }
+        quorate_planner::maintenance_precheck(&self.state, &self.seen, now, node, on).map_err(unfit)
+    }
+
+    fn data_bytes(&self, node: &NodeId) -> Option<u64> {
+        let bytes = self.seen.report(node).map(|report| report.data_bytes);
+        bytes.filter(|bytes| *bytes > 0)
+    }
+
+    /// Nobody may still serve or replicate under the cluster's last epoch: no supervisor would answer for it any more.
+    pub(super) fn must_be_left(&self, now: Moment) -> Result<(), Denied> {
+        let nodes = self.seen.agents.keys();
+        let heard = |node: &&NodeId| self.seen.silence(node, now).is_some_and(|silence| silence < LEFT_AFTER);
+        let there: Vec<&str> = nodes.filter(heard).map(NodeId::as_str).collect();
+        if there.is_empty() {
+            return Ok(());
+        }
+        Err(Denied::Unfit {
+            why: format!("agents of this cluster still run: {}", there.join(", ")),
+            hint: "stop them first; their data stays where it is".to_owned(),
+        })
+    }
+
+    /// Agents that are only cut off from the supervisors are silent too, and their clients go on.
+    pub(super) fn must_be_unused(&self, now: Moment) -> Result<(), Denied> {
+        let mut routers = self.seen.routers.iter();
+        let used = routers.find(|(_, seen)| now.since(seen.at) <= RouterReport::AGE_MAX && seen.value.connections > 0);
+        used.map_or(Ok(()), |(router, _)| {
+            Err(Denied::Unfit {
+                why: format!("router {router} still has clients of this cluster"),
+                hint: "stop the applications or their routers first".to_owned(),
+            })
+        })
+    }
+
+    /// Whether a rebuild differs from the one that is agreed already: in its source, and in what an operator consents to.
+    pub(super) fn must_be_new(&self, node: &NodeId, asked: (Option<&NodeId>, bool, bool)) -> Result<(), Denied> {
+        let known = self.state.rebuilds.get(node);
+        let same = |known: &Rebuild| (known.source.as_ref(), known.unprotected, known.accept_loss) == asked;
+        if !known.is_some_and(same) {
+            return Ok(());
+        }
+        Err(Denied::Unfit {
+            why: format!("the rebuild of {node} has been agreed already"),
+            hint: "`quorate status` shows the progress, and `quorate explain` what it waits for".to_owned(),
+        })
+    }
+
+    pub(super) fn must_be_rebuilding(&self, node: &NodeId) -> Result<(), Denied> {
+        self.must_be_declared(node)?;
+        if self.state.rebuilds.contains_key(node) {
+            return Ok(());
+        }
+        Err(Denied::Unfit {
+            why: format!("{node} is not being rebuilt"),
+            hint: "`quorate status` shows what is in progress".to_owned(),
+        })
+    }
+
+    fn must_not_be_paused(&self) -> Result<(), Denied> {
+        self.state.paused.as_ref().map_or(Ok(()), |pause| {
+            Err(Denied::Paused {
+                by: pause.by.clone(),
+                why: pause.why.clone(),
+            })
+        })
+    }
+
+    pub(super) fn must_be_declared(&self, node: &NodeId) -> Result<(), Denied> {
+        let spec = self.state.spec.as_ref();
+        if spec.is_some_and(|spec| spec.nodes.contains_key(node)) {
+            return Ok(());
+        }
+        Err(Denied::UnknownNode { node: node.clone() })
+    }
+
+    fn backlog(&self, node: &NodeId) -> u64 {
+        match self.seen.report(node).map(|report| &report.server) {
+            Some(ServerState::Running { facts, .. }) => facts.applied.missing(&facts.received),
+            _ => 0,
+        }
+    }
+}
+
+fn unfit(refused: Refused) -> Denied {
+    Denied::Unfit {
+        why: refused.why,
+        hint: refused.hint,
+    }
+}

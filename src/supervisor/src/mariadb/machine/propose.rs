@@ -1,0 +1,158 @@
+//! Which change is proposed next, and who is told of its outcome.
+
+use quorate_model::mariadb::{PLANNER, Plan};
+use quorate_model::{Change, Moment, OperationId, UnixMillis};
+
+use super::{Asked, Denied, Done, Effect, Machine, ProposalOutcome};
+use crate::runner::{Completion, Draft};
+
+/// How far back in the journal a proposal's own entry is looked for.
+const JOURNAL_LOOK: usize = 16;
+
+/// The proposal under way.
+#[derive(Debug)]
+pub(super) struct Proposed {
+    change: Change,
+    asked: Option<Asked>,
+}
+
+impl Proposed {
+    fn answer(self, answer: Result<Done, Denied>) -> Option<Effect> {
+        self.asked.map(|asked| Effect::Answer {
+            request: asked.id,
+            answer,
+        })
+    }
+}
+
+impl Machine {
+    /// Proposes the first of the planner's changes, unless an operator's request or another proposal comes first.
+    pub(super) fn propose_next(&mut self, now: Moment, plan: &Plan, effects: &mut Vec<Effect>) {
+        let changes = &plan.changes;
+        if !self.proposals.is_ready(now) {
+            return;
+        }
+        if self.is_declaration_due() {
+            let spec = self.settings.spec.clone();
+            self.propose(now, PLANNER, Change::PolicyChanged { spec }, None, effects);
+            return;
+        }
+        // Failover outranks everything that an operator may have asked for meanwhile.
+        let urgent = changes.first().filter(|change| {
+            matches!(
+                change,
+                Change::Begin { .. } | Change::Elect { .. } | Change::Open { .. }
+            )
+        });
+        if urgent.is_none() && (self.propose_waiting(now, effects) || self.end_pause(now, effects)) {
+            return;
+        }
+        if let Some(change) = changes.first().filter(|change| self.is_due(change)) {
+            self.propose(now, PLANNER, change.clone(), None, effects);
+        } else if let Some(change) = self.readmission(&plan.orders) {
+            self.propose(now, PLANNER, change, None, effects);
+        }
+    }
+
+    /// The end that was agreed for the pause has come: in the name of who gave it.
+    fn end_pause(&mut self, now: Moment, effects: &mut Vec<Effect>) -> bool {
+        let over = |until: UnixMillis| self.proposals.unix(now) >= until;
+        let Some(by) = self.state.paused.as_ref().and_then(|pause| {
+            let until = pause.until?;
+            over(until).then(|| pause.by.clone())
+        }) else {
+            return false;
+        };
+        let why = "the requested duration has passed".to_owned();
+        self.propose(now, &by, Change::Resumed { why }, None, effects);
+        true
+    }
+
+    /// Nobody leaves the ack set while an order that lets it in may still be on its way.
+    fn is_due(&self, change: &Change) -> bool {
+        match change {
+            Change::AckSetChanged { ack_set, .. } => {
+                let shrinks = self.state.ack_set.keys().any(|node| !ack_set.contains_key(node));
+                !shrinks || self.cut_is_taken(ack_set)
+            }
+            _ => true,
+        }
+    }
+
+    pub(super) fn propose(
+        &mut self,
+        now: Moment,
+        by: &str,
+        change: Change,
+        asked: Option<Asked>,
+        effects: &mut Vec<Effect>,
+    ) {
+        let draft = Draft {
+            key: None,
+            cluster: self.settings.spec.cluster.clone(),
+            by: by.to_owned(),
+            change: change.clone(),
+        };
+        effects.push(Effect::Propose(self.proposals.start(
+            now,
+            draft,
+            Proposed { change, asked },
+        )));
+    }
+
+    pub(super) fn proposal_done(
+        &mut self,
+        now: Moment,
+        key: &OperationId,
+        outcome: ProposalOutcome,
+        effects: &mut Vec<Effect>,
+    ) {
+        match self.proposals.complete(now, key, outcome) {
+            Completion::Pending => return,
+            Completion::Committed => self.settle(effects),
+            Completion::Failed(proposed, denied) => effects.extend(proposed.answer(Err(denied))),
+        }
+        self.decide(now, effects);
+    }
+
+    /// Ends the proposal once the agreed state holds it.
+    pub(super) fn settle(&mut self, effects: &mut Vec<Effect>) {
+        // A removed cluster has no state that could hold it.
+        let removed = self.is_proposing(|change| matches!(change, Change::Removed { .. }));
+        let applied = if removed { u64::MAX } else { self.state.index };
+        let mut journal = self.state.journal.iter().rev().take(JOURNAL_LOOK);
+        let find = |key: &OperationId| journal.find(|entry| entry.key == *key).map(|entry| entry.index);
+        if let Some((index, flight)) = self.proposals.settle(applied, find) {
+            let done = Done::Committed {
+                operation: flight.key,
+                epoch: self.state.epoch,
+                index,
+            };
+            effects.extend(flight.data.answer(Ok(done)));
+        }
+    }
+
+    /// The term is over: what was in flight is settled by the log, not by memory.
+    pub(super) fn forget_proposals(&mut self, effects: &mut Vec<Effect>) {
+        effects.extend(
+            self.proposals
+                .reset()
+                .and_then(|proposed| proposed.answer(Err(Denied::LeadershipLost))),
+        );
+        let waiting = self.waiting.drain(..);
+        effects.extend(waiting.map(|asked| Effect::Answer {
+            request: asked.id,
+            answer: Err(Denied::NotLeader),
+        }));
+    }
+
+    /// Whether such a change is under way.
+    pub(super) fn is_proposing(&self, which: impl Fn(&Change) -> bool) -> bool {
+        self.proposing().is_some_and(which)
+    }
+
+    /// The change under way.
+    pub(super) fn proposing(&self) -> Option<&Change> {
+        self.proposals.in_flight().map(|flight| &flight.data.change)
+    }
+}

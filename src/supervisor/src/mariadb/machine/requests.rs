@@ -1,0 +1,170 @@
+//! What operators ask for.
+
+use quorate_model::mariadb::Evidence;
+use quorate_model::{Cause, Change, Epoch, Moment, NodeId};
+
+use super::{Asked, Denied, Done, Effect, Machine, Request};
+use crate::runner::deadline;
+
+/// Requests that may wait for the proposal before them.
+const WAITING_MAX: usize = 16;
+
+impl Machine {
+    pub(super) fn request(&mut self, now: Moment, asked: Asked, effects: &mut Vec<Effect>) {
+        let busy = (self.waiting.len() >= WAITING_MAX).then_some(Denied::Busy);
+        if let Some(denied) = self.authority.check(now).err().or(busy) {
+            effects.push(Effect::Answer {
+                request: asked.id,
+                answer: Err(denied),
+            });
+            return;
+        }
+        let preview = match &asked.request {
+            Request::Switchover {
+                to,
+                epoch,
+                dry_run: true,
+                ..
+            } => Some(self.preview(now, to.as_ref(), *epoch).map(Done::Preview)),
+            Request::Rebuild {
+                node,
+                from,
+                unprotected,
+                accept_loss,
+                dry_run: true,
+                ..
+            } => Some(
+                if *accept_loss {
+                    self.preview_loss(now, node)
+                } else {
+                    self.preview_rebuild(now, node, from.as_ref(), *unprotected)
+                }
+                .map(Done::RebuildPreview),
+            ),
+            Request::Maintenance {
+                node,
+                on,
+                dry_run: true,
+                ..
+            } => Some(self.preview_maintenance(now, node, *on).map(Done::Plan)),
+            _ => None,
+        };
+        if let Some(answer) = preview {
+            effects.push(Effect::Answer {
+                request: asked.id,
+                answer,
+            });
+            return;
+        }
+        self.waiting.push_back(asked);
+        self.decide(now, effects);
+        // A defective plan stops the planner, not the operator who wants to pause it.
+        if !self.violations.is_empty() && self.proposing().is_none() {
+            self.propose_waiting(now, effects);
+        }
+    }
+
+    /// Proposes what was asked for first and is possible now; answers what is not. Says whether something was proposed.
+    pub(super) fn propose_waiting(&mut self, now: Moment, effects: &mut Vec<Effect>) -> bool {
+        while let Some(asked) = self.waiting.pop_front() {
+            match self.change_for(now, &asked) {
+                Ok(change) => {
+                    let by = asked.by.clone();
+                    self.propose(now, &by, change, Some(asked), effects);
+                    return true;
+                }
+                Err(denied) => effects.push(Effect::Answer {
+                    request: asked.id,
+                    answer: Err(denied),
+                }),
+            }
+        }
+        false
+    }
+
+    /// The change that a request would commit now.
+    ///
+    /// # Errors
+    /// The request is not possible now.
+    pub fn change_for(&self, now: Moment, asked: &Asked) -> Result<Change, Denied> {
+        Ok(match &asked.request {
+            Request::Pause { why, lasts } => Change::Paused {
+                why: why.clone(),
+                until: lasts.map(|lasts| deadline(self.proposals.unix(now), lasts)),
+            },
+            Request::Resume { why } => Change::Resumed { why: why.clone() },
+            Request::Maintenance { node, on, why, .. } => {
+                self.preview_maintenance(now, node, *on)?;
+                Change::Maintenance {
+                    node: node.clone(),
+                    on: *on,
+                    why: why.clone(),
+                }
+            }
+            Request::Remove { why } => {
+                self.must_be_left(now)?;
+                self.must_be_unused(now)?;
+                Change::Removed { why: why.clone() }
+            }
+            Request::Note { what, why } => Change::Noted {
+                what: what.clone(),
+                why: why.clone(),
+            },
+            Request::Rebuild {
+                node,
+                from,
+                unprotected,
+                accept_loss,
+                why,
+                ..
+            } => {
+                if *accept_loss {
+                    self.preview_loss(now, node)?;
+                } else {
+                    self.preview_rebuild(now, node, from.as_ref(), *unprotected)?;
+                }
+                let asked = (from.as_ref(), *unprotected || *accept_loss, *accept_loss);
+                self.must_be_new(node, asked)?;
+                let unknown = || Denied::UnknownNode { node: node.clone() };
+                Change::RebuildBegan {
+                    node: node.clone(),
+                    incarnation: self.state.nodes.get(node).ok_or_else(unknown)?.incarnation.clone(),
+                    source: from.clone(),
+                    // Whoever is left may be alone.
+                    unprotected: *unprotected || *accept_loss,
+                    accept_loss: *accept_loss,
+                    why: why.clone(),
+                }
+            }
+            Request::CancelRebuild { node, why } => {
+                self.must_be_rebuilding(node)?;
+                Change::RebuildCancelled {
+                    node: node.clone(),
+                    why: why.clone(),
+                }
+            }
+            Request::Switchover { to, why, epoch, .. } => Change::Begin {
+                epoch: self.state.epoch.next(),
+                cause: Cause::Switchover {
+                    target: to.clone(),
+                    why: why.clone(),
+                },
+                evidence: vec![Evidence::new(
+                    &asked.by,
+                    self.switchover_fact(now, to.as_ref(), *epoch)?,
+                )],
+            },
+        })
+    }
+
+    fn switchover_fact(&self, now: Moment, to: Option<&NodeId>, epoch: Option<Epoch>) -> Result<String, Denied> {
+        if !self.violations.is_empty() {
+            return Err(Denied::Defect);
+        }
+        let preview = self.preview(now, to, epoch)?;
+        Ok(format!(
+            "switchover from {} requested; {} is eligible to take over",
+            preview.from, preview.to
+        ))
+    }
+}

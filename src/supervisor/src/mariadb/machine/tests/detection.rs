@@ -1,0 +1,252 @@
+//! When a primary is given up.
+
+use std::time::Duration;
+
+use quorate_model::{Cause, Change, Command};
+
+use super::rig::{Rig, proposed};
+use crate::mariadb::machine::{Effect, Event};
+
+fn begun<'a>(commands: &[&'a Command]) -> Option<&'a Cause> {
+    commands.iter().find_map(|command| match &command.change {
+        Change::Begin { cause, .. } => Some(cause),
+        _ => None,
+    })
+}
+
+#[test]
+fn a_healthy_cluster_is_left_alone() {
+    let mut rig = Rig::leading();
+    assert!(proposed(&rig.run(Duration::from_secs(5), &["m1", "m2", "m3"])).is_empty());
+}
+
+#[test]
+fn a_reported_death_begins_an_epoch_within_the_same_call() {
+    let mut rig = Rig::leading();
+    let dead = rig.dead("m1");
+    let effects = rig.report(dead);
+    assert_eq!(begun(&proposed(&effects)), Some(&Cause::PrimaryDown));
+}
+
+#[test]
+fn silence_here_alone_is_no_death() {
+    let mut rig = Rig::leading();
+    let cut = |since: Duration, report: &mut quorate_model::mariadb::AgentReport| report.source_silence = Some(since);
+    for _ in 0..50 {
+        assert!(proposed(&rig.run_with(Duration::from_millis(100), &["m2", "m3"], cut)).is_empty());
+        // The others hear it.
+        rig.view("s2", Duration::from_millis(50));
+        rig.view("s3", Duration::from_millis(50));
+    }
+}
+
+#[test]
+fn silence_is_a_death_with_a_second_voter_and_the_replicas() {
+    let mut rig = Rig::leading();
+    let mut silent = Duration::ZERO;
+    let mut cause = None;
+    while cause.is_none() && silent < Duration::from_secs(5) {
+        silent += Duration::from_millis(100);
+        let gone = silent;
+        let mut effects = rig.run_with(Duration::from_millis(100), &["m2", "m3"], |_, report| {
+            report.source_silence = Some(gone);
+        });
+        effects.extend(rig.view("s2", silent));
+        cause = begun(&proposed(&effects)).cloned();
+    }
+    assert_eq!(cause, Some(Cause::PrimarySilent));
+    assert!(silent <= Duration::from_millis(900), "{silent:?}");
+}
+
+#[test]
+fn while_replicas_are_fed_the_primary_lives() {
+    let mut rig = Rig::leading();
+    for step in 1..50 {
+        assert!(proposed(&rig.run(Duration::from_millis(100), &["m2", "m3"])).is_empty());
+        rig.view("s2", Duration::from_millis(100 * step));
+    }
+}
+
+#[test]
+fn an_unsteady_agent_is_given_more_time() {
+    let mut rig = Rig::leading();
+    let floor = rig.machine.observations().thresholds[&"m1".into()];
+    for _ in 0..20 {
+        rig.run(Duration::from_millis(800), &["m2", "m3"]);
+        rig.run(Duration::from_millis(100), &["m1", "m2", "m3"]);
+    }
+    assert!(rig.machine.observations().thresholds[&"m1".into()] > floor);
+}
+
+#[test]
+fn a_follower_tells_what_it_sees_and_at_once_when_a_link_breaks() {
+    let mut rig = Rig::following();
+    let views = |effects: &[Effect]| {
+        effects
+            .iter()
+            .filter(|effect| matches!(effect, Effect::View(_)))
+            .count()
+    };
+    assert_eq!(views(&rig.run(Duration::from_secs(2), &["m1", "m2", "m3"])), 5);
+    // Before a silence could count.
+    rig.run(Duration::from_millis(300), &["m1"]);
+    assert_eq!(views(&rig.run(Duration::from_secs(1), &["m1"])), 10);
+    let effects = rig.feed(Event::AgentDisconnected {
+        node: "m1".into(),
+        reset: true,
+    });
+    match effects.as_slice() {
+        [Effect::View(view)] => assert_eq!(view.disconnected, ["m1".into()]),
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn a_restarted_follower_says_whom_it_could_have_heard_of_and_did_not() {
+    let mut rig = Rig::restarted();
+    let effects = rig.run(Duration::from_secs(3), &["m2", "m3"]);
+    let last = effects.iter().rev().find_map(|effect| match effect {
+        Effect::View(view) => Some(view),
+        _ => None,
+    });
+    let view = last.unwrap();
+    assert!(!view.silence.contains_key(&"m1".into()));
+    assert!(view.unheard[&"m1".into()] >= Duration::from_millis(2_800), "{view:?}");
+    assert_eq!(view.unheard.len(), 1, "{view:?}");
+}
+
+#[test]
+fn a_stranger_is_not_heard() {
+    let mut rig = Rig::leading();
+    let mut stranger = rig.healthy("m1");
+    stranger.node = "m9".into();
+    rig.report(stranger);
+    assert!(rig.machine.observations().report(&"m9".into()).is_none());
+}
+
+#[test]
+fn suspicions_are_counted_and_forgotten() {
+    let mut rig = Rig::leading();
+    let change = Change::Begin {
+        epoch: quorate_model::Epoch(2),
+        cause: Cause::PrimarySilent,
+        evidence: Vec::new(),
+    };
+    let command = Command {
+        cluster: "lab".into(),
+        key: "x".into(),
+        at: quorate_model::UnixMillis(1),
+        by: "planner".to_owned(),
+        change,
+    };
+    rig.commit(&command);
+    rig.run(Duration::from_millis(100), &[]);
+    assert_eq!(rig.machine.observations().recent_suspicions, 1);
+    rig.wait(Duration::from_secs(601));
+    rig.run(Duration::from_millis(100), &[]);
+    assert_eq!(rig.machine.observations().recent_suspicions, 0);
+}
+
+#[test]
+fn a_supervisor_that_misses_a_living_agent_is_named() {
+    let mut rig = Rig::leading();
+    rig.run(Duration::from_secs(6), &["m1", "m2", "m3"]);
+    rig.view("s2", Duration::from_secs(6));
+    assert_eq!(rig.machine.cuts(rig.now), [(&"s2".into(), &"m1".into())]);
+    rig.wait(Duration::from_secs(6));
+    rig.view("s2", Duration::from_secs(12));
+    assert!(
+        rig.machine.cuts(rig.now).iter().all(|(_, node)| node.as_str() != "m1"),
+        "nobody hears it"
+    );
+}
+
+/// `status` was content again after a minute.
+#[test]
+fn the_silence_of_the_last_router_is_remembered() {
+    let mut rig = Rig::following();
+    rig.feed(Event::RouterReport(quorate_model::mariadb::RouterReport {
+        router: "r1".into(),
+        confirmed: rig.state.epoch,
+        index: 0,
+        connections: 0,
+        held: 0,
+        unreachable: [].into(),
+        disk_fault: None,
+        login_fault: None,
+        alternatives: None,
+    }));
+    rig.wait(Duration::from_secs(600));
+    rig.run(Duration::from_secs(1), &["m1", "m2", "m3"]);
+    assert!(rig.machine.seen.routers.is_empty());
+    assert!(rig.machine.routers_silence(rig.now) > Some(Duration::from_secs(600)));
+}
+
+/// It went on serving other routers, and nothing told that this one's applications could not write.
+#[test]
+fn the_door_of_a_silent_primary_counts_while_it_feeds_a_replica() {
+    for (source_silence, told) in [(Some(Duration::ZERO), 1), (None, 0)] {
+        let mut rig = Rig::following();
+        rig.run_with(Duration::from_secs(10), &["m2", "m3"], |_, report| {
+            report.source_silence = source_silence;
+        });
+        rig.feed(Event::RouterReport(quorate_model::mariadb::RouterReport {
+            router: "r1".into(),
+            confirmed: rig.state.epoch,
+            index: 0,
+            connections: 0,
+            held: 0,
+            unreachable: [("m1".into(), "timed out".to_owned())].into(),
+            disk_fault: None,
+            login_fault: None,
+            alternatives: None,
+        }));
+        assert_eq!(rig.machine.unreachable_doors(rig.now).len(), told);
+    }
+}
+
+#[test]
+fn routers_with_a_full_disk_are_named_for_as_long_as_they_say_so() {
+    let mut rig = Rig::following();
+    for (router, fault) in [("r1", None), ("r2", Some("full")), ("r3", Some("full"))] {
+        rig.feed(Event::RouterReport(quorate_model::mariadb::RouterReport {
+            router: router.into(),
+            confirmed: rig.state.epoch,
+            index: 0,
+            connections: 0,
+            held: 0,
+            unreachable: [].into(),
+            disk_fault: fault.map(str::to_owned),
+            login_fault: None,
+            alternatives: None,
+        }));
+    }
+    let said = rig.machine.router_disks(rig.now).unwrap();
+    assert_eq!(said, "router r2 and 1 more cannot write the state file: full");
+    rig.wait(Duration::from_secs(6));
+    assert_eq!(rig.machine.router_disks(rig.now), None);
+}
+
+#[test]
+fn the_routers_of_a_supervisor_that_is_gone_do_not_count() {
+    let (mut rig, s2) = (Rig::leading(), "s2".into());
+    rig.view("s2", Duration::ZERO);
+    rig.machine.seen.voters.get_mut(&s2).unwrap().value.routers = Some(100);
+    assert!(rig.machine.compare_routers(&s2, rig.now).is_lt());
+    rig.wait(Duration::from_secs(2));
+    assert!(rig.machine.compare_routers(&s2, rig.now).is_eq());
+}
+
+/// Its metrics called every node unhealthy, while the leader heard them all.
+#[test]
+fn a_follower_knows_that_only_it_misses_an_agent() {
+    let mut rig = Rig::following();
+    let is_cut = |rig: &Rig| rig.machine.is_cut_from(&"m1".into(), rig.now);
+    rig.run(Duration::from_secs(3), &["m2", "m3"]);
+    rig.view("s2", Duration::from_secs(3));
+    assert!(!is_cut(&rig), "nobody hears it");
+    rig.view("s2", Duration::ZERO);
+    assert!(is_cut(&rig));
+    rig.run(Duration::from_millis(200), &["m1", "m2", "m3"]);
+    assert!(!is_cut(&rig));
+}
