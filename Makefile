@@ -33,10 +33,12 @@ SAMPLE ?=
 MINUTES ?= 120
 TEST ?=
 FRESH ?=
-# The oldest release that a tier can be rolled back to.
-RELEASE ?= 419b4bb8
+# The release that `make test-upgrade` starts from; 419b4bb8 is the oldest that a tier can be rolled back to.
+RELEASE ?= a4689aa4
+# Only 419b4bb8 needs a new log format, and it has no backups, adoptions or models.
+RELEASE_TESTS = releases::upgrade_and_rollback $(if $(filter 419b4bb8,$(RELEASE)),releases::storage_policies,_of_a_release_)
 SELECT = $(if $(ONLY),--only $(ONLY)) $(if $(TEST),--test $(TEST)) $(if $(SEED),--seed $(SEED)) $(if $(FRESH),--fresh) $(ARGS)
-IGNORED_LAB_TESTS = QUORATE_LAB_RAFT_PROFILE=tolerant $(CARGO) test --locked --workspace --test lab -- --ignored
+IGNORED_LAB_TESTS = QUORATE_LAB_RAFT_PROFILE=tolerant $(CARGO) test --locked --workspace --no-fail-fast --test lab --test backup --test platform -- --ignored
 
 .PHONY: help setup demo demo-platform check debian13 test test-upgrade test-valkey test-kubernetes soak bundle verify bench bench-router bench-redis bench-s3 bench-backup chaos compat compat-redis fuzz fix clean
 
@@ -76,7 +78,7 @@ test-upgrade: ## Upgrade all three engines from the last release under load, and
 	@scripts/setup.sh --dev
 	@$(CARGO) build --locked $(AS_TESTED)
 	@set -e; release=$$(CARGO="$(CARGO)" scripts/build-release.sh $(RELEASE)); \
-		QUORATE_RELEASE="$$release" $(IGNORED_LAB_TESTS) releases::
+		QUORATE_RELEASE="$$release" $(IGNORED_LAB_TESTS) $(RELEASE_TESTS)
 	@$(CARGO) build --locked $(AS_TESTED) --features quorate/next
 	@cp "$(CARGO_TARGET_DIR)/debug/quorate" "$(CARGO_TARGET_DIR)/quorate-next"
 	@$(CARGO) build --locked $(AS_TESTED)

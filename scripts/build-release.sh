@@ -4,7 +4,7 @@
 #   scripts/build-release.sh 419b4bb8
 #
 # The binary is cached as releases/COMMIT/quorate in the target directory. Third-party crates are
-# shared with `make demo` and between releases; the project's own crates never are.
+# shared with `make test` and between releases; the project's own crates never are.
 set -euo pipefail
 
 fail() {
@@ -50,32 +50,24 @@ if [[ -d vendor ]]; then
     sed -i -E "s#\"vendor([\"/])#\"vendor-$commit\\1#" Cargo.toml
 fi
 
-# c280cad has no `demo` profile. These settings equal the later ones, so dependencies are shared.
-if ! grep -q '^\[profile\.demo\]' Cargo.toml; then
-    cat >>Cargo.toml <<'TOML'
-
-[profile.demo]
-inherits = "release"
-lto = "off"
-codegen-units = 16
-opt-level = 0
-package.tokio.opt-level = 1
-package.quorate-raft.opt-level = 1
-package.quorate-planner.opt-level = 1
-TOML
-fi
+# Today's profiles replace the release's, so that third-party crates are shared.
+awk '/^\[/ { keep = !/^\[profile\./ } keep' Cargo.toml >Cargo.toml.new
+mv Cargo.toml.new Cargo.toml
+sed -n '/^\[profile\./,$p' "$root/Cargo.toml" >>Cargo.toml
 
 echo "build-release: building $commit; the first build takes about five minutes on two cores" >&2
-# Only intermediate artifacts go to the shared directory, so demo/quorate there is left untouched.
+# Only intermediate artifacts go to the shared directory, so debug/quorate there is left untouched.
 # The git ceiling keeps a build script from reporting the commit of the enclosing checkout.
 AWS_LC_SYS_NO_JITTER_ENTROPY=1 \
     CARGO_BUILD_BUILD_DIR=$target \
+    CARGO_INCREMENTAL=0 \
+    CARGO_PROFILE_DEV_DEBUG_ASSERTIONS=false \
     CARGO_TARGET_DIR=$work/target \
     GIT_CEILING_DIRECTORIES=$work \
     RUSTC_WORKSPACE_WRAPPER=$work/rustc-wrapper \
-    "$cargo" build --locked --profile demo --package quorate --bin quorate >&2
+    "$cargo" build --locked --workspace --bin quorate --examples >&2
 
-cp "$work/target/demo/quorate" "$release/quorate.partial"
+cp "$work/target/debug/quorate" "$release/quorate.partial"
 mv "$release/quorate.partial" "$release/quorate"
 cd "$root"
 rm -rf "$work"

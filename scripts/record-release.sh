@@ -66,7 +66,7 @@ supports() {
 set_mode() {
     local verb=$1 why=$2
     for _ in $(seq 30); do
-        quorate "$verb" --why "$why" || true
+        QUORATE_CLUSTER=lab quorate "$verb" --why "$why" || true
         if [[ $(quorate --json events --limit 5) == *"${verb}d: $why"* ]]; then
             return
         fi
@@ -83,7 +83,7 @@ record_raft() {
     # Degraded (5) is expected while paused.
     quorate --json status >"$to/status.json" || [[ $? -eq 5 ]]
     quorate --json epochs >"$to/epochs.json"
-    quorate --json events --limit 40 >"$to/events.json"
+    QUORATE_CLUSTER=lab quorate --json events --limit 40 >"$to/events.json"
     # The commit index is persisted with a later write, so the reported state needs successors.
     set_mode resume "reported $1"
     set_mode pause "copying $1"
@@ -110,7 +110,8 @@ signal_servers() {
 # Supervisors write a snapshot every 2048 log entries. Each pass commits up to 100. The other
 # processes are stopped meanwhile, which makes this several times faster on two cores.
 force_snapshot() {
-    local api urls
+    local api urls body='{"why": "filler"}'
+    if supports --backup; then body='{"why": "filler", "cluster": "lab"}'; fi
     signal_servers STOP
     for _ in $(seq 100); do
         [[ ! -e $lab/data/s1/snapshot ]] || break
@@ -121,11 +122,11 @@ force_snapshot() {
         done
         curl --silent --show-error --noproxy '*' --cacert "$lab/pki/ca.crt" \
             --header "Authorization: Bearer $(<"$lab/secrets/token")" --header 'Content-Type: application/json' \
-            --data '{"why": "filler"}' "${urls[@]}" >/dev/null || true
+            --data "$body" "${urls[@]}" >/dev/null || true
     done
     signal_servers CONT
     [[ -e $lab/data/s1/snapshot ]] || fail "s1 wrote no snapshot after 10000 requests"
-    quorate resume --why filler || true
+    QUORATE_CLUSTER=lab quorate resume --why filler || true
     # Lets the supervisors poll the resumed servers; until then the status is stale.
     sleep 15
     await_healthy_epoch 2
@@ -159,6 +160,10 @@ record_configs() {
         "$binary" manifests "$work/manifests" >/dev/null
         cp "$work/manifests/quorate.yaml" "$out/conf"
     fi
+    if "$binary" init --help >/dev/null 2>&1; then
+        "$binary" init "$work/hosts" >/dev/null
+        cp "$work/hosts/hosts.yaml" "$out/conf"
+    fi
 }
 
 record_surface() {
@@ -181,7 +186,8 @@ quorate switchover --why "planned maintenance" || [[ $? -eq 4 ]]
 await_healthy_epoch 2
 record_raft raft-log
 
-if grep -q '^upgrade_patience_s:' "$lab/conf/s1.yaml"; then raise_log_format; fi
+# From a4689aa4 on, a new tier starts with the newest format.
+if ! supports --backup && grep -q '^upgrade_patience_s:' "$lab/conf/s1.yaml"; then raise_log_format; fi
 if supports --redis; then await '.redis[0].generation != null' status; fi
 force_snapshot
 epoch=$(cluster_field epoch)

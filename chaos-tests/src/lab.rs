@@ -70,6 +70,15 @@ pub fn binary() -> Result<PathBuf> {
     Ok(folder.context("this program has no folder")?.join("quorate"))
 }
 
+/// The `quorate` of an earlier release, which `make test-upgrade` builds.
+///
+/// # Errors
+/// If `QUORATE_RELEASE` names no file.
+pub fn release() -> Result<PathBuf> {
+    let path = std::env::var_os("QUORATE_RELEASE").context("QUORATE_RELEASE is not set; run `make test-upgrade`")?;
+    Ok(std::fs::canonicalize(path)?)
+}
+
 impl Lab {
     /// Starts a lab of three supervisors, three nodes and one router, and returns when it is open for writes.
     ///

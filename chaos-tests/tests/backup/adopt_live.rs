@@ -1,12 +1,13 @@
 //! `adopt --from` and `--cutover` against an ordinary primary.
 
 use std::fs;
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use mysql_async::prelude::Queryable as _;
-use quorate_chaos::lab::{Lab, binary};
+use quorate_chaos::lab::{Lab, binary, release};
 use quorate_chaos::nemesis;
 use quorate_chaos::setup::set_up_test;
 use quorate_chaos::wait::until;
@@ -88,10 +89,14 @@ impl Site {
     }
 
     fn adopt(&self, arguments: &[&str]) -> Command {
+        self.adopt_with(self.lab.binary(), arguments)
+    }
+
+    fn adopt_with(&self, program: &Path, arguments: &[&str]) -> Command {
         let mut command = Command::new("setpriv");
         command
             .args(["--pdeathsig", "KILL"])
-            .arg(self.lab.binary())
+            .arg(program)
             .arg("--lab")
             .arg(self.lab.dir());
         command
@@ -390,4 +395,20 @@ fn a_sequence_that_advances_unlogged_stops_the_cutover() {
     let output = failed(&cutover.join().unwrap());
     assert!(output.contains("checksum of `shop`.`numbers`"), "{output}");
     succeeded(&client(&site.address, "app", "INSERT INTO shop.ledger VALUES (1)"));
+}
+
+/// Scenario: a release begins an adoption, and this build resumes it and cuts over.
+#[test]
+#[ignore = "needs the binary of a release in QUORATE_RELEASE: `make test-upgrade` builds it and runs this"]
+fn the_adoption_of_a_release_is_resumed() {
+    let site = Site::up();
+    let writer = site.writer("app", 1);
+    let mut begun = site.adopt_with(&release().unwrap(), &["--from", &site.address]);
+    site.sync(&mut Background(begun.spawn().unwrap()));
+    let mut follower = site.spawn(&[]);
+    site.sync(&mut follower);
+    assert!(site.adopt(&CUTOVER).status().unwrap().success());
+    let last = writer.join().unwrap();
+    let count = format!("SELECT COUNT(*) FROM shop.ledger WHERE id BETWEEN 1 AND {last}");
+    assert_eq!(sql(&site.lab, &count), last.to_string());
 }

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
 use quorate_api::rest::StatusView;
-use quorate_chaos::lab::{Lab, Server, binary};
+use quorate_chaos::lab::{Lab, Server, binary, release};
 use quorate_chaos::wait::until;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -62,16 +62,11 @@ impl Tier {
         let alone = Alone::start(|_| Lab::up_where(release, &engines, &[("PATH", &path)]));
         fs::create_dir(alone.lab.dir().join("programs")).unwrap();
 
-        // The release's lab has no option for this. Under `balanced`, a busy machine leaves no leader to accept commands.
-        alone.configure_supervisors("raft_profile: balanced", "raft_profile: tolerant");
-        // Like a tier that has run for a while, this one writes the release's newest log format.
-        alone.raise_the_format_soon();
-        for id in SUPERVISORS {
-            alone.lab.must(&["lab", "restart", id]).unwrap();
+        if alone.lab.must(&["--version"]).unwrap().contains("0.1.0") {
+            reach_format_2(&alone);
+        } else {
+            alone.configure_supervisors("upgrade_patience_s: 600\n", "upgrade_patience_s: 3600\n");
         }
-        alone.lab.must_say(&["events"], "write format", RECOVERY).unwrap();
-        // The rollback window must not close on a slow machine.
-        alone.configure_supervisors("upgrade_patience_s: 1\n", "upgrade_patience_s: 3600\n");
         wait_healthy(&alone.lab);
         Self {
             load: Load::start(alone.lab.info().unwrap()).await,
@@ -149,6 +144,19 @@ impl Tier {
     }
 }
 
+/// Makes a new lab of 419b4bb8 write that release's newest log format, like a tier that has run for a while.
+fn reach_format_2(alone: &Alone) {
+    // That lab has no option for this. Under `balanced`, a busy machine leaves no leader to accept commands.
+    alone.configure_supervisors("raft_profile: balanced", "raft_profile: tolerant");
+    alone.raise_the_format_soon();
+    for id in SUPERVISORS {
+        alone.lab.must(&["lab", "restart", id]).unwrap();
+    }
+    alone.lab.must_say(&["events"], "write format", RECOVERY).unwrap();
+    // The rollback window must not close on a slow machine.
+    alone.configure_supervisors("upgrade_patience_s: 1\n", "upgrade_patience_s: 3600\n");
+}
+
 fn link(target: &Path, link: &Path) {
     let draft = link.with_extension("new");
     symlink(target, &draft).unwrap();
@@ -223,8 +231,7 @@ fn has_fields(new: &Value, old: &Value, path: &str) -> Result<()> {
 
 /// The release and this build.
 fn binaries() -> (PathBuf, PathBuf) {
-    let release = std::env::var_os("QUORATE_RELEASE").context("QUORATE_RELEASE is not set; run `make test-upgrade`");
-    let release = fs::canonicalize(release.unwrap()).unwrap();
+    let release = release().unwrap();
     let current = fs::canonicalize(binary().unwrap()).unwrap();
     assert_ne!(release, current);
     (release, current)

@@ -41,8 +41,13 @@ pub(crate) struct Platform {
 impl Platform {
     /// Runs `quorate lab up` with these arguments, and with these variables for every process.
     pub(crate) fn up(arguments: &[&str], environment: &[(&str, &str)]) -> Self {
+        Self::up_with(&binary().unwrap(), arguments, environment)
+    }
+
+    /// The same with another build.
+    pub(crate) fn up_with(program: &Path, arguments: &[&str], environment: &[(&str, &str)]) -> Self {
         let turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
-        let lab = set_up_test(|| Lab::up_where(&binary()?, arguments, environment)).unwrap();
+        let lab = set_up_test(|| Lab::up_where(program, arguments, environment)).unwrap();
         Self { lab, _turn: turn }
     }
 

@@ -8,5 +8,6 @@ mod inference;
 mod monitoring;
 mod prometheus;
 mod registry;
+mod releases;
 mod rollout;
 mod smoke;

@@ -102,13 +102,26 @@ fn supervisor_configs_keep_every_value() {
 
 #[test]
 fn kubernetes_settings_keep_every_value() {
-    let (dir, text) = (tempfile::tempdir().unwrap(), read("419b4bb8", "conf/quorate.yaml"));
-    fs::write(dir.path().join("quorate.yaml"), &text).unwrap();
-    let output = quorate(dir.path(), &["--json", "manifests", "."]);
-    assert!(output.status.success(), "{output:?}");
-    let written: Value = serde_saphyr::from_str(&text).unwrap();
-    assert!(written["clusters"].is_object(), "{written}");
-    assert_contains(&serde_json::from_slice(&output.stdout).unwrap(), &written, "settings");
+    for commit in &RELEASES[1..] {
+        let (dir, text) = (tempfile::tempdir().unwrap(), read(commit, "conf/quorate.yaml"));
+        fs::write(dir.path().join("quorate.yaml"), &text).unwrap();
+        let output = quorate(dir.path(), &["--json", "manifests", "."]);
+        assert!(output.status.success(), "{output:?}");
+        let written: Value = serde_saphyr::from_str(&text).unwrap();
+        assert!(written["clusters"].is_object(), "{written}");
+        assert_contains(&serde_json::from_slice(&output.stdout).unwrap(), &written, "settings");
+    }
+}
+
+#[test]
+fn host_settings_still_generate_hosts() {
+    for commit in &RELEASES[2..] {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("hosts.yaml"), read(commit, "conf/hosts.yaml")).unwrap();
+        let output = quorate(dir.path(), &["init", "."]);
+        assert!(output.status.success(), "{output:?}");
+        assert_eq!(fs::read_dir(dir.path().join("hosts")).unwrap().count(), 3);
+    }
 }
 
 #[test]

@@ -147,7 +147,8 @@ async fn open(commit: &str, recording: &str) -> (Arc<Tier>, Arc<State>) {
 /// Checks both recordings of a commit whose supervisors raise the log format to `format`.
 async fn opens_whole(commit: &str, format: u32) -> Arc<Tier> {
     let (_, early) = open(commit, "raft-log").await;
-    assert_eq!(early.format, 0);
+    // From format 3 on, a new tier starts with the newest format.
+    assert_eq!(early.format, if format < 3 { 0 } else { format });
     let (tier, state) = open(commit, "raft-snapshot").await;
     assert_eq!(state.format, format);
     assert_eq!(state.journal.len(), JOURNAL_MAX);
@@ -162,9 +163,23 @@ async fn the_single_cluster_log_opens_whole() {
 
 #[tokio::test]
 async fn log_format_2_opens_whole() {
-    let tier = opens_whole("419b4bb8", 2).await;
+    assert_redis_map(&*opens_whole("419b4bb8", 2).await, "419b4bb8");
+}
+
+#[tokio::test]
+async fn log_format_3_opens_whole() {
+    let tier = opens_whole("a4689aa4", 3).await;
+    assert_redis_map(&tier, "a4689aa4");
+    let records = serde_json::to_string(&tier.seaweedfs_records.values().next().unwrap().state).unwrap();
+    assert!(
+        records.contains("photos") && records.contains("/data/logs"),
+        "{records}"
+    );
+}
+
+fn assert_redis_map(tier: &Tier, commit: &str) {
     let map = tier.redis_map(&"cache".into()).unwrap();
-    let reported = &read_json("419b4bb8", "raft-snapshot/status.json")["redis"][0];
+    let reported = &read_json(commit, "raft-snapshot/status.json")["redis"][0];
     assert_eq!(map.generation, reported["generation"]);
     assert_eq!(map.members.len(), 6);
     let shards = reported["shards"].as_array().unwrap();

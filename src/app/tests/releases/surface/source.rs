@@ -15,15 +15,23 @@ const PATTERNS: &[(&str, &str, &str)] = &[
     ("^src/agent/", ROUTE, "route agent {}"),
     ("^src/router/", ROUTE, "route router {}"),
     ("^src/supervisor/", ROUTE, "route supervisor {}"),
+    ("^src/registry/", ROUTE, "route registry {}"),
+    ("^src/backup/", ROUTE, "route backup {}"),
+    (
+        "^src/(registry|backup)/",
+        r#""(quorate_(?:registry|model|syncer|backup)_\w*[a-z])""#,
+        "metric {}",
+    ),
+    ("^src/(planner|supervisor)/src/backup", CODE, "finding backup {}"),
     ("^src/agent/", r#""(quorate_agent_\w+)""#, "metric {}"),
     ("^src/router/", r#""(quorate_router_\w+)""#, "metric {}"),
     ("^src/supervisor/", r#""(quorate_\w*[a-z])""#, "metric {}"),
     ("^src/model/src/(mariadb/)?apply", r#"Ok\(\(\s*"(\w+)","#, "event {}"),
-    ("^src/app/src/output/", r"(?:Exit|Self)::(\w+ => \d+),", "exit {}"),
+    ("^src/app/(src/)?output/", r"(?:Exit|Self)::(\w+ => \d+),", "exit {}"),
     ("^src/(planner|supervisor)/src/redis", CODE, "finding redis {}"),
-    ("^src/app/src/cli/redis", CODE, "finding redis {}"),
+    ("^src/app/(src/cli|cli/src)/redis", CODE, "finding redis {}"),
     ("^src/(planner|supervisor)/src/seaweedfs", CODE, "finding seaweedfs {}"),
-    ("^src/app/src/cli/storage", CODE, "finding seaweedfs {}"),
+    ("^src/app/(src/cli|cli/src)/storage", CODE, "finding seaweedfs {}"),
     (FINDING_SOURCES, CODE, "finding {}"),
     // Codes that are assembled at run time.
     ("mariadb/src/contract", r#"\brule\(\s*"(\w+)""#, "finding variable.{}"),
@@ -56,6 +64,9 @@ const NOT_A_CODE: &str = concat!(
 /// Files whose serialised types and `json!` keys are the output of `--json`; the group is the command.
 const CLI_JSON_SOURCES: &str = concat!(
     "^src/app/src/cli/([a-z]+)|^src/app/src/(lab)/(?:demo|down|inventory|play)|^src/app/src/(manifests)/answers",
+    // The same files from 0.3.0 on.
+    "|^src/app/cli/src/([a-z]+)|^src/(lab)/src/(?:demo|down|inventory|play)|^src/deploy/src/(manifests)/answers",
+    "|^src/deploy/src/kubernetes/([a-z]+)|^src/deploy/src/(restore)|^src/app/(output)/",
     "|^src/app/src/(output)/|^src/model/src/(redis)/(?:examination|shift|step)"
 );
 
