@@ -15,6 +15,7 @@ mod mariadb;
 mod ports;
 mod prerequisite;
 mod rng;
+mod router;
 mod scratch;
 mod template;
 
@@ -22,4 +23,5 @@ pub use mariadb::{Mariadb, mariadb_template};
 pub use ports::{free_address, free_port, free_port_at, free_port_block};
 pub use prerequisite::{program, require_root};
 pub use rng::Rng;
+pub use router::minimal_router_config;
 pub use scratch::scratch;

@@ -5,10 +5,9 @@ use std::future::pending;
 use std::sync::Arc;
 
 use quorate_api::tls::{self, Tls};
+use quorate_router_core::fleet_metrics::gauge_value;
+use quorate_router_core::metrics::Metrics;
 use tokio_util::sync::CancellationToken;
-
-use crate::core::fleet_metrics::gauge_value;
-use crate::core::metrics::Metrics;
 
 /// Until `stop`.
 pub(crate) async fn keep_fresh(tls: Arc<Tls>, metrics: Arc<Metrics>, stop: CancellationToken) {

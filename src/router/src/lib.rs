@@ -10,26 +10,21 @@
 //!   application ──TCP──► core: listener ─► mysql: tunnel ─► door ═══mTLS═══► agent
 //! ```
 //!
-//! [`core`] knows no protocol; `mysql` is one, `redis` and `s3` are others. Start with [`machine`], which decides everything, then `mysql/tunnel.rs`.
+//! This crate composes the others: [`quorate_router_core`], and one crate each for MySQL, Redis and S3. Start with [`machine`], which
+//! decides everything, then `tunnel.rs` in [`quorate_router_mysql`].
 
-pub mod core;
-
+mod admin;
 mod certificates;
-mod config;
-mod error;
-mod mysql;
 mod parts;
-mod redis;
 mod reload;
 mod run;
-mod s3;
 mod sockets;
 
-pub use self::config::{
+pub use self::run::Router;
+pub use quorate_router_core::Error;
+pub use quorate_router_core::config::{
     CausalLevel, ClientTls, Config, Durability, Limits, Listen, OneOrMany, Pooling, ProxyProtocol, ReadPrimary, Reads,
     RedisSide, ReplicaReads, S3Cache, S3Side, S3Verify, ServerSide, ServiceAccount,
 };
-pub use self::core::machine;
-pub use self::error::Error;
-pub use self::redis::durability::rule as durability;
-pub use self::run::Router;
+pub use quorate_router_core::machine;
+pub use quorate_router_redis::durability::rule as durability;

@@ -4,14 +4,14 @@
 //! router *is* or what it has opened; a change there is kept for the next start, and a start that takes over from the
 //! running process loses nothing.
 
+use std::sync::Arc;
+
 use quorate_api::clock::Clock;
+use quorate_router_core::config::{Live, LiveRedis, OneOrMany, RedisSide};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use std::sync::Arc;
-
 use crate::Config;
-use crate::config::{Live, LiveRedis, OneOrMany, RedisSide};
 
 /// Takes up changes until `stop`.
 pub(crate) async fn take_up(
@@ -133,11 +133,11 @@ fn merged_redis(present: &[RedisSide], wanted: &[RedisSide]) -> OneOrMany<RedisS
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::least;
+    use quorate_testkit::minimal_router_config;
 
     #[test]
     fn limits_change_and_addresses_stay_until_the_next_start() {
-        let present: Config = serde_json::from_value(least()).unwrap();
+        let present: Config = serde_json::from_value(minimal_router_config()).unwrap();
         let mut wanted = present.clone();
         wanted.limits.max_connections = 7;
         wanted.reads.max_lag_ms = 9;
@@ -164,7 +164,7 @@ mod tests {
 
     #[test]
     fn of_redis_only_the_listeners_stay() {
-        let mut present: Config = serde_json::from_value(least()).unwrap();
+        let mut present: Config = serde_json::from_value(minimal_router_config()).unwrap();
         let side = |node: &str, listen: &str| {
             OneOrMany::from(vec![RedisSide::usual(vec![node.to_owned()], listen.parse().unwrap())])
         };

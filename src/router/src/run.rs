@@ -4,22 +4,24 @@ use std::future::pending;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use quorate_api::BuildInfo;
 use quorate_api::tls::{Role, Tls};
 use quorate_model::mariadb::RouteTable;
+use quorate_router_core::handover::{Claimed, Identity, NotHanded, Offer, Predecessor, Successor, claim};
+use quorate_router_core::listener::Port;
+use quorate_router_core::metrics::Metrics;
+use quorate_router_core::plane::Plane;
+use quorate_router_core::state_file::StateFile;
+use quorate_router_mysql::split::start::ClientFiles;
+use quorate_router_redis as redis;
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::core::handover::{Claimed, Identity, NotHanded, Offer, Predecessor, Successor, claim};
-use crate::core::listener::Port;
-use crate::core::metrics::Metrics;
-use crate::core::plane::Plane;
-use crate::core::state_file::StateFile;
-use crate::mysql::split::start::ClientFiles;
 use crate::parts::{Parts, Start};
 use crate::sockets::Sockets;
-use crate::{Config, Error, redis};
+use crate::{Config, Error};
 
 /// A router whose addresses are taken, but which serves nobody yet.
 #[derive(Debug)]
@@ -85,6 +87,8 @@ impl Router {
             field: "listen.admin".to_owned(),
             problem: format!("metrics cannot be set up: {error}"),
         })?;
+        metrics.describe(redis::metrics::describe);
+        metrics.describe(quorate_router_s3::metrics::describe);
         let (file, table) = StateFile::open(&config.state_file, &config.cluster)?;
         let plane = Plane::start(config.threads).map_err(Error::Threads)?;
         let sockets = Sockets::open(&config, claimed).await?;
@@ -149,52 +153,54 @@ impl Router {
 
     /// As [`Router::run`], taking up changed settings on the way; those that cannot change while it runs are named in the
     /// log.
-    pub async fn run_changing(self, changes: watch::Receiver<Config>, shutdown: CancellationToken) {
-        raise_file_limit();
-        let Self {
-            config,
-            tls,
-            files,
-            redis,
-            file,
-            table,
-            metrics,
-            plane,
-            sockets,
-            handed,
-            predecessor,
-            build,
-        } = self;
-        let offer = open_offer(&config, &sockets);
-        let (parts, routes, tables) = Parts::new(&config, &tls, metrics, plane);
-        parts.start_core(Start {
-            routes,
-            tables,
-            file,
-            on_disk: table,
-            handed,
-            predecessor,
-            build,
-        });
-        if config.mariadb {
-            parts.start_monitor();
-            parts.start_mysql(files, sockets.mysql.into_iter());
-        }
-        parts.start_redis(redis, sockets.redis);
-        parts.start_s3(sockets.s3);
-        parts.start_reload(changes);
-        if let Some(socket) = sockets.admin {
-            parts.start_admin(socket, tls.clone());
-        }
-        parts.start_certificates(tls);
-        let successor = tokio::select! {
-            () = shutdown.cancelled() => None,
-            successor = taken(offer) => Some(successor),
-        };
-        if let Some(successor) = successor {
-            parts.hand_over(successor, &shutdown).await;
-        }
-        parts.end().await;
+    pub fn run_changing(self, changes: watch::Receiver<Config>, shutdown: CancellationToken) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            raise_file_limit();
+            let Self {
+                config,
+                tls,
+                files,
+                redis,
+                file,
+                table,
+                metrics,
+                plane,
+                sockets,
+                handed,
+                predecessor,
+                build,
+            } = self;
+            let offer = open_offer(&config, &sockets);
+            let (parts, routes, tables) = Parts::new(&config, &tls, metrics, plane);
+            parts.start_core(Start {
+                routes,
+                tables,
+                file,
+                on_disk: table,
+                handed,
+                predecessor,
+                build,
+            });
+            if config.mariadb {
+                parts.start_monitor();
+                parts.start_mysql(files, sockets.mysql.into_iter());
+            }
+            parts.start_redis(redis, sockets.redis);
+            parts.start_s3(sockets.s3);
+            parts.start_reload(changes);
+            if let Some(socket) = sockets.admin {
+                parts.start_admin(socket, tls.clone());
+            }
+            parts.start_certificates(tls);
+            let successor = tokio::select! {
+                () = shutdown.cancelled() => None,
+                successor = taken(offer) => Some(successor),
+            };
+            if let Some(successor) = successor {
+                parts.hand_over(successor, &shutdown).await;
+            }
+            parts.end().await;
+        })
     }
 }
 

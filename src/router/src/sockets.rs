@@ -3,10 +3,10 @@
 use std::io;
 use std::net::SocketAddr;
 
+use quorate_router_core::handover::{Claimed, Offer};
+use quorate_router_core::listener::Port;
 use tokio::net::TcpListener;
 
-use crate::core::handover::{Claimed, Offer};
-use crate::core::listener::Port;
 use crate::{Config, Error};
 
 /// All of a router's.

@@ -22,7 +22,9 @@ pub(super) fn run(context: &Context) -> anyhow::Result<Outcome> {
     for component in [
         "src/supervisor/src",
         "src/agent/src",
-        "src/router/src",
+        "src/router/core/src",
+        "src/router/redis/src",
+        "src/router/s3/src",
         "src/registry/src",
     ] {
         let files = source::files(&context.root().join(component), ".rs")?;

@@ -2,22 +2,22 @@
 
 use std::sync::Arc;
 
+use quorate_router_core::config::{LiveRedis, S3Side};
+use quorate_router_core::room::Room;
+use quorate_router_redis::metrics::RedisMetrics;
+use quorate_router_redis::{Files, Redis, manners};
+use quorate_router_s3::metrics::S3Metrics;
+use quorate_router_s3::{Cache, S3};
 use tokio::net::TcpListener;
 
 use super::Parts;
-use crate::config::{LiveRedis, S3Side};
-use crate::core::room::Room;
-use crate::redis::metrics::RedisMetrics;
-use crate::redis::{Files, Redis, manners};
-use crate::s3::metrics::S3Metrics;
-use crate::s3::{Cache, S3};
 use crate::sockets::RedisSockets;
 
 impl Parts {
     /// Serves every entry of `redis`. `limits.max_connections` counts their clients together.
     pub(crate) fn start_redis(&self, files: Vec<Files>, sockets: Vec<RedisSockets>) {
         let addresses = Vec::from_iter(self.config.load().redis.iter().map(|side| side.listen));
-        let metrics = self.metrics.per_listener(&addresses, RedisMetrics::new);
+        let metrics = self.metrics.per_listener(&addresses, RedisMetrics::register);
         let room = Arc::default();
         for (((side, files), sockets), metrics) in self.redis.iter().zip(files).zip(sockets).zip(metrics) {
             self.serve_redis(side, files, sockets, metrics, &room);
@@ -28,7 +28,7 @@ impl Parts {
     pub(crate) fn start_s3(&self, sockets: Vec<TcpListener>) {
         let config = self.config.load();
         let addresses = Vec::from_iter(config.s3.iter().map(|side| side.listen));
-        let metrics = self.metrics.per_listener(&addresses, S3Metrics::new);
+        let metrics = self.metrics.per_listener(&addresses, S3Metrics::register);
         let room = Arc::default();
         for ((side, socket), metrics) in config.s3.iter().zip(sockets).zip(metrics) {
             self.serve_s3(side, socket, metrics, &room);

@@ -1,0 +1,215 @@
+//! Which connections live under which epoch, and how an epoch's connections are ended together.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use quorate_model::{Epoch, NodeId};
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+/// Every connection to a door, by epoch. A seat is taken *before* a door is dialled, so that none is missed by a cut
+/// that comes in between.
+#[derive(Debug)]
+pub struct Connections {
+    inner: Mutex<Inner>,
+    drained: watch::Sender<Epoch>,
+    floor: watch::Sender<Epoch>,
+}
+
+#[derive(Debug, Default)]
+struct Inner {
+    floor: Epoch,
+    terms: BTreeMap<Epoch, Term>,
+}
+
+#[derive(Debug, Default)]
+struct Term {
+    seats: u64,
+    end: CancellationToken,
+    /// Children of `end`, each shared with the seats at that node.
+    nodes: BTreeMap<NodeId, Arc<CancellationToken>>,
+}
+
+/// A connection's place under its epoch; given back when dropped.
+#[derive(Debug)]
+pub struct Seat {
+    connections: Arc<Connections>,
+    epoch: Epoch,
+    end: Arc<CancellationToken>,
+}
+
+impl Connections {
+    /// An empty set.
+    pub fn new() -> Arc<Self> {
+        Arc::new(Self {
+            inner: Mutex::default(),
+            drained: watch::Sender::new(Epoch::ZERO),
+            floor: watch::Sender::new(Epoch::ZERO),
+        })
+    }
+
+    /// Takes a seat; none if the epoch has ended.
+    pub fn enter(self: &Arc<Self>, epoch: Epoch) -> Option<Seat> {
+        self.seat(epoch, |term| Arc::new(term.end.clone()))
+    }
+
+    /// As [`Connections::enter`], for a client's connection, which [`Connections::end_at`] ends too.
+    pub fn enter_at(self: &Arc<Self>, epoch: Epoch, node: &NodeId) -> Option<Seat> {
+        self.seat(epoch, |term| {
+            term.nodes
+                .entry(node.clone())
+                .or_insert_with(|| Arc::new(term.end.child_token()))
+                .clone()
+        })
+    }
+
+    /// Whether clients have connections to a node.
+    pub fn any_at(&self, epoch: Epoch, node: &NodeId) -> bool {
+        let inner = self.lock();
+        let end = inner.terms.get(&epoch).and_then(|term| term.nodes.get(node));
+        end.is_some_and(|end| Arc::strong_count(end) > 1)
+    }
+
+    /// Ends the connections that clients have to a node now.
+    pub fn end_at(&self, epoch: Epoch, node: &NodeId) {
+        if let Some(end) = self
+            .lock()
+            .terms
+            .get_mut(&epoch)
+            .and_then(|term| term.nodes.remove(node))
+        {
+            end.cancel();
+        }
+    }
+
+    fn seat(self: &Arc<Self>, epoch: Epoch, end: impl FnOnce(&mut Term) -> Arc<CancellationToken>) -> Option<Seat> {
+        let mut inner = self.lock();
+        if epoch < inner.floor {
+            return None;
+        }
+        let term = inner.terms.entry(epoch).or_default();
+        term.seats = term.seats.saturating_add(1);
+        Some(Seat {
+            connections: self.clone(),
+            epoch,
+            end: end(term),
+        })
+    }
+
+    /// Ends every epoch below `below` for good. Says how many connections that ends.
+    pub fn cut(&self, below: Epoch) -> u64 {
+        let mut inner = self.lock();
+        inner.floor = inner.floor.max(below);
+        let floor = inner.floor;
+        self.floor.send_replace(floor);
+        let mut seats = 0_u64;
+        for term in inner.terms.range(..floor).map(|(_, term)| term) {
+            seats = seats.saturating_add(term.seats);
+            term.end.cancel();
+        }
+        self.settle(&inner);
+        seats
+    }
+
+    /// The highest epoch below which no seat is taken any more.
+    pub fn drained(&self) -> watch::Receiver<Epoch> {
+        self.drained.subscribe()
+    }
+
+    /// The lowest epoch that has not ended; changes with every cut, before its connections are gone.
+    pub fn floor(&self) -> watch::Receiver<Epoch> {
+        self.floor.subscribe()
+    }
+
+    /// Seats taken.
+    pub fn count(&self) -> u64 {
+        self.lock().terms.values().map(|term| term.seats).sum()
+    }
+
+    fn leave(&self, epoch: Epoch) {
+        let mut inner = self.lock();
+        if let Some(term) = inner.terms.get_mut(&epoch) {
+            term.seats = term.seats.saturating_sub(1);
+            if term.seats == 0 {
+                inner.terms.remove(&epoch);
+            }
+        }
+        self.settle(&inner);
+    }
+
+    fn settle(&self, inner: &Inner) {
+        if inner.terms.range(..inner.floor).next().is_none() {
+            self.drained.send_if_modified(|drained| {
+                let risen = *drained < inner.floor;
+                *drained = (*drained).max(inner.floor);
+                risen
+            });
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Inner> {
+        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Seat {
+    /// Resolves when the epoch has ended: then drop everything that was opened under it, and the seat last.
+    pub async fn ended(&self) {
+        self.end.cancelled().await;
+    }
+
+    /// Cancelled when the epoch has ended.
+    pub fn epoch_end(&self) -> CancellationToken {
+        CancellationToken::clone(&self.end)
+    }
+}
+
+impl Drop for Seat {
+    fn drop(&mut self) {
+        self.connections.leave(self.epoch);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_epoch_is_drained_when_its_last_seat_is_given_back() {
+        let connections = Connections::new();
+        let drained = connections.drained();
+        let old = connections.enter(Epoch(1)).unwrap();
+        let older = connections.enter(Epoch(0)).unwrap();
+        let new = connections.enter(Epoch(2)).unwrap();
+        assert_eq!(connections.cut(Epoch(2)), 2);
+        old.ended().await;
+        older.ended().await;
+        assert!(!new.end.is_cancelled());
+        assert!(connections.enter(Epoch(1)).is_none());
+        drop(old);
+        assert_eq!(*drained.borrow(), Epoch::ZERO);
+        drop(older);
+        assert_eq!(*drained.borrow(), Epoch(2));
+        assert_eq!(connections.count(), 1);
+    }
+
+    #[tokio::test]
+    async fn the_connections_to_a_node_end_and_others_take_their_places() {
+        let (connections, [m1, m2]) = (Connections::new(), ["m1", "m2"].map(NodeId::new));
+        let [old, elsewhere] = [&m1, &m2].map(|node| connections.enter_at(Epoch(1), node).unwrap());
+        connections.end_at(Epoch(1), &m1);
+        old.ended().await;
+        let new = connections.enter_at(Epoch(1), &m1).unwrap();
+        assert!(!new.epoch_end().is_cancelled() && !elsewhere.epoch_end().is_cancelled());
+    }
+
+    #[test]
+    fn nothing_to_cut_is_drained_at_once() {
+        let connections = Connections::new();
+        connections.cut(Epoch(5));
+        assert_eq!(*connections.drained().borrow(), Epoch(5));
+        connections.cut(Epoch(3));
+        assert_eq!(*connections.drained().borrow(), Epoch(5));
+        assert!(connections.enter(Epoch(5)).is_some());
+    }
+}

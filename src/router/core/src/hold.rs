@@ -1,0 +1,88 @@
+//! New connections that wait for a primary instead of failing: so many, so long.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::config::Live;
+use crate::room::{Room, Slot};
+
+/// The waiting room.
+#[derive(Debug)]
+pub struct Hold {
+    room: Arc<Room>,
+    config: Live,
+}
+
+/// A place in the waiting room, given back when dropped.
+#[derive(Debug)]
+pub struct Ticket {
+    _place: Slot,
+    since: Instant,
+    wait: Duration,
+}
+
+impl Hold {
+    /// An empty queue with the configured limits.
+    pub fn new(config: Live) -> Self {
+        Self {
+            room: Arc::default(),
+            config,
+        }
+    }
+
+    /// Takes a place; none if all are taken.
+    pub fn enter(&self) -> Option<Ticket> {
+        let config = self.config.load();
+        let place = self.room.enter(config.limits.hold_max)?;
+        Some(Ticket {
+            _place: place,
+            since: Instant::now(),
+            wait: config.limits.hold_wait(),
+        })
+    }
+
+    /// Places taken.
+    pub fn held(&self) -> u64 {
+        u64::try_from(self.room.taken()).unwrap_or(u64::MAX)
+    }
+
+    /// Places there are.
+    pub fn max(&self) -> usize {
+        self.config.load().limits.hold_max
+    }
+}
+
+impl Ticket {
+    /// Resolves when the wait has been long enough to say so.
+    pub async fn expired(&self) {
+        tokio::time::sleep_until(self.since + self.wait).await;
+    }
+
+    /// The wait so far.
+    pub fn waited(&self) -> Duration {
+        self.since.elapsed()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use arc_swap::ArcSwap;
+
+    use super::*;
+    use crate::config::Config;
+    use quorate_testkit::minimal_router_config;
+
+    #[test]
+    fn the_room_is_bounded_and_places_come_back() {
+        let mut config: Config = serde_json::from_value(minimal_router_config()).unwrap();
+        config.limits.hold_max = 1;
+        let hold = Hold::new(Arc::new(ArcSwap::from_pointee(config)));
+        let ticket = hold.enter();
+        assert!(ticket.is_some() && hold.enter().is_none());
+        assert_eq!(hold.held(), 1);
+        drop(ticket);
+        assert!(hold.enter().is_some());
+    }
+}

@@ -1,0 +1,25 @@
+//! What every protocol of the router needs: the configuration, the decision code, connections by epoch, holding, limits, links.
+
+pub mod balance;
+pub mod client_tls;
+pub mod config;
+pub mod connections;
+pub mod driver;
+mod error;
+pub mod fleet_metrics;
+pub mod handover;
+pub mod hold;
+mod labelled;
+pub mod links;
+pub mod listener;
+pub mod machine;
+pub mod metrics;
+pub mod plane;
+pub mod room;
+pub mod route;
+pub(crate) mod session_metrics;
+pub mod socket;
+pub mod state_file;
+
+pub use config::Config;
+pub use error::Error;

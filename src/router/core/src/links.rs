@@ -1,0 +1,306 @@
+//! Links to every supervisor: tables come in, reports go out.
+//!
+//! All links are alike. The router does not know who leads; the order of issue of the tables says which one counts.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_api::BuildInfo;
+use quorate_api::backoff::Backoff;
+use quorate_api::chain;
+use quorate_api::clock::Clock;
+use quorate_api::dials::Dials;
+use quorate_api::link::{self, FromSupervisor, Hello, LinkError, PROTOCOL, Peer, ToSupervisor, Welcome};
+use quorate_api::tls::{Role, Tls, TlsError, server_name};
+use quorate_dns::Freshness;
+use quorate_model::mariadb::{RouteTable, RouterReport};
+use quorate_model::redis::PublishedMaps;
+use quorate_model::{ClusterId, RouterId, SupervisorId};
+use thiserror::Error;
+use tokio::io::{ReadHalf, WriteHalf};
+use tokio::net::TcpStream;
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, timeout};
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::Config;
+use crate::config::Live;
+use crate::metrics::Metrics;
+use crate::socket;
+
+/// Longest attempt to connect and greet.
+const GREET_WITHIN: Duration = Duration::from_secs(2);
+/// Unacknowledged reports after which a link is dead. Several reports are under way in that time.
+const SILENCE_MAX: Duration = Duration::from_secs(3);
+
+/// How often the configured supervisors are compared with those that are linked.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// The links to all supervisors that are configured at the moment.
+#[derive(Debug)]
+pub struct Links {
+    /// Names the supervisors.
+    pub config: Live,
+    /// Receives their route tables.
+    pub tables: mpsc::Sender<RouteTable>,
+    /// Receives their maps of Redis nodes.
+    pub redis_maps: watch::Sender<PublishedMaps>,
+    /// The report to send.
+    pub reports: watch::Receiver<Option<RouterReport>>,
+    /// The router's metrics.
+    pub metrics: Arc<Metrics>,
+    /// Records failed connection attempts.
+    pub dials: Arc<Dials>,
+    /// The router's certificate.
+    pub identity: Arc<Tls>,
+    /// The version to announce.
+    pub build: BuildInfo,
+    /// Each link holds a receiver while it is up.
+    pub connected: watch::Sender<()>,
+}
+
+/// One supervisor's link.
+struct Link {
+    supervisor: SupervisorId,
+    address: String,
+    hello: Hello,
+    tls: TlsConnector,
+    tables: mpsc::Sender<RouteTable>,
+    redis_maps: watch::Sender<PublishedMaps>,
+    reports: watch::Receiver<Option<RouterReport>>,
+    metrics: Arc<Metrics>,
+    dials: Arc<Dials>,
+    identity: Arc<Tls>,
+    connected: watch::Sender<()>,
+    /// Our certificate was replaced.
+    renewed: watch::Receiver<()>,
+}
+
+/// Why a link ended or did not come about.
+#[derive(Debug, Error)]
+enum Broken {
+    #[error("cannot connect")]
+    Connect(#[source] io::Error),
+    #[error("no answer within {GREET_WITHIN:?}")]
+    TooSlow,
+    #[error("certificate verification failed")]
+    Name(#[source] TlsError),
+    #[error("refused: {0}")]
+    Refused(String),
+    #[error("the link ended")]
+    Talk(#[source] LinkError),
+    #[error("the supervisor sent a frame that is not for routers; is the address another role's?")]
+    NotForUs,
+    #[error("the supervisor sent a table of cluster `{0}`")]
+    ForeignTable(ClusterId),
+    #[error("the router stops")]
+    Stopping,
+}
+
+/// The first frame of a router's link.
+fn hello(cluster: &ClusterId, router: &RouterId, build: &BuildInfo) -> Hello {
+    Hello {
+        protocol: PROTOCOL,
+        cluster: cluster.clone(),
+        peer: Peer::Router { router: router.clone() },
+        build: Some(build.clone()),
+    }
+}
+
+impl Links {
+    /// Keeps them up until `stop`.
+    pub async fn run(self, stop: CancellationToken) {
+        let tasks = TaskTracker::new();
+        let mut linked: BTreeMap<SupervisorId, (String, CancellationToken)> = BTreeMap::new();
+        while !stop.is_cancelled() {
+            let config = self.config.load_full();
+            linked.retain(|supervisor, (address, end)| {
+                let stays = config.supervisors.get(supervisor) == Some(address);
+                if !stays {
+                    end.cancel();
+                }
+                stays
+            });
+            for (supervisor, address) in &config.supervisors {
+                linked.entry(supervisor.clone()).or_insert_with(|| {
+                    let end = stop.child_token();
+                    let link = self.link(supervisor, address, &config);
+                    tasks.spawn(link.run(end.clone()));
+                    (address.clone(), end)
+                });
+            }
+            tokio::select! {
+                () = stop.cancelled() => {}
+                () = tokio::time::sleep(LOOK_EVERY) => {}
+            }
+        }
+        tasks.close();
+        tasks.wait().await;
+    }
+
+    fn link(&self, supervisor: &SupervisorId, address: &str, config: &Config) -> Link {
+        Link {
+            supervisor: supervisor.clone(),
+            address: address.to_owned(),
+            hello: hello(&config.cluster, &config.router, &self.build),
+            tls: self.identity.link_client().into(),
+            tables: self.tables.clone(),
+            redis_maps: self.redis_maps.clone(),
+            reports: self.reports.clone(),
+            metrics: self.metrics.clone(),
+            dials: self.dials.clone(),
+            identity: self.identity.clone(),
+            connected: self.connected.clone(),
+            renewed: self.identity.changes(),
+        }
+    }
+}
+
+impl Link {
+    /// Keeps the link up until `stop`.
+    async fn run(mut self, stop: CancellationToken) {
+        let mut backoff = Backoff::new();
+        let mut last = String::new();
+        loop {
+            let mut up = None;
+            let ended = tokio::select! {
+                () = stop.cancelled() => return,
+                ended = self.session(&mut up) => ended,
+            };
+            let mut why = chain(&ended);
+            let lived = up.map(|up: Instant| up.elapsed());
+            match lived {
+                Some(lived) if Backoff::is_short(lived) => {
+                    why.push_str("; it closed immediately: does another router run under this id?");
+                }
+                Some(_) => last.clear(),
+                None => {}
+            }
+            if why != last {
+                tracing::warn!(supervisor = %self.supervisor, address = self.address, why, "link to supervisor is down");
+                last = why;
+            }
+            tokio::select! {
+                () = stop.cancelled() => return,
+                () = tokio::time::sleep(backoff.after(lived)) => {}
+            }
+        }
+    }
+
+    /// One life of the link. It ends only by an error. Tells since when it was up.
+    async fn session(&mut self, up: &mut Option<Instant>) -> Broken {
+        let mut stream = match self.greet_in_time().await {
+            Ok(stream) => stream,
+            Err(broken) => return broken,
+        };
+        *up = Some(Instant::now());
+        tracing::info!(supervisor = %self.supervisor, address = self.address, "link to supervisor is up");
+        let _connected = self.connected.subscribe();
+        self.metrics.links.increment(1.0);
+        let ended = loop {
+            let revoked = self.identity.server_revoked(&stream);
+            let (reader, writer) = tokio::io::split(&mut stream);
+            tokio::select! {
+                ended = receive(reader, &self.hello.cluster, &self.tables, &self.redis_maps, &self.identity) => break ended,
+                ended = send(writer, &mut self.reports, &self.dials) => break ended,
+                error = revoked => break Broken::Connect(error),
+                Ok(()) = self.renewed.changed() => {}
+            }
+            // The supervisor shall see the new certificate; the old link stands until the new one does.
+            stream = match self.greet_in_time().await {
+                Ok(stream) => stream,
+                Err(broken) => break broken,
+            };
+        };
+        self.metrics.links.decrement(1.0);
+        ended
+    }
+
+    async fn greet_in_time(&self) -> Result<TlsStream<TcpStream>, Broken> {
+        timeout(GREET_WITHIN, self.greet())
+            .await
+            .unwrap_or(Err(Broken::TooSlow))
+    }
+
+    async fn greet(&self) -> Result<TlsStream<TcpStream>, Broken> {
+        let name = server_name(Role::Supervisor, Some(self.supervisor.as_str())).map_err(Broken::Name)?;
+        let stream = quorate_dns::connect(&self.address, Freshness::LastGood)
+            .await
+            .map_err(Broken::Connect)?;
+        socket::tune_link(&stream, SILENCE_MAX).map_err(Broken::Connect)?;
+        let mut stream = self.tls.connect(name, stream).await.map_err(Broken::Connect)?;
+        link::send(&mut stream, &self.hello).await.map_err(Broken::Talk)?;
+        match link::receive(&mut stream).await.map_err(Broken::Talk)? {
+            Welcome::Accepted { .. } => Ok(stream),
+            Welcome::Refused { why, .. } => Err(Broken::Refused(why)),
+        }
+    }
+}
+
+async fn receive(
+    mut from: ReadHalf<&mut TlsStream<TcpStream>>,
+    cluster: &ClusterId,
+    tables: &mpsc::Sender<RouteTable>,
+    redis_maps: &watch::Sender<PublishedMaps>,
+    identity: &Tls,
+) -> Broken {
+    loop {
+        match link::receive_known(&mut from).await {
+            Ok(FromSupervisor::Routes(table)) if table.cluster == *cluster => {
+                if tables.send(table).await.is_err() {
+                    return Broken::Stopping;
+                }
+            }
+            Ok(FromSupervisor::Routes(table)) => return Broken::ForeignTable(table.cluster),
+            Ok(FromSupervisor::Redis(mut maps)) => {
+                // Each supervisor sends them, and one may be behind.
+                redis_maps.send_if_modified(|known| {
+                    maps.retain(|name, map| known.get(name).is_none_or(|known| known.generation < map.generation));
+                    let is_news = !maps.is_empty();
+                    known.extend(maps);
+                    is_news
+                });
+            }
+            Ok(FromSupervisor::Certificate(pem)) => identity.adopt(&pem),
+            Ok(
+                FromSupervisor::Order(_)
+                | FromSupervisor::Lease(_)
+                | FromSupervisor::Doors(_)
+                | FromSupervisor::RedisOrder(_)
+                | FromSupervisor::BackupOrder(_)
+                | FromSupervisor::SeaweedfsOrder(_),
+            ) => {
+                return Broken::NotForUs;
+            }
+            Err(error) => return Broken::Talk(error),
+        }
+    }
+}
+
+/// Sends the latest report whenever it is replaced; the machine repeats it, so that this is the heartbeat too.
+async fn send(
+    mut to: WriteHalf<&mut TlsStream<TcpStream>>,
+    reports: &mut watch::Receiver<Option<RouterReport>>,
+    dials: &Dials,
+) -> Broken {
+    reports.mark_changed();
+    loop {
+        if reports.changed().await.is_err() {
+            return Broken::Stopping;
+        }
+        let report = reports.borrow_and_update().clone().map(|report| RouterReport {
+            unreachable: dials.unreachable(Clock.now()),
+            ..report
+        });
+        if let Some(report) = report
+            && let Err(error) = link::send(&mut to, &ToSupervisor::Router(report)).await
+        {
+            return Broken::Talk(error);
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! The route snapshot that connections read, and what may be dialled under it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_api::clock::Clock;
+use quorate_api::dials::Dials;
+use quorate_model::mariadb::{Endpoint, RouteTable};
+use quorate_model::{Epoch, Moment, NodeId};
+use tokio::sync::watch;
+
+/// What a connection is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Access {
+    /// The primary only.
+    Write,
+    /// A replica, or the primary.
+    Read,
+}
+
+/// An immutable snapshot; replaced as a whole.
+#[derive(Debug, Clone, Default)]
+pub struct Route {
+    table: Option<Arc<RouteTable>>,
+    /// Since when the question "is a primary open?" has had its present answer in this epoch.
+    since: Moment,
+}
+
+/// The side that replaces the snapshot.
+#[derive(Debug)]
+pub struct Routes(watch::Sender<Route>);
+
+impl Routes {
+    /// Starts without a table.
+    pub fn new(now: Moment) -> Self {
+        Self(watch::Sender::new(Route {
+            table: None,
+            since: now,
+        }))
+    }
+
+    /// Replaces the snapshot and wakes everyone who waits for it.
+    pub fn replace(&self, table: RouteTable, now: Moment) {
+        self.0.send_modify(|route| {
+            let same = route.epoch() == table.epoch && route.is_open() == table.writable.is_some();
+            if !same || route.table.is_none() {
+                route.since = now;
+            }
+            route.table = Some(Arc::new(table));
+        });
+    }
+
+    /// For readers.
+    pub fn subscribe(&self) -> watch::Receiver<Route> {
+        self.0.subscribe()
+    }
+}
+
+impl Route {
+    /// The table's epoch.
+    pub fn epoch(&self) -> Epoch {
+        self.table.as_ref().map_or(Epoch::ZERO, |table| table.epoch)
+    }
+
+    /// The table, if one was ever received.
+    pub const fn table(&self) -> Option<&Arc<RouteTable>> {
+        self.table.as_ref()
+    }
+
+    /// Whether a table was ever received.
+    pub const fn is_known(&self) -> bool {
+        self.table.is_some()
+    }
+
+    /// Whether a primary is open for writes.
+    pub fn is_open(&self) -> bool {
+        self.writable().is_some()
+    }
+
+    /// The primary, if its epoch is open.
+    pub fn writable(&self) -> Option<&Endpoint> {
+        self.table.as_ref().and_then(|table| table.writable.as_ref())
+    }
+
+    /// Whom writers dial: the primary, or who is elected and lets them wait at its door until the epoch is open.
+    pub fn leader(&self) -> Option<&Endpoint> {
+        let elected = || self.table.as_ref().and_then(|table| table.elected.as_ref());
+        self.writable().or_else(elected)
+    }
+
+    /// Replicas that may be read.
+    pub fn readable(&self) -> &[Endpoint] {
+        self.table.as_ref().map_or(&[], |table| &table.readable)
+    }
+
+    /// For people: why nobody can be let in, as of `now`.
+    pub fn why_closed(&self, now: Moment) -> String {
+        let since = seconds(now.since(self.since));
+        match &self.table {
+            None => format!("no supervisor has sent a route table yet ({since} since start)"),
+            Some(table) => format!("no primary is open (epoch {} since {since})", table.epoch),
+        }
+    }
+}
+
+/// A duration in seconds with one decimal, for people.
+pub fn seconds(span: Duration) -> String {
+    format!("{:.1} s", span.as_secs_f64())
+}
+
+/// For people: why dials of a node's door keep failing, by the first of these records that has it.
+pub fn why_not_passed(records: [&Dials; 2], node: &NodeId) -> Option<String> {
+    records
+        .into_iter()
+        .find_map(|dials| dials.unreachable(Clock.now()).remove(node))
+}
+
+/// For people: a door knows more than the supervisors have told this router, if one does.
+pub fn why_refused(refusals: &Dials) -> Option<String> {
+    let (node, why) = refusals.unreachable(Clock.now()).pop_first()?;
+    Some(format!(
+        "{node} refuses this router ({why}); does it reach the supervisors?"
+    ))
+}

@@ -1,0 +1,262 @@
+//! The servers' accounts, as an agent lists them, kept until something newer is needed.
+//!
+//! ```text
+//!   login ── find ──► the latest snapshot          no IO
+//!         ── fresh ─► wants one read after now ──► Keeper (one task): reads, at most every 500 ms ──► snapshot
+//! ```
+//! A login that fails against the snapshot waits for a fresh one, so a changed password is known at the very next login.
+//! Only the primary is asked, as only its word is final; a router that knows nothing yet takes a replica's.
+
+mod source;
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_api::chain;
+use quorate_api::login::Proof;
+use thiserror::Error;
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio_util::sync::CancellationToken;
+
+use super::account::Account;
+use super::pattern::Origin;
+use super::withheld::{Verifier, Withheld};
+use source::Failed;
+pub(crate) use source::Source;
+
+/// Least time between the beginnings of two reads: wrong passwords must not become queries at the servers.
+const READ_EVERY_MIN: Duration = Duration::from_millis(500);
+/// A failure is reported to the supervisors after so long: a switchover may break one read.
+const REPORTED_AFTER: Duration = Duration::from_secs(2);
+
+/// The accounts, at one moment.
+#[derive(Debug)]
+pub(crate) struct Snapshot {
+    /// The servers' version, as they greet.
+    pub(crate) version: String,
+    /// By user, in the server's order; the anonymous ones under the empty name.
+    accounts: HashMap<String, Vec<Arc<Account>>>,
+    /// By user and host.
+    withheld: HashMap<(String, String), Arc<Withheld>>,
+    begun: Instant,
+}
+
+/// The latest snapshot, for everybody who logs in.
+#[derive(Debug, Clone)]
+pub struct Accounts {
+    state: watch::Receiver<State>,
+    wanted: Arc<Notify>,
+}
+
+/// Reads snapshots.
+#[derive(Debug)]
+pub(crate) struct Keeper {
+    state: watch::Sender<State>,
+    wanted: Arc<Notify>,
+}
+
+#[derive(Debug, Clone, Default)]
+struct State {
+    snapshot: Option<Arc<Snapshot>>,
+    failure: Option<Failure>,
+}
+
+#[derive(Debug, Clone)]
+struct Failure {
+    begun: Instant,
+    why: String,
+    /// Trying again changes nothing until somebody acts.
+    lasting: bool,
+}
+
+/// There is no snapshot of the age that is needed.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[error("the servers' accounts cannot be read: {0}")]
+pub struct Unread(String);
+
+/// The two sides.
+pub(crate) fn accounts() -> (Accounts, Keeper) {
+    let state = watch::Sender::default();
+    let wanted = Arc::new(Notify::new());
+    let accounts = Accounts {
+        state: state.subscribe(),
+        wanted: wanted.clone(),
+    };
+    (accounts, Keeper { state, wanted })
+}
+
+impl Accounts {
+    /// Why no account can be read until somebody acts, if so.
+    pub fn why_unread(&self) -> Option<Unread> {
+        let state = self.state.borrow();
+        let failure = state.failure.as_ref().filter(|failure| failure.lasting)?;
+        Some(Unread(failure.why.clone()))
+    }
+
+    /// Keeps [`Self::why_unread`] in `fault`, for the supervisors.
+    pub async fn report_fault(mut self, fault: watch::Sender<Option<String>>) {
+        while self.state.changed().await.is_ok() {
+            if self.why_unread().is_some() && fault.borrow().is_none() {
+                sleep(REPORTED_AFTER).await;
+            }
+            fault.send_replace(self.why_unread().map(|why| why.to_string()));
+        }
+    }
+
+    /// The latest snapshot; waits for the first.
+    pub(crate) async fn any(&self, limit: Duration) -> Result<Arc<Snapshot>, Unread> {
+        self.begun_after(None, limit).await
+    }
+
+    /// A snapshot whose reading began after now.
+    pub(crate) async fn fresh(&self, limit: Duration) -> Result<Arc<Snapshot>, Unread> {
+        self.begun_after(Some(Instant::now()), limit).await
+    }
+
+    async fn begun_after(&self, moment: Option<Instant>, limit: Duration) -> Result<Arc<Snapshot>, Unread> {
+        let mut state = self.state.clone();
+        let good = |state: &State| {
+            let snapshot = state.snapshot.as_ref();
+            snapshot
+                .filter(|it| moment.is_none_or(|moment| it.begun >= moment))
+                .cloned()
+        };
+        if let Some(snapshot) = good(&state.borrow()) {
+            return Ok(snapshot);
+        }
+        let asked = moment.unwrap_or_else(Instant::now);
+        let hopeless = |state: &State| state.failure.as_ref().is_some_and(|it| it.lasting && it.begun >= asked);
+        self.wanted.notify_one();
+        let waited = timeout(limit, state.wait_for(|state| good(state).is_some() || hopeless(state))).await;
+        match waited {
+            Ok(Ok(state)) => good(&state).ok_or_else(|| unread(&state)),
+            Ok(Err(_)) => Err(Unread("this router is being stopped".to_owned())),
+            Err(_) => Err(unread(&self.state.borrow())),
+        }
+    }
+}
+
+fn unread(state: &State) -> Unread {
+    let why = state.failure.as_ref().map(|failure| failure.why.clone());
+    Unread(why.unwrap_or_else(|| "no server has answered yet".to_owned()))
+}
+
+impl Snapshot {
+    pub(crate) fn new(version: String, all: impl IntoIterator<Item = Account>, begun: Instant) -> Self {
+        let mut accounts: HashMap<String, Vec<Arc<Account>>> = HashMap::new();
+        for account in all {
+            accounts
+                .entry(account.user.clone())
+                .or_default()
+                .push(Arc::new(account));
+        }
+        for same in accounts.values_mut() {
+            same.sort_by_key(|account| account.order());
+        }
+        Self {
+            version,
+            accounts,
+            withheld: HashMap::new(),
+            begun,
+        }
+    }
+
+    /// What accepts a proof for an account that is listed without its hashes; none if the proof is wrong.
+    pub(super) async fn verifier(
+        &self,
+        account: &Account,
+        proof: &Proof,
+        limit: Duration,
+    ) -> Result<Option<Verifier>, Unread> {
+        let Some(withheld) = self.withheld.get(&(account.user.clone(), account.host.clone())) else {
+            return Ok(None);
+        };
+        let found = withheld.verifier(account, proof, limit).await;
+        found.map_err(|error| Unread(chain(&error)))
+    }
+
+    /// The account that the server would take.
+    pub(crate) fn find(&self, user: &str, origin: &Origin) -> Option<&Arc<Account>> {
+        let first = |name: &str| {
+            self.accounts
+                .get(name)?
+                .iter()
+                .find(|account| account.fits(user, origin))
+        };
+        let both = [first(user), first("")];
+        both.into_iter().flatten().min_by_key(|account| account.order())
+    }
+}
+
+impl Keeper {
+    /// Reads now and then, and whenever somebody needs it.
+    pub(crate) async fn run(self, source: Source, stop: CancellationToken) {
+        let mut connection = None;
+        let mut told = None;
+        loop {
+            let begun = Instant::now();
+            let last = self.state.borrow().snapshot.clone();
+            tokio::select! {
+                () = stop.cancelled() => return,
+                // The server that is being asked may never answer.
+                () = source.agents.next_epoch() => {
+                    connection = None;
+                    continue;
+                }
+                outcome = source.read(&mut connection, last.as_deref()) => {
+                    self.publish(outcome, begun, &mut told);
+                }
+            }
+            tokio::select! {
+                () = stop.cancelled() => return,
+                () = sleep_until(begun + source.every) => {}
+                () = self.needed(&source, begun) => {}
+            }
+        }
+    }
+
+    /// Resolves when a read is wanted, or when a failed one may now succeed.
+    async fn needed(&self, source: &Source, begun: Instant) {
+        let mut routes = source.agents.routes.clone();
+        routes.mark_unchanged();
+        if self.state.borrow().failure.is_some() {
+            tokio::select! {
+                () = sleep_until(begun + READ_EVERY_MIN) => {}
+                _ = routes.changed() => {}
+            }
+            return;
+        }
+        self.wanted.notified().await;
+        sleep_until(begun + READ_EVERY_MIN).await;
+    }
+
+    #[cfg(test)]
+    pub(super) fn tell(&self, snapshot: Snapshot) {
+        self.publish(Ok(snapshot), Instant::now(), &mut None);
+    }
+
+    fn publish(&self, outcome: Result<Snapshot, Failed>, begun: Instant, told: &mut Option<String>) {
+        match outcome {
+            Ok(snapshot) => {
+                *told = None;
+                self.state.send_replace(State {
+                    snapshot: Some(Arc::new(snapshot)),
+                    failure: None,
+                });
+            }
+            Err(Failed { why, lasting }) => {
+                if lasting && told.as_ref() != Some(&why) {
+                    tracing::error!(
+                        why,
+                        "the servers' accounts cannot be read; only passwords known so far are accepted"
+                    );
+                    *told = Some(why.clone());
+                }
+                let failure = Failure { begun, why, lasting };
+                self.state.send_modify(|state| state.failure = Some(failure));
+            }
+        }
+    }
+}

@@ -1,0 +1,172 @@
+//! One read of the servers' accounts.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_api::chain;
+use quorate_model::mariadb::Endpoint;
+use quorate_router_core::route::Access;
+use tokio::time::Instant;
+
+use super::Snapshot;
+use crate::auth::account::Account;
+use crate::auth::agents::{Agents, AskError};
+use crate::auth::rows::QueryError;
+use crate::auth::service::{Service, ServiceError, ServiceLogin};
+use crate::auth::withheld::Withheld;
+
+/// For one read, its login included.
+const READ_MAX: Duration = Duration::from_secs(5);
+
+/// Where to read.
+pub(crate) struct Source {
+    pub(crate) agents: Agents,
+    pub(crate) account: ServiceLogin,
+    /// How often to read when nobody asks.
+    pub(crate) every: Duration,
+}
+
+/// A read that yielded nothing.
+pub(super) struct Failed {
+    pub(super) why: String,
+    pub(super) lasting: bool,
+}
+
+impl From<ServiceError> for Failed {
+    fn from(error: ServiceError) -> Self {
+        let lasting = match &error {
+            ServiceError::Password { .. } | ServiceError::Unknown { .. } => true,
+            // The server may just have died: the next primary tells.
+            ServiceError::Query(error) => !matches!(error, QueryError::Packet(_)),
+            other => other.is_barred(),
+        };
+        Self {
+            why: chain(&error),
+            lasting,
+        }
+    }
+}
+
+impl Source {
+    /// Keeps what the `last` snapshot has learned of passwords.
+    async fn list(
+        &self,
+        kept: &mut Kept,
+        door: &Endpoint,
+        access: Access,
+        last: Option<&Snapshot>,
+    ) -> Result<Snapshot, Failed> {
+        let begun = Instant::now();
+        let listed = match self.agents.list(door, kept.epoch, access).await {
+            Ok(listed) => listed,
+            Err(AskError::Outdated) => return Ok(with_hashes(&mut kept.service).await?),
+            Err(error) => {
+                let why = format!("{}: {}", door.node, chain(&error));
+                return Err(Failed { why, lasting: false });
+            }
+        };
+        let accounts = listed.iter().filter_map(|listed| {
+            let mut account = Account::parse(&listed.user, &listed.host, listed.privileges.as_bytes())?;
+            account.version = Some(listed.version);
+            Some(account)
+        });
+        let withheld = listed.iter().map(|listed| {
+            let name = (listed.user.clone(), listed.host.clone());
+            let known = last.and_then(|last| last.withheld.get(&name)).cloned();
+            (
+                name,
+                known.unwrap_or_else(|| Arc::new(Withheld::new(self.agents.clone()))),
+            )
+        });
+        Ok(Snapshot {
+            withheld: withheld.collect(),
+            ..Snapshot::new(kept.service.version().to_owned(), accounts, begun)
+        })
+    }
+
+    pub(super) async fn read(
+        &self,
+        connection: &mut Option<Kept>,
+        last: Option<&Snapshot>,
+    ) -> Result<Snapshot, Failed> {
+        let route = self.agents.routes.borrow().clone();
+        let primary = route.writable().map(|endpoint| (endpoint, Access::Write));
+        let replicas = route.readable().iter().map(|endpoint| (endpoint, Access::Read));
+        let mut failed = Failed {
+            why: "no primary is open".to_owned(),
+            lasting: false,
+        };
+        for (endpoint, access) in primary.into_iter().chain(replicas.filter(|_| last.is_none())) {
+            let kept = connection
+                .take()
+                .filter(|kept| kept.epoch == route.epoch() && kept.node == endpoint.node && !kept.service.is_broken());
+            let kept = match kept {
+                Some(kept) => Ok(kept),
+                None => {
+                    let opened = Service::connect(
+                        &self.agents.visitor,
+                        endpoint,
+                        route.epoch(),
+                        access,
+                        &self.account,
+                        READ_MAX,
+                    );
+                    opened.await.map(|service| Kept {
+                        service,
+                        epoch: route.epoch(),
+                        node: endpoint.node.clone(),
+                    })
+                }
+            };
+            match kept {
+                Ok(mut kept) => match self.list(&mut kept, endpoint, access, last).await {
+                    Ok(snapshot) => {
+                        *connection = Some(kept);
+                        return Ok(snapshot);
+                    }
+                    Err(error) => failed = error,
+                },
+                Err(error) => failed = error.into(),
+            }
+        }
+        Err(failed)
+    }
+}
+
+/// A connection from the last read. Its greeting tells the server's version, and its login that the routers' account works.
+pub(super) struct Kept {
+    service: Service,
+    epoch: quorate_model::Epoch,
+    node: quorate_model::NodeId,
+}
+
+/// From the server itself: under an agent of an older version the routers' account may read them.
+async fn with_hashes(service: &mut Service) -> Result<Snapshot, ServiceError> {
+    let begun = Instant::now();
+    let rows = service
+        .rows("SELECT User, Host, Priv FROM mysql.global_priv", READ_MAX)
+        .await?;
+    let accounts = rows.iter().filter_map(|row| {
+        let [Some(user), Some(host), Some(json)] = row.as_slice() else {
+            return None;
+        };
+        Account::parse(&String::from_utf8_lossy(user), &String::from_utf8_lossy(host), json)
+    });
+    Ok(Snapshot::new(service.version().to_owned(), accounts, begun))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+
+    use super::*;
+    use crate::auth::packet::PacketError;
+
+    /// A login waits for the next primary then; it is not sent away.
+    #[test]
+    fn a_server_that_dies_while_it_is_asked_says_nothing_lasting() {
+        let broken = PacketError::Io(io::ErrorKind::UnexpectedEof.into());
+        assert!(!Failed::from(ServiceError::Query(broken.into())).lasting);
+        assert!(Failed::from(ServiceError::Query(QueryError::TooMuch)).lasting);
+    }
+}

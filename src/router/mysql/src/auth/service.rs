@@ -1,0 +1,274 @@
+//! The router's own connection to a server, for what it must know itself: accounts, positions, outcomes.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use quorate_model::Epoch;
+use quorate_model::mariadb::Endpoint;
+use quorate_router_core::route::Access;
+use thiserror::Error;
+use tokio::time::timeout;
+use zeroize::Zeroizing;
+
+use super::flags::{DEPRECATE_EOF, PHASE};
+use super::login::{Accepted, Login, LoginError, login};
+use super::rows::{QueryError, Row, query};
+use super::secret::Secret;
+use crate::door::{DoorError, DoorStream, Visitor};
+
+/// utf8mb4_general_ci.
+const COLLATION: u8 = 45;
+/// Rows of up to 16 MiB.
+const MAX_PACKET: u32 = 16 * 1024 * 1024;
+/// ER_ACCESS_DENIED_ERROR.
+const ACCESS_DENIED: u16 = 1045;
+
+/// The account that the router itself uses.
+#[derive(Debug, Clone)]
+pub(crate) struct ServiceLogin {
+    pub(crate) user: String,
+    /// Holds one line; read at each login, so that it may be replaced at any time.
+    pub(crate) password_file: PathBuf,
+}
+
+/// A logged-in connection. Dropped to close it.
+#[derive(Debug)]
+pub(crate) struct Service {
+    stream: DoorStream,
+    accepted: Accepted,
+    broken: bool,
+}
+
+/// Why there is no such connection, or no answer on it.
+#[derive(Debug, Error)]
+pub(crate) enum ServiceError {
+    /// The password cannot be read.
+    #[error("cannot read `{}` (`service.password_file`): {why}", path.display())]
+    Password {
+        /// The file.
+        path: PathBuf,
+        /// Why.
+        why: String,
+    },
+    /// No way to the server.
+    #[error("{node}: the agent {source}")]
+    Door {
+        /// Which node.
+        node: String,
+        /// Why.
+        source: DoorError,
+    },
+    /// Servers initialised before routers had an account, or another password.
+    #[error(
+        "{node} does not know `{user}` with the password of `service.password_file`; \
+         `quorate doctor` on that node names the statements that create the account ({server})"
+    )]
+    Unknown {
+        /// Which node.
+        node: String,
+        /// As whom.
+        user: String,
+        /// The server's words.
+        server: String,
+    },
+    /// The login failed in another way.
+    #[error("{node}: the router's own login failed")]
+    Login {
+        /// Which node.
+        node: String,
+        /// Why.
+        #[source]
+        source: LoginError,
+    },
+    /// The query failed.
+    #[error("the router's own query failed")]
+    Query(#[from] QueryError),
+    /// An earlier query was given up.
+    #[error("the router's own connection was closed earlier")]
+    Broken,
+    /// It took too long.
+    #[error("no answer to the router's own {what} within {limit:?}")]
+    TooSlow {
+        /// What took too long.
+        what: &'static str,
+        /// The limit.
+        limit: Duration,
+    },
+}
+
+impl ServiceError {
+    /// Whether the account is locked, blocked after wrong passwords, or has an expired one.
+    pub(crate) const fn is_barred(&self) -> bool {
+        matches!(self, Self::Login { source: LoginError::Refused(server), .. } if matches!(server.code, 4151 | 4150 | 1862))
+    }
+
+    /// Whether the server did not answer. A refusal is an answer, unless its agent says just that.
+    pub(crate) fn is_silence(&self) -> bool {
+        match self {
+            Self::Door {
+                source: DoorError::Refused { code, .. },
+                ..
+            } => *code == quorate_api::link::RefusalCode::Stalled,
+            other => matches!(
+                other,
+                Self::TooSlow { .. }
+                    | Self::Door {
+                        source: DoorError::TooSlow(_),
+                        ..
+                    }
+            ),
+        }
+    }
+
+    /// Whether no connection could be made. A firewall or a lost machine refuses new ones, and leaves those that stand without a word.
+    pub(crate) const fn is_unreachable(&self) -> bool {
+        matches!(
+            self,
+            Self::Door {
+                source: DoorError::Connect(_),
+                ..
+            }
+        )
+    }
+
+    /// Whether the TLS handshake failed, as it does when another pod has the address of a lost one.
+    pub(crate) const fn is_unidentified(&self) -> bool {
+        matches!(
+            self,
+            Self::Door {
+                source: DoorError::Tls(_),
+                ..
+            }
+        )
+    }
+
+    pub(crate) fn door(endpoint: &Endpoint, source: DoorError) -> Self {
+        let node = endpoint.node.to_string();
+        Self::Door { node, source }
+    }
+}
+
+impl ServiceLogin {
+    /// The password, wiped when dropped.
+    fn secret(&self) -> Result<Secret, ServiceError> {
+        let failed = |why: String| ServiceError::Password {
+            path: self.password_file.clone(),
+            why,
+        };
+        let text = std::fs::read(&self.password_file).map_err(|error| failed(error.to_string()))?;
+        // The agent, which sets this password, drops all trailing line breaks.
+        let mut line = Zeroizing::new(text);
+        while line.pop_if(|byte| matches!(*byte, b'\r' | b'\n')).is_some() {}
+        if line.is_empty() {
+            return Err(failed("it is empty".to_owned()));
+        }
+        Ok(Secret::password(line))
+    }
+
+    fn login(&self) -> Result<Login, ServiceError> {
+        Ok(Login {
+            user: self.user.clone(),
+            database: None,
+            capabilities: PHASE,
+            collation: COLLATION,
+            attributes: Vec::new(),
+            max_packet: MAX_PACKET,
+            secret: self.secret()?,
+        })
+    }
+}
+
+impl Service {
+    /// Passes a door and logs in, within `limit` for the login.
+    pub(crate) async fn connect(
+        visitor: &Visitor,
+        endpoint: &Endpoint,
+        epoch: Epoch,
+        access: Access,
+        account: &ServiceLogin,
+        limit: Duration,
+    ) -> Result<Self, ServiceError> {
+        let passed = visitor.knock(endpoint, epoch, access).await;
+        let stream = passed.map_err(|source| ServiceError::door(endpoint, source))?;
+        Self::log_in(stream, endpoint, account, limit).await
+    }
+
+    /// Logs in behind a door that was passed already.
+    pub(crate) async fn log_in(
+        mut stream: DoorStream,
+        endpoint: &Endpoint,
+        account: &ServiceLogin,
+        limit: Duration,
+    ) -> Result<Self, ServiceError> {
+        let as_whom = account.login()?;
+        let node = || endpoint.node.to_string();
+        let accepted = timeout(limit, login(&mut stream, &as_whom, DEPRECATE_EOF)).await;
+        match accepted {
+            Ok(Ok(accepted)) => Ok(Self {
+                stream,
+                accepted,
+                broken: false,
+            }),
+            Ok(Err(LoginError::Refused(server))) if server.code == ACCESS_DENIED => Err(ServiceError::Unknown {
+                node: node(),
+                user: account.user.clone(),
+                server: server.to_string(),
+            }),
+            Ok(Err(source)) => Err(ServiceError::Login { node: node(), source }),
+            Err(_) => Err(ServiceError::TooSlow { what: "login", limit }),
+        }
+    }
+
+    /// Runs one statement and returns its rows. After a time-out or a broken connection nothing more can be asked.
+    pub(crate) async fn rows(&mut self, sql: &str, limit: Duration) -> Result<Vec<Row>, ServiceError> {
+        if std::mem::replace(&mut self.broken, true) {
+            return Err(ServiceError::Broken);
+        }
+        match timeout(limit, query(&mut self.stream, sql)).await {
+            Ok(answer) => {
+                self.broken = answer.as_ref().is_err_and(|error| !error.leaves_it_usable());
+                Ok(answer?)
+            }
+            Err(_) => Err(ServiceError::TooSlow { what: "query", limit }),
+        }
+    }
+
+    /// Whether nothing more can be asked.
+    pub(crate) const fn is_broken(&self) -> bool {
+        self.broken
+    }
+
+    /// The server's version as it greets.
+    pub(crate) fn version(&self) -> &str {
+        &self.accepted.version
+    }
+
+    /// The stream, between two commands, for what is no query (a binlog dump).
+    pub(crate) fn into_stream(self) -> DoorStream {
+        self.stream
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Without its account the router would have ended all connections to a healthy primary every ten seconds.
+    #[test]
+    fn a_refusal_is_an_answer() {
+        let limit = Duration::from_secs(1);
+        let door = |source| ServiceError::Door {
+            node: "m1".to_owned(),
+            source,
+        };
+        assert!(ServiceError::TooSlow { what: "login", limit }.is_silence());
+        assert!(door(DoorError::TooSlow(limit)).is_silence());
+        assert!(!door(DoorError::OtherEpoch(Epoch(1))).is_silence());
+        let unknown = ServiceError::Unknown {
+            node: "m1".to_owned(),
+            user: "router".to_owned(),
+            server: "1045".to_owned(),
+        };
+        assert!(!unknown.is_silence());
+    }
+}

@@ -1,0 +1,283 @@
+//! Provides connections: a pooled one that fits the account, or a new one.
+
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use quorate_model::{Epoch, NodeId};
+use quorate_router_core::config::{Live, ProxyProtocol};
+use quorate_router_core::connections::Connections;
+use quorate_router_core::metrics::Metrics;
+use quorate_router_core::route::Access;
+use tokio::io::AsyncWriteExt as _;
+use tokio::time::{sleep, timeout};
+
+use super::connection::ConnectionLost;
+use super::error::ConnectError;
+use super::login_facts::Privileges;
+use super::pooled::{Backend, Reservation, Reservations};
+use crate::auth::login::{Accepted, Login, LoginError, login};
+use crate::auth::proxy_protocol::announcement;
+use crate::door::{DoorError, DoorStream, Visitor};
+use crate::fleet::key::{Fit, PoolKey};
+use crate::fleet::pool::{Grant, NoPlace, Pool};
+use crate::fleet::positions::Server;
+use crate::fleet::rights::{Grants, Rights};
+use crate::session::backend_state::ROLE_OFF;
+use crate::wire::capabilities::Capabilities;
+
+/// Between attempts at a server or an account that has too many connections.
+const CROWDED_PAUSE: Duration = Duration::from_millis(50);
+/// The connection of a client that has just left reaches the server's count a moment later.
+const USER_LIMIT_RETRIES: u32 = 4;
+/// `ER_TOO_MANY_USER_CONNECTIONS` and `ER_USER_LIMIT_REACHED`.
+const USER_LIMITS: [u16; 2] = [1203, 1226];
+
+/// Who a session is at the servers.
+#[derive(Debug)]
+pub(crate) struct Identity {
+    pub(crate) login: Login,
+    /// Connections with other privileges are not shared with it.
+    pub(crate) rights: Rights,
+    /// The client's address and the listener's, for the PROXY header.
+    pub(crate) addresses: (SocketAddr, SocketAddr),
+}
+
+/// Where to connect.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Target<'a> {
+    pub(crate) server: &'a Arc<Server>,
+    pub(crate) epoch: Epoch,
+    pub(crate) access: Access,
+    /// The session's default database.
+    pub(crate) database: Option<&'a str>,
+}
+
+/// Shared by all sessions.
+pub(crate) struct Connector {
+    pub(crate) visitor: Arc<Visitor>,
+    pub(crate) connections: Arc<Connections>,
+    pub(crate) pool: Arc<Pool<PoolKey, Backend>>,
+    pub(crate) config: Live,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) grants: Grants,
+    pub(crate) reservations: Reservations,
+    /// Nodes by their numbers in the statistics.
+    pub(crate) nodes: Mutex<Vec<NodeId>>,
+}
+
+impl Identity {
+    pub(crate) const fn capabilities(&self) -> Capabilities {
+        Capabilities::from_bits(self.login.capabilities)
+    }
+
+    fn login_to(&self, database: Option<&str>) -> Login {
+        Login {
+            database: database.map(str::to_owned),
+            ..self.login.clone()
+        }
+    }
+}
+
+impl Connector {
+    /// Returns a connection within `pool.wait_ms`. Cancel safe.
+    pub(crate) async fn connect(&self, identity: &Identity, target: Target<'_>) -> Result<Backend, ConnectError> {
+        let wait = self.config.load().pool.wait();
+        let connecting = async {
+            let mut retries = 0..USER_LIMIT_RETRIES;
+            loop {
+                match self.connect_once(identity, target).await {
+                    Err(ConnectError::Crowded(_)) => {}
+                    Err(ConnectError::Refused(error))
+                        if USER_LIMITS.contains(&error.code) && retries.next().is_some() => {}
+                    connected => return connected,
+                }
+                sleep(CROWDED_PAUSE).await;
+            }
+        };
+        let connected = timeout(wait, connecting).await;
+        connected.unwrap_or(Err(ConnectError::Place(NoPlace::TooLong(wait))))
+    }
+
+    /// Returns a connection that is at rest to the pool.
+    pub(crate) fn release(&self, backend: Box<Backend>) {
+        backend.return_to(&self.pool);
+    }
+
+    /// Lets an unpinned session keep its connection. Half of a server's connections remain for sessions that take turns.
+    pub(crate) fn reserve(&self) -> Option<Reservation> {
+        self.reservations.take(self.config.load().pool.max_backends / 2)
+    }
+
+    /// Reads the privileges of a connection that has just logged in.
+    pub(crate) async fn identify(&self, identity: &Identity, backend: &mut Backend) -> Result<Rights, ConnectionLost> {
+        let rights = backend.read_login_facts().await?.map_or(Rights::Nothing, |found| {
+            let account = (identity.login.user.clone(), self.announced_address(identity));
+            Rights::Known {
+                since: self.grants.since(account, found.grants, found.position),
+                grants: found.grants,
+                role: found.has_role,
+            }
+        });
+        backend.set_rights(rights);
+        Ok(rights)
+    }
+
+    /// The node with this number in the statistics.
+    pub(crate) fn node_name(&self, number: u8) -> Option<String> {
+        let nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
+        nodes.get(usize::from(number)).map(NodeId::to_string)
+    }
+
+    fn node_number(&self, node: &NodeId) -> u8 {
+        let mut nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
+        let at = nodes.iter().position(|known| known == node).unwrap_or_else(|| {
+            nodes.push(node.clone());
+            nodes.len().saturating_sub(1)
+        });
+        u8::try_from(at).unwrap_or(u8::MAX)
+    }
+
+    fn announced_address(&self, identity: &Identity) -> Option<IpAddr> {
+        (self.config.load().server.proxy_protocol != ProxyProtocol::None).then(|| identity.addresses.0.ip())
+    }
+
+    fn pool_key(&self, identity: &Identity, target: Target<'_>) -> PoolKey {
+        let login = &identity.login;
+        let fit = Fit {
+            node: target.server.node().clone(),
+            epoch: target.epoch,
+            access: target.access,
+            user: login.user.clone(),
+            identity: login.secret.identity(),
+            bits: identity.capabilities().pool_bits().bits(),
+            collation: login.collation,
+            client: self.announced_address(identity),
+            has_database: target.database.is_some(),
+        };
+        PoolKey(Arc::new(fit), identity.rights)
+    }
+
+    async fn connect_once(&self, identity: &Identity, target: Target<'_>) -> Result<Backend, ConnectError> {
+        let Target { server, epoch, .. } = target;
+        let key = self.pool_key(identity, target);
+        let mut permit = match self.pool.take(&key).await? {
+            Grant::Idle(place, mut backend) => {
+                backend.reuse(place, server);
+                if identity.rights == Rights::Unasked {
+                    Box::pin(log_in_again(&mut backend, &identity.login)).await?;
+                }
+                return Ok(backend);
+            }
+            Grant::Dial(permit) => permit,
+        };
+        // Taken last: a waiting session must not keep an epoch from ending.
+        let seat = self.connections.enter_at(epoch, server.node());
+        let seat = seat.ok_or(ConnectError::Ended(epoch))?;
+        let dialled = tokio::select! {
+            biased;
+            dialled = self.dial(identity, target, || permit.waits()) => dialled,
+            () = seat.ended() => Err(ConnectError::Ended(epoch)),
+        };
+        match dialled {
+            Ok((stream, accepted)) => {
+                let mut backend = Backend::new(stream, seat, permit.succeeded(), key, server.clone(), accepted);
+                backend.number = self.node_number(server.node());
+                backend.connection.state.database = target.database.map(Box::from);
+                Box::pin(self.check_rights(identity, target, &mut backend)).await?;
+                Ok(backend)
+            }
+            Err(error) => {
+                if let ConnectError::Door { source, .. } = &error {
+                    self.metrics.door_failed(source.kind());
+                }
+                match &error {
+                    ConnectError::Crowded(_) => permit.crowded(),
+                    error if error.may_be_overload() => permit.failed(),
+                    _ => drop(permit),
+                }
+                Err(error)
+            }
+        }
+    }
+
+    /// `connected` is called when only the agent's admission is outstanding.
+    async fn dial(
+        &self,
+        identity: &Identity,
+        target: Target<'_>,
+        connected: impl FnOnce(),
+    ) -> Result<(DoorStream, Accepted), ConnectError> {
+        let node = target.server.node();
+        let unreachable = |source| ConnectError::Door {
+            node: node.clone(),
+            source,
+        };
+        let (client, listener) = identity.addresses;
+        let header = announcement(self.config.load().server.proxy_protocol, client, listener);
+        let access = (target.access, !header.is_empty());
+        let admitted = self
+            .visitor
+            .wait_at(&target.server.endpoint, target.epoch, access, connected);
+        let mut stream = admitted.await.map_err(unreachable)?;
+        let sent = stream.write_all(&header).await;
+        sent.map_err(|error| unreachable(DoorError::Connect(error)))?;
+        let wanted = Capabilities::towards_server(identity.capabilities()).bits();
+        let accepted = login(&mut stream, &identity.login_to(target.database), wanted).await;
+        let accepted = accepted.map_err(|error| ConnectError::login(node.clone(), error))?;
+        Ok((stream, accepted))
+    }
+
+    /// A new connection of an open session has the account's current privileges, which may differ from those at its login.
+    async fn check_rights(
+        &self,
+        identity: &Identity,
+        target: Target<'_>,
+        backend: &mut Backend,
+    ) -> Result<(), ConnectError> {
+        if identity.rights == Rights::Unasked {
+            return Ok(());
+        }
+        let node = backend.node().clone();
+        let closed = |_| closed(node.clone(), "a closed connection during a privilege check");
+        if target.access == Access::Write {
+            return self.identify(identity, backend).await.map(drop).map_err(closed);
+        }
+        let since = identity.rights.since();
+        if backend.server.applied() < since {
+            // The login preceded the replica's copy of the account change, so it is repeated after that.
+            let seconds = self.config.load().reads.causal_wait().as_secs_f64();
+            let wait = format!("SELECT MASTER_GTID_WAIT('0-1-{since}',{seconds:.3})");
+            let waited = backend.connection.query(wait.as_bytes()).await.map_err(closed)?;
+            if waited.ok().and_then(|outcome| outcome.first?.number()) != Some(0) {
+                return Err(ConnectError::Behind(node));
+            }
+            backend.server.raise(since);
+            let logged_in = backend.log_in(&identity.login_to(target.database)).await;
+            logged_in.map_err(|error| ConnectError::login(node.clone(), error))?;
+        }
+        // With other privileges it is not pooled, because they may change back.
+        let found = backend.read_login_facts().await.map_err(closed)?;
+        if !found.is_some_and(|Privileges { grants, .. }| identity.rights.are(grants)) {
+            backend.set_rights(Rights::Unasked);
+        }
+        Ok(())
+    }
+}
+
+/// Lets the server judge a new login on a pooled connection.
+async fn log_in_again(backend: &mut Backend, login: &Login) -> Result<(), ConnectError> {
+    let (node, connection) = (backend.node().clone(), &mut backend.connection);
+    // The new login would keep the role.
+    if connection.state.take_possible_role() && !matches!(connection.query(ROLE_OFF.as_bytes()).await, Ok(Ok(_))) {
+        return Err(closed(node, "a closed connection during SET ROLE NONE"));
+    }
+    let logged_in = backend.log_in(login).await;
+    backend.set_rights(Rights::Unasked);
+    logged_in.map_err(|error| ConnectError::login(node, error))
+}
+
+const fn closed(node: NodeId, what: &'static str) -> ConnectError {
+    let source = LoginError::Unexpected(what);
+    ConnectError::Login { node, source }
+}

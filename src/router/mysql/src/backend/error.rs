@@ -1,0 +1,56 @@
+//! Why there is no connection to a server.
+
+use quorate_model::{Epoch, NodeId};
+use thiserror::Error;
+
+use crate::auth::login::LoginError;
+use crate::auth::server_error::ServerError;
+use crate::door::DoorError;
+use crate::fleet::pool::NoPlace;
+
+/// ER_CON_COUNT_ERROR: the server's `max_connections`.
+const TOO_MANY_CONNECTIONS: u16 = 1040;
+
+/// Why there is no connection to a server.
+#[derive(Debug, Error)]
+pub(crate) enum ConnectError {
+    #[error("{node}: the agent {source}")]
+    Door { node: NodeId, source: DoorError },
+    #[error(transparent)]
+    Place(#[from] NoPlace),
+    #[error("epoch {0} has ended")]
+    Ended(Epoch),
+    #[error("{0}")]
+    Refused(ServerError),
+    #[error("{0} has too many connections")]
+    Crowded(NodeId),
+    #[error("{node}: {source}")]
+    Login { node: NodeId, source: LoginError },
+    #[error("{0} has not replicated the latest account changes yet")]
+    Behind(NodeId),
+}
+
+impl ConnectError {
+    pub(crate) fn login(node: NodeId, error: LoginError) -> Self {
+        match error {
+            LoginError::Refused(error) if error.code == TOO_MANY_CONNECTIONS => Self::Crowded(node),
+            LoginError::Refused(error) => Self::Refused(error),
+            source @ (LoginError::Unanswerable(_) | LoginError::Packet(_) | LoginError::Unexpected(_)) => {
+                Self::Login { node, source }
+            }
+        }
+    }
+
+    /// Whether more dials at once could make it worse. A door that is not open yet, or an epoch that has ended, says nothing
+    /// of how many the server bears: just after an epoch opens that would narrow the window when it is needed most.
+    pub(crate) const fn may_be_overload(&self) -> bool {
+        !matches!(
+            self,
+            Self::Ended(_)
+                | Self::Door {
+                    source: DoorError::Refused { .. } | DoorError::OtherEpoch(_),
+                    ..
+                }
+        )
+    }
+}

@@ -1,0 +1,189 @@
+//! The connections of one session: at most one to the primary and one to a replica.
+
+use std::future::pending;
+use std::sync::Arc;
+
+use super::connection::{Connection, ConnectionLost};
+use super::connector::{Connector, Identity};
+use super::pooled::Backend;
+use crate::door::DoorStream;
+use crate::fleet::registry::{self, SessionCard};
+use crate::session::interrupted;
+use crate::session::route::{Side, Standing};
+use crate::session::state::{DeferredError, SessionState};
+
+/// Keeps the session's registry entry and state in step with its connections.
+#[derive(Debug)]
+pub(crate) struct Backends {
+    primary: Option<Box<Backend>>,
+    replica: Option<Box<Backend>>,
+    card: Arc<SessionCard>,
+}
+
+impl Backends {
+    pub(crate) const fn new(card: Arc<SessionCard>) -> Self {
+        Self {
+            primary: None,
+            replica: None,
+            card,
+        }
+    }
+
+    pub(crate) fn get(&self, side: Side) -> Option<&Backend> {
+        match side {
+            Side::Primary => self.primary.as_deref(),
+            Side::Replica => self.replica.as_deref(),
+        }
+    }
+
+    pub(crate) fn get_mut(&mut self, side: Side) -> Option<&mut Backend> {
+        self.slot(side).as_deref_mut()
+    }
+
+    /// The connection on one side; its absence counts as a loss.
+    pub(crate) fn connection(&mut self, side: Side) -> Result<&mut Connection<DoorStream>, ConnectionLost> {
+        let backend = self.get_mut(side).ok_or(ConnectionLost::Closed)?;
+        Ok(&mut backend.connection)
+    }
+
+    pub(crate) fn has(&self, side: Side) -> bool {
+        self.get(side).is_some()
+    }
+
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.primary.is_none() && self.replica.is_none()
+    }
+
+    pub(crate) fn in_transaction(&self, side: Side) -> bool {
+        self.get(side).is_some_and(|it| it.connection.state.in_transaction())
+    }
+
+    /// Whether the attached primary has the session's open transaction, if there is one.
+    pub(crate) fn has_transaction_of(&self, state: &SessionState) -> bool {
+        !state.has_logged_statements() || self.in_transaction(Side::Primary)
+    }
+
+    /// The input of the routing decision.
+    pub(crate) fn standing<'a>(&self, state: &'a SessionState) -> Standing<'a> {
+        state.standing(self.in_transaction(Side::Primary), self.in_transaction(Side::Replica))
+    }
+
+    /// The session takes on the privileges of a connection to the primary.
+    pub(crate) fn attach(&mut self, backend: Backend, identity: &mut Identity) {
+        let side = backend.connection.state.side;
+        if side == Side::Primary {
+            identity.rights = backend.rights();
+        }
+        let thread = registry::Backend {
+            node: backend.node().clone(),
+            thread: u64::from(backend.thread()),
+        };
+        self.card.set_backend(side, Some(thread));
+        *self.slot(side) = Some(Box::new(backend));
+    }
+
+    /// Takes the connection on one side away from the session.
+    pub(crate) fn detach(&mut self, side: Side, state: &mut SessionState) -> Option<Box<Backend>> {
+        self.card.set_backend(side, None);
+        state.detached(side);
+        self.slot(side).take()
+    }
+
+    /// Closes the connection on one side.
+    pub(crate) fn close(&mut self, side: Side, state: &mut SessionState) {
+        self.detach(side, state);
+    }
+
+    /// Closes a connection that was lost between two commands. The next command reports what was lost with it.
+    pub(crate) fn lose(&mut self, side: Side, state: &mut SessionState) {
+        if side == Side::Replica && self.in_transaction(side) {
+            state.deferred = Some(DeferredError {
+                failure: interrupted::read_only_transaction_lost(),
+                ends_session: false,
+            });
+        }
+        self.close(side, state);
+        if side == Side::Primary {
+            interrupted::while_idle(state);
+        }
+    }
+
+    /// Whether neither a command in progress nor the session's state needs this connection.
+    pub(crate) fn is_releasable(&self, side: Side, state: &SessionState) -> bool {
+        !state.is_bound_to(side) && self.get(side).is_some_and(|backend| backend.connection.is_at_rest())
+    }
+
+    /// Returns the connection on one side to the pool, if it is releasable.
+    pub(crate) fn release(&mut self, side: Side, state: &mut SessionState, connector: &Connector) {
+        // Checked after the detach: a KILL registers itself first, and then reads the session's threads.
+        if self.is_releasable(side, state)
+            && let Some(backend) = self.detach(side, state)
+            && !self.card.is_ordered()
+        {
+            connector.release(backend);
+        }
+    }
+
+    /// Closes the replica's connection if its epoch has ended, which a waiting session must not delay. The loss of a transaction is
+    /// reported elsewhere.
+    pub(crate) fn close_ended_replica(&mut self, state: &mut SessionState) {
+        if self.idle_replica().is_some_and(|it| it.connection.has_epoch_ended()) {
+            self.close(Side::Replica, state);
+        }
+    }
+
+    /// Resolves when [`Self::close_ended_replica`] has something to close.
+    pub(crate) async fn replica_epoch_ended(&self) {
+        epoch_ended(self.idle_replica()).await;
+    }
+
+    /// Resolves when the epoch of the primary's connection has ended.
+    pub(crate) async fn primary_epoch_ended(&self) {
+        epoch_ended(self.primary.as_deref()).await;
+    }
+
+    /// Resolves when an idle connection is lost; see [`Connection::lost`].
+    pub(crate) async fn lost(&mut self) -> (Side, Option<ConnectionLost>) {
+        tokio::select! {
+            biased;
+            lost = lost(self.primary.as_deref_mut()) => (Side::Primary, lost),
+            lost = lost(self.replica.as_deref_mut()) => (Side::Replica, lost),
+        }
+    }
+
+    /// Resolves with the side to close when the primary's connection is lost, or the epoch of an idle replica's has ended.
+    pub(crate) async fn unusable(&mut self) -> Side {
+        let replica = self.replica.as_deref();
+        let replica = replica.filter(|it| !it.connection.state.in_transaction());
+        tokio::select! {
+            biased;
+            _lost = lost(self.primary.as_deref_mut()) => Side::Primary,
+            () = epoch_ended(replica) => Side::Replica,
+        }
+    }
+
+    fn idle_replica(&self) -> Option<&Backend> {
+        self.replica.as_deref().filter(|_| !self.in_transaction(Side::Replica))
+    }
+
+    const fn slot(&mut self, side: Side) -> &mut Option<Box<Backend>> {
+        match side {
+            Side::Primary => &mut self.primary,
+            Side::Replica => &mut self.replica,
+        }
+    }
+}
+
+async fn lost(backend: Option<&mut Backend>) -> Option<ConnectionLost> {
+    match backend {
+        Some(backend) => backend.connection.lost().await,
+        None => pending().await,
+    }
+}
+
+async fn epoch_ended(backend: Option<&Backend>) {
+    match backend {
+        Some(backend) => backend.connection.epoch_ended().await,
+        None => pending().await,
+    }
+}

@@ -1,0 +1,185 @@
+//! A connection through a node's agent, with its slot in the pool.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use quorate_model::NodeId;
+use quorate_router_core::connections::Seat;
+use quorate_router_core::route::Access;
+
+use super::connection::Connection;
+use crate::auth::login::{Accepted, Login, LoginError, change_user};
+use crate::door::{DoorStream, is_silent};
+use crate::fleet::key::{Fit, PoolKey};
+use crate::fleet::pool::{Place, Pool, Pooled};
+use crate::fleet::positions::Server;
+use crate::fleet::rights::Rights;
+use crate::session::backend_state::{BackendState, Role};
+use crate::session::route::Side;
+use crate::wire::capabilities::Capabilities;
+use crate::wire::ok::Status;
+
+/// A connection to a server, logged in as a session's user.
+pub(crate) struct Backend {
+    pub(crate) connection: Connection<DoorStream>,
+    pub(crate) server: Arc<Server>,
+    /// The node's number in the statistics.
+    pub(crate) number: u8,
+    /// The account has a connection limit, towards which a pooled connection would count.
+    pub(crate) is_limited: bool,
+    /// Present while its session keeps it although it is not pinned.
+    pub(crate) reservation: Option<Reservation>,
+    pub(super) accepted: Accepted,
+    key: PoolKey,
+    /// None while it is in the pool.
+    place: Option<Place<PoolKey, Self>>,
+    /// Dropped last: the epoch is over only once the stream is closed.
+    _seat: Seat,
+}
+
+/// Counts the connections that sessions keep without a pin.
+#[derive(Debug, Default)]
+pub(crate) struct Reservations(Arc<AtomicUsize>);
+
+/// One of them.
+#[derive(Debug)]
+pub(crate) struct Reservation(Arc<AtomicUsize>);
+
+impl Reservations {
+    /// None if `max` are taken.
+    pub(crate) fn take(&self, max: usize) -> Option<Reservation> {
+        let next = |taken: usize| (taken < max).then(|| taken.saturating_add(1));
+        self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).ok()?;
+        Some(Reservation(self.0.clone()))
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl Pooled for Backend {
+    fn is_quiet(&self) -> bool {
+        self.connection.inbound.is_empty() && is_silent(&self.connection.stream)
+    }
+}
+
+impl Backend {
+    /// A connection that has just logged in.
+    pub(super) fn new(
+        stream: DoorStream,
+        seat: Seat,
+        place: Place<PoolKey, Self>,
+        key: PoolKey,
+        server: Arc<Server>,
+        accepted: Accepted,
+    ) -> Self {
+        let side = match key.0.access {
+            Access::Write => Side::Primary,
+            Access::Read => Side::Replica,
+        };
+        let caches_metadata = Capabilities::from_bits(key.0.bits).has(Capabilities::CACHE_METADATA);
+        let state = BackendState::new(side, Status(accepted.status), caches_metadata, server.defaults());
+        Self {
+            connection: Connection::new(stream, state, key.0.epoch, seat.epoch_end()),
+            server,
+            number: 0,
+            is_limited: false,
+            reservation: None,
+            accepted,
+            key,
+            place: Some(place),
+            _seat: seat,
+        }
+    }
+
+    pub(crate) fn node(&self) -> &NodeId {
+        self.server.node()
+    }
+
+    /// The server's id of the connection.
+    pub(crate) const fn thread(&self) -> u32 {
+        self.accepted.thread_id
+    }
+
+    /// Hands a pooled connection to a session. `server` is the current record of its node.
+    pub(super) fn reuse(&mut self, place: Place<PoolKey, Self>, server: &Arc<Server>) {
+        // A connection that still answers leads to the process that now runs at its address.
+        if self.server.endpoint == server.endpoint {
+            self.server = server.clone();
+        }
+        self.place = Some(place);
+        self.connection.state.reset();
+        self.connection.state.defaults = server.defaults();
+    }
+
+    /// Logs in again with COM_CHANGE_USER, which also resets the connection.
+    pub(super) async fn log_in(&mut self, login: &Login) -> Result<(), LoginError> {
+        let Connection {
+            stream,
+            state,
+            epoch_end,
+            ..
+        } = &mut self.connection;
+        self.accepted = tokio::select! {
+            biased;
+            changed = change_user(stream, login, &self.accepted) => changed?,
+            () = epoch_end.cancelled() => return Err(LoginError::Unexpected("the end of its epoch")),
+        };
+        state.status = Status(self.accepted.status);
+        state.database = login.database.as_deref().map(Box::from);
+        state.was_reset();
+        Ok(())
+    }
+
+    /// The privileges of its login.
+    pub(crate) const fn rights(&self) -> Rights {
+        self.key.1
+    }
+
+    pub(super) const fn set_rights(&mut self, rights: Rights) {
+        self.key.1 = rights;
+    }
+
+    /// Whether another session waits for a connection to this server.
+    pub(crate) fn is_wanted(&self) -> bool {
+        self.place.as_ref().is_some_and(Place::is_wanted)
+    }
+
+    /// Returns it to the pool, or closes it if it has privileges that the next login must not get.
+    pub(super) fn return_to(mut self: Box<Self>, pool: &Pool<PoolKey, Self>) {
+        let state = &self.connection.state;
+        let is_shareable = match self.key.1 {
+            Rights::Known { role: true, .. } => state.role == Role::No,
+            Rights::Known { role: false, .. } => state.role != Role::Yes,
+            Rights::Unasked | Rights::Nothing => false,
+        };
+        if !is_shareable || self.is_limited {
+            return;
+        }
+        let has_database = state.database.is_some();
+        if self.key.0.has_database != has_database {
+            self.key.0 = Arc::new(Fit {
+                has_database,
+                ..self.key.0.as_ref().clone()
+            });
+        }
+        self.connection.shrink();
+        self.reservation = None;
+        if let Some(place) = self.place.take() {
+            pool.put(place, self.key.clone(), *self);
+        }
+    }
+}
+
+impl std::fmt::Debug for Backend {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Backend")
+            .field("node", self.node())
+            .field("epoch", &self.connection.epoch)
+            .field("thread", &self.thread())
+            .finish_non_exhaustive()
+    }
+}

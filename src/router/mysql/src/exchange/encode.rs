@@ -1,0 +1,251 @@
+//! Queues a client's command on a connection: first the state that the connection lacks, then a wait for a position, then the command.
+
+use std::time::Duration;
+
+use bytes::BytesMut;
+
+use crate::backend::connection::{Connection, ConnectionLost, Stream};
+use crate::backend::internal::Refusal;
+use crate::session::backend_state::{BackendState, TRACK_TRANSACTIONS};
+use crate::session::needs::Effect;
+use crate::session::request::{ClientCommand, Encoding, Request};
+use crate::session::route::Side;
+use crate::session::state::SessionState;
+use crate::session::statements::{Context, OnServer};
+use crate::sql::verdict::Facts;
+use crate::wire::capabilities::Dialect;
+use crate::wire::codes::{UNKNOWN_STATEMENT, WRONG_ARGUMENTS};
+use crate::wire::command::{Command, ReplyShape};
+use crate::wire::packet::{HEADER_BYTES, Malformed};
+use crate::wire::reply::{End, Reply};
+use crate::wire::statement::{Execute, Types, bulk_types, bulk_with_types, execute_types, execute_with_types};
+use crate::wire::write::put_command;
+
+/// Leaves the row count and warnings of a read, for a question about a read that ran on a replica.
+const AS_AFTER_A_READ: &str = "SELECT 1";
+
+/// Why a command was not queued.
+#[derive(Debug)]
+pub(crate) enum EncodeError {
+    Lost(ConnectionLost),
+    /// The client gets this error.
+    Rejected(Refusal),
+    /// The server lacks this part of the session's state.
+    State(String),
+}
+
+impl From<ConnectionLost> for EncodeError {
+    fn from(lost: ConnectionLost) -> Self {
+        Self::Lost(lost)
+    }
+}
+
+/// Queues the command, after a `wait` of at most so long for a sequence number. Returns the parser for its reply.
+pub(crate) async fn encode<S: Stream>(
+    connection: &mut Connection<S>,
+    state: &mut SessionState,
+    command: &ClientCommand<'_>,
+    dialect: Dialect,
+    wait: Option<(u64, Duration)>,
+) -> Result<Reply, EncodeError> {
+    let (request, side) = (command.request, connection.state.side);
+    if let Encoding::Statement(id) = request.encoding
+        && !has_statement(&mut connection.state, state, id, request.command)
+    {
+        Box::pin(prepare(connection, state, id)).await?;
+    }
+    if state.last_insert_id.is_missing_for(command) {
+        return Err(EncodeError::State("the value of LAST_INSERT_ID()".to_owned()));
+    }
+    // A server executes a pipelined command even after it has refused a setting, so a command with lasting effects waits.
+    if !connection.state.restore(state)
+        && side == Side::Primary
+        && !request.needs.is_undone_by_leaving()
+        && let Some(why) = Box::pin(connection.synchronise()).await?
+    {
+        return Err(EncodeError::State(why));
+    }
+    let backend = &mut connection.state;
+    if request.needs.next_transaction && side == Side::Primary {
+        backend.queue(TRACK_TRANSACTIONS);
+    }
+    if request.needs.facts.has(Facts::ASKS_LAST) && side == Side::Primary && state.last == Side::Replica {
+        backend.queue(AS_AFTER_A_READ);
+    }
+    if let Some((sequence, timeout)) = wait {
+        backend.queue_wait(sequence, timeout);
+    }
+    if !request.whole {
+        backend.outbound.extend_from_slice(command.packet);
+    } else if put(backend, state, request.command, request.encoding, command.payload()).is_err() {
+        let text = "Incorrect arguments to mysqld_stmt_execute";
+        return Err(EncodeError::Rejected((WRONG_ARGUMENTS, text.to_owned())));
+    }
+    Ok(expected_reply(backend, state, command, dialect))
+}
+
+fn expected_reply(
+    backend: &mut BackendState,
+    state: &mut SessionState,
+    command: &ClientCommand<'_>,
+    dialect: Dialect,
+) -> Reply {
+    let request = command.request;
+    // The queued settings may change the flags.
+    let status = backend.status.lasting().with_settings_of(state.status);
+    let mut reply = match request.command {
+        Command::StmtPrepare => Reply::prepare(state.reserved, dialect, status).gathering(backend.caches_metadata),
+        _ => Reply::new(request.shape(), dialect, status),
+    };
+    if let Some(known) = cached_columns(backend, state, request) {
+        reply = reply.gathering(true).owing(std::mem::take(&mut known.owed));
+    }
+    if request.command == Command::StmtExecute && request.needs.effect == Effect::Read {
+        reply = reply.opening_cursor(Execute::parse(command.payload()).is_ok_and(|it| it.cursor & 1 != 0));
+    }
+    if request.needs.hold.asks_for_value() {
+        reply = reply.noticing(request.command != Command::Query);
+    }
+    reply = reply.carrying(std::mem::take(&mut state.carried));
+    match state.checksum_for(request) {
+        Some(checksum) => reply.checked(checksum),
+        None => reply,
+    }
+}
+
+/// The server's record of an executed statement whose column definitions the client caches.
+fn cached_columns<'a>(
+    backend: &'a mut BackendState,
+    state: &SessionState,
+    request: &Request,
+) -> Option<&'a mut OnServer> {
+    let (Encoding::Statement(id), true) = (request.encoding, request.executes()) else {
+        return None;
+    };
+    let id = state.statements.resolve(id);
+    state.statements.get(id)?.columns?;
+    backend.statements.get_mut(&id)
+}
+
+/// Whether the server has the statement with the columns that the client expects. With other columns it is closed, to be prepared again.
+fn has_statement(backend: &mut BackendState, state: &SessionState, id: u32, command: Command) -> bool {
+    let id = state.statements.resolve(id);
+    let executes = matches!(command, Command::StmtExecute | Command::StmtBulkExecute);
+    let statement = state.statements.get(id).filter(|it| executes && !it.held);
+    let expected = statement.and_then(|it| it.columns);
+    if backend.statements.get(&id).is_some_and(|it| it.misleads(expected)) {
+        backend.close_statement(id);
+    }
+    backend.statements.contains_key(&id)
+}
+
+/// Prepares one of the session's statements on a connection that lacks it, under the settings of its first preparation.
+pub(crate) async fn prepare<S: Stream>(
+    connection: &mut Connection<S>,
+    state: &SessionState,
+    id: u32,
+) -> Result<(), EncodeError> {
+    let (id, backend) = (state.statements.resolve(id), &mut connection.state);
+    if backend.statements.contains_key(&id) {
+        return Ok(());
+    }
+    let Some(statement) = state.statements.get(id) else {
+        let text = format!("Unknown prepared statement handler ({id}) given to mysqld_stmt_execute");
+        return Err(EncodeError::Rejected((UNKNOWN_STATEMENT, text)));
+    };
+    let now = Context::of(state.database.as_deref(), &state.journal);
+    backend.restore(state);
+    backend.change_context(&now, &statement.context);
+    let prefix = state.marker.prefix();
+    let prefix = if statement.needs.is_marked() { &prefix[..] } else { &[] };
+    let parts: [&[u8]; 3] = [&[Command::StmtPrepare.byte()], prefix, &statement.text];
+    put_command(&mut backend.outbound, 0, &parts);
+    let reply = Reply::swallowed(ReplyShape::Prepare, backend.caches_metadata).gathering(statement.columns.is_some());
+    if connection.synchronise().await?.is_some() {
+        return Err(ConnectionLost::STATE_REFUSED.into());
+    }
+    let (outcome, _) = connection.read_reply(reply).await?;
+    connection.state.change_context(&statement.context, &now);
+    match (outcome.end, outcome.prepared) {
+        (End::Ok, Some(prepared)) => {
+            let known = OnServer::new(prepared.id, outcome.definitions, statement.columns);
+            connection.state.statements.insert(id, known);
+            Ok(())
+        }
+        (End::Err { code, sqlstate }, _) => {
+            let text = outcome.message.unwrap_or_default().into();
+            Err(EncodeError::Rejected(((code, sqlstate), text)))
+        }
+        (End::Ok, None) => Err(ConnectionLost::Unusable(Malformed("a prepare without an id")).into()),
+    }
+}
+
+/// Queues one command, given as its payload with the router's statement ids.
+pub(crate) fn put(
+    backend: &mut BackendState,
+    state: &mut SessionState,
+    command: Command,
+    encoding: Encoding,
+    payload: &[u8],
+) -> Result<(), Malformed> {
+    let body = payload.get(1..).unwrap_or_default();
+    match encoding {
+        Encoding::Verbatim => put_command(&mut backend.outbound, 0, &[payload]),
+        Encoding::Marked => {
+            let prefix = state.marker.prefix();
+            put_command(&mut backend.outbound, 0, &[&[command.byte()], &prefix, body])
+        }
+        Encoding::Statement(id) => return put_statement(backend, state, command, id, payload),
+    };
+    Ok(())
+}
+
+/// Uses the server's statement id, and adds the parameter types if the server has not seen them.
+fn put_statement(
+    backend: &mut BackendState,
+    state: &mut SessionState,
+    command: Command,
+    id: u32,
+    payload: &[u8],
+) -> Result<(), Malformed> {
+    let id = state.statements.resolve(id);
+    let (Some(known), Some(statement)) = (backend.statements.get_mut(&id), state.statements.get_mut(id)) else {
+        return Err(Malformed("an unknown statement"));
+    };
+    let parts: [&[u8]; 3] = [
+        &[command.byte()],
+        &known.id.to_le_bytes(),
+        payload.get(5..).unwrap_or_default(),
+    ];
+    let types = match command {
+        Command::StmtExecute => execute_types(payload, statement.parameters)?,
+        Command::StmtBulkExecute => bulk_types(payload, statement.parameters)?,
+        _ => Types::None,
+    };
+    match types {
+        Types::Bound(types) => {
+            statement.bind(types);
+            known.types_version = statement.types_version;
+        }
+        Types::Unbound if known.types_version != statement.types_version => {
+            let types = statement
+                .types
+                .as_deref()
+                .ok_or(Malformed("parameters without types"))?;
+            known.types_version = statement.types_version;
+            let mut packet = BytesMut::with_capacity(payload.len().saturating_add(HEADER_BYTES));
+            put_command(&mut packet, 0, &parts);
+            let out = &mut backend.outbound;
+            let taken = match command {
+                Command::StmtBulkExecute => bulk_with_types(&packet, types, out)?,
+                _ => execute_with_types(&packet, statement.parameters, types, out)?,
+            };
+            let taken = taken.ok_or(Malformed("parameters too long to be sent to another server"))?;
+            out.extend_from_slice(packet.get(taken..).unwrap_or_default());
+            return Ok(());
+        }
+        Types::Unbound | Types::None => {}
+    }
+    put_command(&mut backend.outbound, 0, &parts);
+    Ok(())
+}

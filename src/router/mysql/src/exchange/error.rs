@@ -1,0 +1,60 @@
+//! Why an exchange or a session ends early.
+
+use std::io;
+
+use thiserror::Error;
+
+use crate::backend::connection::ConnectionLost;
+use crate::recover::plan::Answered;
+
+/// Why a session ends.
+#[derive(Debug, Error)]
+pub(crate) enum SessionEnd {
+    /// Without an error if it sent COM_QUIT, or left while no server had its command.
+    #[error("the client has left")]
+    Client(#[source] Option<io::Error>),
+    #[error("the router stops")]
+    Stopped,
+    #[error("killed")]
+    Killed,
+    /// The client's stream is in the middle of a packet.
+    #[error("a reply was truncated: {0}")]
+    Truncated(String),
+    /// The client has received this error.
+    #[error("{0}")]
+    Reported(String),
+}
+
+impl From<io::Error> for SessionEnd {
+    fn from(error: io::Error) -> Self {
+        Self::Client(Some(error))
+    }
+}
+
+/// Why an exchange did not finish.
+#[derive(Debug)]
+pub(crate) enum ExchangeError {
+    Client(io::Error),
+    Server(ConnectionLost, Delivered),
+}
+
+impl From<ConnectionLost> for ExchangeError {
+    fn from(lost: ConnectionLost) -> Self {
+        Self::Server(lost, Delivered::NOTHING)
+    }
+}
+
+/// How much of a reply the client has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Delivered {
+    pub(crate) answered: Answered,
+    /// The sequence id of the next packet.
+    pub(crate) next: u8,
+}
+
+impl Delivered {
+    pub(crate) const NOTHING: Self = Self {
+        answered: Answered::Nothing,
+        next: 1,
+    };
+}

@@ -1,0 +1,253 @@
+//! Sends a queued command, and streams its reply to the client.
+
+use std::io::{self, IoSlice};
+use std::ops::ControlFlow;
+
+use quorate_api::clock::Clock;
+use quorate_model::Moment;
+use tokio::io::AsyncWriteExt as _;
+
+use super::client::Client;
+use super::error::{Delivered, ExchangeError};
+use crate::backend::connection::{Connection, ConnectionLost, Stream};
+use crate::backend::internal::Preamble;
+use crate::fleet::positions::Fleet;
+use crate::fleet::silence::Silence;
+use crate::recover::plan::Answered;
+use crate::session::request::Request;
+use crate::session::route::Side;
+use crate::wire::checksum::Checksum;
+use crate::wire::codes::READ_ONLY_TRANSACTION;
+use crate::wire::command::{ReplyShape, Upstream};
+use crate::wire::ok::ERR;
+use crate::wire::reply::{Outcome, Progress, Reply};
+
+/// Slices per vectored write.
+const SLICES_MAX: usize = 16;
+/// `ER_OPTION_PREVENTS_STATEMENT`.
+const READ_ONLY_SERVER: u16 = 1290;
+/// A database, column, table, routine, trigger or view that a replica may not have yet.
+const MISSING_OBJECT: [u16; 6] = [1049, 1054, 1146, 1305, 1360, 1356];
+
+/// What became of a command. The client has received something only with `Delivered`.
+#[expect(clippy::large_enum_variant, reason = "a box would be an allocation for each command")]
+#[derive(Debug)]
+pub(crate) enum Response {
+    Delivered {
+        outcome: Outcome,
+        checksum: Option<Box<Checksum>>,
+        /// When the server started the command, after any wait for a position.
+        started: Moment,
+    },
+    /// The command has no reply.
+    None,
+    /// The replica did not reach the position in time.
+    Behind,
+    /// The wait for the position was killed. The command may still be running.
+    Killed,
+    /// The replica has refused a write within a read-only transaction.
+    ReadOnly,
+    /// The replica has returned an error that the primary may not. A view can call a function that `writes`.
+    Declined { writes: bool },
+    /// The server refused part of the session's state.
+    StateRefused(String),
+}
+
+/// One command in progress.
+pub(crate) struct Exchange<'a, C, S> {
+    pub(crate) client: &'a mut Client<C>,
+    pub(crate) connection: &'a mut Connection<S>,
+    pub(crate) request: &'a Request,
+    /// Learns of a commit before the client does, which may read it through another session at once.
+    pub(crate) fleet: &'a Fleet,
+    /// Present if another server could run the command instead, until its reply begins.
+    pub(crate) silence: Option<&'a Silence>,
+}
+
+impl<C: Stream, S: Stream> Exchange<'_, C, S> {
+    /// Runs the command that [`super::encode::encode`] has queued.
+    pub(crate) async fn run(mut self, reply: Reply, clock: Clock) -> Result<Response, ExchangeError> {
+        let started = match self.silence {
+            None => self.start(clock).await?,
+            Some(silence) => tokio::select! {
+                biased;
+                started = self.start(clock) => started?,
+                () = silence.outlasts(clock) => return Err(ConnectionLost::Silent.into()),
+            },
+        };
+        let started = match started {
+            ControlFlow::Continue(started) => started,
+            ControlFlow::Break(response) => return Ok(response),
+        };
+        let mut delivered = Delivered::NOTHING;
+        match self.deliver(reply, &mut delivered).await {
+            Ok((outcome, checksum)) => Ok(Response::Delivered {
+                outcome,
+                checksum,
+                started,
+            }),
+            Err(ExchangeError::Server(lost, _)) => Err(ExchangeError::Server(lost, delivered)),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Everything before the client receives a byte. Returns when the server started the command, or why its reply is withheld.
+    async fn start(&mut self, clock: Clock) -> Result<ControlFlow<Response, Moment>, ExchangeError> {
+        let request = self.request;
+        self.connection.flush().await?;
+        if !request.whole {
+            Box::pin(self.upload(&mut Upstream::command(), request.len)).await?;
+        }
+        let preamble = if self.connection.state.internal.is_empty() {
+            Preamble::Done
+        } else {
+            self.connection.preamble().await?
+        };
+        let started = clock.now();
+        let withheld = match preamble {
+            Preamble::Killed => return Ok(ControlFlow::Break(Response::Killed)),
+            Preamble::Refused(why) => return Ok(ControlFlow::Break(Response::StateRefused(why))),
+            _ if request.shape() == ReplyShape::None => return Ok(ControlFlow::Break(Response::None)),
+            Preamble::Behind => Some(Response::Behind),
+            Preamble::Done if request.whole && self.connection.state.side == Side::Replica => self.declined().await?,
+            Preamble::Done => None,
+        };
+        let Some(response) = withheld else {
+            return Ok(ControlFlow::Continue(started));
+        };
+        Box::pin(self.connection.discard(request)).await?;
+        Ok(ControlFlow::Break(response))
+    }
+
+    /// Bytes of the command that are still at the front of the client's buffer.
+    const fn buffered(&self) -> usize {
+        if self.request.whole { self.request.len } else { 0 }
+    }
+
+    /// Waits for the server. It notices a disconnected client, and frees its locks, only if the caller then closes the connection.
+    async fn receive(&mut self) -> Result<(), ExchangeError> {
+        let buffered = self.buffered();
+        tokio::select! {
+            biased;
+            filled = self.connection.fill() => Ok(filled?),
+            error = self.client.disconnected(buffered) => Err(ExchangeError::Client(error)),
+        }
+    }
+
+    /// Whether the reply is an error that may be due to the server being a replica.
+    async fn declined(&mut self) -> Result<Option<Response>, ExchangeError> {
+        const HEAD_BYTES: usize = 7;
+        while self.connection.inbound.len() < HEAD_BYTES {
+            self.receive().await?;
+        }
+        let Some(&[ERR, low, high]) = self.connection.inbound.get(4..HEAD_BYTES) else {
+            return Ok(None);
+        };
+        let code = u16::from_le_bytes([low, high]);
+        if self.connection.state.in_transaction() {
+            return Ok((code == READ_ONLY_SERVER).then_some(Response::ReadOnly));
+        }
+        let writes = code == READ_ONLY_SERVER || code == READ_ONLY_TRANSACTION.0;
+        Ok((writes || MISSING_OBJECT.contains(&code)).then_some(Response::Declined { writes }))
+    }
+
+    async fn deliver(
+        &mut self,
+        mut reply: Reply,
+        delivered: &mut Delivered,
+    ) -> Result<(Outcome, Option<Box<Checksum>>), ExchangeError> {
+        if self.connection.inbound.is_empty() {
+            self.receive().await?;
+        }
+        loop {
+            self.client.forward.clear();
+            let advance = reply.advance(&mut self.connection.inbound, &mut self.client.forward);
+            let advance = advance.map_err(ConnectionLost::protocol)?;
+            if let Some(gtid) = reply.committed() {
+                self.fleet.acknowledged(gtid.sequence);
+            }
+            if !self.client.forward.is_empty() {
+                delivered.next = reply.next_sequence();
+                delivered.answered = if reply.is_between_packets() {
+                    Answered::Packets
+                } else {
+                    Answered::TornPacket
+                };
+                self.write().await?;
+            }
+            self.connection.consume(advance.consumed);
+            match advance.progress {
+                Progress::Done => return Ok(self.connection.finish(reply)),
+                Progress::SendFile => {
+                    Box::pin(self.upload_file(reply.upload_shift(), delivered)).await?;
+                    reply.file_sent();
+                }
+                Progress::More => {}
+            }
+            self.receive().await?;
+        }
+    }
+
+    /// A slow client must not keep the connection of an ended epoch open.
+    async fn write(&mut self) -> Result<(), ExchangeError> {
+        let (Client { stream, forward, .. }, connection) = (&mut *self.client, &*self.connection);
+        let sending = async {
+            if let Some((start, end)) = forward.only_range() {
+                let bytes = connection.inbound.get(start..end).unwrap_or_default();
+                stream.write_all(bytes).await?;
+            } else {
+                let mut written = 0;
+                while written < forward.len() {
+                    let mut slices = [IoSlice::new(&[]); SLICES_MAX];
+                    let filled = forward.slices(&connection.inbound, written, &mut slices);
+                    match stream.write_vectored(slices.get(..filled).unwrap_or_default()).await? {
+                        0 => return Err(io::ErrorKind::WriteZero.into()),
+                        more => written = written.saturating_add(more),
+                    }
+                }
+            }
+            stream.flush().await
+        };
+        tokio::select! {
+            biased;
+            sent = sending => sent.map_err(ExchangeError::Client),
+            () = connection.epoch_ended() => Err(ConnectionLost::Epoch(connection.epoch).into()),
+        }
+    }
+
+    /// Streams the file of a `LOAD DATA LOCAL`. The command stays at the front of the client's buffer.
+    async fn upload_file(&mut self, shift: u8, delivered: &mut Delivered) -> Result<(), ExchangeError> {
+        let mut file = Upstream::file(shift);
+        let rest = self.client.inbound.split_off(self.buffered());
+        let command = std::mem::replace(&mut self.client.inbound, rest);
+        let sent = self.upload(&mut file, 0).await;
+        let rest = std::mem::replace(&mut self.client.inbound, command);
+        self.client.inbound.extend_from_slice(&rest);
+        delivered.next = file.last_sequence().wrapping_sub(shift).wrapping_add(1);
+        sent
+    }
+
+    /// Streams the client's input to the server until `upstream` ends, except the first `sent` bytes. If the server is lost, the rest
+    /// is read and dropped, because only then does the client read an error.
+    async fn upload(&mut self, upstream: &mut Upstream, mut sent: usize) -> Result<(), ExchangeError> {
+        let (client, connection) = (&mut *self.client, &mut *self.connection);
+        let mut lost = None;
+        loop {
+            let taken = upstream.advance(&mut client.inbound);
+            let bytes = client.inbound.split_to(taken.bytes);
+            if lost.is_none() {
+                let unsent = bytes.get(sent.min(bytes.len())..).unwrap_or_default();
+                sent = sent.saturating_sub(bytes.len());
+                connection.state.outbound.extend_from_slice(unsent);
+                lost = connection.flush().await.err();
+            }
+            if taken.end {
+                return lost.map_or(Ok(()), |lost| Err(lost.into()));
+            }
+            tokio::select! {
+                filled = client.fill() => filled.map_err(ExchangeError::Client)?,
+                () = connection.epoch_ended(), if lost.is_none() => lost = Some(ConnectionLost::Epoch(connection.epoch)),
+            }
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! Position requests to one node's agent. Sessions that arrived before a request was sent share its reply.
+
+use std::fmt;
+use std::time::Duration;
+
+use quorate_api::clock::Clock;
+use quorate_api::link::{PositionReply, PositionRequest, receive, send};
+use quorate_model::mariadb::Endpoint;
+use quorate_model::{Epoch, Moment};
+use quorate_router_core::route::Access;
+use tokio::sync::Mutex;
+use tokio::time::timeout;
+
+use crate::door::{DoorStream, Passed, Visitor};
+
+/// Timeout of a request, including the wait for the one before it.
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The connection to an agent, opened on first use.
+#[derive(Default)]
+pub(crate) struct AgentPositions(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    /// What the other fields are valid for.
+    scope: Option<(Epoch, PositionRequest)>,
+    stream: Option<DoorStream>,
+    /// The agent is of a release without position requests.
+    unsupported: bool,
+    /// When the last request was sent, and its result.
+    last: Option<(Moment, Option<u64>)>,
+}
+
+impl AgentPositions {
+    /// The reply to a request sent after `since`; none if the agent gives none in time.
+    pub(crate) async fn request(
+        &self,
+        visitor: &Visitor,
+        endpoint: &Endpoint,
+        epoch: Epoch,
+        request: PositionRequest,
+        since: Moment,
+    ) -> Option<u64> {
+        let arrived = Clock.now();
+        let reply = async {
+            let mut state = self.0.lock().await;
+            let scope = Some((epoch, request));
+            if state.scope != scope {
+                *state = State {
+                    scope,
+                    ..State::default()
+                };
+            }
+            match state.last {
+                Some((sent, Some(sequence))) if sent > since => return Some(sequence),
+                Some((sent, None)) if sent > arrived || state.unsupported => return None,
+                _ => {}
+            }
+            let sent = Clock.now();
+            let mut reply = state.exchange(request).await;
+            if reply.is_none() {
+                state.connect(visitor, endpoint, epoch, request).await;
+                reply = state.exchange(request).await;
+            }
+            let sequence = reply.and_then(|reply| reply.sequence);
+            state.last = Some((sent, sequence));
+            sequence
+        };
+        timeout(TIMEOUT, Box::pin(reply)).await.ok()?
+    }
+}
+
+impl State {
+    async fn connect(&mut self, visitor: &Visitor, endpoint: &Endpoint, epoch: Epoch, request: PositionRequest) {
+        let access = match request {
+            PositionRequest::Committed => Access::Write,
+            PositionRequest::Received => Access::Read,
+        };
+        match visitor.positions(endpoint, epoch, access).await {
+            Ok(Passed::ToAgent(stream)) => self.stream = Some(stream),
+            Ok(Passed::ToServer(_)) => self.unsupported = true,
+            Err(error) => tracing::debug!(node = %endpoint.node, %error, "cannot connect for a position request"),
+        }
+    }
+
+    /// Takes the stream out meanwhile, so that a cancelled request leaves no unread reply on it.
+    async fn exchange(&mut self, request: PositionRequest) -> Option<PositionReply> {
+        let mut stream = self.stream.take()?;
+        send(&mut stream, &request).await.ok()?;
+        let reply = receive(&mut stream).await.ok()?;
+        self.stream = Some(stream);
+        Some(reply)
+    }
+}
+
+impl fmt::Debug for AgentPositions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("AgentPositions").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,461 @@
+//! Reads every server's position again and again, through a connection of the router's own.
+//!
+//! ```text
+//!   route table changed ──► Fleet::follow ──► one watcher per node: connect ──► read, sleep, read, …
+//!                                               ▲          │ broke, or the position went back
+//!                                               └── pause ◄┘ Fleet::doubt
+//! ```
+//! Without an account of its own the router reads no positions; then no replica's lag is known and none is read.
+
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::pin::pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use quorate_api::clock::Clock;
+use quorate_model::mariadb::Endpoint;
+use quorate_model::{Epoch, Moment, NodeId};
+use quorate_router_core::config::{Config, Live};
+use quorate_router_core::connections::Connections;
+use quorate_router_core::fleet_metrics::{MonitorFailure, Replicas};
+use quorate_router_core::metrics::Metrics;
+use quorate_router_core::route::{Access, Route};
+use tokio::sync::watch;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use super::choose::{Ask, Unfit, judge};
+use super::lag::{Reading, Reference};
+use super::position::{Answer, INDEX_QUERY, QUESTION, Role, parse, parse_index};
+use super::positions::{Fleet, Load, Server};
+use super::registry::Registry;
+use crate::auth::service::{Service, ServiceError, ServiceLogin};
+use crate::door::Visitor;
+
+/// First and longest pause after a failure.
+const PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
+/// Longest login, and longest answer: a server that takes longer is not read from, and asked on a new connection.
+const ANSWER_MAX: Duration = Duration::from_secs(2);
+/// A node is silent once a request has been unanswered for this long. New reads avoid it from about the same time.
+const OVERDUE: Duration = Duration::from_millis(400);
+/// How often an overdue request is compared with the other servers' answers.
+const OVERDUE_RECHECK: Duration = Duration::from_millis(50);
+/// How often a replica that has left the table is checked while clients still have connections to it.
+const UNLISTED_EVERY: Duration = Duration::from_secs(5);
+/// How often gauges are set.
+const GAUGES_EVERY: Duration = Duration::from_secs(1);
+
+/// Everything that watching takes.
+pub struct Monitor {
+    /// The servers to poll.
+    pub fleet: Arc<Fleet>,
+    /// The open connections, by epoch.
+    pub connections: Arc<Connections>,
+    /// Connects to the agents.
+    pub visitor: Arc<Visitor>,
+    /// The client sessions.
+    pub registry: Arc<Registry>,
+    /// `service` and `reads` are looked at.
+    pub config: Live,
+    /// The router's metrics.
+    pub metrics: Arc<Metrics>,
+    /// The time of each measurement.
+    pub clock: Clock,
+}
+
+/// What one watcher watches. Another epoch, address or role is another watch.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Watch {
+    endpoint: Endpoint,
+    epoch: Epoch,
+    role: Role,
+}
+
+/// Watchers by node.
+#[derive(Debug, Default)]
+struct Watchers {
+    running: BTreeMap<NodeId, (Watch, CancellationToken)>,
+    tasks: TaskTracker,
+}
+
+/// The monitor and what its watchers share.
+struct Shared {
+    monitor: Monitor,
+    reference: Mutex<Reference>,
+}
+
+/// Why a watcher starts again.
+struct Trouble {
+    cause: MonitorFailure,
+    why: String,
+    /// Whether the server did not answer at all, or could not be reached.
+    is_silence: bool,
+}
+
+impl Monitor {
+    /// Takes up every table and watches its servers until `stop`.
+    pub async fn run(self, mut routes: watch::Receiver<Route>, stop: CancellationToken) {
+        if self.config.load().service.is_none() {
+            tracing::warn!("no `service` account is configured: replicas are not read, because their lag is not known");
+        }
+        let shared = Arc::new(Shared {
+            monitor: self,
+            reference: Mutex::default(),
+        });
+        let mut watchers = Watchers::default();
+        routes.mark_changed();
+        loop {
+            tokio::select! {
+                biased;
+                () = stop.cancelled() => break,
+                changed = routes.changed() => {
+                    if changed.is_err() {
+                        break;
+                    }
+                    let route = routes.borrow_and_update().clone();
+                    shared.take_up(&route, &mut watchers, &stop);
+                }
+                () = sleep(GAUGES_EVERY) => shared.set_gauges(),
+            }
+        }
+        watchers.tasks.close();
+        watchers.running.values().for_each(|(_, stop)| stop.cancel());
+        watchers.tasks.wait().await;
+    }
+}
+
+impl Shared {
+    fn take_up(self: &Arc<Self>, route: &Route, watchers: &mut Watchers, stop: &CancellationToken) {
+        let Some(table) = route.table() else {
+            return;
+        };
+        let now = self.monitor.clock.now();
+        if table.writable.is_some() {
+            self.reference().opened(now);
+        } else {
+            self.reference().closed(now);
+        }
+        self.monitor.fleet.index.follow(table, now);
+        let former = Arc::clone(&self.monitor.fleet.view());
+        self.monitor.fleet.follow(table);
+        let watch = |endpoint: &Endpoint, role| Watch {
+            endpoint: endpoint.clone(),
+            epoch: table.epoch,
+            role,
+        };
+        let replicas = table.readable.iter().map(|endpoint| watch(endpoint, Role::Replica));
+        let primary = table.writable.iter().map(|endpoint| watch(endpoint, Role::Primary));
+        // The primary last: a node that is named twice is watched as what it is first of all.
+        let wanted: BTreeMap<_, _> = replicas
+            .chain(primary)
+            .map(|watch| (watch.endpoint.node.clone(), watch))
+            .collect();
+        watchers.running.retain(|node, (watch, watching)| {
+            let stays = wanted.get(node) == Some(watch);
+            if !stays {
+                watching.cancel();
+            }
+            let is_unlisted = !stays && watch.role == Role::Replica && watch.epoch == table.epoch;
+            if let Some(server) = former.server(node).filter(|_| is_unlisted) {
+                let unlisted = self.clone().watch_unlisted(watch.clone(), server.load.clone());
+                watchers.tasks.spawn(stop.clone().run_until_cancelled_owned(unlisted));
+            }
+            stays
+        });
+        for (node, watch) in wanted {
+            watchers.running.entry(node).or_insert_with(|| {
+                let stop = stop.child_token();
+                watchers
+                    .tasks
+                    .spawn(self.clone().keep_watching(watch.clone(), stop.clone()));
+                (watch, stop)
+            });
+        }
+    }
+
+    /// Watches one node until `stop` or the end of the epoch.
+    async fn keep_watching(self: Arc<Self>, watch: Watch, stop: CancellationToken) {
+        let mut pause = PAUSE.0;
+        let mut silent_since = None;
+        loop {
+            let Some(seat) = self.monitor.connections.enter(watch.epoch) else {
+                return;
+            };
+            let trouble = tokio::select! {
+                biased;
+                () = stop.cancelled() => return,
+                () = seat.ended() => return,
+                trouble = self.watch(&watch, &mut pause) => trouble,
+            };
+            drop(seat);
+            if watch.role == Role::Primary {
+                let now = self.monitor.clock.now();
+                self.monitor.fleet.index.failed(watch.epoch, !trouble.is_silence, now);
+            }
+            if trouble.is_silence {
+                self.give_up_silent(&watch, pause, &mut silent_since);
+            } else {
+                silent_since = None;
+            }
+            self.monitor.metrics.fleet.monitor_failed(trouble.cause);
+            let node = &watch.endpoint.node;
+            if let Some(server) = self.server(node) {
+                // Whatever was known was known of a process that may be gone.
+                self.monitor.fleet.doubt(&server);
+                server.load.failed(self.monitor.clock.now());
+            }
+            // Once per outage, and only if it is one: the first attempt of an epoch often comes before the door opens. A good
+            // reading resets the pause.
+            if pause == PAUSE.0 * 2 {
+                tracing::warn!(%node, why = trouble.why, "position cannot be read; the node is not read from meanwhile");
+            } else {
+                tracing::debug!(%node, why = trouble.why, "position cannot be read");
+            }
+            tokio::select! {
+                () = stop.cancelled() => return,
+                () = sleep(pause) => {}
+            }
+            pause = (pause * 2).min(PAUSE.1);
+        }
+    }
+
+    /// Where nobody can take over, the epoch of a primary that hangs goes on. Its statements are told then what new ones are told.
+    /// Without supervisors a replica that hangs stays in the table, and its reads must go elsewhere all the same.
+    fn give_up_silent(&self, watch: &Watch, pause: Duration, silent_since: &mut Option<Moment>) {
+        let (monitor, node, now) = (&self.monitor, &watch.endpoint.node, self.monitor.clock.now());
+        // A good reading has reset the pause.
+        let since = match *silent_since {
+            Some(since) if pause != PAUSE.0 => since,
+            _ => *silent_since.insert(now),
+        };
+        if watch.role == Role::Replica && now.since(since) > ANSWER_MAX * 2 {
+            monitor.connections.end_at(watch.epoch, node);
+        }
+        if watch.role == Role::Primary && now.since(since) > monitor.config.load().limits.hold_wait() {
+            if monitor.connections.any_at(watch.epoch, node) {
+                tracing::warn!(%node, "the primary is unresponsive: its statements are aborted");
+                monitor.connections.end_at(watch.epoch, node);
+            }
+            *silent_since = None;
+        }
+    }
+
+    /// A replica that has left the table may only lag, and finishes its reads. One that hangs never would, and its kernel keeps their
+    /// connections alive.
+    async fn watch_unlisted(self: Arc<Self>, Watch { endpoint, epoch, .. }: Watch, load: Arc<Load>) {
+        let (monitor, node) = (&self.monitor, &endpoint.node);
+        let mut was_silent = false;
+        while self.server(node).is_none() && monitor.connections.any_at(epoch, node) {
+            let Some(account) = account(&monitor.config.load()) else {
+                return;
+            };
+            let login = Service::connect(&monitor.visitor, &endpoint, epoch, Access::Read, &account, ANSWER_MAX);
+            was_silent = match self.noting_silence(&load, login).await.map(drop) {
+                Err(error) if error.is_silence() || error.is_unreachable() || error.is_unidentified() => {
+                    if was_silent {
+                        tracing::warn!(%node, "a replica does not answer: its connections are closed");
+                        return monitor.connections.end_at(epoch, node);
+                    }
+                    // A dial that fails at once says too little when it is repeated at once.
+                    if !error.is_silence() {
+                        sleep(ANSWER_MAX).await;
+                    }
+                    true
+                }
+                // One that refuses the login lives, and may still hang later.
+                Ok(()) | Err(_) => {
+                    sleep(UNLISTED_EVERY).await;
+                    false
+                }
+            };
+        }
+    }
+
+    /// Connects and reads until something fails.
+    async fn watch(&self, watch: &Watch, pause: &mut Duration) -> Trouble {
+        let monitor = &self.monitor;
+        let trouble = |cause, why: String| Trouble {
+            cause,
+            why,
+            is_silence: false,
+        };
+        let failed = |cause, error: &ServiceError| Trouble {
+            cause,
+            why: error.to_string(),
+            is_silence: error.is_silence() || error.is_unreachable(),
+        };
+        let Some(account) = account(&monitor.config.load()) else {
+            return trouble(MonitorFailure::Connect, "no `service` account is configured".to_owned());
+        };
+        let access = match watch.role {
+            Role::Primary => Access::Write,
+            Role::Replica => Access::Read,
+        };
+        let connected = Service::connect(
+            &monitor.visitor,
+            &watch.endpoint,
+            watch.epoch,
+            access,
+            &account,
+            ANSWER_MAX,
+        )
+        .await;
+        let mut service = match connected {
+            Ok(service) => service,
+            Err(error) => return failed(MonitorFailure::Connect, &error),
+        };
+        let mut heart = None;
+        loop {
+            // Taken before the question: the answer is about this server, or there is none.
+            let Some(server) = self.server(&watch.endpoint.node) else {
+                return trouble(MonitorFailure::Query, "it left the route table".to_owned());
+            };
+            let (known, asked) = (server.applied(), monitor.clock.now());
+            let rows = match self
+                .noting_silence(&server.load, service.rows(&QUESTION, ANSWER_MAX))
+                .await
+            {
+                Ok(rows) => rows,
+                Err(error) => return failed(MonitorFailure::Query, &error),
+            };
+            let now = monitor.clock.now();
+            let Some(answer) = parse(&rows, watch.role, asked) else {
+                return trouble(MonitorFailure::Query, "its answer has no position".to_owned());
+            };
+            if answer.reading.sequence < known {
+                let why = format!("it was at {known} and is at {} now", answer.reading.sequence);
+                return trouble(MonitorFailure::WentBack, why);
+            }
+            server.load.answered(now.since(asked));
+            heart.get_or_insert_with(|| server.load.pulse.begin()).beats(asked);
+            self.learn(watch, &server, answer);
+            *pause = PAUSE.0;
+            if let Err(error) = self.until_next_poll(watch, &server, &mut service).await {
+                return failed(MonitorFailure::Query, &error);
+            }
+        }
+    }
+
+    /// Runs a request to a node, and tells its reads if it is overdue. If no other server answers either, the router itself is
+    /// stalled or cut off, and the reads have nowhere to go.
+    async fn noting_silence<T>(
+        &self,
+        load: &Arc<Load>,
+        request: impl Future<Output = Result<T, ServiceError>>,
+    ) -> Result<T, ServiceError> {
+        let (fleet, now) = (&self.monitor.fleet, self.monitor.clock.now());
+        let since = load.silence.requested(now);
+        let answered_later = |server: &Arc<Server>| {
+            !Arc::ptr_eq(&server.load, load) && server.lag().is_some_and(|lag| lag.at > since.after(OVERDUE / 2))
+        };
+        let report = async {
+            sleep(OVERDUE.saturating_sub(now.since(since))).await;
+            while !fleet.view().servers().any(answered_later) {
+                sleep(OVERDUE_RECHECK).await;
+            }
+            load.silence.confirm();
+            pending().await
+        };
+        let result = tokio::select! {
+            biased;
+            result = request => result,
+            never = report => never,
+        };
+        if !result.as_ref().is_err_and(|it| it.is_silence() || it.is_unreachable()) {
+            load.silence.answered();
+        }
+        result
+    }
+
+    /// Serves requests for the read index until the next poll is due.
+    async fn until_next_poll(&self, watch: &Watch, server: &Server, service: &mut Service) -> Result<(), ServiceError> {
+        let (index, clock) = (&self.monitor.fleet.index, self.monitor.clock);
+        let mut due = pin!(sleep(self.monitor.config.load().reads.monitor()));
+        loop {
+            tokio::select! {
+                biased;
+                () = &mut due => return Ok(()),
+                () = server.load.pulse.wanted() => return Ok(()),
+                () = index.requested(), if watch.role == Role::Primary => {}
+            }
+            let sent = clock.now();
+            // The poll reports a reply without a position.
+            let Some(sequence) = parse_index(&service.rows(INDEX_QUERY, ANSWER_MAX).await?) else {
+                return Ok(());
+            };
+            index.sampled(watch.epoch, sent, sequence, clock.now());
+        }
+    }
+
+    fn learn(&self, watch: &Watch, server: &Server, answer: Answer) {
+        let reading = answer.reading;
+        let now = self.monitor.clock.now();
+        let lag = match watch.role {
+            Role::Primary => {
+                self.reference().read(watch.epoch, reading);
+                self.monitor.fleet.acknowledged(reading.sequence);
+                let index = &self.monitor.fleet.index;
+                index.sampled(watch.epoch, reading.asked, reading.sequence, now);
+                Some(Duration::ZERO)
+            }
+            Role::Replica => self.replica_lag(reading, now),
+        };
+        server.raise(reading.sequence);
+        server.set_defaults(answer.defaults);
+        let became_known = server.lag().is_none() && lag.is_some();
+        server.set_lag(lag, now);
+        if became_known {
+            self.monitor.fleet.changed();
+        }
+    }
+
+    /// Lag stops growing while the primary is lost. A router without a majority of the supervisors might not hear of the next one.
+    fn replica_lag(&self, reading: Reading, now: Moment) -> Option<Duration> {
+        let fleet = &self.monitor.fleet;
+        if !fleet.view().primary_lost {
+            return self.reference().lag(reading, now);
+        }
+        if fleet.supervisors.receiver_count() * 2 > self.monitor.config.load().supervisors.len() {
+            return self.reference().final_lag(reading);
+        }
+        // Without an open epoch the reference's clock is stopped, so the lag is unknown.
+        let open = fleet.view().primary.is_some();
+        self.reference().lag(reading, now).filter(|_| open)
+    }
+
+    fn set_gauges(&self) {
+        let view = self.monitor.fleet.view();
+        let config = self.monitor.config.load();
+        let ask = Ask::any(self.monitor.clock.now(), &config.reads);
+        let mut count = Replicas::default();
+        for server in &view.replicas {
+            match judge(server, &ask) {
+                Ok(()) => count.fit += 1,
+                Err(Unfit::Lag { .. }) => count.lagging += 1,
+                Err(Unfit::LagUnknown) => count.unknown += 1,
+                Err(Unfit::Failed) => count.failed += 1,
+            }
+            let lag = server.lag().map_or(Duration::ZERO, |measured| measured.lag);
+            count.lag_max = count.lag_max.max(lag);
+        }
+        self.monitor.metrics.fleet.replicas(count);
+        self.monitor.metrics.fleet.sessions(self.monitor.registry.count());
+    }
+
+    fn server(&self, node: &NodeId) -> Option<Arc<Server>> {
+        self.monitor.fleet.view().server(node).cloned()
+    }
+
+    fn reference(&self) -> MutexGuard<'_, Reference> {
+        self.reference.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn account(config: &Config) -> Option<ServiceLogin> {
+    config.service.as_ref().map(|service| ServiceLogin {
+        user: service.user.clone(),
+        password_file: service.password_file.clone(),
+    })
+}

@@ -1,0 +1,23 @@
+//! MySQL: sessions with read/write splitting (start at `split/`), and connections that are relayed unparsed (`tunnel.rs`).
+
+#![expect(
+    missing_debug_implementations,
+    reason = "these types reach passwords and session data"
+)]
+
+pub mod auth;
+pub(crate) mod backend;
+pub mod door;
+pub(crate) mod exchange;
+pub mod fleet;
+pub mod reach;
+pub(crate) mod recover;
+pub(crate) mod refusal;
+pub(crate) mod relay;
+pub(crate) mod session;
+pub mod split;
+pub(crate) mod sql;
+pub(crate) mod stats;
+pub mod stranded;
+pub mod tunnel;
+pub(crate) mod wire;

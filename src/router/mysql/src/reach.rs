@@ -1,0 +1,63 @@
+//! Probes the other nodes while the primary is unreachable, so that the supervisors hand over only to a node that this router can dial.
+//!
+//! Ordinary traffic does not show that: connections to replicas are long-lived, and outlast a fault that stops all new ones.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use quorate_api::clock::Clock;
+use quorate_model::mariadb::{Endpoint, RouteTable};
+use quorate_model::{Epoch, NodeId};
+use quorate_router_core::route::{Access, Route};
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use super::door::Visitor;
+
+/// The pause between rounds. Several fit into the ten seconds that the supervisors wait before a handover.
+const PROBE_EVERY: Duration = Duration::from_secs(1);
+
+/// Publishes the nodes that passed the last two rounds. Runs until it is dropped.
+pub async fn probe_alternatives(
+    visitor: Arc<Visitor>,
+    routes: watch::Receiver<Route>,
+    alternatives: watch::Sender<BTreeSet<NodeId>>,
+) {
+    let mut previous = BTreeSet::new();
+    loop {
+        sleep(PROBE_EVERY).await;
+        let table = routes.borrow().table().cloned();
+        let Some(table) = table else { continue };
+        let reached = round(&visitor, &table).await.unwrap_or_default();
+        alternatives.send_replace(&reached & &previous);
+        previous = reached;
+    }
+}
+
+/// The nodes that accept a new connection, if the primary does not.
+async fn round(visitor: &Visitor, table: &RouteTable) -> Option<BTreeSet<NodeId>> {
+    let unreachable = visitor.dials.unreachable(Clock.now());
+    let primary = table
+        .writable
+        .as_ref()
+        .filter(|it| unreachable.contains_key(&it.node))?;
+    let others = table
+        .readable
+        .iter()
+        .chain(&table.standby)
+        .filter(|it| it.node != primary.node);
+    let reached = join_all(others.map(|door| probe(visitor, door, table.epoch, Access::Read))).await;
+    // The primary comes last, so that the end of a general outage does not look like a fault of the primary alone.
+    let still_fails = probe(visitor, primary, table.epoch, Access::Write).await.is_none();
+    still_fails.then(|| reached.into_iter().flatten().collect())
+}
+
+/// The connection ends at the agent, so the server counts no aborted login.
+async fn probe(visitor: &Visitor, door: &Endpoint, epoch: Epoch, access: Access) -> Option<NodeId> {
+    match visitor.accounts(door, epoch, access).await {
+        Err(error) if error.shuts_out() => None,
+        _ => Some(door.node.clone()),
+    }
+}

@@ -1,0 +1,112 @@
+//! The lexer's tokens, reduced to what finds verbs, table names and row lists.
+
+use crate::sql::lex::{Dialect, Kind, Lexer};
+
+/// One piece of a statement. Whitespace and comments are skipped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Word<'a> {
+    /// A keyword, a name or a number, as written.
+    Bare(&'a [u8]),
+    /// A name in backticks, without them; one that contains a backtick is left doubled.
+    Quoted(&'a [u8]),
+    /// A string in single or double quotes; what it says does not matter here.
+    Text,
+    /// Any other byte.
+    Sign(u8),
+    /// A comment whose contents the server executes, or text that ends within quotes: reading on would be guessing.
+    Unreadable,
+}
+
+impl Word<'_> {
+    /// Whether it is this keyword.
+    pub(super) fn is(self, keyword: &str) -> bool {
+        matches!(self, Self::Bare(word) if word.eq_ignore_ascii_case(keyword.as_bytes()))
+    }
+}
+
+/// Reads a text word by word.
+#[derive(Debug, Clone)]
+pub(super) struct Words<'a> {
+    /// None after [`Word::Unreadable`].
+    lexer: Option<Lexer<'a>>,
+}
+
+impl<'a> Words<'a> {
+    /// Of the statement itself: what `SET STATEMENT … FOR` sets for it is passed over.
+    pub(super) fn of(text: &'a [u8]) -> Self {
+        let words = Self {
+            lexer: Some(Lexer::new(text, Dialect::default())),
+        };
+        let mut behind = words.clone();
+        let sets = ["SET", "STATEMENT"]
+            .iter()
+            .all(|keyword| behind.next().is_some_and(|word| word.is(keyword)));
+        if sets && behind.any(|word| word.is("FOR")) {
+            behind
+        } else {
+            words
+        }
+    }
+}
+
+impl<'a> Iterator for Words<'a> {
+    type Item = Word<'a>;
+
+    fn next(&mut self) -> Option<Word<'a>> {
+        let lexer = self.lexer.as_mut()?;
+        let token = lexer.next();
+        if lexer.has_executable_comment || lexer.unsure && token.is_some() {
+            self.lexer = None;
+            return Some(Word::Unreadable);
+        }
+        let token = token?;
+        Some(match (token.kind, *token.text.first()?) {
+            (Kind::Text, b'\'' | b'"') => Word::Text,
+            // A literal with a prefix, such as `X'31'`, may be a number.
+            (Kind::Word | Kind::Number | Kind::Text, _) => Word::Bare(token.text),
+            (Kind::Quoted, _) => Word::Quoted(token.name()?),
+            (_, first) => Word::Sign(first),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn words(text: &str) -> Vec<Word<'_>> {
+        Words::of(text.as_bytes()).collect()
+    }
+
+    #[test]
+    fn comments_and_strings_do_not_count() {
+        let text = "/*q:1*/ -- x\n# y\nINSERT INTO `a``b`.t VALUES ('it''s \\' (', \"x\") -- end";
+        let expected = [
+            Word::Bare(b"INSERT"),
+            Word::Bare(b"INTO"),
+            Word::Quoted(b"a``b"),
+            Word::Sign(b'.'),
+            Word::Bare(b"t"),
+            Word::Bare(b"VALUES"),
+            Word::Sign(b'('),
+            Word::Text,
+            Word::Sign(b','),
+            Word::Text,
+            Word::Sign(b')'),
+        ];
+        assert_eq!(words(text), expected);
+        assert_eq!(
+            words("1--1"),
+            [Word::Bare(b"1"), Word::Sign(b'-'), Word::Sign(b'-'), Word::Bare(b"1")]
+        );
+    }
+
+    #[test]
+    fn what_is_not_understood_ends_the_reading() {
+        assert_eq!(words("/*!50000 UPDATE */ t"), [Word::Unreadable]);
+        assert_eq!(words("/*M!100100 UPDATE */ t"), [Word::Unreadable]);
+        assert_eq!(words("a 'b"), [Word::Bare(b"a"), Word::Unreadable]);
+        assert_eq!(words("a /* b"), [Word::Bare(b"a")]);
+        assert_eq!(words(""), []);
+    }
+}

@@ -1,0 +1,48 @@
+//! What a read-only transaction on a replica cannot do. State created there would be lost when the transaction ends.
+
+use super::needs::{Effect, Within};
+use super::pins::Pin;
+use super::request::ClientCommand;
+use super::several::{Several, several};
+use super::state::SessionState;
+use crate::sql::set::{Target, effects};
+
+/// What to do with a command while such a transaction is open.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Admission {
+    Run,
+    /// It ends the transaction and may then write, so the replica's connection is closed first.
+    LeaveReplica,
+    Refuse(String),
+}
+
+pub(crate) fn admit(state: &SessionState, command: &ClientCommand<'_>) -> Admission {
+    let needs = &command.request.needs;
+    match needs.within {
+        Within::End => return Admission::LeaveReplica,
+        Within::Part | Within::Beside => {}
+        Within::Several => {
+            return match several(command.text(), state.dialect, state.chains) {
+                Several::Read => Admission::Run,
+                Several::EndFirst => Admission::LeaveReplica,
+                Several::Mixed => Admission::Refuse(
+                    "several statements in one text run there only if all of them read, or the first one ends the \
+                     transaction; send them one by one"
+                        .to_owned(),
+                ),
+            };
+        }
+    }
+    let computes_variable = needs.effect == Effect::Session
+        && effects(command.text(), state.dialect)
+            .any(|it| matches!(it.target, Target::User(_)) && (!it.literal || it.depends_on_dialect()));
+    // Measurements are taken on the primary, outside the transaction.
+    let pin = needs.pin.filter(|pin| *pin != Pin::Measurements);
+    match pin.or_else(|| computes_variable.then_some(Pin::UserVariable)) {
+        None => Admission::Run,
+        Some(pin) => Admission::Refuse(format!(
+            "a {pin} made there would be lost with it; begin the transaction without READ ONLY, or with the hint \
+             /* quorate route to primary */"
+        )),
+    }
+}

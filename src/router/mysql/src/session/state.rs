@@ -1,0 +1,347 @@
+//! What outlives a command.
+
+use std::sync::Arc;
+
+use quorate_api::binlog::Key;
+use quorate_model::Moment;
+
+use super::defaults::Defaults;
+use super::diagnostics::Diagnostics;
+use super::holdings::Holdings;
+use super::journal::Journal;
+use super::last_insert_id::LastInsertId;
+use super::needs::{Effect, Needs, Place};
+use super::observed::Observed;
+use super::pins::{Pin, Pins};
+use super::request::{ClientCommand, Encoding, Request};
+use super::route::{Side, Standing};
+use super::statements::Statements;
+use crate::recover::failure::Failure;
+use crate::recover::marker::Marker;
+use crate::recover::transaction::TransactionLog;
+use crate::sql::digest;
+use crate::sql::hint::Causal;
+use crate::sql::lex::Dialect;
+use crate::sql::names::TemporaryTables;
+use crate::sql::schemas::{Describes, OF_ITS_CONNECTION, may_describe};
+use crate::sql::verdict::{Facts, Verdict};
+use crate::wire::checksum::Checksum;
+use crate::wire::command::ReplyShape;
+use crate::wire::ok::Status;
+
+/// The state of one session, whichever connections it uses.
+#[expect(clippy::struct_excessive_bools, reason = "independent session settings")]
+pub(crate) struct SessionState {
+    /// The variable values at the login or the last reset; the journal overrides them.
+    pub(crate) defaults: Arc<Defaults>,
+    pub(crate) journal: Journal,
+    pub(crate) pins: Pins,
+    pub(crate) holdings: Holdings,
+    pub(crate) statements: Statements,
+    /// The default database.
+    pub(crate) database: Option<Box<str>>,
+    /// The pins or the database have changed since `SHOW QUORATE SESSIONS` got them.
+    pub(crate) is_unpublished: bool,
+    pub(crate) dialect: Dialect,
+    pub(crate) causal: Causal,
+    /// The configured level.
+    pub(crate) default_causal: Causal,
+    /// Highest sequence number that was acknowledged to this session.
+    pub(crate) token: u64,
+    pub(crate) observed: Observed,
+    /// The isolation level is `READ COMMITTED` or weaker.
+    pub(crate) read_committed: bool,
+    /// When the server started the last command, after any wait for a position.
+    pub(crate) running_since: Moment,
+    /// The server's flags after the last command.
+    pub(crate) status: Status,
+    /// Where the last statement ran.
+    pub(crate) last: Side,
+    /// When it last changed from one replica to another.
+    pub(crate) moved: Option<Moment>,
+    /// Where a cursor is open, or long data waits for its execution.
+    pub(crate) cursor: Option<Side>,
+    /// Precedes every text that changes rows.
+    pub(crate) marker: Marker,
+    /// Proves that a marker is this session's.
+    pub(crate) key: Key,
+    /// The open transaction on the primary.
+    pub(crate) transaction: Option<TransactionLog>,
+    /// Reused for every reply that needs one.
+    pub(crate) checksum: Option<Box<Checksum>>,
+    /// The id of the statement that is being prepared.
+    pub(crate) reserved: u32,
+    pub(crate) temporary: TemporaryTables,
+    pub(crate) last_insert_id: LastInsertId,
+    /// `sql_auto_is_null`: `WHERE id IS NULL` finds the last inserted row.
+    pub(crate) auto_is_null: bool,
+    /// Session tracking that a client without DEPRECATE_EOF gets with its next OK.
+    pub(crate) carried: Vec<u8>,
+    /// The session has changed what is written to the binlog, so a missing marker proves nothing.
+    pub(crate) unmarked: bool,
+    /// `completion_type` makes every COMMIT begin another transaction, or end the session.
+    pub(crate) chains: bool,
+    /// The next statement depends on the connection of the last one, as after `SQL_CALC_FOUND_ROWS`.
+    pub(crate) awaits_follow_up: bool,
+    pub(crate) diagnostics: Diagnostics,
+    /// The reply to the next command, because something was lost between two commands.
+    pub(crate) deferred: Option<DeferredError>,
+}
+
+/// An error that waits for the next command.
+#[derive(Debug)]
+pub(crate) struct DeferredError {
+    pub(crate) failure: Failure,
+    pub(crate) ends_session: bool,
+}
+
+impl DeferredError {
+    /// A rollback is reported to a statement: drivers ignore errors of `PREPARE` and pings, and would commit the rest.
+    pub(crate) const fn applies_to(&self, request: &Request) -> bool {
+        !matches!(request.shape(), ReplyShape::None) && (self.ends_session || !request.is_auxiliary())
+    }
+}
+
+impl SessionState {
+    pub(crate) fn new(key: Key, database: Option<Box<str>>, causal: Causal) -> Self {
+        Self {
+            defaults: Arc::default(),
+            journal: Journal::default(),
+            pins: Pins::default(),
+            holdings: Holdings::default(),
+            statements: Statements::default(),
+            database,
+            is_unpublished: true,
+            dialect: Dialect::default(),
+            causal,
+            default_causal: causal,
+            token: 0,
+            observed: Observed::default(),
+            read_committed: false,
+            running_since: Moment::ZERO,
+            status: Status::AUTOCOMMIT,
+            last: Side::Primary,
+            moved: None,
+            cursor: None,
+            marker: Marker::of(key),
+            key,
+            transaction: None,
+            checksum: None,
+            reserved: 0,
+            temporary: TemporaryTables::default(),
+            last_insert_id: LastInsertId::default(),
+            auto_is_null: false,
+            carried: Vec::new(),
+            unmarked: false,
+            chains: false,
+            awaits_follow_up: false,
+            diagnostics: Diagnostics::Clean,
+            deferred: None,
+        }
+    }
+
+    /// Forgets everything that the session has set, as COM_RESET_CONNECTION does.
+    pub(crate) fn reset(&mut self, causal: Causal) {
+        self.journal.clear();
+        self.statements.clear();
+        self.pins.clear_all();
+        self.is_unpublished = true;
+        self.holdings = Holdings::default();
+        self.cursor = None;
+        self.transaction = None;
+        self.temporary.clear();
+        self.last_insert_id = LastInsertId::default();
+        self.awaits_follow_up = false;
+        self.diagnostics = Diagnostics::Clean;
+        self.unmarked = false;
+        (self.causal, self.default_causal) = (causal, causal);
+    }
+
+    /// Starts from these values, after a login with this collation or a reset.
+    pub(crate) fn start_with(&mut self, defaults: Arc<Defaults>, collation: u8) {
+        self.dialect = Dialect::default().with_collation(collation);
+        self.dialect.no_backslash_escapes = self.status.any(Status::NO_BACKSLASH_ESCAPES);
+        (self.auto_is_null, self.read_committed, self.chains) = (false, false, false);
+        for (name, value) in defaults.values() {
+            self.variable_changed(name, value.as_bytes());
+        }
+        self.defaults = defaults;
+    }
+
+    /// Follows the variables that change how the router treats statements.
+    pub(crate) fn variable_changed(&mut self, name: &str, value: &[u8]) {
+        match name {
+            "sql_mode" => self.dialect = self.dialect.with_sql_mode(value),
+            "character_set_client" => self.dialect = self.dialect.with_charset(value),
+            "sql_auto_is_null" => self.auto_is_null = matches!(value, b"ON" | b"1"),
+            "completion_type" => self.chains = value != b"NO_CHAIN",
+            "tx_isolation" | "transaction_isolation" => {
+                self.read_committed = matches!(value, b"READ-COMMITTED" | b"READ-UNCOMMITTED");
+            }
+            _ => {}
+        }
+    }
+
+    /// A request with its bytes, which are at the front of `buffer`.
+    pub(crate) fn command<'a>(&self, request: &'a Request, buffer: &'a [u8]) -> ClientCommand<'a> {
+        let prepared = match request.encoding {
+            Encoding::Statement(id) => self.statements.get(id).map(|statement| statement.text.clone()),
+            Encoding::Verbatim | Encoding::Marked => None,
+        };
+        ClientCommand {
+            request,
+            packet: buffer.get(..request.len).unwrap_or_default(),
+            prepared,
+        }
+    }
+
+    /// A command's text without its literals.
+    pub(crate) fn digest(&self, command: &ClientCommand<'_>) -> String {
+        digest::text(command.text(), self.dialect).into()
+    }
+
+    /// What a text needs in this session.
+    pub(crate) fn needs(&self, text: &[u8], verdict: &Verdict<'_>) -> Needs {
+        let needs = Needs::of(text, verdict);
+        match self.required_place(&needs, text) {
+            Some((place, why)) => Needs { place, why, ..needs },
+            None => needs,
+        }
+    }
+
+    /// Completes the request for a COM_QUERY.
+    pub(crate) fn query(&self, request: Request, text: &[u8], verdict: &Verdict<'_>) -> Request {
+        let mut needs = self.needs(text, verdict);
+        if self.unmarked {
+            needs = needs.unmarked();
+        }
+        let keeps_conditions = !needs.sees_data && !needs.facts.has(Facts::READS_SERVER_SETTING);
+        if needs.place == Place::Anywhere && keeps_conditions && matches!(self.diagnostics, Diagnostics::Conditions) {
+            (needs.place, needs.why) = (Place::WhereLast, "a statement without a table keeps the warnings");
+        }
+        if self.chains && matches!(needs.effect, Effect::Commit | Effect::Rollback) {
+            needs.effect = Effect::Unknown;
+        }
+        if !request.whole {
+            // The rest may hold anything, further statements included.
+            (needs.place, needs.sees_data) = (Place::Primary, true);
+            if !needs.is_marked() {
+                needs.effect = Effect::Unknown;
+            }
+        }
+        Request {
+            needs,
+            encoding: request.text_encoding(&needs),
+            ..request
+        }
+    }
+
+    /// Where this session must run a read that other sessions could run anywhere, and why.
+    pub(crate) fn required_place(&self, needs: &Needs, text: &[u8]) -> Option<(Place, &'static str)> {
+        if needs.place != Place::Anywhere {
+            return None;
+        }
+        if self.temporary.mentioned_in(text, self.dialect) {
+            return Some((Place::Primary, "mentions a temporary table"));
+        }
+        if self.auto_is_null && needs.facts.has(Facts::SEEKS_NULL) {
+            return Some((Place::Primary, "under sql_auto_is_null a NULL may be the last id"));
+        }
+        match may_describe(self.database.as_deref()?, text, self.dialect) {
+            Describes::Data => None,
+            Describes::Server => Some((Place::Primary, "the default database describes each server")),
+            Describes::Connection => Some((Place::WhereLast, OF_ITS_CONNECTION)),
+        }
+    }
+
+    /// The input of the routing decision, given which connections are in a transaction.
+    pub(crate) fn standing(&self, on_primary: bool, on_replica: bool) -> Standing<'_> {
+        Standing {
+            writing: on_primary || self.transaction.is_some(),
+            reading: on_replica,
+            autocommit: self.status.any(Status::AUTOCOMMIT),
+            announced: !self.journal.announced().is_empty(),
+            pins: &self.pins,
+            last: self.last,
+        }
+    }
+
+    /// Whether the connection on this side has state that cannot be restored on another.
+    pub(crate) fn is_bound_to(&self, side: Side) -> bool {
+        side == Side::Primary && (!self.pins.none() || !self.journal.announced().is_empty())
+            || self.cursor == Some(side)
+            || self.awaits_follow_up && self.last == side
+    }
+
+    /// The connection on this side was closed or returned to the pool.
+    pub(crate) fn detached(&mut self, side: Side) {
+        if side == Side::Primary {
+            self.last_insert_id.connection_lost();
+            self.holdings.connection_lost();
+        } else if self.cursor == Some(Side::Replica) {
+            self.statements.cut_off();
+            self.cursor_closed();
+        }
+    }
+
+    /// Sets a pin; the first cause is kept.
+    pub(crate) fn pin(&mut self, pin: Pin, cause: &str) {
+        self.is_unpublished |= !self.pins.has(pin);
+        self.pins.set(pin, cause);
+    }
+
+    /// Sets a pin because of a command.
+    pub(crate) fn pin_for(&mut self, pin: Pin, command: &ClientCommand<'_>) {
+        if !self.pins.has(pin) {
+            self.pin(pin, &self.digest(command));
+        }
+    }
+
+    pub(crate) fn unpin(&mut self, pin: Pin) {
+        self.is_unpublished |= self.pins.has(pin);
+        self.pins.clear(pin);
+    }
+
+    /// Frees the session unless another statement has a cursor or long data.
+    pub(crate) fn cursor_closed(&mut self) {
+        if !self.statements.any_held() {
+            self.cursor = None;
+            self.unpin(Pin::Cursor);
+        }
+    }
+
+    /// Changes the default database.
+    pub(crate) fn set_database(&mut self, name: Option<Box<str>>) {
+        if self.database != name
+            && name.is_some()
+            && let Some(log) = &mut self.transaction
+        {
+            log.settings_changed(false);
+        }
+        self.database = name;
+        self.is_unpublished = true;
+    }
+
+    /// Whether the open transaction has statements that another primary would have to replay.
+    pub(crate) fn has_logged_statements(&self) -> bool {
+        self.transaction.as_ref().is_some_and(|log| !log.is_empty())
+    }
+
+    /// The transaction on the primary has ended without a reply that says so.
+    pub(crate) fn end_transaction(&mut self) {
+        self.transaction = None;
+        self.statements.forget_closed();
+        self.journal.announce(&[]);
+    }
+
+    /// A checksum of nothing, for the next reply, if that may be part of a transaction on the primary.
+    pub(crate) fn checksum_for(&mut self, request: &Request) -> Option<Box<Checksum>> {
+        let autocommit = self.status.any(Status::AUTOCOMMIT);
+        if request.needs.effect != Effect::Begin && self.transaction.is_none() && autocommit {
+            return None;
+        }
+        let mut checksum = self.checksum.take().unwrap_or_else(|| Box::new(Checksum::new()));
+        checksum.restart();
+        Some(checksum)
+    }
+}

@@ -1,0 +1,169 @@
+//! Applies a complete reply to the session's state.
+
+use super::backend_state::{BackendState, Role};
+use super::diagnostics::Diagnostics;
+use super::holdings::{Hold, Holdings};
+use super::needs::{Effect, Needs, Place};
+use super::pins::Pin;
+use super::request::ClientCommand;
+use super::route::Side;
+use super::state::SessionState;
+use super::transaction_log;
+use crate::sql::classify::classify;
+use crate::sql::lex::{Dialect, unquote_or_same};
+use crate::sql::verdict::{Class, Facts};
+use crate::wire::checksum::Checksum;
+use crate::wire::codes::SYNTAX;
+use crate::wire::reply::{End, Outcome};
+
+/// A command that a connection has executed, and the state that it may have changed.
+pub(crate) struct Update<'a> {
+    pub(crate) state: &'a mut SessionState,
+    pub(crate) backend: &'a mut BackendState,
+    pub(crate) command: &'a ClientCommand<'a>,
+}
+
+impl Update<'_> {
+    /// Applies the reply that the client has received.
+    pub(crate) fn reply(&mut self, outcome: &Outcome, checksum: Option<Box<Checksum>>) {
+        let (request, side) = (self.command.request, self.backend.side);
+        let (state, needs) = (&mut *self.state, &request.needs);
+        if request.executes() {
+            state.last = side;
+        }
+        if let Some(status) = outcome.status.filter(|_| !request.is_auxiliary()) {
+            state.status = match side {
+                Side::Primary => status,
+                // Autocommit can change in a read-only transaction too.
+                Side::Replica => state.status.with_settings_of(status),
+            };
+        }
+        if let Some(gtid) = outcome.gtid {
+            state.token = state.token.max(gtid.sequence);
+        }
+        state.carried.clone_from(&outcome.carried);
+        let id_before = state.last_insert_id.value;
+        if side == Side::Primary {
+            state.last_insert_id.replied(self.command, outcome.last_insert_id);
+            if outcome.last_insert_id != 0 {
+                state.unpin(Pin::NextId);
+            }
+        }
+        state.unmarked |= needs.facts.has(Facts::CHANGES_BINLOGGING);
+        self.diagnostics(outcome);
+        if !outcome.changes.is_empty() || outcome.state_changed {
+            self.tracked_changes(outcome);
+        }
+        if outcome.end == End::Ok && needs.effect == Effect::Session {
+            self.untracked_assignments();
+        }
+        if needs.effect == Effect::Unknown {
+            self.backend.role = self.backend.role.max(Role::Perhaps);
+        }
+        if side == Side::Primary {
+            self.connection_state(outcome);
+            transaction_log::record(self.state, self.command, outcome, checksum.as_deref(), id_before);
+        } else if self.backend.in_transaction() {
+            self.backend.ran_stored_code |= needs.hold == Hold::Opaque || needs.facts.has(Facts::CALLS_ROUTINE);
+        }
+        self.state.checksum = checksum.or_else(|| self.state.checksum.take());
+    }
+
+    fn diagnostics(&mut self, outcome: &Outcome) {
+        let (state, request) = (&mut *self.state, self.command.request);
+        // A query about the previous statement leaves its results in place.
+        let keeps_previous = !request.executes() || request.needs.place == Place::WhereLast;
+        state.awaits_follow_up = keeps_previous && state.awaits_follow_up
+            || state.auto_is_null && outcome.last_insert_id != 0
+            || state.pins.has(Pin::Measurements)
+            || request.needs.facts.has(Facts::CALCULATES_FOUND_ROWS);
+        if outcome.warnings > 0 || outcome.end != End::Ok {
+            state.diagnostics = Diagnostics::Conditions;
+        } else if !keeps_previous {
+            state.diagnostics = Diagnostics::Clean;
+        }
+    }
+
+    /// State that exists only on the primary's connection.
+    fn connection_state(&mut self, outcome: &Outcome) {
+        let request = self.command.request;
+        let needs = &request.needs;
+        if let Some(characteristics) = &outcome.characteristics {
+            self.state.journal.announce(characteristics);
+        }
+        // A failing statement may already have taken a lock or assigned a variable.
+        let took_effect = outcome.end == End::Ok || matches!(needs.hold, Hold::TakeLock(false));
+        if needs.pin == Some(Pin::UserVariable) || took_effect && (needs.pin.is_some() || outcome.state_changed) {
+            self.pin(outcome);
+        }
+        if !request.executes() {
+            return;
+        }
+        if let End::Err { code, sqlstate } = outcome.end
+            && may_have_assigned(needs, code, sqlstate)
+        {
+            self.state.pin_for(Pin::UserVariable, self.command);
+        }
+        self.state.holdings.ran(needs);
+        if took_effect || needs.hold == Hold::Opaque {
+            let holdings = &mut self.state.holdings;
+            let released = match needs.hold {
+                Hold::PrepareText | Hold::ExecuteText | Hold::ForgetText => {
+                    named_statement(holdings, self.command.text(), self.state.dialect)
+                }
+                hold => holdings.done(hold, outcome.first.and_then(|first| first.number_or_zero())),
+            };
+            if let Some(pin) = released {
+                self.state.unpin(pin);
+            }
+        }
+    }
+
+    /// Pins the session if the statement has created state that cannot be restored.
+    pub(crate) fn pin(&mut self, outcome: &Outcome) {
+        let needs = &self.command.request.needs;
+        // A stored function or a trigger can set a variable or create a table too.
+        let may_run_stored_code = match needs.effect {
+            Effect::Unknown | Effect::Dml | Effect::DmlReturning | Effect::Load(_) => needs.hold != Hold::ForgetText,
+            Effect::Read => needs.facts.has(Facts::MAY_WRITE),
+            _ => false,
+        };
+        // Servers report what `SET STATEMENT` sets, but not its end.
+        let changed = outcome.state_changed && !needs.facts.has(Facts::SET_STATEMENT);
+        let unexplained = (changed && may_run_stored_code).then_some(Pin::Unexplained);
+        let Some(pin) = needs.pin.or(unexplained) else {
+            return;
+        };
+        if pin == Pin::TemporaryTable {
+            self.state.temporary.observe(self.command.text(), self.state.dialect);
+        }
+        self.state.pin_for(pin, self.command);
+    }
+}
+
+/// Follows `PREPARE`, `EXECUTE` and `DEALLOCATE`. Returns the pin that ends.
+fn named_statement(holdings: &mut Holdings, text: &[u8], dialect: Dialect) -> Option<Pin> {
+    match classify(text, dialect).class {
+        Class::TextPrepare { name, literal } => {
+            let opaque = literal.is_none_or(|literal| {
+                let inner = unquote_or_same(literal, dialect);
+                Needs::of(&inner, &classify(&inner, dialect)).hold != Hold::None
+            });
+            holdings.prepared(name, opaque);
+        }
+        Class::TextExecute { name } => holdings.executed(name),
+        Class::TextDeallocate { name } => return holdings.forgot(name),
+        _ => {}
+    }
+    None
+}
+
+/// Whether stored code may have assigned user variables before the statement failed. Servers do not report that.
+fn may_have_assigned(needs: &Needs, code: u16, sqlstate: [u8; 5]) -> bool {
+    match needs.effect {
+        Effect::Unknown => code != SYNTAX,
+        Effect::Read => needs.facts.has(Facts::MAY_WRITE),
+        // `SIGNAL` occurs only in stored programs.
+        _ => sqlstate.starts_with(b"45"),
+    }
+}

@@ -1,0 +1,82 @@
+//! `EXPLAIN ROUTE`.
+
+use quorate_router_core::fleet_metrics::OnPrimary;
+
+use super::reads::ReadRouter;
+use crate::fleet::choose::{Choice, findings};
+use crate::fleet::show::Shown;
+use crate::session::route::{Side, decide};
+use crate::sql::classify::classify;
+use crate::sql::verdict::Facts;
+
+/// Where a statement would go now, and why each server is or is not fit for it.
+pub(super) fn explain(reads: &ReadRouter<'_>, statement: &[u8]) -> Shown {
+    let verdict = classify(statement, reads.state.dialect);
+    let needs = reads.state.needs(statement, &verdict);
+    let decision = decide(&needs, &reads.backends.standing(reads.state));
+    let live = reads.split.live();
+    let view = reads.split.fleet.view();
+    let ask = reads.requirements(&needs, &live, 0);
+    let choice = match decision.side {
+        Side::Primary => None,
+        Side::Replica => Some(match reads.required_replica(&decision, &needs) {
+            Some(backend) => Choice::Replica {
+                server: backend.server.clone(),
+                covers: true,
+            },
+            None => reads.choose(&view, &ask, &decision, &needs),
+        }),
+    };
+    let mut rows: Vec<Vec<String>> = Vec::new();
+    let mut row = |item: &str, value: String| rows.push(vec![item.to_owned(), value]);
+    row("class", verdict.class.name().to_owned());
+    row("reason", decision.why.to_owned());
+    let facts: Vec<_> = verdict.facts.names().collect();
+    if !facts.is_empty() {
+        row("facts", facts.join(", "));
+    }
+    if let Some(refused) = verdict.hint.and_then(|hint| hint.refused) {
+        row("hint", refused.to_owned());
+    }
+    let preferred = reads.prefers_primary(&needs);
+    let preferred = preferred.filter(|_| view.primary.is_some() && reads.required_replica(&decision, &needs).is_none());
+    let target = match &choice {
+        Some(Choice::Replica { .. }) if preferred == Some(OnPrimary::Light) => {
+            "primary, since that is faster than waiting for a replica (`reads.light_ms`)".to_owned()
+        }
+        Some(Choice::Replica { .. }) if preferred.is_some() && needs.facts.has(Facts::READS_SERVER_SETTING) => {
+            "primary, since it reads a server setting".to_owned()
+        }
+        Some(Choice::Replica { .. }) if preferred.is_some() => {
+            "primary, since the isolation level is below REPEATABLE READ".to_owned()
+        }
+        Some(Choice::Replica { server, covers }) => {
+            let wait = if *covers {
+                ""
+            } else {
+                ", after a wait for the session's position"
+            };
+            format!("replica {}{wait}", server.node())
+        }
+        Some(Choice::Primary(because)) => format!("primary, since {}", because.text()),
+        Some(Choice::Nobody) if reads.only_replicas(&needs) => {
+            "held until a replica is fit, since `reads.primary` is `never`".to_owned()
+        }
+        Some(Choice::Nobody) | None => "primary".to_owned(),
+    };
+    let primary = view.primary.as_ref().map_or_else(
+        || "none is open: statements are held".to_owned(),
+        |primary| primary.node().to_string(),
+    );
+    row("target", target);
+    row("primary", primary);
+    row("epoch", view.epoch.to_string());
+    row(
+        "causal reads",
+        format!("{}, must see 0-1-{}", reads.state.causal.name(), ask.token),
+    );
+    for finding in findings(&view, &ask) {
+        row(&format!("replica {}", finding.node), finding.to_string());
+    }
+    (vec!["item", "value"], rows)
+}

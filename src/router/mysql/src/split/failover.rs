@@ -1,0 +1,289 @@
+//! Recovers a session from the loss of a connection. The decisions are in `session/interrupted.rs` and `recover/plan.rs`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_model::Epoch;
+use tokio::time::timeout;
+
+use super::replay::{ReplayError, replay};
+use super::session::Session;
+use super::{local, outcome};
+use crate::backend::connection::ConnectionLost;
+use crate::exchange::error::{Delivered, SessionEnd};
+use crate::fleet::positions::Server;
+use crate::fleet::registry::Kill;
+use crate::recover::failure::Failure;
+use crate::recover::plan::{Action, Answered, Next};
+use crate::recover::shape::returned_column;
+use crate::recover::verdict::Question;
+use crate::session::interrupted;
+use crate::session::request::Request;
+use crate::session::route::Side;
+use crate::session::state::DeferredError;
+use crate::wire::capabilities::Capabilities;
+use crate::wire::command::Command;
+use crate::wire::ok::Status;
+use crate::wire::write::OkFields;
+
+/// Attempts for one command. Each loss of a server takes a failover or a broken network.
+pub(super) const ATTEMPTS_MAX: u32 = 5;
+/// A server closes a killed connection a moment before it answers the KILL.
+const KILL_REPLY_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Whether to send an interrupted command again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Retry {
+    Yes,
+    /// The client has its reply.
+    No,
+}
+
+/// The result of a transaction replay.
+pub(super) enum Replayed {
+    Done,
+    /// The new primary was lost too.
+    Lost,
+    /// The client has received an error.
+    Failed,
+}
+
+/// Where a lost connection led.
+struct Origin {
+    server: Arc<Server>,
+    epoch: Epoch,
+    thread: u32,
+}
+
+impl Session {
+    /// Handles a loss during a command. `seen` is the highest sequence number known when it was sent.
+    pub(super) async fn recover(
+        &mut self,
+        request: &Request,
+        side: Side,
+        (lost, delivered): (ConnectionLost, Delivered),
+        seen: u64,
+    ) -> Result<Retry, SessionEnd> {
+        tracing::debug!(
+            session = self.card.id,
+            ?side,
+            ?lost,
+            "a server was lost during a command"
+        );
+        let epoch_ended = matches!(lost, ConnectionLost::Epoch(_));
+        if !epoch_ended && self.pending_kill().await == Some(Kill::Connection) {
+            return Err(SessionEnd::Killed);
+        }
+        let (in_transaction, origin) = (self.backends.in_transaction(side), self.origin(side));
+        self.backends.close(side, &mut self.state);
+        self.claim_replay_priority();
+        self.end_if_killed(origin.as_ref(), &lost).await?;
+        if let Some(Origin { server, .. }) = origin.as_ref().filter(|_| !epoch_ended) {
+            server.load.failed(self.split.clock.now());
+            self.split.fleet.doubt(server);
+        }
+        if side == Side::Primary && request.is_auxiliary() && delivered.answered == Answered::Nothing {
+            // Drivers ignore its errors, so the next statement reports what became of the transaction.
+            interrupted::while_idle(&mut self.state);
+            return Ok(Retry::Yes);
+        }
+        let command = self.state.command(request, &self.client.inbound);
+        let found_rows = self.identity.capabilities().has(Capabilities::FOUND_ROWS);
+        let action = match side {
+            Side::Primary => interrupted::on_primary(&self.state, &command, delivered.answered, found_rows),
+            Side::Replica => interrupted::on_replica(request, delivered.answered, in_transaction),
+        };
+        let retry = if let Action::Resolve(then) = action {
+            let (epoch, thread) = origin.map(|it| (it.epoch, it.thread)).unwrap_or_default();
+            let question = Question {
+                key: self.state.key,
+                after: seen,
+                subject: then.subject,
+                target: interrupted::target(&self.state, &command),
+                epoch,
+                thread,
+            };
+            let next = outcome::look_up(self, then, question).await?;
+            self.conclude(request, next, delivered).await?
+        } else {
+            self.act(action, delivered).await?
+        };
+        if retry == Retry::Yes && self.replaying.is_none() {
+            self.split.replays.settled().await;
+        }
+        Ok(retry)
+    }
+
+    /// Handles a loss between two commands, which matters only if the connection had state.
+    pub(super) async fn lost_while_idle(&mut self, side: Side, lost: Option<ConnectionLost>) -> Result<(), SessionEnd> {
+        let origin = self.origin(side);
+        self.backends.lose(side, &mut self.state);
+        let had_state = side == Side::Primary && self.state.has_logged_statements() || self.state.deferred.is_some();
+        match lost {
+            Some(lost) if had_state => self.end_if_killed(origin.as_ref(), &lost).await,
+            _ => Ok(()),
+        }
+    }
+
+    fn origin(&self, side: Side) -> Option<Origin> {
+        self.backends.get(side).map(|backend| Origin {
+            server: backend.server.clone(),
+            epoch: backend.connection.epoch,
+            thread: backend.thread(),
+        })
+    }
+
+    /// A connection that a running server has closed was killed there or timed out, which ends the session as on a single server.
+    /// It must be closed before this wait, which would otherwise keep its epoch from ending.
+    async fn end_if_killed(&self, origin: Option<&Origin>, lost: &ConnectionLost) -> Result<(), SessionEnd> {
+        let (Some(Origin { server, epoch, .. }), ConnectionLost::Closed, split) = (origin, lost, &self.split) else {
+            return Ok(());
+        };
+        let is_running = tokio::select! {
+            biased;
+            () = split.stopped.cancelled() => return Err(SessionEnd::Stopped),
+            () = split.fleet.past(*epoch) => false,
+            is_running = server.load.pulse.lives_on(split.clock) => is_running,
+        };
+        if is_running && split.fleet.view().epoch == *epoch {
+            return Err(SessionEnd::Killed);
+        }
+        Ok(())
+    }
+
+    /// The KILL through this router that may explain what a server has just done.
+    pub(super) async fn pending_kill(&self) -> Option<Kill> {
+        timeout(KILL_REPLY_TIMEOUT, self.card.killed_by_order()).await.ok()?
+    }
+
+    /// Acts on what the binlog says about an interrupted write.
+    async fn conclude(&mut self, request: &Request, next: Next, delivered: Delivered) -> Result<Retry, SessionEnd> {
+        let command = self.state.command(request, &self.client.inbound);
+        self.split
+            .metrics
+            .sessions
+            .resolved(matches!(next, Next::Answer { .. }));
+        let (affected_rows, last_insert_id, seq, doom) = match next {
+            Next::Answer {
+                affected,
+                last_insert_id,
+                is_generated,
+                seq,
+                doom,
+            } => {
+                let logged = Some((last_insert_id, is_generated));
+                self.state.last_insert_id.recovered(&command, logged);
+                (affected, last_insert_id, seq, doom)
+            }
+            Next::Do(action) => {
+                if matches!(action, Action::Fail(Failure::ResultLost { .. })) {
+                    self.state.last_insert_id.recovered(&command, None);
+                }
+                return self.act(action, delivered).await;
+            }
+        };
+        let returned = returned_column(command.text()).map(|name| String::from_utf8_lossy(name).into_owned());
+        self.transaction_ended(seq);
+        self.client.sequence = delivered.next;
+        match returned {
+            Some(column) if request.command == Command::Query => {
+                self.client.sequence = 1;
+                local::send_number(self, &column, last_insert_id).await?;
+            }
+            Some(_) => {
+                let why = "it returns rows";
+                self.send_failure(&Failure::ResultLost { seq, why }).await?;
+            }
+            None => {
+                let ok = OkFields {
+                    affected_rows,
+                    last_insert_id,
+                    status: self.state.status,
+                    ..OkFields::default()
+                };
+                self.client.send_ok(&ok).await?;
+            }
+        }
+        // A variable that the statement has also set is lost with its server.
+        let state_lost = request.needs.pin.map(|pin| Failure::StateLost {
+            why: pin.name().to_owned(),
+        });
+        if let Some(failure) = doom.or(state_lost) {
+            let ends_session = true;
+            self.state.deferred = Some(DeferredError { failure, ends_session });
+        }
+        Ok(Retry::No)
+    }
+
+    async fn act(&mut self, action: Action, delivered: Delivered) -> Result<Retry, SessionEnd> {
+        match action {
+            // The next attempt on the primary first replays an open transaction.
+            Action::Reattach | Action::Repeat | Action::Replay | Action::Resolve(_) => {}
+            Action::RepeatOutside { seq } => self.transaction_ended(seq),
+            Action::AnswerOk => {
+                self.transaction_ended(0);
+                self.client.send_status(self.state.status).await?;
+                return Ok(Retry::No);
+            }
+            Action::Fail(failure) => {
+                self.state.end_transaction();
+                self.client.sequence = delivered.next;
+                return self.send_failure(&failure).await.map(|()| Retry::No);
+            }
+            Action::Close(failure) => {
+                self.client.sequence = delivered.next;
+                self.send_failure(&failure).await?;
+                return Err(SessionEnd::Reported(failure.to_string()));
+            }
+        }
+        if self.client.has_hung_up() {
+            return Err(SessionEnd::Client(None));
+        }
+        Ok(Retry::Yes)
+    }
+
+    /// `committed` is its sequence number, or 0 after a rollback.
+    fn transaction_ended(&mut self, committed: u64) {
+        self.state.end_transaction();
+        self.state.status = self.state.status.without(Status::IN_TRANS);
+        self.state.token = self.state.token.max(committed);
+        self.split.fleet.acknowledged(committed);
+    }
+
+    /// If this session has a transaction to replay, sessions without one wait for it at a new primary.
+    pub(super) fn claim_replay_priority(&mut self) {
+        if self.replaying.is_none() && !self.backends.has_transaction_of(&self.state) {
+            self.replaying = Some(self.split.replays.enter());
+        }
+    }
+
+    /// Replays the open transaction on the attached primary.
+    pub(super) async fn replay(&mut self) -> Result<Replayed, SessionEnd> {
+        let Ok(connection) = self.backends.connection(Side::Primary) else {
+            return Ok(Replayed::Lost);
+        };
+        let Err(error) = replay(connection, &mut self.state).await else {
+            self.split.metrics.sessions.replayed(true);
+            return Ok(Replayed::Done);
+        };
+        let (kill, origin) = (self.pending_kill().await, self.origin(Side::Primary));
+        // Closing the connection rolls back what was replayed.
+        self.backends.close(Side::Primary, &mut self.state);
+        match (error, kill) {
+            (_, Some(kill)) => self.send_killed(kill).await.map(|()| Replayed::Failed),
+            (ReplayError::Failed(failure), None) => self.abandon_replay(&failure).await,
+            (ReplayError::Lost(lost), None) => {
+                self.end_if_killed(origin.as_ref(), &lost).await?;
+                Ok(Replayed::Lost)
+            }
+        }
+    }
+
+    /// Tells the client that its transaction was rolled back.
+    pub(super) async fn abandon_replay(&mut self, failure: &Failure) -> Result<Replayed, SessionEnd> {
+        self.split.metrics.sessions.replayed(false);
+        self.backends.close(Side::Primary, &mut self.state);
+        self.transaction_ended(0);
+        self.send_failure(failure).await.map(|()| Replayed::Failed)
+    }
+}

@@ -1,0 +1,175 @@
+//! Starts a session's state: at its login, at COM_CHANGE_USER and at COM_RESET_CONNECTION.
+
+use std::sync::Arc;
+
+use quorate_router_core::route::Access;
+
+use super::session::Session;
+use crate::auth::greet::change;
+use crate::auth::patience::GreetError;
+use crate::backend::connector::Target;
+use crate::exchange::error::SessionEnd;
+use crate::fleet::choose::{Ask, judge};
+use crate::fleet::rights::Rights;
+use crate::session::needs::Effect;
+use crate::session::request::Request;
+use crate::session::route::Side;
+use crate::wire::capabilities::Dialect;
+use crate::wire::codes::UNKNOWN_COMMAND;
+use crate::wire::reply::End;
+use crate::wire::write::OkFields;
+
+/// Refused changes of user after which a connection accepts no more, as at a server.
+const REFUSED_LOGINS_MAX: u32 = 3;
+
+impl Session {
+    /// Logs an authenticated client in at a server, which has the last word, and sends the result.
+    pub(super) async fn log_in(&mut self) -> Result<(), SessionEnd> {
+        self.card.set_user(&self.identity.login.user);
+        self.publish();
+        self.identity.rights = Rights::Unasked;
+        let side = if self.log_in_at_replica().await {
+            Side::Replica
+        } else if self.attach_primary(false).await? {
+            Side::Primary
+        } else {
+            return Err(SessionEnd::Reported("no primary for the login".to_owned()));
+        };
+        self.start_state(side);
+        let tls = self.split.front.tls.as_ref().filter(|_| self.client.stream.is_tls());
+        let proof = tls.and_then(|tls| tls.proof(&self.identity.login.secret.stored_hash()?, &self.scramble));
+        let ok = OkFields {
+            info: proof.as_deref().unwrap_or_default(),
+            status: self.state.status,
+            ..OkFields::default()
+        };
+        self.client.send_ok(&ok).await?;
+        self.identify().await;
+        Ok(())
+    }
+
+    /// Takes the status flags and variable values of a connection that has just logged in or been reset.
+    fn start_state(&mut self, side: Side) {
+        if let Some(backend) = self.backends.get(side) {
+            let connection = &backend.connection.state;
+            self.state.status = connection.status.lasting();
+            self.state
+                .start_with(connection.defaults.clone(), self.identity.login.collation);
+        }
+    }
+
+    /// Reads the login's privileges and variable values from the primary, while the client processes its OK.
+    async fn identify(&mut self) {
+        let Some(primary) = self.backends.get_mut(Side::Primary) else {
+            return;
+        };
+        let epoch = primary.connection.epoch;
+        if let Ok(rights) = self.split.connector.identify(&self.identity, primary).await {
+            self.identity.rights = rights;
+            return self.start_state(Side::Primary);
+        }
+        self.backends.lose(Side::Primary, &mut self.state);
+        // A server with anything of the next epoch has all of this one. The id keeps its connections from other sessions.
+        self.identity.rights = Rights::Known {
+            since: epoch.next().first_seq(),
+            grants: u128::from(self.card.id),
+            role: false,
+        };
+    }
+
+    /// Logs in at a replica if the primary is lost and the failover is overdue. A replica's refusal is not final.
+    async fn log_in_at_replica(&mut self) -> bool {
+        let grace = self.reads().failover_grace();
+        let (split, view) = (&self.split, Arc::clone(&self.split.fleet.view()));
+        let (now, outage) = (split.clock.now(), split.fleet.index.state().outage);
+        if !view.primary_lost || outage.is_none_or(|outage| now.since(outage.since) < grace) {
+            return false;
+        }
+        for server in &view.replicas {
+            let target = Target {
+                server,
+                epoch: view.epoch,
+                access: Access::Read,
+                database: self.state.database.as_deref(),
+            };
+            if judge(server, &Ask::any(now, &split.live().reads)).is_ok()
+                && let Ok(mut backend) = split.connector.connect(&self.identity, target).await
+                && let Ok(rights) = split.connector.identify(&self.identity, &mut backend).await
+            {
+                self.identity.rights = rights;
+                self.backends.attach(backend, &mut self.identity);
+                return true;
+            }
+        }
+        false
+    }
+
+    /// COM_RESET_CONNECTION.
+    pub(super) async fn reset(&mut self, mut request: Request) -> Result<(), SessionEnd> {
+        self.state.transaction = None;
+        self.state.deferred = None;
+        // A read-only transaction would take the command to its replica.
+        if self.backends.in_transaction(Side::Replica) {
+            self.backends.close(Side::Replica, &mut self.state);
+        }
+        request.needs.effect = Effect::Rollback;
+        let reply = self.dispatch(&request).await?;
+        if reply.is_none_or(|(_, outcome)| outcome.end != End::Ok) {
+            return Ok(());
+        }
+        self.forget_state();
+        if let Ok(replica) = self.backends.connection(Side::Replica) {
+            replica.state.reset();
+        }
+        let Some(primary) = self.backends.get_mut(Side::Primary) else {
+            return Ok(());
+        };
+        primary.connection.state.was_reset();
+        let read = primary.read_defaults().await;
+        self.start_state(Side::Primary);
+        if read.is_err() {
+            self.backends.lose(Side::Primary, &mut self.state);
+        }
+        Ok(())
+    }
+
+    fn forget_state(&mut self) {
+        self.state.reset(self.split.live().reads.causal.into());
+        self.client.dialect = Dialect::of(self.identity.capabilities());
+    }
+
+    /// COM_CHANGE_USER: a new login, on new connections.
+    pub(super) async fn change_user(&mut self, len: usize) -> Result<(), SessionEnd> {
+        if self.refused_logins >= REFUSED_LOGINS_MAX {
+            return Ok(self.client.send_error(UNKNOWN_COMMAND, "Unknown command").await?);
+        }
+        let packet = self.client.payload(len).to_vec();
+        let (front, before) = (&self.split.front, &self.identity.login);
+        let changed = change(
+            &mut self.client.stream,
+            front,
+            &self.peer,
+            &packet,
+            before,
+            &self.scramble,
+        );
+        let (login, sequence) = match changed.await {
+            Ok(changed) => changed,
+            Err(GreetError::Refused(_)) => {
+                self.refused_logins = self.refused_logins.saturating_add(1);
+                return Ok(());
+            }
+            Err(GreetError::Unread(_)) => return Ok(()),
+            Err(error) => return Err(SessionEnd::Reported(error.to_string())),
+        };
+        for side in [Side::Primary, Side::Replica] {
+            self.backends.close(side, &mut self.state);
+        }
+        self.forget_state();
+        self.state.token = 0;
+        self.state.set_database(login.database.as_deref().map(Box::from));
+        self.identity.login = login;
+        self.client.sequence = sequence;
+        self.log_in().await
+    }
+}

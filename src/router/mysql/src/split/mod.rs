@@ -1,0 +1,32 @@
+//! The read/write listener. A session looks like one server, and uses up to two backend connections.
+//!
+//! ```text
+//!   serve ─► login ─► session: next command ─► commands, prepared ─► dispatch ─► attach, reads
+//!                        │                      kill, local               │         ▲
+//!                        ▼                                                ▼         └─ failover: hold, look up, replay
+//!                     release                                 exchange ─► update ─► follow_up
+//! ```
+//! This module only coordinates. State and decisions are in `session/`, connections in `backend/`, and the protocol in `exchange/`.
+
+mod attach;
+mod commands;
+mod consistent_read;
+mod dispatch;
+mod explain;
+mod failover;
+mod follow_up;
+mod kill;
+mod local;
+mod login;
+mod outcome;
+mod prepared;
+mod primary;
+mod reads;
+mod release;
+mod replay;
+mod serve;
+mod session;
+mod shared;
+pub mod start;
+
+pub use self::shared::Split;

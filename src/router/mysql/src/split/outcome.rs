@@ -1,0 +1,98 @@
+//! Looks up an interrupted write in the binlog, and meanwhile connects to the next primary, so that a retry need not queue for a
+//! connection. A session that is killed meanwhile ends without a reply, because the outcome is unknown; `KILL QUERY` has no effect.
+
+use std::pin::{Pin, pin};
+
+use quorate_model::Epoch;
+use quorate_router_core::hold::Ticket;
+
+use super::session::Session;
+use crate::backend::pooled::Backend;
+use crate::exchange::error::SessionEnd;
+use crate::fleet::registry::Kill;
+use crate::recover::plan::{Action, Next, Then, after};
+use crate::recover::verdict::Question;
+use crate::session::route::Side;
+
+/// The result of an attempt to connect.
+enum Attempt {
+    Connected(Box<Backend>),
+    /// The lookup has finished, or a connection of an ended epoch must be closed first.
+    Interrupted,
+    /// The login was refused or took too long. The retry reports that.
+    Failed,
+}
+
+/// Returns what to do next.
+pub(super) async fn look_up(session: &mut Session, then: Then, question: Question) -> Result<Next, SessionEnd> {
+    let (split, epoch) = (session.split.clone(), question.epoch);
+    let mut lookup = pin!(async { after(then, split.resolver.ask(question).await) });
+    // A pinned session ends here and needs no other server.
+    let mut ticket = session
+        .state
+        .pins
+        .vital()
+        .is_none()
+        .then(|| split.hold.enter())
+        .flatten();
+    let mut next = None;
+    loop {
+        session.backends.close_ended_replica(&mut session.state);
+        let connecting = ticket.as_ref().filter(|_| !session.backends.has(Side::Primary));
+        if let Some(next) = next.take_if(|next| connecting.is_none() || !needs_server(next)) {
+            return Ok(next);
+        }
+        if let Some(held) = connecting {
+            match connect(session, held, epoch, lookup.as_mut(), &mut next).await? {
+                Attempt::Connected(backend) => session.backends.attach(*backend, &mut session.identity),
+                Attempt::Interrupted => {}
+                Attempt::Failed => ticket = None,
+            }
+            continue;
+        }
+        tokio::select! {
+            biased;
+            () = split.stopped.cancelled() => return Err(SessionEnd::Stopped),
+            Kill::Connection = session.card.killed() => return Err(SessionEnd::Killed),
+            decided = &mut lookup => next = Some(decided),
+            side = session.backends.unusable() => session.backends.close(side, &mut session.state),
+        }
+    }
+}
+
+/// Before the lookup has finished, the primary of the interrupted `epoch` is not dialled: it is probably failing.
+async fn connect(
+    session: &Session,
+    ticket: &Ticket,
+    epoch: Epoch,
+    mut lookup: Pin<&mut impl Future<Output = Next>>,
+    next: &mut Option<Next>,
+) -> Result<Attempt, SessionEnd> {
+    let (split, is_decided) = (&session.split, next.is_some());
+    let mut connecting = pin!(async {
+        if !is_decided {
+            split.fleet.past(epoch).await;
+        }
+        let database = session.state.database.as_deref();
+        split.connect_primary(&session.identity, database, &mut None).await
+    });
+    loop {
+        tokio::select! {
+            biased;
+            () = split.stopped.cancelled() => return Err(SessionEnd::Stopped),
+            Kill::Connection = session.card.killed() => return Err(SessionEnd::Killed),
+            decided = &mut lookup, if next.is_none() => {
+                if !needs_server(next.insert(decided)) || split.fleet.view().epoch <= epoch {
+                    return Ok(Attempt::Interrupted);
+                }
+            }
+            result = &mut connecting => return Ok(result.map_or(Attempt::Failed, |it| Attempt::Connected(Box::new(it)))),
+            () = session.backends.replica_epoch_ended() => return Ok(Attempt::Interrupted),
+            () = ticket.expired() => return Ok(Attempt::Failed),
+        }
+    }
+}
+
+const fn needs_server(next: &Next) -> bool {
+    matches!(next, Next::Do(Action::Reattach | Action::Repeat | Action::Replay))
+}

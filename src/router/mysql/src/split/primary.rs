@@ -1,0 +1,72 @@
+//! Where outcomes are resolved: the binlog of the primary that is open now.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_model::Epoch;
+use quorate_model::mariadb::Endpoint;
+use quorate_router_core::route::Access;
+
+use crate::auth::service::{Service, ServiceError, ServiceLogin};
+use crate::door::{DoorStream, Passed, Visitor};
+use crate::fleet::positions::Fleet;
+use crate::recover::primary::{Binlog, Primary};
+
+/// For one login.
+const LOGIN_MAX: Duration = Duration::from_secs(2);
+
+/// The open primary, as the router's own account sees it.
+pub(crate) struct OpenPrimary {
+    pub(crate) visitor: Arc<Visitor>,
+    pub(crate) fleet: Arc<Fleet>,
+    pub(crate) account: ServiceLogin,
+}
+
+impl OpenPrimary {
+    fn endpoint(&self) -> io::Result<(Endpoint, Epoch)> {
+        let view = self.fleet.view();
+        match &view.primary {
+            Some(primary) => Ok((primary.endpoint.clone(), view.epoch)),
+            None => Err(io::Error::new(io::ErrorKind::NotConnected, "no primary is open")),
+        }
+    }
+}
+
+impl Primary for OpenPrimary {
+    type Stream = DoorStream;
+
+    async fn open(&self) -> Epoch {
+        let (_, epoch) = self.fleet.open().await;
+        epoch
+    }
+
+    async fn dial(&self) -> io::Result<DoorStream> {
+        let (endpoint, epoch) = self.endpoint()?;
+        Service::connect(&self.visitor, &endpoint, epoch, Access::Write, &self.account, LOGIN_MAX)
+            .await
+            .map(Service::into_stream)
+            .map_err(io::Error::other)
+    }
+
+    async fn binlog(&self) -> io::Result<Binlog<DoorStream>> {
+        let (endpoint, epoch) = self.endpoint()?;
+        let passed = self.visitor.search(&endpoint, epoch).await;
+        match passed.map_err(|error| io::Error::other(ServiceError::door(&endpoint, error)))? {
+            Passed::ToAgent(stream) => Ok(Binlog::Shown(stream)),
+            Passed::ToServer(stream) => Service::log_in(stream, &endpoint, &self.account, LOGIN_MAX)
+                .await
+                .map(|service| Binlog::Whole(service.into_stream()))
+                .map_err(io::Error::other),
+        }
+    }
+
+    fn replicated(&self) -> u64 {
+        let view = self.fleet.view();
+        view.replicas
+            .iter()
+            .map(|server| server.applied())
+            .max()
+            .unwrap_or_default()
+    }
+}

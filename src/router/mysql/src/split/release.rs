@@ -1,0 +1,173 @@
+//! Returns a session's connections to the pool, without losing state that only the server knows about.
+//!
+//! Servers report neither user locks nor sequence values. A connection that may have either stays with its session, within the
+//! connector's limit of reservations. See docs/decisions/session-state.md.
+
+use std::time::Duration;
+
+use quorate_api::clock::Clock;
+use quorate_model::Moment;
+
+use super::follow_up::read_last_insert_id;
+use crate::backend::connection::{Connection, ConnectionLost, Stream};
+use crate::backend::connector::Connector;
+use crate::backend::pair::Backends;
+use crate::recover::failure::Failure;
+use crate::session::diagnostics::{CONDITIONS, COUNTERS, Diagnostics, SavedDiagnostics};
+use crate::session::last_insert_id::Accuracy;
+use crate::session::route::Side;
+use crate::session::state::{DeferredError, SessionState};
+
+/// How long a client has to ask the server itself about a warning or an error while others wait for the connection.
+const CONDITIONS_GRACE: Duration = Duration::from_millis(250);
+const TRIGGERS_EXECUTED: &[u8] = b"SHOW SESSION STATUS LIKE 'Executed_triggers'";
+const RELEASE_LOCKS: &[u8] = b"SELECT RELEASE_ALL_LOCKS() LIMIT 1";
+
+/// When a connection is released.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Occasion {
+    /// Soon after a reply, for a waiting session.
+    Replied,
+    /// The client has paused, so there is time to save its diagnostics.
+    Idle,
+}
+
+impl Occasion {
+    pub(super) fn after(idle: Duration) -> Self {
+        if idle < CONDITIONS_GRACE {
+            Self::Replied
+        } else {
+            Self::Idle
+        }
+    }
+}
+
+/// One session's connections and state.
+pub(super) struct Release<'a> {
+    pub(super) connector: &'a Connector,
+    pub(super) state: &'a mut SessionState,
+    pub(super) backends: &'a mut Backends,
+}
+
+impl Release<'_> {
+    /// Releases the connection on one side, unless the session needs it.
+    pub(super) async fn run(mut self, side: Side, occasion: Occasion) {
+        let replica = self.backends.get(side).filter(|_| side == Side::Replica);
+        let prepared = match replica.map(|backend| backend.server.load.clone()) {
+            None => self.prepare(side, occasion).await,
+            // The client's next command waits for this.
+            Some(load) => tokio::select! {
+                biased;
+                prepared = self.prepare(side, occasion) => prepared,
+                () = load.silence.outlasts(Clock) => Err(ConnectionLost::Silent),
+            },
+        };
+        match prepared {
+            Ok(true) => self.backends.release(side, self.state, self.connector),
+            Ok(false) => {}
+            Err(_) => self.backends.lose(side, self.state),
+        }
+    }
+
+    /// At the end of the session. A pooled connection is reset only by its next user, so its locks are released now.
+    pub(super) async fn finally(self) {
+        self.backends.release(Side::Replica, self.state, self.connector);
+        let holdings = &self.state.holdings;
+        if (holdings.may_hold_locks() || holdings.may_have_fired_triggers())
+            && self.backends.is_releasable(Side::Primary, self.state)
+            && let Ok(connection) = self.backends.connection(Side::Primary)
+            && !matches!(connection.query(RELEASE_LOCKS).await, Ok(Ok(_)))
+        {
+            return;
+        }
+        self.backends.release(Side::Primary, self.state, self.connector);
+    }
+
+    /// Saves what can be saved. False if the session keeps the connection.
+    async fn prepare(&mut self, side: Side, occasion: Occasion) -> Result<bool, ConnectionLost> {
+        let has_diagnostics = self.state.last == side && self.state.running_since != Moment::ZERO;
+        let has_conditions = has_diagnostics && matches!(self.state.diagnostics, Diagnostics::Conditions);
+        if !self.backends.is_releasable(side, self.state)
+            || has_conditions && occasion == Occasion::Replied
+            || self.reserve(side)
+        {
+            return Ok(false);
+        }
+        let (connection, state) = (self.backends.connection(side)?, &mut *self.state);
+        if has_diagnostics && occasion == Occasion::Idle && !matches!(state.diagnostics, Diagnostics::Saved(_)) {
+            connection.state.restore(state);
+            state.diagnostics = save_diagnostics(connection, has_conditions).await?;
+        }
+        if side == Side::Replica {
+            return Ok(true);
+        }
+        if state.last_insert_id.accuracy == Accuracy::OnServer {
+            read_last_insert_id(connection, state).await?;
+        }
+        if state.holdings.may_have_fired_triggers() {
+            let count = connection.rows(TRIGGERS_EXECUTED).await?.ok();
+            let fired = count.is_none_or(|count| count.value(1) != Some(b"0"));
+            state.holdings.triggers_checked(fired);
+        }
+        if self.reserve(side) {
+            return Ok(false);
+        }
+        if self.state.holdings.may_hold_locks() {
+            let released = self.backends.connection(side)?.query(RELEASE_LOCKS).await?;
+            if released.ok().and_then(|outcome| outcome.first?.number()) != Some(0) {
+                self.state.deferred = Some(DeferredError {
+                    failure: Failure::LocksReleased,
+                    ends_session: true,
+                });
+            }
+        }
+        Ok(true)
+    }
+
+    /// Whether the session has a reason to keep its connection to the primary, and a reservation for it.
+    fn reserve(&mut self, side: Side) -> bool {
+        let Some(backend) = self.backends.get_mut(side).filter(|_| side == Side::Primary) else {
+            return false;
+        };
+        let holdings = &self.state.holdings;
+        // With a connection limit, the server then refuses the excess login instead of an open session's next statement.
+        let has_reason = holdings.may_hold_locks() || holdings.has_used_sequence() || backend.is_limited;
+        let held = backend.reservation.take().filter(|_| has_reason);
+        backend.reservation = held.or_else(|| has_reason.then(|| self.connector.reserve())?);
+        backend.reservation.is_some()
+    }
+}
+
+/// After a read-only transaction that ran stored code. A lock on a replica excludes no other session, so its holder must not go on.
+pub(super) async fn release_replica_locks(state: &mut SessionState, backends: &mut Backends) {
+    let Ok(connection) = backends.connection(Side::Replica) else {
+        return;
+    };
+    connection.state.ran_stored_code = false;
+    match connection.query(RELEASE_LOCKS).await {
+        Ok(Ok(outcome)) if outcome.first.and_then(|first| first.number()) == Some(0) => {}
+        Ok(Ok(_)) => {
+            state.deferred = Some(DeferredError {
+                failure: Failure::LocksOnReplica,
+                ends_session: true,
+            });
+        }
+        Ok(Err(_)) | Err(_) => backends.close(Side::Replica, state),
+    }
+}
+
+async fn save_diagnostics<S: Stream>(
+    connection: &mut Connection<S>,
+    has_conditions: bool,
+) -> Result<Diagnostics, ConnectionLost> {
+    let counters = connection.rows(COUNTERS.as_bytes()).await?.ok();
+    let Some(counters) = counters.and_then(|result| result.rows.into_iter().next()) else {
+        return Ok(Diagnostics::Clean);
+    };
+    let conditions = if has_conditions {
+        connection.rows(CONDITIONS.as_bytes()).await?.ok()
+    } else {
+        None
+    };
+    Ok(Diagnostics::Saved(Box::new(SavedDiagnostics { counters, conditions })))
+}

@@ -1,0 +1,65 @@
+//! Accepts a client and authenticates it.
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+use quorate_router_core::config::ProxyProtocol;
+use quorate_router_core::listener::Slot;
+use quorate_router_core::metrics::Refused;
+use tokio::io::AsyncWriteExt as _;
+use tokio::net::TcpStream;
+
+use super::session::Session;
+use super::shared::Split;
+use crate::auth::greet::greet;
+use crate::auth::pattern::Origin;
+use crate::auth::peer::Peer;
+use crate::fleet::processlist::LISTENER;
+use crate::refusal::{Code, packet};
+use crate::tunnel::linger;
+
+impl Split {
+    /// Serves one client until it disconnects.
+    pub async fn serve(self: Arc<Self>, mut client: TcpStream, slot: Option<Slot>) {
+        if client.set_nodelay(true).is_err() {
+            return;
+        }
+        let unknown = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
+        let address = client.peer_addr().unwrap_or(unknown);
+        let local = client.local_addr().unwrap_or(unknown);
+        if slot.is_none() {
+            return self.refuse(client).await;
+        }
+        let timeout = self.live().limits.handshake();
+        let Some(address) = self.proxies.origin(&mut client, address, timeout).await else {
+            return;
+        };
+        let card = self.registry.enroll(LISTENER, address, self.clock.now());
+        let peer = Peer {
+            origin: match self.live().server.proxy_protocol {
+                ProxyProtocol::None => Origin::socket(),
+                ProxyProtocol::V1 | ProxyProtocol::V2 => Origin::address(address.ip()),
+            },
+            connection: card.id,
+            addresses: (address, local),
+        };
+        let greeted = tokio::select! {
+            greeted = greet(client, &self.front, &peer, &self.stopping) => greeted,
+            () = self.stopped.cancelled() => return,
+        };
+        match greeted {
+            Ok(greeted) => Box::pin(Session::new(self, greeted, card, peer).run()).await,
+            Err(error) => tracing::debug!(%address, %error, "a client login failed"),
+        }
+        drop(slot);
+    }
+
+    async fn refuse(&self, mut client: TcpStream) {
+        self.metrics.refused(Refused::Full);
+        let (router, max) = (self.name(), self.live().limits.max_connections);
+        let text = format!("quorate router {router}: {max} connections are open already (`max_connections`)");
+        // The client may have left already.
+        let _ = client.write_all(&packet(Code::TooManyConnections, &text)).await;
+        drop(linger(client).await);
+    }
+}

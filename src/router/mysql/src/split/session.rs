@@ -1,0 +1,304 @@
+//! A session's main loop: it waits for a command, runs it, and watches the connections in between.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_api::binlog::Key;
+use quorate_api::login::native::Scramble;
+use rand::Rng as _;
+use tokio::io::AsyncWriteExt as _;
+use tokio::net::TcpStream;
+use tokio::time::{Instant, Sleep, sleep, timeout};
+use tokio_util::sync::WaitForCancellationFutureOwned;
+
+use super::reads::ReadRouter;
+use super::release::{Occasion, Release};
+use super::shared::Split;
+use crate::auth::greet::Greeted;
+use crate::auth::peer::Peer;
+use crate::auth::stream::ClientStream;
+use crate::backend::connection::ConnectionLost;
+use crate::backend::connector::Identity;
+use crate::backend::pair::Backends;
+use crate::exchange::client::Client;
+use crate::exchange::error::SessionEnd;
+use crate::fleet::registry::{Enrolled, Kill};
+use crate::fleet::replays::Replaying;
+use crate::fleet::rights::Rights;
+use crate::recover::failure::Failure;
+use crate::session::request::{BUFFERED_BYTES_MAX, Request};
+use crate::session::route::Side;
+use crate::session::state::SessionState;
+use crate::wire::capabilities::Dialect;
+use crate::wire::codes::{CONNECTION_KILLED, QUERY_INTERRUPTED, SERVER_SHUTDOWN};
+use crate::wire::command::Head;
+
+/// How often an idle session checks whether others wait for its connection.
+const IDLE_CHECK: Duration = Duration::from_millis(100);
+/// For the last steps of a session.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// One client's session.
+pub(super) struct Session {
+    pub(super) split: Arc<Split>,
+    pub(super) card: Enrolled,
+    pub(super) client: Client<ClientStream<TcpStream>>,
+    pub(super) identity: Identity,
+    pub(super) state: SessionState,
+    pub(super) backends: Backends,
+    pub(super) peer: Peer,
+    /// What the client's COM_CHANGE_USER answers.
+    pub(super) scramble: Scramble,
+    pub(super) refused_logins: u32,
+    /// Present while the open transaction waits for another primary.
+    pub(super) replaying: Option<Replaying>,
+    wakeups: Wakeups,
+}
+
+/// Futures that end a wait for the client. They are kept, so that a wait registers nothing.
+struct Wakeups {
+    stopped: Pin<Box<WaitForCancellationFutureOwned>>,
+    stopping: Pin<Box<WaitForCancellationFutureOwned>>,
+    idle: Pin<Box<Sleep>>,
+    /// The session has been idle for `pool.idle_ms`, and `idle` is not checked again before its next command.
+    is_parked: bool,
+}
+
+/// What happened between two commands.
+enum Event {
+    Input(std::io::Result<()>),
+    Lost(Side, Option<ConnectionLost>),
+    Idle,
+    Killed(Kill),
+    Stop,
+}
+
+impl Session {
+    pub(super) fn new(split: Arc<Split>, greeted: Greeted<TcpStream>, card: Enrolled, peer: Peer) -> Self {
+        let identity = Identity {
+            login: greeted.login,
+            rights: Rights::Unasked,
+            addresses: peer.addresses,
+        };
+        let mut client = Client::new(greeted.stream, Dialect::of(identity.capabilities()));
+        client.sequence = greeted.sequence;
+        let database = identity.login.database.as_deref().map(Box::from);
+        let (key, causal) = (Key::new(rand::rng().random()), split.live().reads.causal.into());
+        Self {
+            wakeups: Wakeups {
+                stopped: Box::pin(split.stopped.clone().cancelled_owned()),
+                stopping: Box::pin(split.stopping.clone().cancelled_owned()),
+                idle: Box::pin(sleep(split.live().pool.idle().min(IDLE_CHECK))),
+                is_parked: false,
+            },
+            backends: Backends::new(Arc::clone(&card)),
+            state: SessionState::new(key, database, causal),
+            scramble: greeted.scramble,
+            refused_logins: 0,
+            replaying: None,
+            split,
+            card,
+            client,
+            identity,
+            peer,
+        }
+    }
+
+    /// Completes the login, and serves the client until the session ends.
+    pub(super) async fn run(mut self) {
+        let mut result = Box::pin(self.log_in()).await;
+        let end = loop {
+            if let Err(end) = result {
+                break end;
+            }
+            result = self.next_command().await;
+        };
+        Box::pin(self.close(&end)).await;
+    }
+
+    async fn next_command(&mut self) -> Result<(), SessionEnd> {
+        let request = self.read_request().await?;
+        if self.split.stopped.is_cancelled() {
+            return Err(SessionEnd::Stopped);
+        }
+        self.card.begin(request.command.byte(), self.split.clock.now());
+        if let Some(deferred) = self.state.deferred.take_if(|it| it.applies_to(&request)) {
+            self.send_failure(&deferred.failure).await?;
+            self.card.end(Side::Primary);
+            if deferred.ends_session {
+                return Err(SessionEnd::Reported(deferred.failure.to_string()));
+            }
+            return Ok(self.client.skip(request.len, request.whole).await?);
+        }
+        if std::mem::take(&mut self.wakeups.is_parked) || self.backends.is_empty() {
+            let due = Instant::now() + self.split.live().pool.idle().min(IDLE_CHECK);
+            self.wakeups.idle.as_mut().reset(due);
+        }
+        let result = self.command(request).await;
+        self.replaying = None;
+        self.publish();
+        self.card.end(self.state.last);
+        result?;
+        if request.whole {
+            self.client.skip(request.len, true).await?;
+        }
+        self.release_wanted(Occasion::Replied).await;
+        Ok(())
+    }
+
+    /// Buffers the next command, or the start of a long one.
+    async fn read_request(&mut self) -> Result<Request, SessionEnd> {
+        let head = loop {
+            match Head::parse(&self.client.inbound) {
+                Some(head) => break head,
+                None => self.wait_for_input().await?,
+            }
+        };
+        let Some(len) = head.wire_bytes().filter(|len| *len <= BUFFERED_BYTES_MAX) else {
+            let len = self.client.inbound.len().min(BUFFERED_BYTES_MAX);
+            return Ok(Request::opaque(head.command, len, false));
+        };
+        if self.client.inbound.len() < len {
+            tokio::select! {
+                filled = self.client.fill_to(len) => filled?,
+                () = self.wakeups.stopped.as_mut() => return Err(SessionEnd::Stopped),
+            }
+        }
+        Ok(Request::opaque(head.command, len, true))
+    }
+
+    async fn wait_for_input(&mut self) -> Result<(), SessionEnd> {
+        let since = Instant::now();
+        loop {
+            match self.next_event().await {
+                Event::Input(read) => return Ok(read?),
+                Event::Lost(side, lost) => Box::pin(self.lost_while_idle(side, lost)).await?,
+                Event::Idle => Box::pin(self.idle(since)).await,
+                Event::Killed(Kill::Connection) => return Err(SessionEnd::Killed),
+                Event::Killed(Kill::Query) => {}
+                Event::Stop => return Err(SessionEnd::Stopped),
+            }
+            self.publish();
+        }
+    }
+
+    async fn next_event(&mut self) -> Event {
+        let standing = self.backends.standing(&self.state);
+        let may_end = self.client.inbound.is_empty() && !standing.writing && !standing.reading && standing.pins.none();
+        let may_release = !self.backends.is_empty() && !self.wakeups.is_parked;
+        tokio::select! {
+            biased;
+            read = self.client.fill() => Event::Input(read),
+            (side, lost) = self.backends.lost() => Event::Lost(side, lost),
+            kill = self.card.killed() => Event::Killed(kill),
+            () = self.wakeups.stopped.as_mut() => Event::Stop,
+            () = self.wakeups.stopping.as_mut(), if may_end => Event::Stop,
+            () = self.wakeups.idle.as_mut(), if may_release => Event::Idle,
+        }
+    }
+
+    /// One timer serves all waits, so it may have been set for an earlier one.
+    async fn idle(&mut self, since: Instant) {
+        let (now, due) = (Instant::now(), since + self.split.live().pool.idle());
+        if now < due {
+            self.release_wanted(Occasion::after(now - since)).await;
+            return self.wakeups.idle.as_mut().reset(due.min(now + IDLE_CHECK));
+        }
+        for side in [Side::Primary, Side::Replica] {
+            self.release().run(side, Occasion::Idle).await;
+            if let Ok(connection) = self.backends.connection(side) {
+                connection.shrink();
+            }
+        }
+        self.client.shrink();
+        self.state.checksum = None;
+        self.wakeups.is_parked = true;
+    }
+
+    /// Gives up the connections that other sessions wait for.
+    async fn release_wanted(&mut self, occasion: Occasion) {
+        for side in [Side::Primary, Side::Replica] {
+            if self.backends.get(side).is_some_and(|backend| backend.is_wanted()) {
+                Box::pin(self.release().run(side, occasion)).await;
+            }
+        }
+    }
+
+    async fn close(mut self, end: &SessionEnd) {
+        tracing::debug!(session = self.card.id, %end, "a session ends");
+        if matches!(end, SessionEnd::Stopped) && self.is_logging_in() {
+            let text = "quorate router: this router is being stopped; connect again";
+            let _gone = timeout(CLOSE_TIMEOUT, self.client.send_error(SERVER_SHUTDOWN, text)).await;
+        }
+        if matches!(end, SessionEnd::Client(None) | SessionEnd::Stopped) {
+            let _closed_instead = timeout(CLOSE_TIMEOUT, self.release().finally()).await;
+        }
+        for side in [Side::Primary, Side::Replica] {
+            self.backends.close(side, &mut self.state);
+        }
+        if !matches!(end, SessionEnd::Client(_) | SessionEnd::Truncated(_)) {
+            let _gone = timeout(CLOSE_TIMEOUT, self.client.stream.shutdown()).await;
+        }
+    }
+
+    /// Whether the client waits for the result of its login.
+    const fn is_logging_in(&self) -> bool {
+        self.client.sequence != 1
+    }
+
+    fn release(&mut self) -> Release<'_> {
+        Release {
+            connector: &self.split.connector,
+            state: &mut self.state,
+            backends: &mut self.backends,
+        }
+    }
+
+    pub(super) fn reads(&mut self) -> ReadRouter<'_> {
+        ReadRouter {
+            split: &self.split,
+            identity: &mut self.identity,
+            state: &mut self.state,
+            backends: &mut self.backends,
+        }
+    }
+
+    /// Copies the pins and the default database to the registry.
+    pub(super) fn publish(&mut self) {
+        if std::mem::take(&mut self.state.is_unpublished) {
+            let pins = self.state.pins.causes().map(|(pin, cause)| (pin.name(), cause));
+            self.card.set_pins(&pins.collect::<Vec<_>>(), self.split.clock.now());
+            self.card
+                .set_database(self.state.database.as_deref().unwrap_or_default());
+        }
+    }
+
+    /// Sends the error for something that a failover has interrupted.
+    pub(super) async fn send_failure(&mut self, failure: &Failure) -> Result<(), SessionEnd> {
+        let (code, sqlstate) = failure.code();
+        let sqlstate = sqlstate.as_bytes().first_chunk().copied().unwrap_or(*b"HY000");
+        let text = format!("quorate router {}: {failure}", self.split.name());
+        Ok(self.client.send_error((code, sqlstate), &text).await?)
+    }
+
+    /// Sends the error for a command that no server could run in time.
+    pub(super) async fn send_unavailable(&mut self, why: &str) -> Result<(), SessionEnd> {
+        let text = format!("quorate router {}: {why}; see `quorate status`", self.split.name());
+        Ok(self.client.send_error(SERVER_SHUTDOWN, &text).await?)
+    }
+
+    /// Sends the error for a command that was killed before any server ran it.
+    pub(super) async fn send_killed(&mut self, kill: Kill) -> Result<(), SessionEnd> {
+        if kill == Kill::Query {
+            let sent = self
+                .client
+                .send_error(QUERY_INTERRUPTED, "Query execution was interrupted");
+            return Ok(sent.await?);
+        }
+        self.client
+            .send_error(CONNECTION_KILLED, "Connection was killed")
+            .await?;
+        Err(SessionEnd::Killed)
+    }
+}

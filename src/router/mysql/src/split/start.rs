@@ -1,0 +1,199 @@
+//! The split, put together.
+
+use std::sync::atomic::AtomicUsize;
+use std::sync::{Arc, Mutex};
+
+use quorate_api::clock::Clock;
+use quorate_router_core::Error;
+use quorate_router_core::client_tls::ClientTls;
+use quorate_router_core::config::{Config, Live, ServiceAccount};
+use quorate_router_core::connections::Connections;
+use quorate_router_core::hold::Hold;
+use quorate_router_core::metrics::Metrics;
+use quorate_router_core::route::Route;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use super::primary::OpenPrimary;
+use super::shared::Split;
+use crate::auth::accounts::{Accounts, Source, accounts};
+use crate::auth::agents::Agents;
+use crate::auth::credentials::Credentials;
+use crate::auth::front::Front;
+use crate::auth::lockout::Lockout;
+use crate::auth::proxy_protocol::Proxies;
+use crate::auth::service::ServiceLogin;
+use crate::backend::connector::Connector;
+use crate::backend::pooled::Reservations;
+use crate::door::Visitor;
+use crate::fleet::pool::Pool;
+use crate::fleet::positions::Fleet;
+use crate::fleet::registry::Registry;
+use crate::fleet::replays::Replays;
+use crate::fleet::rights::Grants;
+use crate::recover::primary::Limits;
+use crate::recover::resolve::Resolver;
+use crate::stats::costs::Costs;
+use crate::stats::digests::{DIGESTS_MAX_DEFAULT, Digests};
+use crate::stats::slow::SlowStatements;
+use crate::wire::capabilities::Capabilities;
+
+/// utf8mb4_general_ci.
+const COLLATION: u8 = 45;
+/// Most bytes of binlog that are read for one batch of lost statements: what a primary writes in several seconds.
+const SCAN_BYTES_MAX: u64 = 256 * 1024 * 1024;
+
+/// What the split needs of the router around it.
+pub struct Around<'a> {
+    /// Connects to the agents.
+    pub visitor: &'a Arc<Visitor>,
+    /// The current route.
+    pub routes: &'a watch::Receiver<Route>,
+    /// The open connections, by epoch.
+    pub connections: &'a Arc<Connections>,
+    /// The clients that wait for a primary.
+    pub hold: &'a Arc<Hold>,
+    /// The router's metrics.
+    pub metrics: &'a Arc<Metrics>,
+    /// The servers and their positions.
+    pub fleet: &'a Arc<Fleet>,
+    /// The client sessions.
+    pub registry: &'a Arc<Registry>,
+    /// The current configuration.
+    pub config: &'a Live,
+    /// The source of time.
+    pub clock: Clock,
+    /// Everything but clients.
+    pub tasks: &'a TaskTracker,
+    /// Ends the background tasks.
+    pub stop: &'a CancellationToken,
+    /// The router has begun to drain.
+    pub stopping: &'a CancellationToken,
+    /// The drain is over, and all sessions end.
+    pub stopped: &'a CancellationToken,
+}
+
+/// What the configuration names for receiving clients, read once so that a wrong path is told at the start.
+#[derive(Debug)]
+pub struct ClientFiles {
+    tls: Option<Arc<ClientTls>>,
+    /// For tunnels. They accept plain text, so they request no client certificate either.
+    pub tunnel_tls: Option<Arc<ClientTls>>,
+    credentials: Option<Credentials>,
+}
+
+impl ClientFiles {
+    /// Reads them.
+    ///
+    /// # Errors
+    /// If one cannot be used.
+    pub fn load(config: &Config) -> Result<Self, Error> {
+        let wrong = |field: &str, problem: &dyn std::error::Error| Error::Config {
+            field: field.to_owned(),
+            problem: problem.to_string(),
+        };
+        let (tls, tunnel_tls) = match config.client_tls.clone() {
+            Some(mut files) => {
+                let tls = ClientTls::load(&files).map_err(|error| wrong("client_tls", &error))?;
+                files.ca = None;
+                let tunnel = ClientTls::load(&files).map_err(|error| wrong("client_tls", &error))?;
+                (Some(Arc::new(tls)), Some(Arc::new(tunnel)))
+            }
+            None if config.self_signed_tls => {
+                let tls = Arc::new(ClientTls::self_signed().map_err(|error| wrong("self_signed_tls", &*error))?);
+                (Some(tls.clone()), Some(tls))
+            }
+            None => (None, None),
+        };
+        let credentials = config.credentials_file.as_deref().map(Credentials::open).transpose();
+        Ok(Self {
+            tls,
+            tunnel_tls,
+            credentials: credentials.map_err(|error| wrong("credentials_file", &error))?,
+        })
+    }
+}
+
+/// Makes the split and starts what works for it.
+pub fn start(config: &Config, service: &ServiceAccount, files: ClientFiles, around: &Around<'_>) -> Arc<Split> {
+    let account = ServiceLogin {
+        user: service.user.clone(),
+        password_file: service.password_file.clone(),
+    };
+    let (accounts, keeper) = accounts();
+    let source = Source {
+        agents: Agents {
+            visitor: around.visitor.clone(),
+            routes: around.routes.clone(),
+        },
+        account: account.clone(),
+        every: service.refresh(),
+    };
+    around.tasks.spawn(keeper.run(source, around.stop.clone()));
+    let resolver = Resolver::start(
+        OpenPrimary {
+            visitor: around.visitor.clone(),
+            fleet: around.fleet.clone(),
+            account,
+        },
+        Limits {
+            patience: config.limits.hold_wait(),
+            scan_bytes_max: SCAN_BYTES_MAX,
+        },
+        around.tasks,
+        around.stop.clone(),
+    );
+    let pool = Pool::new(
+        around.config.clone(),
+        around.connections.floor(),
+        around.metrics.clone(),
+        around.clock,
+    );
+    around.tasks.spawn(pool.clone().keep(around.stop.clone()));
+    Arc::new(Split {
+        connector: Connector {
+            visitor: around.visitor.clone(),
+            connections: around.connections.clone(),
+            pool,
+            config: around.config.clone(),
+            metrics: around.metrics.clone(),
+            grants: Grants::default(),
+            reservations: Reservations::default(),
+            nodes: Mutex::default(),
+        },
+        routes: around.routes.clone(),
+        hold: around.hold.clone(),
+        replays: Replays::default(),
+        metrics: around.metrics.clone(),
+        clock: around.clock,
+        fleet: around.fleet.clone(),
+        registry: around.registry.clone(),
+        resolver,
+        digests: Digests::new(config.threads, DIGESTS_MAX_DEFAULT),
+        costs: Costs::new(),
+        slow: SlowStatements::default(),
+        front: front(config, accounts, files, around),
+        proxies: Proxies::of(config),
+        turn: AtomicUsize::new(0),
+        stopping: around.stopping.clone(),
+        stopped: around.stopped.clone(),
+    })
+}
+
+/// What logs clients in.
+fn front(config: &Config, accounts: Accounts, files: ClientFiles, around: &Around<'_>) -> Front {
+    let offered = Capabilities::offered(Capabilities::from_parts(u32::MAX, u32::MAX), false, config.local_infile);
+    if let Some(tls) = &files.tls {
+        around.tasks.spawn(tls.clone().keep_fresh(around.stop.clone()));
+    }
+    Front {
+        accounts,
+        credentials: files.credentials,
+        lockout: Some(Lockout::new(around.visitor.clone(), around.routes.clone())),
+        tls: files.tls,
+        offered: offered.bits(),
+        collation: COLLATION,
+        config: around.config.clone(),
+    }
+}

@@ -1,0 +1,136 @@
+//! Variables whose value is no constant, and those that a text sets without the server saying so.
+
+use super::{OF_A_TRANSACTION, Target, effects};
+use crate::sql::lex::{Dialect, Kind, Lexer};
+use crate::sql::word::{is, is_any};
+
+/// What a variable's value is once it was set.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Value {
+    /// The same until it is set again, wherever it is set.
+    Constant,
+    /// `timestamp`: runs, unless it was set to a moment.
+    Clock,
+    /// `insert_id`: for the next row with an id of its own, and for no other.
+    ForOneRow,
+    /// `rand_seed1`: changes with each `RAND()`.
+    Seed,
+    /// `last_insert_id`: changes with each such row.
+    LastInsertId,
+}
+
+/// What a clock does after a text that set it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Clock {
+    Runs,
+    Stands,
+    /// Only its server knows.
+    Unclear,
+}
+
+/// The kind of a variable's value, by its name.
+pub(crate) fn value_of(name: &[u8]) -> Value {
+    if is(name, "TIMESTAMP") {
+        Value::Clock
+    } else if is(name, "INSERT_ID") {
+        Value::ForOneRow
+    } else if is_any(name, &["RAND_SEED1", "RAND_SEED2"]) {
+        Value::Seed
+    } else if is_any(name, &["LAST_INSERT_ID", "IDENTITY"]) {
+        Value::LastInsertId
+    } else {
+        Value::Constant
+    }
+}
+
+/// What `SET timestamp` means. The server reports a moment in any case.
+pub(crate) fn clock(text: &[u8], dialect: Dialect) -> Clock {
+    let set = effects(text, dialect)
+        .filter(|effect| matches!(effect.target, Target::Variable(name) if is(name, "TIMESTAMP")))
+        .last();
+    let Some(effect) = set.filter(|effect| effect.literal) else {
+        return Clock::Unclear;
+    };
+    if is(effect.value, "DEFAULT") {
+        return Clock::Runs;
+    }
+    let number = std::str::from_utf8(effect.value)
+        .ok()
+        .and_then(|value| value.parse::<f64>().ok());
+    match number {
+        Some(0.0) => Clock::Runs,
+        Some(_) => Clock::Stands,
+        None => Clock::Unclear,
+    }
+}
+
+/// Names of the variables that a text sets as `@@name`, wherever in it. Servers report such a change only if it has a scope.
+pub(crate) fn unscoped(text: &[u8], dialect: Dialect) -> impl Iterator<Item = &[u8]> {
+    let mut lexer = Lexer::new(text, dialect);
+    let mut follows = false;
+    std::iter::from_fn(move || {
+        loop {
+            let token = lexer.next()?;
+            let may_be_set = std::mem::replace(&mut follows, token.is("SET") || token.kind == Kind::Comma);
+            if token.kind != Kind::SysVar || !may_be_set {
+                continue;
+            }
+            let assigned = lexer
+                .peek()
+                .is_some_and(|next| next.kind == Kind::Assign || next.is_op(b'='));
+            let name = token.text.get(2..).unwrap_or_default();
+            let name = name
+                .strip_prefix(b"`")
+                .and_then(|name| name.strip_suffix(b"`"))
+                .unwrap_or(name);
+            if assigned && !name.contains(&b'.') && !is_any(name, &OF_A_TRANSACTION) {
+                return Some(name);
+            }
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_clock_stands_only_at_a_moment() {
+        let of = |text: &str| clock(text.as_bytes(), Dialect::default());
+        for text in [
+            "SET timestamp=DEFAULT",
+            "SET @@session.timestamp = 0",
+            "SET timestamp=5, TIMESTAMP=0.0",
+        ] {
+            assert_eq!(of(text), Clock::Runs, "{text}");
+        }
+        assert_eq!(of("SET timestamp=1000000000.5"), Clock::Stands);
+        for text in [
+            "SET timestamp=@t",
+            "SET timestamp=?",
+            "CALL p()",
+            "SET timestamp=1-1",
+            "SET @timestamp=1",
+        ] {
+            assert_eq!(of(text), Clock::Unclear, "{text}");
+        }
+    }
+
+    #[test]
+    fn variables_without_a_scope_are_found_wherever_they_are_set() {
+        let names = |text: &'static str| -> Vec<_> {
+            let names = unscoped(text.as_bytes(), Dialect::default());
+            names.map(|name| std::str::from_utf8(name).unwrap()).collect()
+        };
+        assert_eq!(names("SET @@sql_mode='', @@`x` := @@y, @a = @@z"), ["sql_mode", "x"]);
+        assert_eq!(names("SELECT 1; BEGIN NOT ATOMIC SET @@a=1; END"), ["a"]);
+        for text in [
+            "SET @@session.a=1",
+            "SET @@tx_isolation='SERIALIZABLE'",
+            "SET a=@@b",
+            "SELECT @@a=1",
+        ] {
+            assert!(names(text).is_empty(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,163 @@
+//! The router's own login at the nodes and its TLS settings. Both are reloaded while it serves.
+
+use std::fs;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use quorate_api::redis::RedisTls;
+use quorate_redis::{Account, AskError, Client, Tls};
+use quorate_router_core::Error;
+use quorate_router_core::config::RedisSide;
+use subtle::ConstantTimeEq as _;
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+use zeroize::Zeroizing;
+
+use super::cluster::Cluster;
+use super::dial::Login;
+
+/// How often the settings and the password file are read. The file may change while the configuration does not.
+const READ_EVERY: Duration = Duration::from_secs(1);
+/// Known nodes at which changed settings are tried, beside those of `redis.nodes`.
+const TRIED_MAX: usize = 7;
+
+/// How the router connects to nodes; replaced as a whole.
+pub(crate) struct Access {
+    /// For the router's own questions.
+    pub(crate) client: Client,
+    /// For every connection.
+    pub(crate) tls: Option<Tls>,
+    source: Source,
+}
+
+/// What it was made of.
+#[derive(PartialEq, Eq)]
+struct Source {
+    user: Option<String>,
+    password: Option<Zeroizing<String>>,
+    tls: Option<RedisTls>,
+}
+
+impl std::fmt::Debug for Access {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Access")
+            .field("client", &self.client)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Source {
+    fn read(side: &RedisSide) -> Result<Self, Error> {
+        let password = side.password_file.as_ref().map(fs::read_to_string).transpose();
+        let password = password.map_err(|error| wrong("redis.password_file", format!("cannot be read: {error}")))?;
+        Ok(Self {
+            user: side.user.clone(),
+            password: password.map(Zeroizing::new),
+            tls: side.tls.clone(),
+        })
+    }
+}
+
+impl Access {
+    /// Reads the files that the settings name.
+    pub(crate) fn load(side: &RedisSide) -> Result<Self, Error> {
+        Self::of(Source::read(side)?)
+    }
+
+    fn of(source: Source) -> Result<Self, Error> {
+        let tls = source.tls.as_ref().map(|tls| {
+            let own = tls.cert.as_deref().zip(tls.key.as_deref());
+            Tls::load(&tls.ca, own, tls.name.as_deref()).map_err(|error| wrong("redis.tls", error.to_string()))
+        });
+        let tls = tls.transpose()?;
+        let password = source.password.as_ref();
+        let account = Account {
+            user: source.user.clone(),
+            password: password.map(|text| text.trim_end_matches(['\r', '\n']).to_owned()),
+        };
+        Ok(Self {
+            client: Client::new(account).encrypted(tls.clone()),
+            tls,
+            source,
+        })
+    }
+
+    /// Whether `login` has the router's own user and password.
+    pub(crate) fn is_own(&self, login: &Login) -> bool {
+        let (Some(own), Some(given)) = (&self.source.password, &login.password) else {
+            return false;
+        };
+        let user = self.source.user.as_deref().unwrap_or("default");
+        let own = own.trim_end_matches(['\r', '\n']).as_bytes();
+        login.user.as_deref().unwrap_or(b"default") == user.as_bytes() && bool::from(own.ct_eq(given.as_slice()))
+    }
+
+    /// As [`Access::load`], if anything differs from this one.
+    fn changed(&self, side: &RedisSide) -> Result<Option<Self>, Error> {
+        let source = Source::read(side)?;
+        (source != self.source).then(|| Self::of(source)).transpose()
+    }
+
+    /// Asks a node everything that the router needs to know of it.
+    async fn try_at(&self, address: &str) -> Result<(), AskError> {
+        let mut peer = self.client.peer(address).await?;
+        peer.about().await?;
+        peer.commands().await?;
+        peer.nodes().await.map(drop)
+    }
+}
+
+/// Takes up changes until `stop`. Settings that no node accepts would leave the router blind, so they wait until one does.
+pub(crate) async fn reload(cluster: Arc<Cluster>, stop: CancellationToken) {
+    let reloading = async {
+        let mut logged = None;
+        loop {
+            sleep(READ_EVERY).await;
+            let problem = take_up(&cluster).await.err();
+            if let Some(problem) = problem.as_ref().filter(|_| problem != logged) {
+                tracing::error!(
+                    problem,
+                    "the changed Redis login or TLS settings cannot be used yet; the present ones stay"
+                );
+            }
+            logged = problem;
+        }
+    };
+    stop.run_until_cancelled(reloading).await;
+}
+
+async fn take_up(cluster: &Cluster) -> Result<(), String> {
+    let side = cluster.config.load_full();
+    let (present, mut addresses) = (cluster.access(), side.nodes.clone());
+    let read = spawn_blocking(move || present.changed(&side)).await;
+    let read = read.map_err(|error| error.to_string())?;
+    let Some(next) = read.map_err(|error| error.to_string())? else {
+        return Ok(());
+    };
+    addresses.extend(
+        cluster
+            .map()
+            .everybody()
+            .take(TRIED_MAX)
+            .map(|node| node.address.clone()),
+    );
+    let answers = join_all(addresses.iter().map(|address| next.try_at(address))).await;
+    if !answers.iter().any(Result::is_ok)
+        && let Some(Err(error)) = answers.first()
+    {
+        return Err(format!("no node accepts them: {}", quorate_api::chain(error)));
+    }
+    cluster.set_access(next);
+    tracing::info!("the changed Redis login and TLS settings are in effect");
+    Ok(())
+}
+
+/// A setting that cannot be used.
+pub(super) fn wrong(field: &str, problem: String) -> Error {
+    Error::Config {
+        field: field.to_owned(),
+        problem,
+    }
+}

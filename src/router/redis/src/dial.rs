@@ -1,0 +1,190 @@
+//! Connections to one node, with a client's login.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use quorate_dns::Freshness;
+use quorate_redis::Tls;
+use quorate_router_core::socket::{tune_door, tune_link};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::time::timeout;
+use zeroize::Zeroizing;
+
+use super::map::Node;
+use super::wire::compose::{Protocol, command};
+use super::wire::frame::{Framer, is_error, text};
+use super::wire::socket::Socket;
+use super::wire::{Extent, Malformed};
+
+/// For a connection.
+const DIAL_MAX: Duration = Duration::from_secs(1);
+/// A master that says nothing for so long is waited for no more: neither is it busy, nor has anybody replaced it. Redis itself replaces a silent
+/// one after its node timeout, 15 seconds unless it is set otherwise, and some more.
+pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(30);
+/// A machine that has not confirmed what it was sent for so long is gone.
+const UNHEARD_MAX: Duration = Duration::from_secs(10);
+
+/// As whom clients are served. Those with the same login share connections.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub(crate) struct Login {
+    /// None: `default`.
+    pub(crate) user: Option<Bytes>,
+    /// None: whoever connects may do what `default` may.
+    pub(crate) password: Option<Zeroizing<Vec<u8>>>,
+    pub(crate) protocol: Protocol,
+}
+
+impl std::fmt::Debug for Login {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Login")
+            .field("user", &self.user)
+            .finish_non_exhaustive()
+    }
+}
+
+/// Why a connection is no more, or never was.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Lost {
+    /// The server refused the login, in its own words.
+    #[error("{0}")]
+    Refused(String),
+    /// It is gone, or not there.
+    #[error("the server is gone: {0}")]
+    Gone(String),
+    /// Another node has its slots now.
+    #[error("another master took over")]
+    Replaced,
+    /// It has said nothing for too long, and nobody takes its place.
+    #[error("the master does not respond")]
+    Silent,
+    /// Nobody needed it.
+    #[error("idle")]
+    Idle,
+}
+
+impl From<io::Error> for Lost {
+    fn from(error: io::Error) -> Self {
+        Self::Gone(error.to_string())
+    }
+}
+
+impl From<Malformed> for Lost {
+    fn from(error: Malformed) -> Self {
+        Self::Gone(error.to_string())
+    }
+}
+
+/// A connection of one client, or one that is about to be shared.
+#[derive(Debug)]
+pub(crate) struct Alone {
+    pub(crate) node: Arc<Node>,
+    pub(crate) stream: Socket,
+    pub(crate) input: BytesMut,
+    pub(crate) framer: Framer,
+    /// Replies that do not count: those of commands that are sent together with the next one.
+    pub(crate) skip: u32,
+    /// The first error among those replies.
+    pub(crate) trouble: Option<Bytes>,
+}
+
+impl Alone {
+    /// Connects and logs in.
+    ///
+    /// A busy server takes connections, and answers the login when it can: for so long it is waited for.
+    pub(crate) async fn open(
+        tls: Option<&Tls>,
+        node: &Arc<Node>,
+        login: &Login,
+        patience: Duration,
+    ) -> Result<Self, Lost> {
+        let silent = || Lost::Gone(format!("no connection within {DIAL_MAX:?}"));
+        let opening = async {
+            let connected = timeout(DIAL_MAX, quorate_dns::connect(&node.address, Freshness::CURRENT)).await;
+            let stream = connected.map_err(|_| silent())??;
+            tune_door(&stream)?;
+            tune_link(&stream, UNHEARD_MAX)?;
+            let stream = match tls {
+                Some(tls) => Socket::encrypted(tls.connect(&node.address, stream).await?),
+                None => Socket::Plain(stream),
+            };
+            let mut alone = Self {
+                node: node.clone(),
+                stream,
+                input: BytesMut::new(),
+                framer: Framer::default(),
+                skip: 0,
+                trouble: None,
+            };
+            alone.log_in(login).await?;
+            Ok(alone)
+        };
+        timeout(patience, opening).await.unwrap_or(Err(Lost::Silent))
+    }
+
+    async fn log_in(&mut self, login: &Login) -> Result<(), Lost> {
+        let user = login.user.as_deref().unwrap_or(b"default");
+        let mut words: Vec<&[u8]> = Vec::new();
+        match (login.protocol, &login.password) {
+            (Protocol::Resp2, None) => return Ok(()),
+            (Protocol::Resp2, Some(password)) => {
+                words.push(b"AUTH");
+                words.extend(login.user.as_deref());
+                words.push(password);
+            }
+            (Protocol::Resp3, password) => {
+                words.extend([b"HELLO".as_slice(), b"3"]);
+                if let Some(password) = password {
+                    words.extend([b"AUTH".as_slice(), user, password]);
+                }
+            }
+        }
+        let answer = self.ask(&command(&words)).await?;
+        if answer.starts_with(b"-") {
+            let said = String::from_utf8_lossy(text(&answer).unwrap_or_default()).into_owned();
+            return Err(Lost::Refused(said));
+        }
+        Ok(())
+    }
+
+    /// Whether the server has closed it, as far as is known here.
+    pub(crate) fn has_ended(&self) -> bool {
+        self.stream.has_ended()
+    }
+
+    /// Sends a request.
+    pub(crate) async fn tell(&mut self, request: &[u8]) -> io::Result<()> {
+        self.stream.write_all(request).await?;
+        self.stream.flush().await
+    }
+
+    /// Sends a request and waits for its reply.
+    pub(crate) async fn ask(&mut self, request: &[u8]) -> Result<Bytes, Lost> {
+        self.tell(request).await?;
+        self.reply().await
+    }
+
+    /// The next reply or message. Nothing is lost if this is dropped before it is there.
+    pub(crate) async fn reply(&mut self) -> Result<Bytes, Lost> {
+        loop {
+            match self.framer.measure(&self.input)? {
+                Extent::Whole(length) => {
+                    let reply = self.input.split_to(length).freeze();
+                    match self.skip.checked_sub(1) {
+                        None => return Ok(reply),
+                        Some(left) => self.skip = left,
+                    }
+                    if is_error(&reply) {
+                        self.trouble.get_or_insert(reply);
+                    }
+                    continue;
+                }
+                Extent::Missing(more) => self.input.reserve(more),
+            }
+            if self.stream.read_buf(&mut self.input).await? == 0 {
+                return Err(Lost::Gone("it closed the connection".to_owned()));
+            }
+        }
+    }
+}

@@ -1,0 +1,274 @@
+//! Polls one master and its replicas for as long as it keeps its replication ID.
+//!
+//! One poll confirms all writes that were answered before it began, so batches grow with the load.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use quorate_api::clock::Clock;
+use quorate_model::Moment;
+use quorate_model::redis::{Failing, NodeLine, Nodes, Replication};
+use quorate_redis::AskError;
+use quorate_router_core::config::Durability;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use super::rule::{Replica, ReplicaState, Verdict, replicated_offset};
+use super::{Admission, Barrier};
+use crate::cluster::Cluster;
+use crate::hub::locked;
+
+/// Between polls while no write waits.
+const IDLE: Duration = Duration::from_millis(500);
+/// Longest pause between polls while writes wait, and the pause before a monitor is replaced.
+const RETRY: Duration = Duration::from_millis(25);
+/// Fruitless polls that are repeated without a pause. A healthy replica is behind by less than the shortest timer.
+const AT_ONCE: u64 = 2;
+/// How long the list of replicas is used. `CLUSTER NODES` costs too much for every batch.
+const ROSTER_MAX_AGE: Duration = Duration::from_millis(200);
+
+struct Monitor<'a> {
+    cluster: &'a Cluster,
+    barrier: &'a Barrier,
+    /// The master's replication ID. Every restart and promotion changes it.
+    history: String,
+    /// The master's run ID.
+    run: String,
+    roster: Vec<Member>,
+    roster_at: Moment,
+    /// The sequence number after each unconfirmed batch, and an offset that covers it.
+    batches: VecDeque<(u64, u64)>,
+    demoted_at: Option<Moment>,
+}
+
+/// A replica, as its master lists it.
+struct Member {
+    /// None while it is down.
+    address: Option<String>,
+    shares_host: bool,
+}
+
+/// One poll of the master, over one connection.
+struct Sample {
+    nodes: Option<Nodes>,
+    stream: Replication,
+    /// Empty while the replication ID proves that it is the same process.
+    run: String,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Tenure {
+    Leads,
+    /// It is a replica now, and may yet prove that its successor has everything.
+    Demoted,
+    Over,
+}
+
+/// Serves `barrier` until its master is lost, and then removes it.
+pub(super) async fn run(cluster: Arc<Cluster>, barrier: Arc<Barrier>, stop: CancellationToken) {
+    let polling = async {
+        if let Some(monitor) = Monitor::start(&cluster, &barrier).await {
+            monitor.poll().await;
+        }
+    };
+    // Beside the polls, which a silent node delays.
+    let expiring = async {
+        loop {
+            let next = barrier.expire(Clock.now(), cluster.config.load().wait());
+            sleep(next.clamp(RETRY, IDLE)).await;
+        }
+    };
+    tokio::select! {
+        () = Box::pin(polling) => {}
+        () = expiring => {}
+        () = stop.cancelled() => {}
+    }
+    publish(&cluster, &barrier.address, Admission::Unknown);
+    barrier.close();
+    sleep(RETRY).await;
+    locked(&cluster.monitors.0).remove(&barrier.address);
+}
+
+fn publish(cluster: &Cluster, master: &str, admission: Admission) {
+    if !cluster.monitors.set(master, admission) {
+        return;
+    }
+    cluster.hint();
+    match admission {
+        Admission::Open => tracing::info!(master, "a Redis master takes replicated writes"),
+        Admission::Blocked(reason) => tracing::warn!(master, %reason, "a Redis master cannot take replicated writes"),
+        Admission::Unknown => {}
+    }
+}
+
+impl<'a> Monitor<'a> {
+    /// None unless the node answers as a master.
+    async fn start(cluster: &'a Cluster, barrier: &'a Barrier) -> Option<Self> {
+        let Sample { nodes, stream, run } = sample(cluster, &barrier.address, "", true).await.ok()?;
+        stream.source.is_none().then_some(Self {
+            cluster,
+            barrier,
+            history: stream.history,
+            run,
+            roster: roster(&nodes?),
+            roster_at: Clock.now(),
+            batches: VecDeque::new(),
+            demoted_at: None,
+        })
+    }
+
+    async fn poll(mut self) {
+        let mut fruitless = 0_u64;
+        loop {
+            let pending = self.barrier.pending();
+            let tenure = self.poll_master(pending.end).await;
+            let verdict = self.poll_replicas().await;
+            while self.batches.pop_front_if(|(end, _)| *end <= pending.start).is_some() {}
+            if let Verdict::Through(safe) | Verdict::Promoted(safe) = verdict {
+                while let Some((end, _)) = self.batches.pop_front_if(|(_, offset)| *offset <= safe) {
+                    self.barrier.confirm(end);
+                }
+            }
+            let admission = match (tenure, verdict) {
+                (Tenure::Over, _) => return,
+                (Tenure::Demoted, _) | (_, Verdict::Promoted(_)) => Admission::Unknown,
+                (Tenure::Leads, Verdict::Through(_)) => Admission::Open,
+                (Tenure::Leads, Verdict::Blocked(blocker)) => Admission::Blocked(blocker),
+            };
+            publish(self.cluster, &self.barrier.address, admission);
+            let left = self.barrier.pending();
+            let is_stuck = !pending.is_empty() && left.start == pending.start;
+            fruitless = if is_stuck { fruitless + 1 } else { 0 };
+            if admission != Admission::Open {
+                sleep(RETRY).await;
+            } else if fruitless > AT_ONCE {
+                sleep(Duration::from_millis(fruitless - AT_ONCE).min(RETRY)).await;
+            }
+            if left.is_empty()
+                && timeout(IDLE, self.barrier.wake.notified()).await.is_err()
+                && self.cluster.config.load().durability != Durability::Replicated
+            {
+                return;
+            }
+        }
+    }
+
+    /// Finds an offset that covers the replies before the sequence number `end`.
+    async fn poll_master(&mut self, end: u64) -> Tenure {
+        let (now, address) = (Clock.now(), &self.barrier.address);
+        let is_outdated = now.since(self.roster_at) > ROSTER_MAX_AGE;
+        match sample(self.cluster, address, &self.history, is_outdated).await {
+            Ok(Sample { nodes, stream, .. }) if leads(&stream, &self.history) => {
+                if let Some(nodes) = nodes {
+                    (self.roster, self.roster_at) = (roster(&nodes), now);
+                }
+                if self.batches.back().is_none_or(|(last, _)| *last < end) {
+                    self.batches.push_back((end, stream.offset));
+                }
+                Tenure::Leads
+            }
+            Ok(Sample { stream, run, .. }) if stream.source.is_some() && run == self.run => {
+                // A successor grants a partial resynchronization only if it has the whole stream, as after a switchover.
+                if stream.is_in_sync() && stream.inherited.is_some_and(|(former, _)| former == self.history) {
+                    self.barrier.confirm(end);
+                }
+                if now.since(*self.demoted_at.get_or_insert(now)) < self.cluster.config.load().wait() {
+                    Tenure::Demoted
+                } else {
+                    Tenure::Over
+                }
+            }
+            // It may only be busy.
+            Err(error) if !is_refused(&error) && self.demoted_at.is_none() && self.owns_slots() => Tenure::Leads,
+            Ok(_) | Err(_) => Tenure::Over,
+        }
+    }
+
+    fn owns_slots(&self) -> bool {
+        let map = self.cluster.map();
+        map.masters()
+            .iter()
+            .any(|master| master.address == self.barrier.address)
+    }
+
+    async fn poll_replicas(&mut self) -> Verdict {
+        let mut polls = Vec::new();
+        for member in &mut self.roster {
+            polls.push(member.poll(self.cluster));
+        }
+        let replicas = join_all(polls).await;
+        replicated_offset(&self.history, &replicas)
+    }
+}
+
+impl Member {
+    async fn poll(&mut self, cluster: &Cluster) -> Replica {
+        let state = match &self.address {
+            None => ReplicaState::Down,
+            Some(address) => match cluster
+                .ask(address, |mut peer| async move { peer.replication().await })
+                .await
+            {
+                Ok(stream) => ReplicaState::Answers(Box::new(stream)),
+                Err(error) if is_refused(&error) => ReplicaState::Down,
+                Err(_) => ReplicaState::Silent,
+            },
+        };
+        self.address.take_if(|_| state == ReplicaState::Down);
+        Replica {
+            state,
+            shares_host: self.shares_host,
+        }
+    }
+}
+
+/// The nodes are read first, so they are a master's view if the stream is.
+async fn sample(cluster: &Cluster, address: &str, history: &str, with_nodes: bool) -> Result<Sample, AskError> {
+    let sampled = cluster.ask(address, |mut peer| async move {
+        let nodes = if with_nodes { Some(peer.nodes().await?) } else { None };
+        let stream = peer.replication().await?;
+        let run = if leads(&stream, history) {
+            String::new()
+        } else {
+            peer.about().await?.run
+        };
+        Ok(Sample { nodes, stream, run })
+    });
+    sampled.await
+}
+
+fn leads(stream: &Replication, history: &str) -> bool {
+    stream.source.is_none() && stream.history == history
+}
+
+fn is_refused(error: &AskError) -> bool {
+    matches!(error, AskError::Server(error) if error.is_connection_refusal())
+}
+
+/// The replicas in a master's `CLUSTER NODES`. Its own suspicion excuses none: a master that is cut off suspects its successor.
+fn roster(nodes: &Nodes) -> Vec<Member> {
+    let Some(own) = nodes.values().find(|line| line.myself) else {
+        return Vec::new();
+    };
+    let mut placed = nodes.values().filter(|line| line.address.is_some() && !line.handshake);
+    let has_other_hosts = placed.any(|line| !share_host(line, own));
+    let replicas = nodes.values().filter(|line| line.master() == Some(&own.id));
+    let members = replicas.map(|line| Member {
+        address: line.address.clone().filter(|_| line.failing != Failing::Agreed),
+        shares_host: has_other_hosts && share_host(line, own),
+    });
+    members.collect()
+}
+
+/// By the announced hostnames if both have one, and otherwise by IP address.
+fn share_host(one: &NodeLine, other: &NodeLine) -> bool {
+    fn ip(line: &NodeLine) -> Option<&str> {
+        Some(line.address.as_ref()?.rsplit_once(':')?.0)
+    }
+    match (&one.host, &other.host) {
+        (Some(one), Some(other)) => one == other,
+        _ => ip(one) == ip(other),
+    }
+}

@@ -1,0 +1,209 @@
+//! One reply from several: of the owners of a request's keys, or of all masters.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use bytes::{Bytes, BytesMut};
+use quorate_model::redis::Joins;
+use rand::seq::IteratorRandom as _;
+
+use super::budget::Charge;
+use super::replies::{Replies, Reply};
+use super::wire::compose;
+use super::wire::frame::{elements_of, integer};
+
+/// A reply that is put together.
+#[derive(Debug)]
+pub(crate) struct Gather {
+    joins: Joins,
+    /// Of each element of the reply, in order: which part has it. None: the parts' elements one after the other.
+    order: Option<Vec<usize>>,
+    parts: Mutex<Parts>,
+    replies: Arc<Replies>,
+    number: u64,
+}
+
+#[derive(Debug)]
+struct Parts {
+    got: Vec<Option<Bytes>>,
+    left: usize,
+    bytes: usize,
+    charge: Charge,
+}
+
+impl Gather {
+    /// For so many parts, which answer the request `number`.
+    pub(crate) fn new(
+        parts: usize,
+        joins: Joins,
+        order: Option<Vec<usize>>,
+        replies: Arc<Replies>,
+        number: u64,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            joins,
+            order,
+            parts: Mutex::new(Parts {
+                got: vec![None; parts],
+                left: parts,
+                bytes: 0,
+                charge: replies.new_charge(),
+            }),
+            replies,
+            number,
+        })
+    }
+
+    /// Whose reply it is.
+    pub(crate) const fn replies(&self) -> &Arc<Replies> {
+        &self.replies
+    }
+
+    /// One part is there. The last one makes the reply.
+    pub(crate) fn give(&self, part: usize, reply: Reply<'_>) {
+        let mut parts = self.parts.lock().unwrap_or_else(PoisonError::into_inner);
+        if parts.charge.account().eviction().is_some() {
+            parts.got.clear();
+            return parts.charge.set(0);
+        }
+        let bytes = parts.bytes + reply.bytes().len();
+        match parts.got.get_mut(part) {
+            Some(place @ None) => *place = Some(reply.keep()),
+            _ => return,
+        }
+        parts.left -= 1;
+        if parts.left > 0 {
+            parts.bytes = bytes;
+            return parts.charge.set(bytes);
+        }
+        parts.charge.set(0);
+        let got: Vec<Bytes> = std::mem::take(&mut parts.got).into_iter().flatten().collect();
+        drop(parts);
+        self.replies.give(self.number, Reply::Large(self.join(&got)));
+    }
+
+    fn join(&self, parts: &[Bytes]) -> Bytes {
+        let failed = parts.iter().find(|part| part.starts_with(b"-"));
+        let first = || parts.first().cloned().unwrap_or(compose::OK);
+        let numbers = || parts.iter().filter_map(|part| integer(part));
+        let number = match self.joins {
+            // Whoever has nothing says so with a reply that is none. By chance, for `RANDOMKEY`.
+            Joins::One => {
+                let some = parts.iter().filter(|part| !part.starts_with(b"-") && !is_nil(part));
+                return some.choose(&mut rand::rng()).cloned().unwrap_or_else(first);
+            }
+            _ if failed.is_some() => return failed.cloned().unwrap_or_default(),
+            Joins::All | Joins::Special => return first(),
+            Joins::List => return self.list(parts).unwrap_or_else(first),
+            Joins::And | Joins::Or | Joins::Sum if numbers().next().is_none() => {
+                return self.each(parts).unwrap_or_else(first);
+            }
+            Joins::And => i64::from(numbers().all(|number| number != 0)),
+            Joins::Or => i64::from(numbers().any(|number| number != 0)),
+            Joins::Least => numbers().min().unwrap_or(0),
+            Joins::Most => numbers().max().unwrap_or(0),
+            Joins::Sum => numbers().fold(0, i64::saturating_add),
+        };
+        compose::integer_reply(number)
+    }
+
+    /// All elements in one list.
+    fn list(&self, parts: &[Bytes]) -> Option<Bytes> {
+        let lists: Vec<Vec<&[u8]>> = parts.iter().map(|part| elements_of(part)).collect::<Option<_>>()?;
+        let mut out = BytesMut::with_capacity(parts.iter().map(Bytes::len).sum::<usize>() + 16);
+        compose::list(&mut out, lists.iter().map(Vec::len).sum());
+        match &self.order {
+            None => lists
+                .iter()
+                .flatten()
+                .for_each(|element| out.extend_from_slice(element)),
+            Some(order) => {
+                let mut rest: Vec<_> = lists.iter().map(|list| list.iter()).collect();
+                for part in order {
+                    out.extend_from_slice(rest.get_mut(*part)?.next()?);
+                }
+            }
+        }
+        Some(out.freeze())
+    }
+
+    /// Several numbers each (`SCRIPT EXISTS a b`, `PUBSUB NUMSUB a b`): they are joined place by place.
+    fn each(&self, parts: &[Bytes]) -> Option<Bytes> {
+        let lists: Vec<Vec<&[u8]>> = parts.iter().map(|part| elements_of(part)).collect::<Option<_>>()?;
+        let places = lists.iter().map(Vec::len).min()?;
+        let mut out = BytesMut::new();
+        compose::list(&mut out, places);
+        for place in 0..places {
+            let said = || lists.iter().filter_map(|list| integer(list.get(place)?));
+            if said().next().is_none() {
+                // A name, which all repeat.
+                out.extend_from_slice(lists.first()?.get(place)?);
+                continue;
+            }
+            let number = match self.joins {
+                Joins::Or => i64::from(said().any(|number| number != 0)),
+                Joins::Sum => said().fold(0, i64::saturating_add),
+                _ => i64::from(said().all(|number| number != 0)),
+            };
+            compose::integer(&mut out, number);
+        }
+        Some(out.freeze())
+    }
+}
+
+fn is_nil(reply: &[u8]) -> bool {
+    matches!(reply, b"$-1\r\n" | b"*-1\r\n" | b"_\r\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::Waker;
+
+    use super::*;
+    use crate::wire::outgoing::Outgoing;
+
+    fn joined(joins: Joins, order: Option<Vec<usize>>, parts: &[&'static [u8]]) -> Bytes {
+        let replies = Replies::unlimited();
+        let gather = Gather::new(parts.len(), joins, order, replies.clone(), replies.ask());
+        for (nth, part) in parts.iter().enumerate().rev() {
+            assert!(!replies.collect(&mut Outgoing::default(), Waker::noop()).idle);
+            gather.give(nth, Reply::Small(part));
+        }
+        assert!(replies.collect(&mut Outgoing::default(), Waker::noop()).idle);
+        let parts: Vec<Bytes> = parts.iter().map(|part| Bytes::from_static(part)).collect();
+        gather.join(&parts)
+    }
+
+    #[test]
+    fn values_come_in_the_order_of_their_keys() {
+        let parts: [&[u8]; 2] = [b"*2\r\n$1\r\na\r\n$-1\r\n", b"*1\r\n$1\r\nb\r\n"];
+        let reply = joined(Joins::List, Some(vec![0, 1, 0]), &parts);
+        assert_eq!(reply, "*3\r\n$1\r\na\r\n$1\r\nb\r\n$-1\r\n");
+        assert_eq!(joined(Joins::List, None, &parts), "*3\r\n$1\r\na\r\n$-1\r\n$1\r\nb\r\n");
+    }
+
+    #[test]
+    fn numbers_are_joined_as_the_server_says() {
+        let parts: [&[u8]; 3] = [b":2\r\n", b":0\r\n", b":5\r\n"];
+        for (joins, expected) in [
+            (Joins::Sum, ":7\r\n"),
+            (Joins::Least, ":0\r\n"),
+            (Joins::Most, ":5\r\n"),
+            (Joins::And, ":0\r\n"),
+            (Joins::Or, ":1\r\n"),
+        ] {
+            assert_eq!(joined(joins, None, &parts), expected);
+        }
+        let exist: [&[u8]; 2] = [b"*2\r\n:1\r\n:1\r\n", b"*2\r\n:1\r\n:0\r\n"];
+        assert_eq!(joined(Joins::And, None, &exist), "*2\r\n:1\r\n:0\r\n");
+        let listeners: [&[u8]; 2] = [b"*2\r\n$1\r\na\r\n:1\r\n", b"*2\r\n$1\r\na\r\n:2\r\n"];
+        assert_eq!(joined(Joins::Sum, None, &listeners), "*2\r\n$1\r\na\r\n:3\r\n");
+    }
+
+    #[test]
+    fn an_error_of_one_is_the_reply_unless_one_success_is_enough() {
+        let parts: [&[u8]; 2] = [b"+OK\r\n", b"-ERR no\r\n"];
+        assert_eq!(joined(Joins::All, None, &parts), "-ERR no\r\n");
+        assert_eq!(joined(Joins::One, None, &parts), "+OK\r\n");
+        assert_eq!(joined(Joins::One, None, &[b"$-1\r\n", b"$1\r\nk\r\n"]), "$1\r\nk\r\n");
+    }
+}

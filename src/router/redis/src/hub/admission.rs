@@ -1,0 +1,61 @@
+//! Holds back replicated writes while their master has no eligible replica, and withholds the replies to the others.
+
+use std::sync::Arc;
+
+use super::{Hub, locked};
+use crate::durability::{Guard, Waiter};
+use crate::map::Map;
+use crate::replies::Reply;
+use crate::ticket::{Cause, Ticket};
+use crate::wire::frame::{lacks_replicas, text};
+
+impl Hub {
+    /// Returns the request if it may be sent to the master at `address`. Otherwise parks or refuses it.
+    pub(super) fn admit(&self, map: &Map, address: &str, mut ticket: Ticket) -> Option<Ticket> {
+        let writes = ticket.guard == Guard::Write;
+        if let Some(barrier) = map.barrier(address) {
+            ticket.barrier = writes.then(|| barrier.clone());
+            return Some(ticket);
+        }
+        let client = ticket.to.replies().map_or(0, |replies| Arc::as_ptr(replies).addr());
+        if writes {
+            self.cluster.monitors.request(address, self);
+            if self.clock.now() >= ticket.until {
+                self.metrics.unreplicated.increment(1);
+                ticket.refuse(&self.cluster.monitors.refusal(address));
+                return None;
+            }
+            locked(&self.unadmitted).insert(client);
+        } else if !locked(&self.unadmitted).contains(&client) {
+            return Some(ticket);
+        }
+        self.park_for(ticket, Cause::NoReplica);
+        None
+    }
+
+    /// Whether `reply` is an `ASK` that a replicated write cannot follow yet.
+    pub(crate) fn awaits_importer(&self, ticket: &Ticket, reply: &[u8]) -> bool {
+        if ticket.guard != Guard::Write || !reply.starts_with(b"-ASK ") || !ticket.is_redirected(reply) {
+            return false;
+        }
+        let reply = String::from_utf8_lossy(reply);
+        let address = reply.split_whitespace().nth(2).unwrap_or_default();
+        let waits = self.cluster.map().barrier(address).is_none() && self.clock.now() < ticket.until;
+        if waits {
+            self.cluster.monitors.request(address, self);
+        }
+        waits
+    }
+
+    /// Passes on the reply to a request that may have been executed; that of a replicated write only once it is confirmed.
+    pub(super) fn finish(&self, mut ticket: Ticket, reply: Reply<'_>) {
+        let Some(barrier) = ticket.barrier.take() else {
+            return ticket.answer(reply);
+        };
+        if lacks_replicas(reply.bytes()) && self.scripts.had_no_effect(&ticket.request, reply.bytes()) {
+            return ticket.refuse(&String::from_utf8_lossy(text(reply.bytes()).unwrap_or_default()));
+        }
+        ticket.release();
+        barrier.withhold(Waiter::Shared(ticket.to), reply.keep(), self.clock.now());
+    }
+}

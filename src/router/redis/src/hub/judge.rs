@@ -1,0 +1,170 @@
+//! What becomes of a request when its reply is there, or its connection is gone.
+
+use std::sync::Arc;
+
+use quorate_model::redis::NodeId;
+
+use super::Hub;
+use crate::dial::Lost;
+use crate::durability::Guard;
+use crate::line::Role;
+use crate::map::Node;
+use crate::replies::Reply;
+use crate::ticket::{Again, Cause, Place, Ticket};
+use crate::wire::frame::may_mean_absent;
+
+impl Hub {
+    /// A reply is there. Passes it on, or sends the request elsewhere if that is what it says. Of a master that was replaced meanwhile
+    /// only what it did *not* do is believed.
+    pub(crate) fn judge(self: &Arc<Self>, mut ticket: Ticket, reply: Reply<'_>, by: &Arc<Node>, replaced: bool) {
+        // A replica of Redis knows of no move, and calls keys absent that have left. To a cache that is a miss like any other.
+        if let (Place::Near(slot), None) = (&ticket.place, ticket.miss)
+            && may_mean_absent(reply.bytes())
+        {
+            ticket.place = Place::Slot(*slot);
+            return self.send(&self.cluster.map(), ticket);
+        }
+        if reply.bytes().first() != Some(&b'-') {
+            if replaced && !ticket.publishes() {
+                return self.lost(ticket, true, &Lost::Replaced);
+            }
+            self.note_writer(&ticket, by);
+            self.set_ttls(&ticket);
+            return self.finish(ticket, reply);
+        }
+        let line = reply.bytes().get(1..).unwrap_or_default();
+        let mut words = line.split(u8::is_ascii_whitespace);
+        match words.next().unwrap_or_default() {
+            _ if ticket.is_turned_away(reply.bytes()) => self.retry(ticket, reply.bytes()),
+            b"ASK" if ticket.is_redirected(reply.bytes()) => {
+                self.metrics.redirected.increment(1);
+                let address = words.nth(1).and_then(|word| std::str::from_utf8(word).ok());
+                self.ask(ticket, address.unwrap_or_default());
+            }
+            // A store's writes wait in `refused.rs`.
+            b"NOREPLICAS" if ticket.miss.is_some() || ticket.to.replies().is_none() => self.park(ticket),
+            b"NOSCRIPT" => match self.scripts.whole(&ticket.request) {
+                Some(request) => {
+                    ticket.request = request;
+                    self.send(&self.cluster.map(), ticket);
+                }
+                None => ticket.answer(reply),
+            },
+            _ if replaced => self.lost(ticket, true, &Lost::Replaced),
+            b"NOPERM" if ticket.before > 0 && words.any(|word| word == b"'multi'") => {
+                self.note_writer(&ticket, by);
+                self.set_ttls(&ticket);
+                ticket.refuse(
+                    "UNCERTAIN this user may not run MULTI, so the commands ran one by one; allow it +@transaction",
+                );
+            }
+            _ => {
+                // A script may have written before it failed.
+                self.note_writer(&ticket, by);
+                self.set_ttls(&ticket);
+                self.finish(ticket, reply);
+            }
+        }
+    }
+
+    /// Drops a reply and sends its request again later. The address of a `MOVED` is never followed: the next look says who owns the slot.
+    pub(crate) fn retry(&self, ticket: Ticket, reply: &[u8]) {
+        let is_redirected = reply.starts_with(b"-MOVED ") || reply.starts_with(b"-READONLY ");
+        self.metrics.redirected.increment(is_redirected.into());
+        let cause = if is_redirected && reply.trim_ascii_end().ends_with(b":0") {
+            Cause::AddressLost
+        } else if reply.starts_with(b"-TRYAGAIN ") {
+            Cause::HalfMoved
+        } else if ticket.guard != Guard::Off && reply.starts_with(b"-ASK ") {
+            Cause::NoReplica
+        } else {
+            Cause::NoMaster
+        };
+        self.park_for(ticket, cause);
+    }
+
+    /// Applies `cache_keep_s` after a request that may have been executed.
+    fn set_ttls(self: &Arc<Self>, ticket: &Ticket) {
+        if let Some(expiry) = &ticket.expiry {
+            expiry.apply(self, ticket.large);
+        }
+    }
+
+    /// Remembers for `WAIT` who has carried out a write, with the claim that it has now.
+    fn note_writer(&self, ticket: &Ticket, by: &Arc<Node>) {
+        if !ticket.writes() {
+            return;
+        }
+        let Some(replies) = ticket.to.replies().filter(|replies| !replies.has_open_writes(by)) else {
+            return;
+        };
+        let map = self.cluster.map();
+        let master = match ticket.place {
+            // Not always the slot's owner: the key may have moved ahead.
+            Place::Slot(_) => map.masters().iter().find(|master| master.id == by.id),
+            _ => None,
+        };
+        replies.wrote(master.unwrap_or(by));
+    }
+
+    /// The slot is moving, and the key is there already.
+    fn ask(self: &Arc<Self>, ticket: Ticket, address: &str) {
+        let known = self
+            .cluster
+            .map()
+            .everybody()
+            .find(|node| node.address == address)
+            .cloned();
+        let node = known.or_else(|| {
+            // Somebody new, or an address that nobody knows yet.
+            let (host, port) = address.rsplit_once(':')?;
+            let known = !host.is_empty() && port.parse::<u16>().is_ok_and(|port| port > 0);
+            known.then(|| {
+                Arc::new(Node {
+                    id: NodeId::new(""),
+                    address: address.to_owned(),
+                    epoch: 0,
+                    run: String::new(),
+                })
+            })
+        });
+        let sent = match node {
+            Some(node) => {
+                let leads = self.cluster.map().has_master(&node);
+                let role = if leads { Role::Master } else { Role::Importer };
+                let line = self.line(&node, role, ticket.large);
+                let admitted = match ticket.guard {
+                    Guard::Off => Some(ticket),
+                    Guard::Read | Guard::Write => self.admit(&self.cluster.map(), address, ticket),
+                };
+                admitted.map_or(Ok(()), |ticket| line.send_asking(ticket))
+            }
+            None => Err(ticket),
+        };
+        if let Err(ticket) = sent {
+            self.park(ticket);
+        }
+    }
+
+    /// A request was not answered, and its connection is gone. If it had reached the server, nobody knows whether it was carried out.
+    pub(crate) fn lost(self: &Arc<Self>, mut ticket: Ticket, sent: bool, why: &Lost) {
+        if let Lost::Refused(said) = why {
+            return ticket.refuse(said);
+        }
+        if sent {
+            ticket.in_doubt = ticket.guard == Guard::Write;
+            self.set_ttls(&ticket);
+        }
+        if matches!(why, Lost::Silent) && ticket.again != Again::Never {
+            return ticket.refuse(&format!("CLUSTERDOWN {why}; see `quorate status`"));
+        }
+        if sent && ticket.again == Again::Never {
+            self.metrics.uncertain.increment(1);
+            return ticket.refuse(&format!(
+                "UNCERTAIN {why} before it answered; the command may or may not have been carried out"
+            ));
+        }
+        ticket.renew(self.clock.now());
+        self.park(ticket);
+    }
+}

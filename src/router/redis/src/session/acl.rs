@@ -1,0 +1,88 @@
+//! Commands that change ACL users. They go to every node, and return once the nodes' agents have recorded them.
+//!
+//! Agents order changes by when they observe them (docs/decisions/redis-failover.md). If the reply came sooner, a slow agent could
+//! observe this change after a later one on another node, and revert that one.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::{join, join_all};
+use tokio::time::{sleep, timeout};
+
+use super::Session;
+use crate::dial::Alone;
+use crate::map::Node;
+use crate::ticket::Place;
+use crate::wire::compose::error;
+use crate::wire::frame::is_error;
+use crate::wire::request::Request;
+
+/// For a replica or an agent that does not respond. It gets the change from the other agents later.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(2);
+const CHECK_EVERY: Duration = Duration::from_millis(50);
+
+/// Whether a request changes ACL users.
+pub(super) fn changes_users(request: &Request) -> bool {
+    request.says(0, "acl") && ["setuser", "deluser", "load"].iter().any(|word| request.says(1, word))
+}
+
+impl Session {
+    /// Returns the first error of a master, or else the first master's reply.
+    pub(super) async fn change_users(&self, request: &Request) -> Bytes {
+        let map = Arc::clone(&self.hub.cluster.map());
+        let mut places: Vec<Place> = map.one_slot_each().into_iter().map(Place::Slot).collect();
+        if places.is_empty() {
+            places.push(self.anybody());
+        }
+        let masters = places.iter().map(|place| self.change_master(place, request));
+        let replicas = map
+            .replicas()
+            .iter()
+            .map(|node| timeout(RECORD_TIMEOUT, self.change_replica(node, request)));
+        let (replies, _) = join(join_all(masters), join_all(replicas)).await;
+        let reply = replies.iter().find(|reply| is_error(reply)).or_else(|| replies.first());
+        reply
+            .cloned()
+            .unwrap_or_else(|| error("CLUSTERDOWN no master is known"))
+    }
+
+    async fn change_master(&self, place: &Place, request: &Request) -> Bytes {
+        match self.ask_alone(place, &request.bytes).await {
+            Ok((connection, reply)) if !is_error(&reply) => {
+                timeout(RECORD_TIMEOUT, self.until_recorded(&connection.node))
+                    .await
+                    .ok();
+                reply
+            }
+            Ok((_, refusal)) | Err(refusal) => refusal,
+        }
+    }
+
+    async fn change_replica(&self, node: &Arc<Node>, request: &Request) -> Option<()> {
+        let tls = self.hub.cluster.tls();
+        let connection = Alone::open(tls.as_ref(), node, &self.hub.login, RECORD_TIMEOUT).await;
+        let reply = connection.ok()?.ask(&request.bytes).await.ok()?;
+        if is_error(&reply) {
+            return None;
+        }
+        self.until_recorded(node).await
+    }
+
+    /// Waits for a poll of the node's agent that starts after this call. Returns none if no agent records the node's users.
+    async fn until_recorded(&self, node: &Node) -> Option<()> {
+        let polls = async || {
+            let cluster = &self.hub.cluster;
+            let read = cluster.ask(&node.address, |mut peer| async move { peer.user_polls().await });
+            read.await.ok().flatten()
+        };
+        // The next poll to end may have started already.
+        let wanted = polls().await?.saturating_add(2);
+        loop {
+            sleep(CHECK_EVERY).await;
+            if polls().await? >= wanted {
+                return Some(());
+            }
+        }
+    }
+}

@@ -1,0 +1,277 @@
+//! What needs a connection of its own: commands that wait for other clients, and what a server remembers by connection.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::FutureExt as _;
+use tokio::io::Interest;
+use tokio::time::{sleep, timeout};
+
+use super::{Manner, Session};
+use crate::blocking::{Timeout, last_id, open_ends};
+use crate::dial::{Alone, Lost, SILENCE_MAX};
+use crate::expiry::Expiry;
+use crate::map::Node;
+use crate::ticket::Place;
+use crate::wire::compose::{command, error, nil, no_list};
+use crate::wire::frame::{integer, is_elsewhere, is_error, lacks_replicas};
+use crate::wire::request::Request;
+use crate::wire::slot;
+
+/// Between attempts to find a master.
+pub(super) const RETRY: Duration = Duration::from_millis(20);
+/// What comes so soon was said by a master that was awake.
+pub(super) const TRUSTED: Duration = Duration::from_millis(250);
+/// How often it is checked that the server that is waited for is the master still.
+const CHECK: Duration = Duration::from_secs(1);
+/// The end of a wait for a stream that its server has no more.
+const STREAM_GONE: &[u8] = b"-UNBLOCKED the stream key no longer exists";
+
+/// A master's reply.
+enum Answer {
+    /// It still leads, or has refused.
+    Current(Bytes),
+    /// It was awake, and is replaced now. Most likely it answered before that.
+    Overtaken(Bytes),
+}
+
+impl Session {
+    /// Asks whoever is the master of a place now, over a new connection. An error is a whole reply.
+    pub(super) async fn ask_alone(&self, place: &Place, request: &[u8]) -> Result<(Alone, Bytes), Bytes> {
+        let (mut until, mut is_renewed) = (self.until(self.hub.clock.now()), false);
+        loop {
+            let mut said = None;
+            if let Some(node) = self.hub.node(place) {
+                match self.ask_node(&node, request).await {
+                    Ok((alone, reply)) if !is_elsewhere(&reply) => return Ok((alone, reply)),
+                    Ok((_, reply)) if reply.starts_with(b"-ASK ") || reply.starts_with(b"-TRYAGAIN ") => {
+                        said = Some("this slot is partially migrated".to_owned());
+                    }
+                    Ok(_) => {}
+                    Err(Lost::Refused(text)) => return Err(error(&text)),
+                    // The wait for a master that hung does not count against its successor.
+                    Err(Lost::Replaced) if !is_renewed => {
+                        (until, is_renewed) = (self.until(self.hub.clock.now()), true);
+                    }
+                    Err(why) => said = Some(why.to_string()),
+                }
+            }
+            if self.hub.clock.now() >= until {
+                let why = said.as_deref().unwrap_or("no master serves this");
+                return Err(error(&format!("CLUSTERDOWN {why}; see `quorate status`")));
+            }
+            self.hub.cluster.look_again().await;
+            sleep(RETRY).await;
+        }
+    }
+
+    /// As [`Alone::ask`], but a master that is replaced meanwhile is believed only if it refuses.
+    pub(super) async fn ask_master(&self, alone: &mut Alone, request: &[u8], max: Duration) -> Result<Bytes, Lost> {
+        match self.await_master(alone, request, max).await? {
+            Answer::Current(reply) => Ok(reply),
+            Answer::Overtaken(_) => Err(Lost::Replaced),
+        }
+    }
+
+    async fn await_master(&self, alone: &mut Alone, request: &[u8], max: Duration) -> Result<Answer, Lost> {
+        let (node, cluster) = (alone.node.clone(), &self.hub.cluster);
+        let asking = alone.ask(request);
+        tokio::pin!(asking);
+        if let Ok(reply) = timeout(TRUSTED, &mut asking).await {
+            return reply.map(Answer::Current);
+        }
+        let (mut led, mut has_slept) = (self.hub.clock.now(), false);
+        let until = led.after(max);
+        loop {
+            let reply = timeout(CHECK, &mut asking).await.ok();
+            cluster.wait_for(&node);
+            // A look that begins after the reply: it may have slept.
+            let (leads, now) = (self.confirm(&node).await, self.hub.clock.now());
+            let reply = match (leads, reply) {
+                (Err(Lost::Replaced), reply) => reply,
+                (Err(why), _) => return Err(why),
+                (Ok(()), Some(reply)) => return reply.map(Answer::Current),
+                (Ok(()), None) if now >= until => return Err(Lost::Silent),
+                (Ok(()), None) => {
+                    (led, has_slept) = (now, cluster.is_asleep(&node));
+                    continue;
+                }
+            };
+            match reply.or_else(|| asking.as_mut().now_or_never()) {
+                Some(Ok(reply)) if is_elsewhere(&reply) || reply.starts_with(b"-EXECABORT") => {
+                    return Ok(Answer::Current(reply));
+                }
+                Some(Ok(reply)) if !has_slept => return Ok(Answer::Overtaken(reply)),
+                None if cluster.may_yet_refuse(&node, now.since(led)) => {}
+                _ => return Err(Lost::Replaced),
+            }
+        }
+    }
+
+    /// A master may sleep through the login too, and then answer the request at once.
+    async fn open_master(&self, node: &Arc<Node>) -> Result<Alone, Lost> {
+        let began = self.hub.clock.now();
+        let tls = self.hub.cluster.tls();
+        let alone = tokio::select! {
+            opened = Alone::open(tls.as_ref(), node, &self.hub.login, SILENCE_MAX) => opened?,
+            () = self.hub.cluster.until_replaced(node) => return Err(Lost::Replaced),
+        };
+        if self.hub.clock.now().since(began) > TRUSTED {
+            self.confirm(node).await?;
+        }
+        Ok(alone)
+    }
+
+    /// Whether a look that begins now still names this master.
+    pub(super) async fn confirm(&self, node: &Node) -> Result<(), Lost> {
+        self.hub.cluster.second_opinion().await?;
+        self.hub
+            .cluster
+            .map()
+            .has_master(node)
+            .then_some(())
+            .ok_or(Lost::Replaced)
+    }
+
+    pub(super) async fn ask_node(&self, node: &Arc<Node>, request: &[u8]) -> Result<(Alone, Bytes), Lost> {
+        let mut alone = self.open_master(node).await?;
+        let reply = self.ask_master(&mut alone, request, SILENCE_MAX).await?;
+        Ok((alone, reply))
+    }
+
+    /// A command that may wait for other clients. If its master is replaced meanwhile, it waits at the new one for the rest of its time.
+    pub(super) async fn block(&mut self, request: &Request) -> Result<Bytes, ()> {
+        let slot = self.first_key(request).map(slot);
+        let place = slot.map_or_else(|| self.anybody(), Place::Slot);
+        let (began, limit) = (self.hub.clock.now(), Timeout::of(request));
+        let (mut pinned, mut waited, mut refused_until, mut first_lost) = (request.clone(), None, None, None);
+        let expiry = self.expiry(request);
+        loop {
+            let node = self.hub.node(&place);
+            let waiting = self.block_at(node.as_ref(), &mut pinned, limit.zip(waited), expiry.as_deref());
+            let reply = tokio::select! {
+                reply = waiting => reply,
+                () = self.gone() => return Err(()),
+            };
+            match reply {
+                Ok(reply) if lacks_replicas(&reply) && matches!(self.manner, Manner::Store { .. }) => {
+                    let now = self.hub.clock.now();
+                    if now >= *refused_until.get_or_insert_with(|| self.until(now)) {
+                        return Ok(reply);
+                    }
+                }
+                // Redis 7.0 says so of a stream that is moved to another master, too.
+                Ok(reply) if reply.starts_with(STREAM_GONE) && self.has_key(&place, request).await => {}
+                Ok(reply) if !is_elsewhere(&reply) && !lacks_replicas(&reply) => {
+                    if let Some(node) = node.filter(|_| slot.is_some()) {
+                        self.replies.wrote(&node);
+                    }
+                    return Ok(reply);
+                }
+                Err(Lost::Refused(text)) => return Ok(error(&text)),
+                Ok(_) | Err(_) if matches!(self.manner, Manner::Cache { .. }) => {
+                    return Ok(error("CLUSTERDOWN the cache is unavailable"));
+                }
+                // The next master gets its own `wait_ms` to find a replica.
+                Ok(_) | Err(_) => refused_until = None,
+            }
+            self.hub.cluster.look_again().await;
+            sleep(RETRY).await;
+            if let Some(limit) = limit {
+                let now = self.hub.clock.now();
+                let due = began.after(limit.length).max(*first_lost.get_or_insert(now));
+                // Longer than other commands: an idle worker loses nothing by waiting, and Celery's ends at an error.
+                if now >= self.until(due).max(due.after(SILENCE_MAX)) {
+                    return Ok(error(
+                        "CLUSTERDOWN no master serves this key, or its slot is partially migrated; see `quorate status`",
+                    ));
+                }
+                waited = Some(now.since(began));
+            }
+        }
+    }
+
+    /// One attempt of [`Self::block`]. `spent` is the request's timeout and how much of it earlier attempts have used.
+    async fn block_at(
+        &self,
+        node: Option<&Arc<Node>>,
+        request: &mut Request,
+        spent: Option<(Timeout, Duration)>,
+        expiry: Option<&Expiry>,
+    ) -> Result<Bytes, Lost> {
+        let node = node.ok_or(Lost::Replaced)?;
+        let barrier = match self.admit(node, self.writes(request)) {
+            Ok(barrier) => barrier,
+            Err(refusal) => return Ok(refusal),
+        };
+        let mut alone = self.open_master(node).await?;
+        self.pin_stream_ends(&mut alone, request).await?;
+        self.probe_ttls(&mut alone, expiry).await?;
+        let bytes = spent.map_or_else(|| request.bytes.clone(), |(limit, waited)| limit.rest(request, waited));
+        // What it has taken out of a queue is gone at its successor too (docs/decisions/redis-replies.md).
+        let answer = self.await_master(&mut alone, &bytes, Duration::MAX).await;
+        let reply = answer.map(|(Answer::Current(reply) | Answer::Overtaken(reply))| reply);
+        self.set_ttls(expiry, reply.as_ref().ok());
+        Ok(self.replicated(barrier, reply?).await)
+    }
+
+    /// Finds the persistent keys before a write on a dedicated connection.
+    pub(super) async fn probe_ttls(&self, alone: &mut Alone, expiry: Option<&Expiry>) -> Result<(), Lost> {
+        for (request, probe) in expiry.map(Expiry::probes).unwrap_or_default() {
+            probe.record(&self.ask_master(alone, &request, SILENCE_MAX).await?);
+        }
+        Ok(())
+    }
+
+    /// Applies `cache_keep_s` after such a write, unless its reply shows that nothing was written.
+    pub(super) fn set_ttls(&self, expiry: Option<&Expiry>, reply: Option<&Bytes>) {
+        let is_nil = |reply| [nil(self.protocol()), no_list(self.protocol())].contains(reply);
+        if let Some(expiry) = expiry
+            && !reply.is_some_and(|reply| is_error(reply) || is_nil(reply))
+        {
+            expiry.apply(&self.hub, self.large);
+        }
+    }
+
+    /// Replaces each `$` of an `XREAD` by the id that it means now. At the next master it would skip what was added in between.
+    async fn pin_stream_ends(&self, alone: &mut Alone, request: &mut Request) -> Result<(), Lost> {
+        for (key, id) in open_ends(request) {
+            let key = request.get(key).unwrap_or_default();
+            let last = command(&[b"XREVRANGE", key, b"+", b"-", b"COUNT", b"1"]);
+            if let Some(last) = last_id(&self.ask_master(alone, &last, SILENCE_MAX).await?) {
+                *request = request.with(id, last);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns when the client has left. What it may have sent meanwhile stays where it is.
+    pub(super) async fn gone(&self) {
+        // At once where it has sent nothing more: what it waits for must not be taken out for nobody.
+        while matches!(self.stream.tcp().peek(&mut [0]).await, Ok(1..)) {
+            sleep(RETRY).await;
+            let closed = self.stream.tcp().ready(Interest::READABLE).await;
+            if closed.is_err() || closed.is_ok_and(|ready| ready.is_read_closed()) {
+                return;
+            }
+        }
+    }
+
+    /// Whether the first key of a request is with whoever has its slot now.
+    async fn has_key(&self, place: &Place, request: &Request) -> bool {
+        let Some(key) = self.first_key(request) else {
+            return false;
+        };
+        let said = self.ask_alone(place, &command(&[b"EXISTS", key])).await;
+        said.is_ok_and(|(_, reply)| integer(&reply) == Some(1))
+    }
+
+    fn first_key<'a>(&self, request: &'a Request) -> Option<&'a [u8]> {
+        let commands = self.hub.cluster.commands();
+        let known = commands.as_ref()?.find(request.name())?;
+        let mut keys = Vec::new();
+        known.command(request).keys_of(request, &mut keys);
+        request.get(*keys.first()?)
+    }
+}

@@ -1,0 +1,200 @@
+//! What takes time. All earlier requests are answered by then.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::time::timeout;
+use zeroize::Zeroizing;
+
+use super::acl::changes_users;
+use super::local::wrong_number;
+use super::{Manner, Session};
+use crate::commands::{Special, lowered};
+use crate::dial::{Alone, Login, Lost};
+use crate::wire::compose::{OK, Protocol, error};
+use crate::wire::frame::elements_of;
+use crate::wire::request::Request;
+
+/// For the login of a client at one master, before another one is asked.
+const LOGIN_MAX: Duration = Duration::from_secs(1);
+/// Timeout for a master that is running a script.
+const BUSY_MAX: Duration = Duration::from_secs(3);
+
+impl Session {
+    /// Does it, and answers. An error: the client has left.
+    pub(super) async fn aside(&mut self, request: Request) -> Result<(), ()> {
+        let is_cache_login = matches!(self.manner, Manner::Cache { .. }) && request.says(0, "auth");
+        if self.hub.cluster.commands().is_none() && !is_cache_login {
+            if self.wait_for_cluster().await {
+                self.next = Some(request);
+            } else {
+                self.replies
+                    .say(error("CLUSTERDOWN no node of the Redis Cluster answers"));
+            }
+            return Ok(());
+        }
+        let reply = match lowered(request.name(), Special::of) {
+            Some(Special::Auth) => self.auth(&request).await,
+            Some(Special::Hello) => self.hello(&request).await,
+            Some(Special::Reset) => {
+                self.forget_transaction();
+                self.subscriptions = None;
+                self.name = Bytes::new();
+                self.read_only = None;
+                self.wrong_database = false;
+                self.hub = self.hubs.of(&Login::default());
+                Bytes::from_static(b"+RESET\r\n")
+            }
+            Some(Special::Script) => self.ask_busy(&request).await,
+            Some(Special::Watch) => self.watch(&request).await,
+            Some(Special::Exec) => self.exec_watched().await,
+            Some(Special::Wait) => tokio::select! {
+                reply = Box::pin(self.wait_for_replicas(&request)) => reply,
+                () = self.gone() => return Err(()),
+            },
+            Some(Special::Subscribe | Special::Unsubscribe) => {
+                self.subscribe(&request).await;
+                return Ok(());
+            }
+            None if changes_users(&request) => Box::pin(self.change_users(&request)).await,
+            _ => self.block(&request).await?,
+        };
+        self.replies.say(reply);
+        Ok(())
+    }
+
+    async fn wait_for_cluster(&self) -> bool {
+        let until = self.until(self.hub.clock.now());
+        while self.hub.clock.now() < until {
+            self.hub.cluster.look_again().await;
+            if self.hub.cluster.commands().is_some() {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// `KILL` and `STATS`: the master that runs a script or a function answers nobody on the lines that wait for it, but it does on a new
+    /// connection.
+    async fn ask_busy(&self, request: &Request) -> Bytes {
+        let masters = self.hub.cluster.map().masters().to_vec();
+        let mut last = error("NOTBUSY No scripts in execution right now.");
+        for master in masters {
+            let asking = async {
+                let mut alone =
+                    Alone::open(self.hub.cluster.tls().as_ref(), &master, &self.hub.login, BUSY_MAX).await?;
+                alone.ask(&request.bytes).await
+            };
+            match timeout(BUSY_MAX, asking).await {
+                Ok(Ok(reply)) if reply == OK || names_script(&reply) => return reply,
+                Ok(Ok(reply)) if !reply.starts_with(b"-NOTBUSY") => last = reply,
+                _ => {}
+            }
+        }
+        last
+    }
+
+    async fn auth(&mut self, request: &Request) -> Bytes {
+        let (user, password) = match request.len() {
+            2 => (None, request.get(1)),
+            3 => (request.get(1), request.get(2)),
+            _ => return wrong_number(request),
+        };
+        let login = login(user, password.unwrap_or_default(), self.protocol());
+        self.log_in(login).await.err().unwrap_or(OK)
+    }
+
+    /// `HELLO [version [AUTH user password] [SETNAME name]]`
+    async fn hello(&mut self, request: &Request) -> Bytes {
+        let mut login = self.hub.login.clone();
+        match request.get(1) {
+            None | Some(b"2") => {}
+            Some(b"3") => login.protocol = Protocol::Resp3,
+            Some(_) => return error("NOPROTO unsupported protocol version"),
+        }
+        if request.get(1) == Some(b"2") {
+            login.protocol = Protocol::Resp2;
+        }
+        let mut at = 2;
+        while at < request.len() {
+            if request.says(at, "auth")
+                && let (Some(user), Some(password)) = (request.get(at + 1), request.get(at + 2))
+            {
+                login = self::login(Some(user), password, login.protocol);
+                at += 3;
+            } else if request.says(at, "setname")
+                && let Some(name) = request.get(at + 1)
+            {
+                self.name = Bytes::copy_from_slice(name);
+                at += 2;
+            } else {
+                return error("ERR Syntax error in HELLO option");
+            }
+        }
+        if login == self.hub.login && request.len() <= 2 {
+            return self.greeting();
+        }
+        match self.log_in(login).await {
+            Ok(()) => self.greeting(),
+            Err(said) => said,
+        }
+    }
+
+    /// A server checks the password. From then on this client shares connections with those of the same login.
+    async fn log_in(&mut self, login: Login) -> Result<(), Bytes> {
+        // A password may have been changed since it was checked.
+        if login == self.hub.login && login.password.is_none() {
+            return Ok(());
+        }
+        // Triton exits if its cache refuses AUTH, so an outage must not fail a password that the router can check itself.
+        if let Manner::Cache { wait, .. } = self.manner
+            && self.hub.cluster.access().is_own(&login)
+        {
+            if let Some(node) = self.hub.node(&self.anybody()) {
+                let opened = Alone::open(self.hub.cluster.tls().as_ref(), &node, &login, wait.min(LOGIN_MAX)).await;
+                if let Err(Lost::Refused(reason)) = opened {
+                    return Err(error(&reason));
+                }
+            }
+            self.hub = self.hubs.of(&login);
+            return Ok(());
+        }
+        let until = self.until(self.hub.clock.now());
+        loop {
+            let node = self.hub.node(&self.anybody());
+            let opened = match &node {
+                Some(node) => Alone::open(self.hub.cluster.tls().as_ref(), node, &login, LOGIN_MAX).await,
+                None => Err(Lost::Gone("no master is known".to_owned())),
+            };
+            match opened {
+                Ok(_) => {
+                    self.hub = self.hubs.of(&login);
+                    return Ok(());
+                }
+                Err(Lost::Refused(said)) => return Err(error(&said)),
+                Err(why) if self.hub.clock.now() >= until => return Err(error(&format!("CLUSTERDOWN {why}"))),
+                Err(_) => {
+                    // Any master can check a password.
+                    node.iter().for_each(|node| self.hub.avoid(node));
+                    self.hub.cluster.look_again().await;
+                }
+            }
+        }
+    }
+}
+
+/// Whether a reply to `FUNCTION STATS` has a `running_script`, which is its first field.
+fn names_script(reply: &[u8]) -> bool {
+    let fields = elements_of(reply).unwrap_or_default();
+    fields
+        .get(1)
+        .is_some_and(|script| elements_of(script).is_some_and(|fields| !fields.is_empty()))
+}
+
+fn login(user: Option<&[u8]>, password: &[u8], protocol: Protocol) -> Login {
+    Login {
+        user: user.map(Bytes::copy_from_slice),
+        password: Some(Zeroizing::new(password.to_vec())),
+        protocol,
+    }
+}

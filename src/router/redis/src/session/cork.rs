@@ -1,0 +1,69 @@
+//! One write for the replies to a pipeline, as a single server does it.
+//!
+//! The masters answer one after the other, and a write to a socket costs as much as routing six commands.
+
+use std::pin::Pin;
+use std::task::Context;
+use std::time::Duration;
+
+use tokio::time::{Sleep, sleep};
+
+use crate::replies::is_large;
+
+/// Longest wait of a reply for the later ones of its pipeline.
+const WAIT_MAX: Duration = Duration::from_millis(2);
+
+/// Holds back the first replies to requests that came in one read.
+#[derive(Debug, Default)]
+pub(super) struct Cork {
+    /// The number after that of the pipeline's last request.
+    end: u64,
+    /// Runs from the first reply on.
+    timer: Option<Pin<Box<Sleep>>>,
+}
+
+impl Cork {
+    /// An idle client has sent the requests up to `end`. One that never pauses is not held back.
+    pub(super) fn set(&mut self, end: u64) {
+        *self = Self { end, timer: None };
+    }
+
+    /// Whether replies are being held back.
+    pub(super) const fn is_holding(&self) -> bool {
+        self.timer.is_some()
+    }
+
+    /// Whether `bytes` of replies wait for more. `next` is the number of the first request that is not answered.
+    pub(super) fn holds(&mut self, next: u64, bytes: usize, cx: &mut Context<'_>) -> bool {
+        if bytes == 0 {
+            return false;
+        }
+        let holds = next < self.end && !is_large(bytes) && {
+            let timer = self.timer.get_or_insert_with(|| Box::pin(sleep(WAIT_MAX)));
+            timer.as_mut().poll(cx).is_pending()
+        };
+        if !holds {
+            *self = Self::default();
+        }
+        holds
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::Waker;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn replies_wait_for_the_last_one_but_not_for_long() {
+        let cx = &mut Context::from_waker(Waker::noop());
+        let mut cork = Cork::default();
+        cork.set(16);
+        assert!(cork.holds(3, 15, cx) && !cork.holds(16, 80, cx));
+        cork.set(32);
+        assert!(cork.holds(17, 5, cx));
+        sleep(2 * WAIT_MAX).await;
+        assert!(!cork.holds(17, 5, cx) && !cork.holds(18, 5, cx));
+    }
+}

@@ -1,0 +1,287 @@
+//! One connection that listens to channels for one client.
+//!
+//! If it is lost, messages may be missed. The client is then disconnected, which is the only signal that makes libraries catch up.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};
+
+use crate::budget::{Account, Charge};
+use crate::dial::{Alone, Lost};
+use crate::hub::Hub;
+use crate::ticket::Place;
+use crate::wire::compose::{command, error};
+use crate::wire::frame::{elements_of, is_elsewhere, is_error, text};
+use crate::wire::request::Request;
+
+/// For the confirmation of one request.
+pub(super) const CONFIRM_MAX: Duration = Duration::from_secs(5);
+/// A server that has said nothing for two of these is lost.
+const BEAT: Duration = Duration::from_secs(1);
+/// Between attempts to listen again.
+const RETRY: Duration = Duration::from_millis(20);
+
+/// By what names channels are chosen.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Kind {
+    Channel,
+    Pattern,
+    Sharded,
+}
+
+impl Kind {
+    const fn subscribe(self) -> &'static [u8] {
+        match self {
+            Self::Channel => b"SUBSCRIBE",
+            Self::Pattern => b"PSUBSCRIBE",
+            Self::Sharded => b"SSUBSCRIBE",
+        }
+    }
+
+    pub(super) fn of(request: &Request) -> Self {
+        match request.name().to_ascii_lowercase().as_slice() {
+            [b'p', ..] => Self::Pattern,
+            b"ssubscribe" | b"sunsubscribe" => Self::Sharded,
+            _ => Self::Channel,
+        }
+    }
+}
+
+/// A message, or the last bytes before the client is disconnected: the server's refusal, or nothing after a gap.
+pub(super) type Heard = Result<(Bytes, Charge), Bytes>;
+
+pub(super) type Names = BTreeMap<Kind, BTreeSet<Bytes>>;
+
+/// From the client to one of its connections.
+#[derive(Debug, Clone)]
+pub(super) struct Order {
+    pub(super) kind: Kind,
+    pub(super) listen: bool,
+    pub(super) names: Vec<Bytes>,
+    /// Others confirm it already.
+    pub(super) quiet: bool,
+}
+
+impl Order {
+    /// Adds or removes its names.
+    pub(super) fn apply(&self, names: &mut Names) {
+        self.names.iter().for_each(|name| self.apply_to(name, names));
+    }
+
+    /// Adds or removes one of them.
+    pub(super) fn apply_to(&self, name: &Bytes, names: &mut Names) {
+        let names = names.entry(self.kind).or_default();
+        if self.listen {
+            names.insert(name.clone());
+        } else {
+            names.remove(name);
+        }
+    }
+
+    fn command(&self) -> Bytes {
+        let mut words = vec![match (self.listen, self.kind) {
+            (true, kind) => kind.subscribe(),
+            (false, Kind::Channel) => b"UNSUBSCRIBE",
+            (false, Kind::Pattern) => b"PUNSUBSCRIBE",
+            (false, Kind::Sharded) => b"SUNSUBSCRIBE",
+        }];
+        words.extend(self.names.iter().map(AsRef::as_ref));
+        command(&words)
+    }
+}
+
+/// A connection that listens.
+pub(super) struct Feed {
+    hub: Arc<Hub>,
+    account: Arc<Account>,
+    place: Place,
+    orders: mpsc::Receiver<Order>,
+    messages: mpsc::Sender<Heard>,
+    /// What a server has confirmed.
+    names: Names,
+    /// What is not confirmed yet, and how many confirmations are missing.
+    pending: Option<(Order, usize)>,
+}
+
+/// Why a feed begins anew, or ends.
+enum End {
+    Lost,
+    Left,
+    /// The user is deleted, or may not listen to its channels any more.
+    Refused(Bytes),
+}
+
+impl Feed {
+    /// Starts one; it ends when `messages` is closed.
+    pub(super) fn start(
+        hub: &Arc<Hub>,
+        account: &Arc<Account>,
+        place: Place,
+        messages: mpsc::Sender<Heard>,
+    ) -> mpsc::Sender<Order> {
+        let (sender, orders) = mpsc::channel(1);
+        let feed = Self {
+            hub: hub.clone(),
+            account: account.clone(),
+            place,
+            orders,
+            messages,
+            names: Names::new(),
+            pending: None,
+        };
+        let stop = hub.stop.clone();
+        hub.tasks
+            .spawn(async move { stop.run_until_cancelled(feed.run()).await });
+        sender
+    }
+
+    async fn run(mut self) {
+        let messages = self.messages.clone();
+        loop {
+            let Err(end) = tokio::select! {
+                end = self.listen() => end,
+                () = messages.closed() => return,
+            };
+            match end {
+                End::Lost if self.has_subscribed() => {
+                    self.hub.cluster.hint();
+                    self.hub.metrics.subscriptions_lost.increment(1);
+                    // No error of the router's own: Celery reconnects after a closed connection, but raises an error reply.
+                    let refusal = timeout(BEAT, self.refusal()).await.ok().flatten();
+                    return drop(messages.send(Err(refusal.unwrap_or_default())).await);
+                }
+                End::Lost => self.hub.cluster.look_again().await,
+                End::Left => return,
+                End::Refused(said) => return drop(messages.send(Err(said)).await),
+            }
+            sleep(RETRY).await;
+        }
+    }
+
+    /// Whether the client relies on this connection for any channel.
+    fn has_subscribed(&self) -> bool {
+        let is_partly_confirmed = |(order, missing): &(Order, usize)| *missing < order.names.len();
+        self.names.values().any(|names| !names.is_empty()) || self.pending.as_ref().is_some_and(is_partly_confirmed)
+    }
+
+    /// The server's error, if it closed the connection because the user was deleted or lost a channel.
+    async fn refusal(&self) -> Option<Bytes> {
+        for (kind, names) in self.names.iter().filter(|(_, names)| !names.is_empty()) {
+            let mut words = vec![kind.subscribe()];
+            words.extend(names.iter().map(AsRef::as_ref));
+            let reply = match self.connect().await {
+                Ok(mut alone) => alone.ask(&command(&words)).await.ok()?,
+                Err(End::Refused(reply)) => return Some(reply),
+                Err(End::Lost | End::Left) => return None,
+            };
+            if reply.starts_with(b"-NOPERM") || reply.starts_with(b"-NOAUTH") {
+                return Some(reply);
+            }
+        }
+        None
+    }
+
+    async fn connect(&self) -> Result<Alone, End> {
+        let node = self.hub.node(&self.place).ok_or(End::Lost)?;
+        let opened = Alone::open(self.hub.cluster.tls().as_ref(), &node, &self.hub.login, CONFIRM_MAX).await;
+        opened.map_err(|why| match why {
+            Lost::Refused(said) if said.starts_with("WRONGPASS") => End::Refused(error(&said)),
+            _ => {
+                self.hub.avoid(&node);
+                End::Lost
+            }
+        })
+    }
+
+    async fn listen(&mut self) -> Result<Infallible, End> {
+        let mut alone = self.connect().await?;
+        if let Some((order, _)) = &self.pending {
+            alone.tell(&order.command()).await.map_err(|_| End::Lost)?;
+        }
+        let mut beat = interval_at(Instant::now() + BEAT, BEAT);
+        // Time spent waiting for the session is not the server's silence.
+        beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut silent = 0_u8;
+        loop {
+            tokio::select! {
+                order = self.orders.recv(), if self.pending.is_none() => {
+                    let order = order.ok_or(End::Left)?;
+                    let (request, missing) = (order.command(), order.names.len());
+                    self.pending = Some((order, missing));
+                    alone.tell(&request).await.map_err(|_| End::Lost)?;
+                }
+                message = alone.reply() => {
+                    silent = 0;
+                    if let Some(message) = self.sort(message.map_err(|_| End::Lost)?)? {
+                        let charge = self.account.charge(message.len());
+                        if self.account.eviction().is_some() {
+                            return Err(End::Left);
+                        }
+                        self.messages.send(Ok((message, charge))).await.map_err(|_| End::Left)?;
+                    }
+                }
+                _ = beat.tick() => {
+                    silent += 1;
+                    let is_there = match &self.place {
+                        Place::Slot(_) | Place::Near(_) => self.hub.cluster.map().has_master(&alone.node),
+                        Place::Anybody(_) | Place::Node(_) => true,
+                    };
+                    if silent > 2 || !is_there || alone.tell(&command(&[b"PING"])).await.is_err() {
+                        self.hub.avoid(&alone.node);
+                        return Err(End::Lost);
+                    }
+                }
+            }
+        }
+    }
+
+    /// What the session is told of something that the server has said. An empty message confirms a quiet order.
+    fn sort(&mut self, message: Bytes) -> Result<Option<Bytes>, End> {
+        if is_pong(&message) {
+            return Ok(None);
+        }
+        if is_elsewhere(&message) {
+            return Err(End::Lost);
+        }
+        if is_error(&message) {
+            return Ok(self.pending.take().map(|_| message));
+        }
+        if !is_confirmation(&message) {
+            return Ok(Some(message));
+        }
+        let is_expected = |(order, _): &&mut (Order, usize)| order.listen != says_leaving(&message);
+        // Otherwise the slot has moved away.
+        let (order, missing) = self.pending.as_mut().filter(is_expected).ok_or(End::Lost)?;
+        let told = if order.quiet { Bytes::new() } else { message };
+        *missing -= 1;
+        if *missing == 0 {
+            order.apply(&mut self.names);
+            self.pending = None;
+        }
+        Ok(Some(told))
+    }
+}
+
+/// `[p|s][un]subscribe`, the name, and how many are left.
+pub(super) fn is_confirmation(message: &[u8]) -> bool {
+    first_word(message).is_some_and(|word| word.ends_with(b"subscribe"))
+}
+
+fn says_leaving(message: &[u8]) -> bool {
+    first_word(message).is_some_and(|word| word.ends_with(b"unsubscribe"))
+}
+
+fn is_pong(message: &[u8]) -> bool {
+    // A user may lack the right to `PING`.
+    let is_refused = message.starts_with(b"-NOPERM") && message.windows(6).any(|word| word == b"'ping'");
+    is_refused || message == b"+PONG\r\n" || first_word(message).is_some_and(|word| word == b"pong")
+}
+
+fn first_word(message: &[u8]) -> Option<&[u8]> {
+    text(elements_of(message)?.first()?)
+}

@@ -1,0 +1,213 @@
+//! What the router answers itself, and what it will not do.
+
+use bytes::{Bytes, BytesMut};
+use quorate_model::Moment;
+use quorate_model::redis::Asks;
+
+use super::{Asked, Session};
+use crate::commands::{Known, Special, lowered};
+use crate::wire::compose::{OK, Protocol, error, integer, integer_reply, list, map, nil, value, value_reply};
+use crate::wire::request::Request;
+
+pub(super) const ONE_DATABASE: &str = "ERR DB index is out of range: a cluster has 0 only";
+
+impl Session {
+    /// Commands that the router must understand.
+    pub(super) fn special(
+        &mut self,
+        special: Special,
+        known: Option<&Known>,
+        request: Request,
+        idle: bool,
+        now: Moment,
+    ) -> Asked {
+        if known.is_some_and(|known| !known.command(&request).takes(request.len())) {
+            self.transaction.spoil();
+            self.replies.say(wrong_number(&request));
+            return Asked::Done(request);
+        }
+        let reply = match special {
+            Special::Ping => self.ping(&request),
+            Special::Echo if request.len() == 2 => value_reply(request.get(1).unwrap_or_default()),
+            Special::Select if request.len() == 2 => self.select(&request),
+            Special::Echo | Special::Select => wrong_number(&request),
+            Special::Quit => {
+                self.ending = true;
+                OK
+            }
+            Special::Fine => OK,
+            Special::ReadOnly | Special::ReadWrite => {
+                self.read_only = Some(matches!(special, Special::ReadOnly));
+                OK
+            }
+            Special::Client => self.client(&request),
+            Special::Cluster => error("ERR This instance has cluster support disabled"),
+            Special::Refused => {
+                let name = String::from_utf8_lossy(request.name()).to_uppercase();
+                error(&format!(
+                    "ERR {name} is about one server, and clients of this router share them; connect to that server itself"
+                ))
+            }
+            Special::Multi | Special::Discard | Special::Unwatch => self.change_transaction(special),
+            Special::Exec if !self.transaction.is_watching() => {
+                self.exec(now);
+                return Asked::Done(request);
+            }
+            Special::Scan => {
+                self.scan(&request, now);
+                return Asked::Done(request);
+            }
+            Special::RandomKey => {
+                if let Some(known) = known {
+                    self.random_key(known, &request, now);
+                }
+                return Asked::Done(request);
+            }
+            Special::Script if !request.says(1, "kill") && !request.says(1, "stats") => {
+                self.note_scripts(&request);
+                if let Some(known) = known {
+                    self.route(known.command(&request), &request, now);
+                }
+                return Asked::Done(request);
+            }
+            // Nothing is written while it blocks.
+            Special::Wait if !self.is_flushed() => return Asked::Later(request),
+            Special::Exec
+            | Special::Script
+            | Special::Reset
+            | Special::Hello
+            | Special::Auth
+            | Special::Watch
+            | Special::Subscribe
+            | Special::Unsubscribe
+            | Special::Wait => {
+                return if idle {
+                    Asked::Aside(request)
+                } else {
+                    Asked::Later(request)
+                };
+            }
+        };
+        self.replies.say(reply);
+        Asked::Done(request)
+    }
+
+    /// The router's scripts follow the servers'.
+    fn note_scripts(&self, request: &Request) {
+        if request.says(0, "script") && request.says(1, "load") {
+            self.hub.scripts.keep(request.get(2).unwrap_or_default());
+        } else if request.says(0, "script") && request.says(1, "flush") {
+            self.hub.scripts.flush();
+        }
+    }
+
+    fn select(&mut self, request: &Request) -> Bytes {
+        self.wrong_database = !request.says(1, "0");
+        if self.wrong_database { error(ONE_DATABASE) } else { OK }
+    }
+
+    fn ping(&self, request: &Request) -> Bytes {
+        let listens = self.is_subscribed();
+        match (request.get(1), listens && self.protocol() == Protocol::Resp2) {
+            _ if request.len() > 2 => wrong_number(request),
+            (text, true) => {
+                let mut out = BytesMut::new();
+                list(&mut out, 2);
+                value(&mut out, b"pong");
+                value(&mut out, text.unwrap_or_default());
+                out.freeze()
+            }
+            (Some(text), false) => value_reply(text),
+            (None, false) => Bytes::from_static(b"+PONG\r\n"),
+        }
+    }
+
+    /// Of its own connection a client may ask; over others it has no power here.
+    fn client(&mut self, request: &Request) -> Bytes {
+        let word = request.get(1).unwrap_or_default();
+        let known = lowered(word, |word| {
+            Some(match word {
+                b"id" => integer_reply(i64::try_from(self.id).unwrap_or_default()),
+                b"getname" if self.name.is_empty() => nil(self.protocol()),
+                b"getname" => value_reply(&self.name),
+                b"setname" => {
+                    let name = request.get(2).unwrap_or_default();
+                    if name.iter().any(|byte| !(b'!'..=b'~').contains(byte)) {
+                        return Some(error(
+                            "ERR Client names cannot contain spaces, newlines or special characters.",
+                        ));
+                    }
+                    self.name = Bytes::copy_from_slice(name);
+                    OK
+                }
+                b"setinfo" | b"no-evict" | b"no-touch" => OK,
+                b"reply" if request.says(2, "on") => OK,
+                b"getredir" => integer_reply(-1),
+                b"info" | b"list" => value_reply(self.description().as_bytes()),
+                _ => return None,
+            })
+        });
+        known.unwrap_or_else(|| {
+            let word = String::from_utf8_lossy(word).to_uppercase();
+            error(&format!("ERR CLIENT {word} is not possible through this router"))
+        })
+    }
+
+    fn description(&self) -> String {
+        let address = self.stream.tcp().peer_addr().map(|address| address.to_string());
+        let (name, resp) = (String::from_utf8_lossy(&self.name), self.version());
+        let user = self
+            .hub
+            .login
+            .user
+            .as_deref()
+            .map_or_else(|| "default".into(), String::from_utf8_lossy);
+        format!(
+            "id={} addr={} name={name} db=0 user={user} resp={resp}\n",
+            self.id,
+            address.unwrap_or_default()
+        )
+    }
+
+    fn version(&self) -> i64 {
+        match self.protocol() {
+            Protocol::Resp2 => 2,
+            Protocol::Resp3 => 3,
+        }
+    }
+
+    /// What `HELLO` is answered: as by a single server.
+    pub(super) fn greeting(&self) -> Bytes {
+        let commands = self.hub.cluster.commands();
+        let version = commands.as_ref().map_or("7.0.0", |commands| &commands.version);
+        let mut out = BytesMut::new();
+        map(&mut out, 7, self.protocol());
+        let texts: [(&[u8], &[u8]); 2] = [(b"server", b"redis"), (b"version", version.as_bytes())];
+        let more: [(&[u8], &[u8]); 2] = [(b"mode", b"standalone"), (b"role", b"master")];
+        for (name, text) in texts {
+            value(&mut out, name);
+            value(&mut out, text);
+        }
+        value(&mut out, b"proto");
+        integer(&mut out, self.version());
+        value(&mut out, b"id");
+        integer(&mut out, i64::try_from(self.id).unwrap_or_default());
+        for (name, text) in more {
+            value(&mut out, name);
+            value(&mut out, text);
+        }
+        value(&mut out, b"modules");
+        list(&mut out, 0);
+        out.freeze()
+    }
+}
+
+pub(super) fn wrong_number(request: &Request) -> Bytes {
+    let name = String::from_utf8_lossy(request.name()).to_lowercase();
+    error(&format!("ERR wrong number of arguments for '{name}' command"))
+}
+
+/// Whether a command is for nobody in particular.
+pub(super) const fn is_for_all(asks: Asks) -> bool {
+    matches!(asks, Asks::Shards | Asks::Nodes)
+}

@@ -1,0 +1,401 @@
+//! One client.
+//!
+//! ```text
+//!   client ──► input ─► reader ─► ask: route ─► hub ═══ shared lines ═══► masters
+//!          ◄── out ◄──────────── replies (in order) ◄─────┘
+//!                        aside: what needs a connection of its own, or time
+//! ```
+//!
+//! Nearly everything is done in [`Session::turn`], which never waits: it writes what is ready, reads what is there and sends requests on. Whatever
+//! cannot be done so is done [`aside`], once all earlier requests are answered.
+
+mod acl;
+mod alone;
+mod aside;
+mod backlog;
+mod cork;
+mod eviction;
+mod feed;
+mod in_flight;
+mod local;
+mod near;
+mod patience;
+mod replicated;
+mod route;
+mod subscribe;
+mod transaction;
+mod wait;
+
+use std::future::poll_fn;
+use std::io::ErrorKind;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use quorate_model::Moment;
+use quorate_router_core::config::{Durability, ReplicaReads};
+use tokio_util::sync::CancellationToken;
+
+use super::budget::Charge;
+use super::dial::Login;
+use super::hub::Hub;
+use super::hubs::Hubs;
+use super::map::Map;
+use super::replies::{READY_MAX, Replies, Standing};
+use super::ticket::{Again, Recipient, Ticket};
+use super::wire::compose::{Protocol, error};
+use super::wire::outgoing::Outgoing;
+use super::wire::request::{Reader, Request};
+use super::wire::socket::Socket;
+use backlog::Backlog;
+use cork::Cork;
+use in_flight::InFlight;
+use near::NearReads;
+use patience::Patience;
+use subscribe::Subscriptions;
+use transaction::Transaction;
+
+/// What a listener promises.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Manner {
+    /// Commands wait for a master, for so long.
+    Store { wait: Duration },
+    /// Whoever does not answer within `wait` has nothing. What is stored ends after `keep`.
+    Cache { wait: Duration, keep: Option<Duration> },
+}
+
+/// One client's side.
+pub(crate) struct Session {
+    stream: Socket,
+    input: BytesMut,
+    backlog: Backlog,
+    in_flight: InFlight,
+    /// For all buffers that the session itself holds.
+    charge: Charge,
+    reader: Reader,
+    out: Outgoing,
+    cork: Cork,
+    replies: Arc<Replies>,
+    hubs: Arc<Hubs>,
+    hub: Arc<Hub>,
+    manner: Manner,
+    durability: Durability,
+    id: u64,
+    name: Bytes,
+    /// A request that waits until all earlier ones are answered.
+    next: Option<Request>,
+    /// The map by which its unanswered requests were sent. By a newer one, later requests would overtake them.
+    map: Option<Arc<Map>>,
+    /// Its requests go over the lines for large values.
+    large: bool,
+    /// Which of `READONLY` (true) and `READWRITE` it said last.
+    read_only: Option<bool>,
+    replica_reads: ReplicaReads,
+    near_reads: NearReads,
+    keys: Vec<usize>,
+    transaction: Transaction,
+    subscriptions: Option<Subscriptions>,
+    patience: Option<Patience>,
+    /// The last `SELECT` was refused, so the client may believe that it uses another database.
+    wrong_database: bool,
+    /// The last reply is on its way.
+    ending: bool,
+}
+
+/// Why the turns pause.
+pub(crate) enum Pause {
+    Over,
+    /// This needs time.
+    Aside(Request),
+}
+
+/// What became of a request.
+enum Asked {
+    Done(Request),
+    /// Not before all earlier ones are answered.
+    Later(Request),
+    Aside(Request),
+}
+
+impl Session {
+    pub(crate) fn new(stream: Socket, hubs: Arc<Hubs>, manner: Manner, id: u64) -> Self {
+        let hub = hubs.of(&Login::default());
+        let account = hub.budget.open_account();
+        Self {
+            stream,
+            backlog: Backlog::default(),
+            in_flight: InFlight::default(),
+            charge: account.charge(0),
+            input: BytesMut::new(),
+            reader: Reader::default(),
+            out: Outgoing::default(),
+            cork: Cork::default(),
+            replies: Replies::new(&account),
+            hubs,
+            hub,
+            manner,
+            durability: Durability::default(),
+            id,
+            name: Bytes::new(),
+            next: None,
+            map: None,
+            large: false,
+            read_only: None,
+            replica_reads: ReplicaReads::default(),
+            near_reads: NearReads::default(),
+            keys: Vec::new(),
+            transaction: Transaction::default(),
+            subscriptions: None,
+            patience: match manner {
+                Manner::Store { .. } => None,
+                Manner::Cache { wait, .. } => Some(Patience::new(wait)),
+            },
+            wrong_database: false,
+            ending: false,
+        }
+    }
+
+    /// Serves until the client leaves, or until `stopping` once it has no request under way.
+    pub(crate) async fn run(mut self, stopping: CancellationToken, stopped: CancellationToken) {
+        let account = self.charge.account().clone();
+        // The task's waker is registered once, so that a turn only has to read a flag.
+        let _ = poll_fn(|cx| Poll::Ready(account.poll_eviction(cx.waker()))).await;
+        let serving = async {
+            loop {
+                let pause = tokio::select! {
+                    biased;
+                    pause = poll_fn(|cx| self.turn(cx)) => pause,
+                    () = stopping.cancelled(), if !self.ending => {
+                        // Whoever reconnects now finds the router that took over, or waits for the next one.
+                        self.ending = true;
+                        continue;
+                    }
+                };
+                match pause {
+                    Pause::Over => return,
+                    Pause::Aside(request) => {
+                        let done = tokio::select! {
+                            done = self.aside(request) => done,
+                            _ = poll_fn(|cx| account.poll_eviction(cx.waker())) => Err(()),
+                        };
+                        if done.is_err() {
+                            // It counts as unanswered.
+                            self.replies.ask();
+                            return;
+                        }
+                    }
+                }
+            }
+        };
+        stopped.run_until_cancelled(serving).await;
+        if let Some(reason) = account.eviction() {
+            stopping
+                .run_until_cancelled(Box::pin(eviction::disconnect(self, reason)))
+                .await;
+        } else {
+            self.replies.abandon(&mut self.out);
+        }
+    }
+
+    fn protocol(&self) -> Protocol {
+        self.hub.login.protocol
+    }
+
+    /// Takes up changed settings.
+    fn reload(&mut self) {
+        let side = self.hub.cluster.config.load();
+        let (client_mib, total_mib) = side.buffer_limits();
+        self.hub.budget.set_limits(client_mib, total_mib);
+        let (store, cache) = super::manners(&side);
+        (self.manner, self.replica_reads) = match &mut self.patience {
+            None => {
+                self.durability = side.durability;
+                (store, side.replica_reads)
+            }
+            Some(patience) => {
+                patience.wait = side.cache_wait();
+                patience.strict_wait = side.wait().max(patience.wait);
+                (cache, side.cache_replica_reads)
+            }
+        };
+    }
+
+    /// Everything that can be done without waiting.
+    fn turn(&mut self, cx: &mut Context<'_>) -> Poll<Pause> {
+        self.reload();
+        loop {
+            // In this order, or messages would overtake the confirmation of their subscription.
+            let mut standing = self.replies.collect(&mut self.out, cx.waker());
+            self.hear(cx);
+            let Ok(wrote) = self.write(standing, cx) else {
+                return Poll::Ready(Pause::Over);
+            };
+            self.account(&mut standing, wrote);
+            if self.charge.account().eviction().is_some() {
+                return Poll::Ready(Pause::Over);
+            }
+            if self.ending {
+                if (standing.idle && self.is_flushed()) || (!wrote && ready!(self.read_ahead(cx)).is_err()) {
+                    return Poll::Ready(Pause::Over);
+                }
+                continue;
+            }
+            self.lose_patience(standing, cx);
+            match self.ask(standing) {
+                Ok(None) => {}
+                Ok(Some(Asked::Aside(request))) => return Poll::Ready(Pause::Aside(request)),
+                Ok(Some(_)) => continue,
+                Err(said) => {
+                    self.replies.say(error(&format!("ERR {said}")));
+                    self.ending = true;
+                    continue;
+                }
+            }
+            if self.next.is_some() || standing.room == 0 {
+                // More is read when there is room again; whoever makes it wakes this.
+                if !wrote && ready!(self.read_ahead(cx)).is_err() {
+                    return Poll::Ready(Pause::Over);
+                }
+                continue;
+            }
+            match self.read(cx) {
+                Ok(true) => {}
+                Ok(false) => {
+                    if self.input.is_empty() {
+                        // An idle client needs no memory.
+                        self.input = BytesMut::new();
+                    }
+                    return Poll::Pending;
+                }
+                Err(_) => return Poll::Ready(Pause::Over),
+            }
+        }
+    }
+
+    /// Charges the session's buffers, and holds back further requests while they are full.
+    fn account(&mut self, standing: &mut Standing, wrote: bool) {
+        if wrote {
+            self.backlog.note_progress();
+        }
+        self.in_flight.release_before(standing.next);
+        let next = self.next.as_ref().map_or(0, |request| request.bytes.len());
+        let unsent = self.backlog.bytes() + self.input.len() + next + self.transaction.size();
+        self.charge.set(unsent + self.in_flight.bytes() + self.out.len());
+        // A subscriber that lags must still be able to unsubscribe.
+        if (self.out.len() >= READY_MAX && !self.is_subscribed()) || self.in_flight.is_full(&self.hub.budget) {
+            standing.room = 0;
+        }
+    }
+
+    fn is_flushed(&self) -> bool {
+        self.out.is_empty() && self.stream.is_flushed()
+    }
+
+    /// Reads requests that cannot be sent yet, if the session waits for the client and not just for a server.
+    fn read_ahead(&mut self, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
+        if self.is_flushed() || self.cork.is_holding() {
+            return Poll::Pending;
+        }
+        self.backlog.poll_fill(&mut self.stream, self.charge.account(), cx)
+    }
+
+    /// Sends on what was read. None: nothing whole is there, or it must wait.
+    fn ask(&mut self, standing: Standing) -> Result<Option<Asked>, super::wire::Malformed> {
+        let (mut idle, mut done) = (standing.idle, None);
+        // An idle client keeps no old map alive.
+        self.map.take_if(|_| idle);
+        if self.input.is_empty() && self.next.is_none() {
+            return Ok(None);
+        }
+        self.near_reads.forget_before(standing.next);
+        let now = self.hub.clock.now();
+        let is_outdated = self
+            .map
+            .as_ref()
+            .is_some_and(|map| !Arc::ptr_eq(map, &self.hub.cluster.map()));
+        for _ in 0..standing.room {
+            let request = match self.next.take() {
+                Some(request) => request,
+                None => match self.reader.next(&mut self.input)? {
+                    Ok(request) => request,
+                    Err(missing) => {
+                        if self.charge.account().admit(self.input.len() + missing) {
+                            self.input.reserve(missing);
+                        }
+                        break;
+                    }
+                },
+            };
+            let large = standing.large || super::replies::is_large(request.bytes.len());
+            if large != self.large || is_outdated {
+                // Two lines do not keep one order.
+                if !idle {
+                    self.next = Some(request);
+                    break;
+                }
+                // A cache write that timed out is still queued, and holds a reference. A `DEL` must not overtake it.
+                if self.patience.is_none() || Arc::strong_count(&self.replies) == 1 {
+                    self.large = large;
+                }
+            }
+            match self.dispatch(request, idle, now) {
+                Asked::Done(request) => {
+                    self.reader.reuse(request);
+                    done = Some(Asked::Done(Request::default()));
+                }
+                Asked::Later(request) => {
+                    self.next = Some(request);
+                    break;
+                }
+                aside @ Asked::Aside(_) => return Ok(Some(aside)),
+            }
+            idle = false;
+            if self.ending {
+                break;
+            }
+        }
+        if standing.idle && !idle {
+            self.cork.set(self.replies.end());
+        }
+        Ok(done)
+    }
+
+    fn send(&mut self, ticket: Ticket) {
+        self.in_flight.add(ticket.request.len(), || self.replies.end());
+        let map = self.map.get_or_insert_with(|| Arc::clone(&self.hub.cluster.map()));
+        if let Some(expiry) = &ticket.expiry {
+            for (request, probe) in expiry.probes() {
+                let to = Recipient::Probe(probe);
+                let mut probe = Ticket::new(request, ticket.place.clone(), Again::Harmless, ticket.until, to);
+                (probe.large, probe.miss) = (ticket.large, ticket.miss);
+                self.hub.send(map, probe);
+            }
+        }
+        self.hub.send(map, ticket);
+    }
+
+    /// How long a request may wait.
+    fn until(&self, now: Moment) -> Moment {
+        match self.manner {
+            Manner::Store { wait } | Manner::Cache { wait, .. } => now.after(wait),
+        }
+    }
+
+    fn write(&mut self, standing: Standing, cx: &mut Context<'_>) -> std::io::Result<bool> {
+        Ok(!self.cork.holds(standing.next, self.out.len(), cx) && self.stream.send(&mut self.out, cx)? > 0)
+    }
+
+    /// Whether something was read. After a short read the socket is known to be empty, and is not asked again.
+    fn read(&mut self, cx: &mut Context<'_>) -> std::io::Result<bool> {
+        if self.backlog.pop_into(&mut self.input) {
+            return Ok(true);
+        }
+        match self.stream.receive(&mut self.input, cx) {
+            Poll::Pending => Ok(false),
+            Poll::Ready(Ok(0)) => Err(ErrorKind::UnexpectedEof.into()),
+            Poll::Ready(Ok(_)) => Ok(true),
+            Poll::Ready(Err(error)) => Err(error),
+        }
+    }
+}

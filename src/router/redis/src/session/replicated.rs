@@ -1,0 +1,70 @@
+//! `durability: replicated` for writes on a dedicated connection: blocking commands and watched transactions.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quorate_router_core::config::Durability;
+use tokio::sync::oneshot;
+use tokio::time::sleep;
+
+use super::Session;
+use super::alone::RETRY;
+use crate::durability::{Barrier, Guard, Waiter, may_write};
+use crate::map::Node;
+use crate::wire::compose::{error, nil, no_list};
+use crate::wire::frame::is_error;
+use crate::wire::request::Request;
+
+impl Session {
+    /// What this listener requires of a request that `writes`, or does not.
+    pub(super) const fn guard(&self, writes: bool) -> Guard {
+        match self.durability {
+            Durability::Asynchronous => Guard::Off,
+            Durability::Replicated if writes => Guard::Write,
+            Durability::Replicated => Guard::Read,
+        }
+    }
+
+    pub(super) fn writes(&self, request: &Request) -> bool {
+        let commands = self.hub.cluster.commands();
+        let known = commands.as_ref().and_then(|commands| commands.find(request.name()));
+        known.is_none_or(|known| may_write(known.command(request), request))
+    }
+
+    /// The barrier that must confirm a request to `node`, if any. An error is the reply for a write that is not admitted now.
+    pub(super) fn admit(&self, node: &Node, writes: bool) -> Result<Option<Arc<Barrier>>, Bytes> {
+        if self.guard(writes) != Guard::Write {
+            return Ok(None);
+        }
+        let cluster = &self.hub.cluster;
+        if let Some(barrier) = cluster.map().barrier(&node.address) {
+            return Ok(Some(barrier.clone()));
+        }
+        cluster.monitors.request(&node.address, &self.hub);
+        Err(error(&cluster.monitors.refusal(&node.address)))
+    }
+
+    /// As [`Self::admit`], but waits for up to `wait_ms` while `node` is a master.
+    pub(super) async fn await_admission(&self, node: &Node, writes: bool) -> Result<Option<Arc<Barrier>>, Bytes> {
+        let until = self.until(self.hub.clock.now());
+        loop {
+            let admitted = self.admit(node, writes);
+            if admitted.is_ok() || self.hub.clock.now() >= until || !self.hub.cluster.map().has_master(node) {
+                return admitted;
+            }
+            sleep(RETRY).await;
+        }
+    }
+
+    /// Returns `reply` once its write is replicated, or else `UNCERTAIN`. A timeout, an aborted transaction and an error wrote nothing.
+    pub(super) async fn replicated(&self, barrier: Option<Arc<Barrier>>, reply: Bytes) -> Bytes {
+        let is_nil = [nil(self.protocol()), no_list(self.protocol())].contains(&reply);
+        let Some(barrier) = barrier.filter(|_| !is_nil && !is_error(&reply)) else {
+            return reply;
+        };
+        let (sender, confirmed) = oneshot::channel();
+        barrier.withhold(Waiter::Dedicated(sender), reply, self.hub.clock.now());
+        let stopped = |_| error("UNCERTAIN the router stopped before a replica confirmed the command");
+        confirmed.await.unwrap_or_else(stopped)
+    }
+}

@@ -1,0 +1,195 @@
+//! Channels. A subscriber receives every message that reaches its server, or is disconnected.
+//!
+//! Messages on plain channels reach every node, so one connection to any of them is enough. Those on sharded channels are told by the owner
+//! of the channel's slot alone: each slot has a connection of its own.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::task::{Context, Poll};
+
+use bytes::{Bytes, BytesMut};
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+
+use super::Session;
+use super::feed::{CONFIRM_MAX, Feed, Heard, Kind, Names, Order, is_confirmation};
+use super::local::wrong_number;
+use crate::hub::Hub;
+use crate::ticket::Place;
+use crate::wire::compose::{Protocol, error, integer, list, value};
+use crate::wire::frame::is_error;
+use crate::wire::request::Request;
+use crate::wire::slot;
+
+/// Messages on their way to the session. Those for a slow client wait in its output buffer.
+const MESSAGES_MAX: usize = 64;
+/// Connections of one client for sharded channels.
+const SHARDS_MAX: usize = 64;
+
+/// What a client listens to.
+#[derive(Debug)]
+pub(crate) struct Subscriptions {
+    names: Names,
+    /// By slot; none for plain channels.
+    feeds: BTreeMap<Option<u16>, mpsc::Sender<Order>>,
+    messages: mpsc::Receiver<Heard>,
+    inbox: mpsc::Sender<Heard>,
+    /// A slot of each master, once it listens to what happens to keys.
+    masters: Vec<u16>,
+}
+
+impl Subscriptions {
+    fn new() -> Self {
+        let (inbox, messages) = mpsc::channel(MESSAGES_MAX);
+        Self {
+            names: Names::new(),
+            feeds: BTreeMap::new(),
+            messages,
+            inbox,
+            masters: Vec::new(),
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.names.values().all(BTreeSet::is_empty)
+    }
+
+    /// As a server counts them in a confirmation: sharded channels apart from the rest.
+    fn count(&self, kind: Kind) -> usize {
+        let is_alike = |other: Kind| (other == Kind::Sharded) == (kind == Kind::Sharded);
+        let alike = self.names.iter().filter(|(other, _)| is_alike(**other));
+        alike.map(|(_, names)| names.len()).sum()
+    }
+
+    /// Which connection is told which names, and whether another one confirms them.
+    fn orders(&mut self, kind: Kind, names: Vec<Bytes>, hub: &Hub) -> BTreeMap<(bool, Option<u16>), Vec<Bytes>> {
+        let mut orders: BTreeMap<(bool, Option<u16>), Vec<Bytes>> = BTreeMap::new();
+        for name in names {
+            if kind == Kind::Sharded {
+                orders.entry((false, Some(slot(&name)))).or_default().push(name);
+            } else if name.starts_with(b"__key") {
+                // Each master tells of its own keys only.
+                if self.masters.is_empty() {
+                    self.masters = hub.cluster.map().one_slot_each();
+                }
+                for (nth, slot) in self.masters.iter().enumerate() {
+                    let order = orders.entry((nth > 0, Some(*slot))).or_default();
+                    order.push(name.clone());
+                }
+            } else {
+                orders.entry((false, None)).or_default().push(name);
+            }
+        }
+        orders
+    }
+}
+
+impl Session {
+    /// Moves all messages to the output buffer. Only polling an empty channel registers the waker for the next one.
+    pub(super) fn hear(&mut self, cx: &mut Context<'_>) {
+        let Some(subscriptions) = &mut self.subscriptions else {
+            return;
+        };
+        while !self.ending
+            && let Poll::Ready(Some(heard)) = subscriptions.messages.poll_recv(cx)
+        {
+            self.ending = heard.is_err();
+            self.out
+                .push(heard.map_or_else(|refusal| refusal, |(message, _)| message));
+        }
+    }
+
+    pub(super) fn is_subscribed(&self) -> bool {
+        self.subscriptions.as_ref().is_some_and(|it| !it.is_empty())
+    }
+
+    /// Any of the six commands. Its confirmations are the server's.
+    pub(super) async fn subscribe(&mut self, request: &Request) {
+        let listen = !request
+            .name()
+            .to_ascii_lowercase()
+            .windows(3)
+            .any(|part| part == b"uns");
+        if listen && request.len() < 2 {
+            return self.replies.say(wrong_number(request));
+        }
+        let kind = Kind::of(request);
+        let hub = self.hub.clone();
+        let subscriptions = self.subscriptions.get_or_insert_with(Subscriptions::new);
+        let mut names: Vec<Bytes> = request.from(1).map(Bytes::copy_from_slice).collect();
+        let known = subscriptions.names.entry(kind).or_default();
+        if names.is_empty() {
+            names.extend(known.iter().cloned());
+        }
+        if names.is_empty() {
+            let left = subscriptions.count(kind);
+            return self.replies.say(nothing_left(request, left, self.protocol()));
+        }
+        for ((quiet, feed), names) in subscriptions.orders(kind, names, &hub) {
+            let order = Order {
+                kind,
+                listen,
+                names,
+                quiet,
+            };
+            if let Err(refusal) = self.order(feed, order).await {
+                return self.replies.say(refusal);
+            }
+        }
+    }
+
+    /// Tells one connection, and passes on its confirmations: what the client asks next is answered after them. An error is a whole reply.
+    async fn order(&mut self, slot: Option<u16>, order: Order) -> Result<(), Bytes> {
+        let place = slot.map_or_else(|| self.anybody(), Place::Slot);
+        let subscriptions = self.subscriptions.get_or_insert_with(Subscriptions::new);
+        if subscriptions.feeds.len() >= SHARDS_MAX && !subscriptions.feeds.contains_key(&slot) {
+            return Err(error("ERR sharded channels of too many slots for one client"));
+        }
+        let feed = subscriptions.feeds.entry(slot);
+        let feed =
+            feed.or_insert_with(|| Feed::start(&self.hub, self.charge.account(), place, subscriptions.inbox.clone()));
+        let _ = feed.send(order.clone()).await;
+        let mut unconfirmed = order.names.iter().peekable();
+        while let Some(name) = unconfirmed.peek()
+            && let Ok(Some(heard)) = timeout(CONFIRM_MAX, subscriptions.messages.recv()).await
+        {
+            self.ending |= heard.is_err();
+            let (message, _) = heard?;
+            // A server refuses all names of a command, or none.
+            if is_error(&message) {
+                return Err(message);
+            }
+            if !message.is_empty() && !is_confirmation(&message) {
+                self.replies.tell(message);
+                continue;
+            }
+            order.apply_to(name, &mut subscriptions.names);
+            unconfirmed.next();
+            self.replies.tell(recounted(message, subscriptions.count(order.kind)));
+        }
+        order.apply(&mut subscriptions.names);
+        Ok(())
+    }
+}
+
+/// A confirmation ends with the count of one connection, and a client may have several. At zero it would stop listening.
+fn recounted(confirmation: Bytes, count: usize) -> Bytes {
+    let Some(number) = confirmation.iter().rposition(|byte| *byte == b':') else {
+        return confirmation;
+    };
+    let mut out = BytesMut::from(&confirmation[..number]);
+    integer(&mut out, i64::try_from(count).unwrap_or_default());
+    out.freeze()
+}
+
+/// What is said to somebody who leaves channels that it did not listen to.
+fn nothing_left(request: &Request, left: usize, protocol: Protocol) -> Bytes {
+    let mut out = BytesMut::new();
+    match protocol {
+        Protocol::Resp2 => list(&mut out, 3),
+        Protocol::Resp3 => out.extend_from_slice(b">3\r\n"),
+    }
+    value(&mut out, &request.name().to_ascii_lowercase());
+    out.extend_from_slice(&crate::wire::compose::nil(protocol));
+    integer(&mut out, i64::try_from(left).unwrap_or_default());
+    out.freeze()
+}

@@ -1,0 +1,327 @@
+//! `MULTI`, `WATCH` and `EXEC`.
+//!
+//! Commands are kept here until `EXEC`, and then sent as a whole. So a transaction needs no connection of its own, nothing of it is done if the master
+//! changes before, and it simply goes to the new one. Watched keys need a connection that the server remembers them on; if that is lost, the keys
+//! count as changed, and the client tries again as it does anyhow.
+
+use bytes::{Bytes, BytesMut};
+use quorate_model::Moment;
+use tokio::time::sleep;
+
+use super::Session;
+use super::alone::RETRY;
+use super::local::{ONE_DATABASE, is_for_all, wrong_number};
+use super::route::repeatable;
+use crate::commands::{Known, Special};
+use crate::dial::{Alone, Lost, SILENCE_MAX};
+use crate::durability::may_write;
+use crate::expiry::Expiry;
+use crate::ticket::{Again, Place, Recipient, Ticket};
+use crate::wire::compose::{OK, error, no_list};
+use crate::wire::frame::{is_elsewhere, is_error, lacks_replicas};
+use crate::wire::request::Request;
+use crate::wire::slot;
+
+/// Most bytes that a transaction may have before `EXEC`.
+const BYTES_MAX: usize = 64 * 1024 * 1024;
+
+static QUEUED: Bytes = Bytes::from_static(b"+QUEUED\r\n");
+static MULTI: &[u8] = b"*1\r\n$5\r\nMULTI\r\n";
+static EXEC: &[u8] = b"*1\r\n$4\r\nEXEC\r\n";
+static DISCARD: &[u8] = b"*1\r\n$7\r\nDISCARD\r\n";
+
+/// How far a client's transaction is.
+#[derive(Debug, Default)]
+pub(super) struct Transaction {
+    open: Option<Queue>,
+    /// Where its keys are; none if there are none yet.
+    slot: Option<u16>,
+    watching: Option<Watching>,
+}
+
+#[derive(Debug, Default)]
+struct Queue {
+    bytes: BytesMut,
+    commands: u32,
+    /// A command was refused: `EXEC` will be, too.
+    spoilt: bool,
+    /// All of them may be repeated.
+    harmless: bool,
+    /// One of them reads. Repeated, it would see what the later ones wrote.
+    reads: bool,
+    /// One of them may change data.
+    writes: bool,
+    expiry: Option<Box<Expiry>>,
+}
+
+#[derive(Debug)]
+enum Watching {
+    On(Box<Alone>),
+    /// Its connection is gone, and with it what the server knew.
+    Lost,
+}
+
+impl Queue {
+    const fn note(&mut self, again: Again) {
+        match again {
+            Again::Harmless => self.reads = true,
+            Again::Same => self.harmless &= !self.reads,
+            Again::Never => self.harmless = false,
+        }
+    }
+}
+
+impl Transaction {
+    pub(super) const fn is_open(&self) -> bool {
+        self.open.is_some()
+    }
+
+    pub(super) const fn is_watching(&self) -> bool {
+        self.watching.is_some()
+    }
+
+    /// Bytes of queued commands.
+    pub(super) fn size(&self) -> usize {
+        self.open.as_ref().map_or(0, |queue| queue.bytes.len())
+    }
+
+    pub(super) fn spoil(&mut self) {
+        if let Some(queue) = &mut self.open {
+            queue.spoilt = true;
+        }
+    }
+}
+
+impl Session {
+    /// `MULTI`, `DISCARD` and `UNWATCH`.
+    pub(super) fn change_transaction(&mut self, special: Special) -> Bytes {
+        match (special, self.transaction.is_open()) {
+            (Special::Multi, false) => {
+                self.transaction.open = Some(Queue {
+                    harmless: true,
+                    ..Queue::default()
+                });
+                if !self.transaction.is_watching() {
+                    self.transaction.slot = None;
+                }
+                OK
+            }
+            (Special::Multi, true) => error("ERR MULTI calls can not be nested"),
+            (Special::Discard, false) => error("ERR DISCARD without MULTI"),
+            _ => {
+                self.transaction = Transaction::default();
+                OK
+            }
+        }
+    }
+
+    /// A command between `MULTI` and `EXEC`.
+    pub(super) fn queue(&mut self, known: &Known, request: &Request) {
+        let reply = self.refused_in_transaction(known, request);
+        let expiry = self.expiry(request);
+        let Some(queue) = &mut self.transaction.open else {
+            return;
+        };
+        if let Some(reply) = reply {
+            queue.spoilt = true;
+            return self.replies.say(reply);
+        }
+        queue.bytes.extend_from_slice(&request.bytes);
+        queue.commands += 1;
+        queue.writes |= may_write(known.command(request), request);
+        match (&mut queue.expiry, expiry) {
+            (Some(all), Some(more)) => all.merge(*more),
+            (None, first) => queue.expiry = first,
+            (Some(_), None) => {}
+        }
+        queue.note(repeatable(known.command(request), request));
+        self.replies.say(QUEUED.clone());
+    }
+
+    fn refused_in_transaction(&mut self, known: &Known, request: &Request) -> Option<Bytes> {
+        let command = known.command(request);
+        if !command.takes(request.len()) {
+            return Some(wrong_number(request));
+        }
+        // A Valkey may have further databases, and the connection is shared.
+        if known.special == Some(Special::Select) && !request.says(1, "0") {
+            self.wrong_database = true;
+            return Some(error(ONE_DATABASE));
+        }
+        let possible = matches!(
+            known.special,
+            None | Some(Special::Ping | Special::Echo | Special::Select | Special::Script)
+        );
+        let mut keys = std::mem::take(&mut self.keys);
+        command.keys_of(request, &mut keys);
+        let mut slots = keys.iter().filter_map(|at| request.get(*at)).map(slot);
+        let transaction = &mut self.transaction;
+        let together = slots.all(|slot| *transaction.slot.get_or_insert(slot) == slot);
+        self.keys = keys;
+        let size = self.transaction.size();
+        // `FUNCTION LOAD` and its like must reach every master.
+        let is_plain = known.special.is_none() || request.says(0, "function");
+        if !possible || (is_plain && self.keys.is_empty() && is_for_all(command.asks)) {
+            let name = String::from_utf8_lossy(request.name()).to_uppercase();
+            return Some(error(&format!(
+                "ERR {name} concerns several servers; it cannot be part of a transaction"
+            )));
+        }
+        if !together {
+            return Some(error("CROSSSLOT Keys in request don't hash to the same slot"));
+        }
+        (size + request.bytes.len() > BYTES_MAX).then(|| error("ERR the transaction is too large"))
+    }
+
+    /// `EXEC` without watched keys: all commands go over a shared line, where nothing comes between them.
+    pub(super) fn exec(&mut self, now: Moment) {
+        let transaction = std::mem::take(&mut self.transaction);
+        let Some(queue) = transaction.open else {
+            return self.replies.say(error("ERR EXEC without MULTI"));
+        };
+        if queue.spoilt {
+            return self
+                .replies
+                .say(error("EXECABORT Transaction discarded because of previous errors."));
+        }
+        if queue.commands == 0 {
+            return self.replies.say(Bytes::from_static(b"*0\r\n"));
+        }
+        let place = transaction.slot.map_or_else(|| self.anybody(), Place::Slot);
+        let again = if queue.harmless { Again::Same } else { Again::Never };
+        let to = Recipient::Client {
+            replies: self.replies.clone(),
+            number: self.replies.ask(),
+        };
+        let before = queue.commands + 1;
+        let mut ticket = Ticket::new(whole(&queue.bytes), place, again, self.until(now), to);
+        (ticket.before, ticket.large) = (before, self.large);
+        ticket.guard = self.guard(queue.writes);
+        ticket.expiry = queue.expiry;
+        self.send(ticket);
+    }
+
+    /// `WATCH`: the server is to remember these keys.
+    pub(super) async fn watch(&mut self, request: &Request) -> Bytes {
+        if self.transaction.is_open() {
+            return error("ERR WATCH inside MULTI is not allowed");
+        }
+        if request.len() < 2 {
+            return wrong_number(request);
+        }
+        let mut slots = request.from(1).map(slot);
+        let transaction = &mut self.transaction;
+        if !transaction.is_watching() {
+            transaction.slot = None;
+        }
+        if !slots.all(|slot| *transaction.slot.get_or_insert(slot) == slot) {
+            return error("CROSSSLOT Keys in request don't hash to the same slot");
+        }
+        if let Some(before) = self.transaction.watching.take() {
+            // What one server has forgotten, another one does not make up for.
+            let (watching, reply) = match before {
+                Watching::Lost => (Watching::Lost, OK),
+                Watching::On(mut alone) => match self.ask_master(&mut alone, &request.bytes, SILENCE_MAX).await {
+                    Ok(reply) if !is_elsewhere(&reply) => (Watching::On(alone), reply),
+                    Ok(_) | Err(_) => (Watching::Lost, OK),
+                },
+            };
+            self.transaction.watching = Some(watching);
+            return reply;
+        }
+        let place = self.transaction.slot.map_or_else(|| self.anybody(), Place::Slot);
+        match self.ask_alone(&place, &request.bytes).await {
+            Ok((alone, reply)) => {
+                if !is_error(&reply) {
+                    self.transaction.watching = Some(Watching::On(Box::new(alone)));
+                }
+                reply
+            }
+            Err(said) => {
+                // A transaction that is pipelined behind it must not run unguarded.
+                (self.transaction.watching, self.transaction.slot) = (Some(Watching::Lost), None);
+                said
+            }
+        }
+    }
+
+    /// `EXEC` with watched keys.
+    pub(super) async fn exec_watched(&mut self) -> Bytes {
+        let transaction = std::mem::take(&mut self.transaction);
+        let Some(queue) = transaction.open else {
+            return error("ERR EXEC without MULTI");
+        };
+        if queue.spoilt {
+            return error("EXECABORT Transaction discarded because of previous errors.");
+        }
+        let changed = no_list(self.protocol());
+        let Some(Watching::On(mut alone)) = transaction.watching else {
+            return changed;
+        };
+        let admitted = self.await_admission(&alone.node, queue.writes).await;
+        // Only the master that remembers the keys can tell whether they changed, and only if it is the master still.
+        self.hub.cluster.look_again().await;
+        if alone.has_ended() || !self.hub.cluster.map().has_master(&alone.node) {
+            return changed;
+        }
+        let barrier = match admitted {
+            Ok(barrier) => barrier,
+            Err(refusal) => {
+                self.hub.metrics.unreplicated.increment(1);
+                return refusal;
+            }
+        };
+        if self.probe_ttls(&mut alone, queue.expiry.as_deref()).await.is_err() {
+            return changed;
+        }
+        let executed = self.execute(&mut alone, &queue).await;
+        self.set_ttls(queue.expiry.as_deref(), executed.as_ref().ok());
+        match executed {
+            Ok(reply) if lacks_replicas(&reply) => self.wait_for_writes(&mut alone, &queue).await.unwrap_or(changed),
+            Ok(reply) if is_elsewhere(&reply) => changed,
+            Ok(reply) if is_error(&reply) => reply,
+            Ok(reply) => {
+                self.replies.wrote(&alone.node);
+                self.replicated(barrier, reply).await
+            }
+            Err(why) => {
+                self.hub.metrics.uncertain.increment(1);
+                error(&format!(
+                    "UNCERTAIN {why} before it answered; the transaction may or may not have been carried out"
+                ))
+            }
+        }
+    }
+
+    /// Everything at once; the reply to `EXEC`, or the error for which the transaction was discarded.
+    async fn execute(&self, alone: &mut Alone, queue: &Queue) -> Result<Bytes, Lost> {
+        alone.skip = queue.commands + 1;
+        let reply = self.ask_master(alone, &whole(&queue.bytes), SILENCE_MAX).await?;
+        Ok(alone.trouble.take().filter(|_| is_error(&reply)).unwrap_or(reply))
+    }
+
+    /// The master has refused a transaction for lack of a replica, and forgotten the watched keys with it. So the client must try again,
+    /// but not before that is of use: the commands are queued and discarded until the master accepts them. Returns its refusal if it never does.
+    async fn wait_for_writes(&self, alone: &mut Alone, queue: &Queue) -> Option<Bytes> {
+        let until = self.until(self.hub.clock.now());
+        let probe = [MULTI, &queue.bytes, DISCARD].concat();
+        loop {
+            self.hub.cluster.look_again().await;
+            alone.skip = queue.commands + 1;
+            self.ask_master(alone, &probe, SILENCE_MAX).await.ok()?;
+            let refusal = alone.trouble.take().filter(|trouble| lacks_replicas(trouble))?;
+            if self.hub.clock.now() >= until {
+                return Some(refusal);
+            }
+            sleep(RETRY).await;
+        }
+    }
+
+    pub(super) fn forget_transaction(&mut self) {
+        self.transaction = Transaction::default();
+    }
+}
+
+fn whole(commands: &[u8]) -> Bytes {
+    Bytes::from([MULTI, commands, EXEC].concat())
+}

@@ -1,0 +1,201 @@
+//! Which answers are kept, and which goes first when there is no room.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use http::StatusCode;
+
+use super::key;
+use super::record::Record;
+use crate::range::Extent;
+
+/// Answers without a body of note count as if they had one of this length, in bytes: each takes two files.
+const LEAST: u64 = 4096;
+/// An entry takes about 2 KiB of memory, and a client that seeks in a large object creates one per read.
+const RANGES_MAX: usize = 16_384;
+
+/// All that is kept.
+#[derive(Debug, Default)]
+pub(super) struct Index {
+    records: BTreeMap<String, (u64, Arc<Record>)>,
+    /// The same records, least recently used first.
+    by_use: BTreeMap<u64, Arc<Record>>,
+    ranges: usize,
+    used: u64,
+    turn: u64,
+}
+
+impl Index {
+    pub(super) fn get(&self, key: &str) -> Option<&Arc<Record>> {
+        self.records.get(key).map(|(_, record)| record)
+    }
+
+    /// Marks an entry as just used.
+    pub(super) fn touch(&mut self, key: &str) {
+        if let Some((turn, record)) = self.records.get_mut(key) {
+            self.by_use.remove(turn);
+            self.turn += 1;
+            *turn = self.turn;
+            self.by_use.insert(self.turn, record.clone());
+        }
+    }
+
+    /// The entry with this key, and those that append a range to it.
+    fn family(&self, base: &str) -> impl Iterator<Item = &Arc<Record>> + use<'_> {
+        // `!` is the character after the space.
+        self.records
+            .range(base.to_owned()..format!("{base}!"))
+            .map(|(_, (_, record))| record)
+    }
+
+    /// The cached ranges of an object. All have the same `ETag`.
+    pub(super) fn ranges(&self, base: &str) -> impl Iterator<Item = &Arc<Record>> + use<'_> {
+        self.family(base).filter(|record| record.range.is_some())
+    }
+
+    /// Ranges that cover `wanted` without a gap, in order.
+    pub(super) fn cover(&self, base: &str, wanted: Extent) -> Option<Vec<Arc<Record>>> {
+        let mut ranges: Vec<_> = self.ranges(base).collect();
+        ranges.sort_by_key(|record| record.extent().start);
+        let mut ranges = ranges.into_iter().peekable();
+        let (mut at, mut cover) = (wanted.start, Vec::new());
+        while at < wanted.end {
+            let begun = std::iter::from_fn(|| ranges.next_if(|record| record.extent().start <= at));
+            let usable = begun.filter(|record| record.extent().end > at);
+            let best = usable.max_by_key(|record| record.extent().end)?;
+            at = best.extent().end;
+            cover.push(best.clone());
+        }
+        Some(cover)
+    }
+
+    /// Adds an answer; returns those that have to go so that all together take `max` at most. It may be itself.
+    pub(super) fn add(&mut self, record: Record, max: u64) -> Vec<Arc<Record>> {
+        self.remove(&record.key);
+        self.turn += 1;
+        self.used += size(&record);
+        self.ranges += usize::from(record.range.is_some());
+        let record = Arc::new(record);
+        self.by_use.insert(self.turn, record.clone());
+        self.records.insert(record.key.clone(), (self.turn, record));
+        let mut gone = Vec::new();
+        while self.used > max || self.ranges > RANGES_MAX {
+            let oldest = self.by_use.values().find(|it| self.used > max || it.range.is_some());
+            let Some(oldest) = oldest.cloned() else { break };
+            gone.extend(self.remove(&oldest.key));
+        }
+        gone
+    }
+
+    pub(super) fn remove(&mut self, key: &str) -> Option<Arc<Record>> {
+        let (turn, record) = self.records.remove(key)?;
+        self.by_use.remove(&turn);
+        self.ranges -= usize::from(record.range.is_some());
+        self.used = self.used.saturating_sub(size(&record));
+        Some(record)
+    }
+
+    /// Whether `newer` is a range within a larger entry of the same content.
+    pub(super) fn is_redundant(&self, newer: &Record) -> bool {
+        let Some(range) = newer.range else { return false };
+        let mut same = self.family(key::base(&newer.key)).filter(|it| it.agrees_with(newer));
+        same.any(|older| older.extent() != range && older.extent().contains(range))
+    }
+
+    /// Keys of the entries that a newer response replaces, contains or contradicts.
+    pub(super) fn superseded_by(&self, newer: &Record) -> Vec<String> {
+        let (base, mut keys) = (key::base(&newer.key), vec![newer.key.clone()]);
+        if let Some(target) = base.strip_prefix("GET ")
+            && newer.status() != StatusCode::RANGE_NOT_SATISFIABLE
+        {
+            let is_contained = |older: &Record| older.range.is_some_and(|range| newer.extent().contains(range));
+            let related = self.family(base).chain(self.get(&format!("HEAD {target}")));
+            let superseded = related.filter(|older| !older.agrees_with(newer) || is_contained(older));
+            keys.extend(superseded.map(|older| older.key.clone()));
+        }
+        keys
+    }
+
+    /// Keys of all answers for which `goes` holds.
+    pub(super) fn keys(&self, goes: impl Fn(&Record) -> bool) -> Vec<String> {
+        self.by_use
+            .values()
+            .filter(|it| goes(it))
+            .map(|it| it.key.clone())
+            .collect()
+    }
+}
+
+fn size(record: &Record) -> u64 {
+    record.length.max(LEAST)
+}
+
+#[cfg(test)]
+mod tests {
+    use http::Response;
+
+    use super::*;
+
+    fn record(key: &str, length: u64) -> Record {
+        let (head, ()) = Response::new(()).into_parts();
+        Record::of(key.to_owned(), &head, length).unwrap()
+    }
+
+    fn range(start: u64, length: u64) -> Record {
+        let (mut range, end) = (record("GET /b/k?", length), start + length);
+        range.hold(Extent {
+            start,
+            end,
+            size: 1 << 20,
+        });
+        range
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn a_range_is_covered_exactly_if_all_its_bytes_were_read(
+            reads in proptest::collection::vec((0..40_u64, 1..15_u64), 0..12),
+            wanted in (0..40_u64, 1..25_u64),
+        ) {
+            let mut index = Index::default();
+            for newer in reads.iter().map(|(start, length)| range(*start, *length)) {
+                if !index.is_redundant(&newer) {
+                    for key in index.superseded_by(&newer) {
+                        index.remove(&key);
+                    }
+                    index.add(newer, u64::MAX);
+                }
+            }
+            let wanted = range(wanted.0, wanted.1).extent();
+            let was_read = |at| reads.iter().any(|(start, length)| (*start..start + length).contains(&at));
+            assert_eq!(index.cover("GET /b/k?", wanted).is_some(), (wanted.start..wanted.end).all(was_read));
+        }
+    }
+
+    #[test]
+    fn small_ranges_are_limited_and_displace_only_each_other() {
+        let mut index = Index::default();
+        index.add(record("whole", 1), u64::MAX);
+        for start in (0..).take(RANGES_MAX + 9) {
+            index.add(range(start, 1), u64::MAX);
+        }
+        assert!(index.get("whole").is_some());
+        assert_eq!(index.records.len(), RANGES_MAX + 1);
+    }
+
+    #[test]
+    fn what_was_used_longest_ago_goes_first() {
+        let mut index = Index::default();
+        let max = 3 * LEAST;
+        for key in ["a", "b", "c"] {
+            assert!(index.add(record(key, 1), max).is_empty());
+        }
+        index.touch("a");
+        let gone = index.add(record("d", LEAST + 1), max);
+        let gone: Vec<&str> = gone.iter().map(|record| record.key.as_str()).collect();
+        assert_eq!(gone, ["b", "c"]);
+        // One that is too large for all the room.
+        assert_eq!(index.add(record("e", max + 1), max).len(), 3);
+        assert_eq!((index.used, index.records.len()), (0, 0));
+    }
+}
