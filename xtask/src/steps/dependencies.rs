@@ -14,7 +14,7 @@ use crate::context::Context;
 use crate::outcome::Outcome;
 
 /// A crate of the workspace and the crates of the workspace it may depend on.
-const ARROWS: [(&str, &[&str]); 20] = [
+const ARROWS: [(&str, &[&str]); 25] = [
     (TEST_KIT, &[]),
     ("quorate-model", &[]),
     ("quorate-fs", &[]),
@@ -28,14 +28,85 @@ const ARROWS: [(&str, &[&str]); 20] = [
     ("quorate-seaweedfs", &["quorate-dns", "quorate-model"]),
     ("quorate-raft", &["quorate-dns", "quorate-fs", "quorate-model"]),
     (
-        "quorate-router",
+        "quorate-router-core",
+        &["quorate-api", "quorate-dns", "quorate-fs", "quorate-model"],
+    ),
+    (
+        "quorate-router-mysql",
+        &[
+            "quorate-api",
+            "quorate-dns",
+            "quorate-model",
+            "quorate-router-core",
+            "quorate-sql",
+        ],
+    ),
+    (
+        "quorate-router-redis",
+        &[
+            "quorate-api",
+            "quorate-dns",
+            "quorate-model",
+            "quorate-redis",
+            "quorate-router-core",
+        ],
+    ),
+    (
+        "quorate-router-s3",
         &[
             "quorate-api",
             "quorate-dns",
             "quorate-fs",
             "quorate-model",
+            "quorate-router-core",
+        ],
+    ),
+    (
+        "quorate-router",
+        &[
+            "quorate-api",
+            "quorate-model",
+            "quorate-router-core",
+            "quorate-router-mysql",
+            "quorate-router-redis",
+            "quorate-router-s3",
+        ],
+    ),
+    ("quorate-output", &["quorate-api", "quorate-backup", "quorate-model"]),
+    (
+        "quorate-deploy",
+        &[
+            "quorate-agent",
+            "quorate-api",
+            "quorate-backup",
+            "quorate-fs",
+            "quorate-kubernetes",
+            "quorate-mariadb",
+            "quorate-model",
+            "quorate-output",
+            "quorate-planner",
             "quorate-redis",
-            "quorate-sql",
+            "quorate-registry",
+            "quorate-router",
+            "quorate-seaweedfs",
+            "quorate-supervisor",
+        ],
+    ),
+    (
+        "quorate-lab",
+        &[
+            "quorate-agent",
+            "quorate-api",
+            "quorate-backup",
+            "quorate-deploy",
+            "quorate-mariadb",
+            "quorate-model",
+            "quorate-output",
+            "quorate-redis",
+            "quorate-registry",
+            "quorate-router",
+            "quorate-seaweedfs",
+            "quorate-supervisor",
         ],
     ),
     (
@@ -90,36 +161,20 @@ const ARROWS: [(&str, &[&str]); 20] = [
         ],
     ),
     ("quorate-registry", &["quorate-api", "quorate-fs", "quorate-model"]),
-    ("quorate-platform", &[]),
-    (
-        "quorate",
-        &[
-            "quorate-platform",
-            "quorate-registry",
-            "quorate-adopt",
-            "quorate-backup",
-            "quorate-agent",
-            "quorate-api",
-            "quorate-dns",
-            "quorate-fs",
-            "quorate-kubernetes",
-            "quorate-mariadb",
-            "quorate-model",
-            "quorate-planner",
-            "quorate-raft",
-            "quorate-redis",
-            "quorate-router",
-            "quorate-seaweedfs",
-            "quorate-supervisor",
-        ],
-    ),
 ];
 
 /// Any crate may have it as a dev-dependency.
 const TEST_KIT: &str = "quorate-testkit";
 
-/// Tools around the product; they may use anything.
-const UNBOUND: [&str; 4] = ["quorate-chaos", "quorate-s3-client", "quorate-sim", "xtask"];
+/// The composition of the program, and the tools around it; they may use anything.
+const UNBOUND: [&str; 6] = [
+    "quorate",
+    "quorate-cli",
+    "quorate-chaos",
+    "quorate-s3-client",
+    "quorate-sim",
+    "xtask",
+];
 
 /// Pure crates and all the foreign crates they may name outside tests.
 const PURE: [(&str, &[&str]); 2] = [
@@ -134,7 +189,7 @@ const OWNED: [(&str, &[&str]); 6] = [
     ("redis", &["quorate-redis"]),
     ("tonic", &["quorate-seaweedfs", "quorate-registry"]),
     ("kube", &["quorate-kubernetes"]),
-    ("k8s-openapi", &["quorate-kubernetes", "quorate-platform"]),
+    ("k8s-openapi", &["quorate-kubernetes", "quorate-deploy"]),
 ];
 
 /// Of these, what the tests of any crate may name too: they are clients.

@@ -1,0 +1,72 @@
+//! `adopt`: brings an existing MariaDB server's data into a tier.
+
+mod datadir;
+mod live;
+mod maxscale;
+
+use std::path::{Path, PathBuf};
+
+use quorate_output::{Console, Exit, Problem};
+
+use super::global::Global;
+
+#[derive(Debug, Clone, clap::Args)]
+pub(super) struct AdoptOptions {
+    /// Seed a new cluster from a stopped server's data directory or a prepared backup
+    #[arg(long, value_name = "DIR", requires = "config", conflicts_with_all = ["from", "cutover", "maxscale", "backup", "restart"])]
+    datadir: Option<PathBuf>,
+    /// With --datadir: the configuration of the agent that receives the data
+    #[arg(long, value_name = "FILE", requires = "datadir")]
+    config: Option<PathBuf>,
+    /// Translate a maxscale.cnf; with --source-user, also migrate its primary
+    #[arg(long, value_name = "FILE")]
+    maxscale: Option<PathBuf>,
+    /// List every obstacle and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    live: live::LiveOptions,
+}
+
+pub(super) async fn run(console: Console, global: &Global, options: AdoptOptions) -> anyhow::Result<Exit> {
+    if let (Some(directory), Some(config)) = (&options.datadir, &options.config) {
+        return Box::pin(datadir::run(directory, config, options.dry_run, &console)).await;
+    }
+    let translation = options.maxscale.as_deref().map(maxscale::read).transpose()?;
+    if let Some(translation) = translation.as_ref().filter(|_| !console.json) {
+        maxscale::print(console, translation);
+    }
+    match translation {
+        _ if options.live.is_requested() => {
+            Box::pin(live::run(
+                console,
+                global,
+                &options.live,
+                translation.as_ref(),
+                options.dry_run,
+            ))
+            .await
+        }
+        Some(translation) if console.json => console.document(&translation).map(|()| Exit::Ok),
+        Some(_) => Ok(Exit::Ok),
+        None => Err(Problem::usage(
+            "nothing to adopt",
+            "give --from HOST:PORT, --datadir DIR or --maxscale FILE",
+        )
+        .into()),
+    }
+}
+
+fn read_text(path: &Path) -> Result<String, Problem> {
+    std::fs::read(path)
+        .and_then(|bytes| quorate_deploy::config::decode(&bytes))
+        .map_err(|error| unreadable(path, error))
+}
+
+fn unreadable(path: &Path, error: std::io::Error) -> Problem {
+    Problem::usage(
+        format!("cannot read `{}`", path.display()),
+        "check the path and its permissions",
+    )
+    .because(error)
+}

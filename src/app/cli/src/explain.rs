@@ -1,0 +1,120 @@
+//! `explain`: what is done now, what is not, and why.
+
+use quorate_api::rest::{ExplainView, HeldBackView, RedisStatus, SeaweedfsStatus, TroubleView};
+use quorate_output::api::problem;
+use quorate_output::status::print_forecast;
+use quorate_output::time;
+use quorate_output::{Console, Exit};
+
+use super::connect::client;
+use super::global::{Global, Plain};
+
+pub(super) async fn run(console: Console, global: &Global, _: Plain) -> anyhow::Result<Exit> {
+    let view = client(global)?.explain().await.map_err(problem)?;
+    if console.json {
+        console.document(&view)?;
+    } else {
+        print(console, &view);
+    }
+    Ok(if view.violations.is_empty() {
+        Exit::Ok
+    } else {
+        Exit::Degraded
+    })
+}
+
+fn print(console: Console, view: &ExplainView) {
+    let may = if view.may_act {
+        "the leader may act"
+    } else {
+        "no action is possible: a quorum has not recently acknowledged the leader or its last log entry"
+    };
+    match view.epoch {
+        0 => console.line(may),
+        epoch => console.line(format_args!("epoch {epoch}; {may}")),
+    }
+    for violation in &view.violations {
+        console.line(format_args!("STOPPED by the audit: {}", violation.problem));
+    }
+    for change in &view.changes {
+        console.line(format_args!("decides: {change}"));
+    }
+    for (node, order) in &view.orders {
+        console.line(format_args!("orders {node}: {order}"));
+    }
+    if let Some(leased) = &view.leased {
+        console.line(format_args!("renews the lease of {leased}"));
+    }
+    for reason in &view.reasons {
+        console.line(format_args!("because {}: {}", reason.about, reason.because));
+    }
+    view.held_back.iter().for_each(|held| print_held(console, held));
+    // What would happen if somebody could act is no comfort.
+    if view.may_act {
+        print_forecast(console, &view.forecast);
+    }
+    view.redis.iter().for_each(|cluster| print_redis(console, cluster));
+    view.seaweedfs
+        .iter()
+        .for_each(|cluster| print_seaweedfs(console, cluster));
+}
+
+fn print_held(console: Console, held: &HeldBackView) {
+    let until = held
+        .until_ms
+        .map_or_else(String::new, |ms| format!(", for {} at most", time::span(ms)));
+    console.line(format_args!(
+        "holds back: {}; waits for {}{until}",
+        held.what, held.waiting_for
+    ));
+}
+
+fn print_findings(console: Console, troubles: &[TroubleView], held_back: &[HeldBackView]) {
+    for trouble in troubles {
+        console.line(format_args!(
+            "finds: {} ({}): {}",
+            trouble.problem, trouble.code, trouble.repair
+        ));
+    }
+    held_back.iter().for_each(|held| print_held(console, held));
+}
+
+fn print_seaweedfs(console: Console, cluster: &SeaweedfsStatus) {
+    console.line(format_args!("SeaweedFS {}", cluster.name));
+    print_findings(console, &cluster.troubles, &cluster.held_back);
+    for step in &cluster.running {
+        let of = step.expected_ms.map(|ms| format!(" of about {}", time::span(ms)));
+        let so_far = time::span(step.running_ms);
+        console.line(format_args!(
+            "runs: {}; for {so_far}{}",
+            step.what,
+            of.unwrap_or_default()
+        ));
+    }
+    for server in cluster.volume_servers.iter().filter(|server| server.answers) {
+        let outcome = match server.only_copies {
+            0 => format!("all {} of its volumes have a copy elsewhere", server.volumes),
+            only => format!("{only} of its {} volumes could not be read", server.volumes),
+        };
+        console.line(format_args!("if {} died now: {outcome}", server.address));
+    }
+}
+
+fn print_redis(console: Console, cluster: &RedisStatus) {
+    let policy = if cluster.cache { "cache" } else { "store" };
+    console.line(format_args!("Redis Cluster {}, policy {policy}", cluster.name));
+    print_findings(console, &cluster.troubles, &cluster.held_back);
+    for shard in cluster.shards.iter().filter(|shard| shard.serves) {
+        let outcome = match &shard.successor {
+            Some(replica) => format!("{replica} takes over"),
+            None if cluster.cache => {
+                "no replica is in sync; its slots are served again without some or all of its keys".to_owned()
+            }
+            None => "no replica is in sync; its slots wait for its return".to_owned(),
+        };
+        console.line(format_args!(
+            "if {} died now: {outcome}",
+            shard.master.as_deref().unwrap_or_default()
+        ));
+    }
+}

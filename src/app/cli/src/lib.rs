@@ -1,0 +1,224 @@
+//! The command line: one file per verb.
+//!
+//! ```text
+//!  main ─┬─► supervise / agent / route   configuration ─► telemetry ─► the role's run()
+//!        ├─► lab, init, manifests, ...   quorate-lab and quorate-deploy
+//!        └─► status, switchover, ...     the REST API, as tables or JSON
+//! ```
+
+mod adopt;
+mod backup;
+mod cluster;
+mod completions;
+mod connect;
+mod doctor;
+mod enrol;
+mod epochs;
+mod events;
+mod explain;
+mod generate;
+mod global;
+mod init;
+mod job;
+mod lab;
+mod maintenance;
+mod manifests;
+mod model;
+mod operation;
+mod pause;
+mod pki;
+mod rebuild;
+mod redis;
+mod redis_modules;
+mod restore;
+mod role;
+mod route;
+mod secrets;
+mod serve;
+mod sidecar;
+mod status;
+mod storage;
+mod switchover;
+mod telemetry;
+mod token;
+
+use std::process::ExitCode;
+
+use clap::error::ErrorKind;
+use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use quorate_api::BuildInfo;
+use quorate_deploy::kubernetes::{platform, replace, upgrade};
+use quorate_output::{Console, EXIT_CODES, Exit, exit_of};
+
+use global::{Global, Plain, Within};
+
+/// Automatic failover and repair for MariaDB, Redis Cluster and SeaweedFS, with a local router for each application.
+///
+/// Try it: `quorate lab demo` starts everything on this machine and demonstrates a failover.
+#[derive(Debug, Parser)]
+#[command(name = "quorate", version, after_long_help = EXIT_CODES, max_term_width = 110, arg_required_else_help = true)]
+struct Cli {
+    #[command(flatten)]
+    global: Global,
+    #[command(subcommand)]
+    verb: Verb,
+}
+
+#[derive(Debug, Subcommand)]
+enum Verb {
+    /// Run a supervisor, one of the three Raft voters
+    Supervise(role::RoleOptions),
+    /// Run a MariaDB agent: manages one mariadbd and proxies its connections
+    Agent(role::RoleOptions),
+    /// Run a router: serves MySQL, Redis and S3 to one application
+    Route(route::RouteOptions),
+    /// Run a complete deployment on this machine, with real servers
+    Lab(lab::LabOptions),
+    /// Show the state of all clusters and supervisors
+    Status(Within<status::StatusOptions>),
+    /// Show what the supervisors are doing or waiting for, and why
+    Explain(Within<Plain>),
+    /// Switch the MariaDB primary to a replica without losing a write
+    Switchover(Within<switchover::SwitchoverOptions>),
+    /// Replace a MariaDB node's data directory with a copy from another node
+    Rebuild(Within<rebuild::RebuildOptions>),
+    /// Pause failover and repair in one cluster of any engine; leases and fences stay in force
+    Pause(Within<pause::PauseOptions>),
+    /// Resume failover and repair
+    Resume(Within<pause::ReasonOptions>),
+    /// Show the event log: failovers, repairs and operators' changes
+    Events(Within<events::EventsOptions>),
+    /// Show MariaDB's primary changes and the evidence for each
+    Epochs(Within<epochs::EpochsOptions>),
+    /// Report problems, their impact and how to fix them
+    Doctor(Within<Plain>),
+    /// Take one node of any engine out of service, or return it
+    Maintenance(maintenance::MaintenanceOptions),
+    /// List, follow or cancel long operations
+    Job(job::JobOptions),
+    /// List the clusters, or stop supervising one
+    Cluster(cluster::ClusterOptions),
+    /// Create, check, repair and reshard a Redis or Valkey cluster
+    Redis(redis::RedisOptions),
+    /// Run, check and repair SeaweedFS, and set replication policies
+    Storage(storage::StorageOptions),
+    /// Create, list, verify, prune and search backups
+    Backup(backup::BackupOptions),
+    /// Restore a table, database, bucket or Redis cluster to a point in time, or rebuild a lost tier
+    Restore(Box<restore::RestoreOptions>),
+    /// Move an existing MariaDB server into a tier, running or stopped
+    Adopt(Box<Within<adopt::AdoptOptions>>),
+    /// Push models to the registry and roll them out to Triton
+    Model(model::ModelOptions),
+    /// Issue, renew and revoke certificates
+    Pki(pki::PkiOptions),
+    /// Create API tokens
+    Token(token::TokenOptions),
+    /// Generate configuration, credentials and systemd units for plain hosts
+    Init(init::InitOptions),
+    /// Generate Kubernetes manifests for `kubectl apply -k`
+    Manifests(manifests::ManifestsOptions),
+    /// Check, install and operate the tier and the inference platform (Kubernetes)
+    Platform(platform::PlatformOptions),
+    /// Add a router sidecar to the workloads in Kubernetes manifests
+    Inject(manifests::InjectOptions),
+    /// Create and share passwords and keys as Kubernetes Secrets
+    Secrets(secrets::SecretsOptions),
+    /// Lifecycle hooks for a router's container
+    #[command(hide = true, subcommand)]
+    Sidecar(sidecar::Hook),
+    /// Roll out changed manifests, one component at a time (Kubernetes)
+    Upgrade(upgrade::UpgradeOptions),
+    /// Delete a dead node's PVCs and pods so that they are rescheduled (Kubernetes)
+    ReplaceNode(replace::ReplaceOptions),
+    /// Copy this program into a directory, for init containers
+    #[command(hide = true)]
+    CopyTo(manifests::CopyOptions),
+    /// Print a completion script for a shell
+    Completions(completions::CompletionsOptions),
+    /// Write the generated reference pages
+    #[command(hide = true)]
+    Gen(generate::GenOptions),
+}
+
+/// Parses, dispatches and turns the outcome into an exit code.
+pub fn main(build: BuildInfo) -> ExitCode {
+    // Before anything that could ask for it; fails only if done before, which is as good.
+    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
+    let cli = match parse(&build) {
+        Ok(cli) => cli,
+        Err(error) => {
+            let _ = error.print();
+            return match error.kind() {
+                ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => Exit::Ok,
+                _ => Exit::Usage,
+            }
+            .into();
+        }
+    };
+    let console = Console::new(cli.global.color, cli.global.json);
+    match dispatch(console, cli, build) {
+        Ok(exit) => exit.into(),
+        Err(error) => {
+            console.error(&error);
+            exit_of(&error).into()
+        }
+    }
+}
+
+fn parse(build: &BuildInfo) -> Result<Cli, clap::Error> {
+    let version: &'static str = build.to_string().leak();
+    let mut command = Cli::command().version(version);
+    let matches = command.try_get_matches_from_mut(std::env::args_os())?;
+    Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
+}
+
+fn dispatch(console: Console, cli: Cli, build: BuildInfo) -> anyhow::Result<Exit> {
+    let Cli { global, verb } = cli;
+    match verb {
+        Verb::Supervise(options) => role::supervise(console, &options, build),
+        Verb::Agent(options) => role::agent(console, &options, build),
+        Verb::Route(options) => route::route(console, &options, build),
+        Verb::Completions(options) => completions::run(&options, &mut Cli::command()),
+        Verb::Gen(options) => generate::run(console, &options, Cli::command()),
+        Verb::Pki(options) => pki::run(console, &options),
+        Verb::Token(options) => token::run(console, &options),
+        Verb::Init(options) => init::run(console, &options),
+        Verb::Manifests(options) => manifests::manifests(console, &options),
+        Verb::Inject(options) => manifests::inject(console, &options),
+        Verb::CopyTo(options) => manifests::copy_to(&options),
+        Verb::Secrets(options) => block_on(secrets::run(console, options)),
+        Verb::Sidecar(hook) => block_on(sidecar::run(hook)),
+        Verb::Platform(options) => block_on(platform::run(console, options)),
+        Verb::Upgrade(options) => block_on(upgrade::run(console, options)),
+        Verb::ReplaceNode(options) => block_on(replace::run(console, options)),
+        Verb::Lab(options) => block_on(lab::run(console, &global, options)),
+        Verb::Redis(options) => block_on(redis::run(console, &global, options, build)),
+        Verb::Storage(options) => block_on(storage::run(console, &global, options, build)),
+        Verb::Backup(options) => backup::run(console, &global, options, build),
+        Verb::Model(options) => model::run(console, &global, options),
+        Verb::Restore(options) => block_on(restore::run(console, &global, options)),
+        Verb::Cluster(options) => block_on(cluster::run(console, &global, options)),
+        Verb::Job(options) => block_on(job::run(console, &global, options)),
+        Verb::Maintenance(options) => block_on(maintenance::run(console, &global, options)),
+        Verb::Adopt(it) => block_on(adopt::run(console, &it.global(&global), it.options)),
+        Verb::Status(it) => block_on(status::run(console, &it.global(&global), it.options)),
+        Verb::Explain(it) => block_on(explain::run(console, &it.global(&global), it.options)),
+        Verb::Switchover(it) => block_on(switchover::run(console, &it.global(&global), it.options)),
+        Verb::Rebuild(it) => block_on(rebuild::run(console, &it.global(&global), it.options)),
+        Verb::Pause(it) => block_on(pause::pause(console, &it.global(&global), it.options)),
+        Verb::Resume(it) => block_on(pause::resume(console, &it.global(&global), it.options)),
+        Verb::Events(it) => block_on(events::run(console, &it.global(&global), it.options)),
+        Verb::Epochs(it) => block_on(epochs::run(console, &it.global(&global), it.options)),
+        Verb::Doctor(it) => block_on(doctor::run(console, &it.global(&global), it.options)),
+    }
+}
+
+/// One thread is enough for everything but the roles; the lab's runner relies on it (parent death signals follow the
+/// thread that started a child).
+fn block_on(work: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<Exit> {
+    tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?
+        .block_on(work)
+}

@@ -1,0 +1,172 @@
+//! `model deploy`, `rollback` and `undeploy`: request a change and wait for the pods.
+
+use std::time::Duration;
+
+use quorate_output::{Console, Exit, Problem, Progress};
+use quorate_registry::client::Client;
+use quorate_registry::wire::{Action, DeploymentState, DeploymentView, Filter};
+use tokio::time::{sleep, timeout};
+
+const POLL: Duration = Duration::from_millis(500);
+/// After a failed rollout, the command waits this many polls for the pods to return to the stable version.
+const RECOVERY_POLLS: u32 = 120;
+
+#[derive(Debug, clap::Args)]
+pub(super) struct DeployOptions {
+    /// The model's name
+    name: String,
+    /// The pool of Triton pods
+    #[arg(long, default_value = "default")]
+    pool: String,
+    /// Return once the registry has accepted the change
+    #[arg(long)]
+    no_wait: bool,
+    /// Stop waiting after this long; the rollout continues
+    #[arg(long, default_value_t = 900, value_name = "SECONDS")]
+    timeout: u32,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum Verdict {
+    Pending,
+    Done,
+    Failed,
+}
+
+pub(super) async fn run(
+    console: Console,
+    client: &Client,
+    options: &DeployOptions,
+    action: Action,
+) -> anyhow::Result<Exit> {
+    let DeployOptions { name, pool, .. } = options;
+    let accepted = client.change(pool, name, action).await?;
+    if !options.no_wait {
+        let (mut progress, mut last) = (Progress::new(console), None);
+        let following = follow(client, options, accepted.target, &mut progress, &mut last);
+        let result = timeout(Duration::from_secs(options.timeout.into()), following).await;
+        progress.done();
+        result.ok().transpose()?;
+        check(options, accepted.target, last.as_ref())?;
+    }
+    match accepted.target {
+        _ if console.json => console.document(&accepted)?,
+        _ if options.no_wait => console.line(format_args!("accepted; follow it with: quorate model status {name}")),
+        Some(version) => console.line(format_args!("pool {pool} serves {name} version {version}")),
+        None => console.line(format_args!("pool {pool} does not serve {name}")),
+    }
+    Ok(Exit::Ok)
+}
+
+/// Polls until the change has ended, keeping the latest view in `last`.
+async fn follow(
+    client: &Client,
+    options: &DeployOptions,
+    target: Option<u64>,
+    progress: &mut Progress,
+    last: &mut Option<DeploymentView>,
+) -> quorate_registry::Result<()> {
+    let filter = Filter {
+        model: Some(options.name.clone()),
+        pool: Some(options.pool.clone()),
+    };
+    let mut recovery_polls = 0;
+    loop {
+        match client.status(&filter).await {
+            Err(error) if error.is_transient() => progress.stage(error),
+            status => {
+                let view = last.insert(status?.deployments.pop().unwrap_or_default());
+                match verdict(view, target) {
+                    Verdict::Pending => {}
+                    Verdict::Failed if !view.settled && view.candidate.is_none() && recovery_polls < RECOVERY_POLLS => {
+                        recovery_polls += 1;
+                    }
+                    Verdict::Done | Verdict::Failed => return Ok(()),
+                }
+                progress.stage(&view.detail);
+            }
+        }
+        sleep(POLL).await;
+    }
+}
+
+fn verdict(view: &DeploymentView, target: Option<u64>) -> Verdict {
+    if target.is_some() && view.candidate == target {
+        Verdict::Pending
+    } else if view.stable != target {
+        Verdict::Failed
+    } else if matches!(view.state, DeploymentState::Syncing | DeploymentState::Unavailable) {
+        Verdict::Pending
+    } else {
+        Verdict::Done
+    }
+}
+
+fn check(options: &DeployOptions, target: Option<u64>, last: Option<&DeploymentView>) -> Result<(), Problem> {
+    let DeployOptions {
+        name,
+        pool,
+        timeout: seconds,
+        ..
+    } = options;
+    let subject = format!("model `{name}` in pool `{pool}`");
+    let Some(view) = last.filter(|view| verdict(view, target) != Verdict::Pending) else {
+        let detail = last.map_or("the registry did not respond", |view| view.detail.as_str());
+        return Err(Problem::new(
+            format!("{subject}: not finished after {seconds} s ({detail})"),
+            format!("the change continues; follow it with `quorate model status {name}`"),
+        ));
+    };
+    if view.stable == target {
+        return Ok(());
+    }
+    let Some(failed) = view.failed.as_ref().filter(|failed| Some(failed.version) == target) else {
+        return Err(Problem::new(
+            format!("{subject} was changed by another request"),
+            format!("see `quorate model status {name}`"),
+        ));
+    };
+    let pod = failed
+        .pod
+        .as_ref()
+        .map(|pod| format!(" on pod {pod}"))
+        .unwrap_or_default();
+    let stable = view.stable.map_or_else(
+        || "no version is deployed".to_owned(),
+        |version| format!("version {version} stays deployed"),
+    );
+    Err(Problem::new(
+        format!(
+            "{subject}: version {} was rolled back{pod}: {}",
+            failed.version, failed.failure
+        ),
+        format!("{stable}; correct the cause and deploy again"),
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_change_is_done_only_when_its_target_is_served() {
+        for (target, stable, candidate, state, expected) in [
+            (Some(2), Some(1), Some(2), DeploymentState::RollingOut, Verdict::Pending),
+            (Some(2), Some(2), None, DeploymentState::Unavailable, Verdict::Pending),
+            (Some(2), Some(2), None, DeploymentState::Serving, Verdict::Done),
+            (Some(2), Some(1), None, DeploymentState::RolledBack, Verdict::Failed),
+            (Some(2), Some(1), Some(3), DeploymentState::RollingOut, Verdict::Failed),
+            (Some(1), Some(1), None, DeploymentState::RolledBack, Verdict::Done),
+            (None, None, None, DeploymentState::Syncing, Verdict::Pending),
+            (None, None, None, DeploymentState::Undeployed, Verdict::Done),
+        ] {
+            let view = DeploymentView {
+                state,
+                stable,
+                candidate,
+                ..DeploymentView::default()
+            };
+            assert_eq!(verdict(&view, target), expected, "{target:?}: {view:?}");
+        }
+    }
+}

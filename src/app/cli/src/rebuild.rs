@@ -1,0 +1,310 @@
+//! `rebuild`: replace the data directory of a node by a copy of another one's.
+
+use std::time::Duration;
+
+use quorate_api::client::{Client, ClientError};
+use quorate_api::rest::{
+    ActionReply, EventView, NodeStateView, NodeStatus, PhaseView, RebuildPlan, RebuildRequest, RebuildStepView,
+};
+use quorate_model::{Bytes, legacy};
+use quorate_output::api::problem;
+use quorate_output::time;
+use quorate_output::unexplained;
+use quorate_output::{Console, Exit, Problem, Progress};
+use serde::Serialize;
+use tokio::time::Instant;
+
+use super::connect::client;
+use super::global::Global;
+
+/// How often it looks.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// How long the supervisors may not answer before this verb gives up watching; the rebuild goes on.
+const UNANSWERED_MAX: Duration = Duration::from_secs(60);
+/// Whoever can lead does so within this time.
+const LED_WITHIN: Duration = Duration::from_secs(20);
+/// An election that needs no other lost node is over by then.
+const OTHERS_AFTER: Duration = Duration::from_secs(3);
+/// Events that are looked through for the end of it: as many as are kept.
+const EVENTS_MAX: u16 = 1000;
+
+#[derive(Debug, Clone, clap::Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag of its own")]
+pub(super) struct RebuildOptions {
+    /// The node whose data directory is replaced; the old one is kept in quarantine
+    #[arg(value_name = "NODE")]
+    node: String,
+    /// The node to copy from [default: the least loaded replica]
+    #[arg(long, value_name = "NODE", conflicts_with = "cancel")]
+    from: Option<String>,
+    /// If there is no other replica, let the primary commit without acknowledgements until this node is back
+    #[arg(long, conflicts_with = "cancel")]
+    unprotected: bool,
+    /// Unblock a failover by declaring the node permanently lost. Acknowledged writes that only it had are lost. Implies `--unprotected`
+    #[arg(long, conflicts_with_all = ["cancel", "from"])]
+    accept_loss: bool,
+    /// The reason, for the audit trail
+    #[arg(long, value_name = "TEXT")]
+    why: Option<String>,
+    /// Only show the source, size and estimated duration
+    #[arg(long, conflicts_with = "cancel")]
+    dry_run: bool,
+    /// Cancel the rebuild; possible until the copy replaces the old directory
+    #[arg(long)]
+    cancel: bool,
+    /// Return when the request is committed, instead of waiting until the node is healthy
+    #[arg(long)]
+    detach: bool,
+}
+
+#[derive(Debug, Serialize)]
+struct Outcome {
+    reply: ActionReply,
+    /// The node in the end; none if it was not waited for.
+    node: Option<NodeStatus>,
+}
+
+pub(super) async fn run(console: Console, global: &Global, options: RebuildOptions) -> anyhow::Result<Exit> {
+    let client = client(global)?;
+    let request = RebuildRequest {
+        cluster: None,
+        node: options.node.clone(),
+        from: options.from,
+        unprotected: options.unprotected,
+        accept_loss: options.accept_loss,
+        why: options.why.unwrap_or_else(unexplained),
+        dry_run: options.dry_run,
+        cancel: options.cancel,
+    };
+    let reply = client.rebuild(&request).await.map_err(problem)?;
+    let waits = reply.committed && !options.cancel && !options.detach;
+    if waits && options.accept_loss {
+        let led = led(console, &client).await?;
+        if console.json {
+            console.document(&Outcome { reply, node: None })?;
+        } else {
+            let name = &options.node;
+            console.line(format_args!(
+                "{led}. {name} is given up, and is rebuilt when it returns"
+            ));
+        }
+        return Ok(Exit::Ok);
+    }
+    let node = if waits {
+        Some(watch(console, &client, &options.node, &reply).await?)
+    } else {
+        None
+    };
+    if console.json {
+        console.document(&Outcome { reply, node })?;
+        return Ok(Exit::Ok);
+    }
+    let name = &options.node;
+    match (&reply.rebuild, &node) {
+        (Some(plan), _) => {
+            console.line(would(plan, plan.lost.is_some() && was_unprotected(&client).await?));
+            if options.unprotected && plan.lost.is_none() {
+                console.line(
+                    "until then the primary confirms writes alone if it has no replica: they have no second copy",
+                );
+            }
+        }
+        (None, Some(node)) => console.line(format_args!("{name} is rebuilt and healthy at {}", node.gtid)),
+        (None, None) if options.cancel => {
+            console.line(format_args!(
+                "cancelled: {name} keeps its data directory; the supervisors do not rebuild it automatically"
+            ));
+            if was_unprotected(&client).await.unwrap_or(false) {
+                console.line(
+                    "no replica acknowledges writes; a primary that continues without one does so until one is back",
+                );
+            }
+        }
+        (None, None) => console.line(format_args!(
+            "{name} will be rebuilt; `quorate status` shows the progress"
+        )),
+    }
+    Ok(Exit::Ok)
+}
+
+/// Whether no replica had to have the last writes.
+async fn was_unprotected(client: &Client) -> anyhow::Result<bool> {
+    let clusters = client.status().await.map_err(problem)?.clusters;
+    Ok(clusters.first().is_some_and(|cluster| cluster.ack_set.is_empty()))
+}
+
+fn would(plan: &RebuildPlan, was_unprotected: bool) -> String {
+    let RebuildPlan { node, from, .. } = plan;
+    if let Some(lost) = plan.lost {
+        let missing = match lost {
+            0 if was_unprotected => format!("It is not known how much of {node} is missing there"),
+            0 => format!("No transaction of {node} is known to be missing there, but its last ones may be"),
+            _ => format!("At least {lost} transactions of {node} are missing there, perhaps more"),
+        };
+        let unprotected = if was_unprotected {
+            ". No replica was acknowledging writes: the last primary holds the only copy of its latest writes"
+        } else {
+            ""
+        };
+        return format!(
+            "would give up {node}: {from}, or a node that has as much, becomes primary as soon as every other node is reachable or \
+             given up too. {missing}{unprotected}. Until {node} is rebuilt, the primary confirms writes alone if it has no replica, \
+             as with `--unprotected`"
+        );
+    }
+    let much = match (plan.bytes, plan.copying_ms) {
+        (Some(bytes), Some(ms)) => format!("{}, about {} if 64 MiB/s are allowed", Bytes(bytes), time::span(ms)),
+        _ => format!(
+            "the size is not known yet, nor whether {node} has space for it: the agent of {from} has not measured it yet"
+        ),
+    };
+    format!("would replace the data directory of {node} by a copy of {from}'s: {much}")
+}
+
+/// Waits until somebody leads without the node that was given up, and says who; or what is still missing.
+async fn led(console: Console, client: &Client) -> anyhow::Result<String> {
+    let mut progress = Progress::new(console);
+    let begun = Instant::now();
+    loop {
+        let clusters = client.status().await.map_err(problem)?.clusters;
+        let Some(cluster) = clusters.into_iter().next() else {
+            return Err(Problem::new("no cluster is declared any more", "see the supervisors' configuration").into());
+        };
+        if let (PhaseView::Open, Some(primary)) = (cluster.phase, &cluster.primary) {
+            progress.done();
+            return Ok(format!("{primary} is the primary in epoch {}", cluster.epoch));
+        }
+        let is_missing = |node: &&NodeStatus| {
+            matches!(node.state, NodeStateView::Silent | NodeStateView::Unknown) && node.rebuild.is_none()
+        };
+        // No failure: the advice is one command for each lost node, and the next one shall follow.
+        if let Some(NodeStatus { id, .. }) = cluster
+            .nodes
+            .iter()
+            .find(is_missing)
+            .filter(|_| begun.elapsed() > OTHERS_AFTER)
+        {
+            progress.done();
+            return Ok(format!(
+                "no primary yet: the election also waits for {id}. Bring it back, or `quorate rebuild {id} --accept-loss`"
+            ));
+        }
+        if begun.elapsed() > LED_WITHIN {
+            let why = cluster.alarms.into_iter().next();
+            let why = why.unwrap_or_else(|| format!("epoch {} has no primary yet", cluster.epoch));
+            let hint = "your consent applies until there is one; `quorate explain` shows what it waits for";
+            return Err(Problem::new(why, hint).exiting(Exit::Refused).into());
+        }
+        progress.stage("the others elect a primary");
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+}
+
+/// Waits until the new directory is registered and the node is healthy. There is no limit: a copy takes as long as it takes.
+async fn watch(console: Console, client: &Client, name: &str, reply: &ActionReply) -> anyhow::Result<NodeStatus> {
+    let mut progress = Progress::new(console);
+    let mut answered = Instant::now();
+    loop {
+        match look(client, name, reply).await {
+            Ok((node, made)) => {
+                answered = Instant::now();
+                let node = node.ok_or_else(|| {
+                    Problem::new(
+                        format!("{name} is not declared any more"),
+                        "declare it in the supervisors' configuration",
+                    )
+                    .exiting(Exit::Refused)
+                })?;
+                if made? && node.rebuild.is_none() && node.state == NodeStateView::Healthy {
+                    progress.done();
+                    return Ok(node);
+                }
+                progress.stage(words(console, &node));
+            }
+            Err(error) if answered.elapsed() >= UNANSWERED_MAX => return Err(problem(error)),
+            Err(_) => progress.stage("no supervisor answers; the rebuild continues"),
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+}
+
+/// The node, and whether it has its new directory; an error if the rebuild was called off.
+async fn look(
+    client: &Client,
+    name: &str,
+    reply: &ActionReply,
+) -> Result<(Option<NodeStatus>, Result<bool, Problem>), ClientError> {
+    let events = client.events(reply.index, Some(EVENTS_MAX)).await?.events;
+    let is_about_node = |event: &EventView| match &event.node {
+        Some(node) => node == name,
+        None => legacy::event_node(&event.kind, &event.what).is_some_and(|node| node.as_str() == name),
+    };
+    let find = |kind: &str| events.iter().find(|event| event.kind == kind && is_about_node(event));
+    let made = match find("rebuild_cancelled") {
+        None => Ok(find("node_registered").is_some()),
+        Some(event) => Err(Problem::new(
+            event.what.clone(),
+            "`quorate events` shows by whom; repeat the command if it is still needed",
+        )
+        .exiting(Exit::Refused)),
+    };
+    let clusters = client.status().await?.clusters;
+    let mut nodes = clusters.into_iter().flat_map(|cluster| cluster.nodes);
+    Ok((nodes.find(|node| node.id == name), made))
+}
+
+/// With figures where they are drawn in place; else one line for each step, lest they fill a log.
+fn words(console: Console, node: &NodeStatus) -> String {
+    match &node.rebuild {
+        Some(_) if node.state == NodeStateView::Silent => format!(
+            "{}: is rebuilt once its machine is back. The request is committed, and Ctrl-C ends only this wait; `quorate status` \
+             shows whether writes continue",
+            node.id
+        ),
+        Some(rebuild) if rebuild.from.is_none() => {
+            format!("{}: waits for its turn; `quorate explain` shows why", node.id)
+        }
+        Some(rebuild) if !console.live => {
+            let trouble = rebuild
+                .trouble
+                .as_ref()
+                .filter(|_| rebuild.step == RebuildStepView::Waiting);
+            let trouble = trouble.map_or_else(String::new, |why| format!(": {why}"));
+            format!("{}: {}{trouble}", node.id, step(rebuild.step))
+        }
+        None if !console.live => format!("{}: has its new data directory and catches up", node.id),
+        _ => format!("{}: {}", node.id, node.note),
+    }
+}
+
+const fn step(step: RebuildStepView) -> &'static str {
+    match step {
+        RebuildStepView::Waiting => "waits to copy",
+        RebuildStepView::Copying => "copying",
+        RebuildStepView::Preparing => "preparing the copy",
+        RebuildStepView::Placing => "putting the copy in place",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Supervisors that were restarted know no position of a lost primary. They spoke of its last transactions, and hours were at stake.
+    #[test]
+    fn a_loss_without_an_ack_set_is_not_called_small() {
+        let plan = RebuildPlan {
+            node: "m2".to_owned(),
+            from: "m3".to_owned(),
+            bytes: None,
+            copying_ms: None,
+            lost: Some(0),
+        };
+        let said = would(&plan, true);
+        assert!(
+            said.contains("not known how much") && said.contains("holds the only copy"),
+            "{said}"
+        );
+        assert!(would(&plan, false).contains("its last ones may be. Until"));
+    }
+}

@@ -1,0 +1,31 @@
+//! `redis create`: forms a cluster of empty servers. There is nothing to supervise yet, so it always acts directly.
+
+use quorate_deploy::redis_cluster::{join, planned};
+use quorate_output::{Console, Exit};
+
+use super::execute::Terminal;
+use super::show::{exit, show};
+use super::target::Target;
+
+pub(super) async fn create(
+    console: Console,
+    target: &Target,
+    masters: Option<usize>,
+    dry_run: bool,
+) -> anyhow::Result<Exit> {
+    let client = target.client()?;
+    let sights = client.look_patiently(&target.nodes).await;
+    let steps = planned(&target.nodes, &sights, masters.unwrap_or(target.nodes.len() / 2))?;
+    if dry_run {
+        if console.json {
+            console.document(&steps)?;
+        } else {
+            steps.iter().for_each(|step| console.line(step));
+            console.line("then the other nodes become replicas, each of a master that has none");
+        }
+        return Ok(Exit::Ok);
+    }
+    let found = join(&client, &target.nodes, &steps, &sights, &Terminal::new(console)).await?;
+    show(console, &found)?;
+    Ok(exit(&found))
+}

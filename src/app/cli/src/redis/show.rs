@@ -1,0 +1,113 @@
+//! What was found, as a table or JSON, and as an exit code.
+
+use quorate_model::Severity;
+use quorate_model::redis::{Examination, Repair, SLOTS, Step, Trouble};
+use quorate_output::{Console, Exit, Tone, table};
+
+pub(super) fn exit(found: &Examination) -> Exit {
+    let worst = found.troubles.iter().map(|trouble| trouble.severity).max();
+    match worst {
+        None | Some(Severity::Notice) if found.served < SLOTS.into() => Exit::Degraded,
+        None | Some(Severity::Notice) => Exit::Ok,
+        Some(Severity::Warning | Severity::Critical) => Exit::Degraded,
+    }
+}
+
+/// After what was asked for is done: what was so before, or follows from it, is no failure.
+pub(super) fn done(found: &Examination) -> Exit {
+    let critical = |trouble: &Trouble| trouble.severity == Severity::Critical;
+    if found.troubles.iter().any(critical) {
+        Exit::Degraded
+    } else {
+        Exit::Ok
+    }
+}
+
+pub(super) fn show(console: Console, found: &Examination) -> anyhow::Result<()> {
+    if console.json {
+        return console.document(found);
+    }
+    let shards = found.shards.iter().map(|shard| {
+        let replicas: Vec<&str> = shard.replicas.iter().map(|(_, address)| address.as_str()).collect();
+        let address = shard.address.clone().unwrap_or_else(|| shard.master.to_string());
+        vec![
+            (address, Tone::Strong),
+            match (shard.serves, shard.answers) {
+                (true, _) => ("serves".to_owned(), Tone::Good),
+                (false, true) => ("refuses clients".to_owned(), Tone::Bad),
+                (false, false) => ("does not answer".to_owned(), Tone::Bad),
+            },
+            (shard.slots.to_string(), Tone::Plain),
+            (
+                replicas.join(", "),
+                if replicas.is_empty() {
+                    Tone::Middling
+                } else {
+                    Tone::Plain
+                },
+            ),
+        ]
+    });
+    console.line(table(
+        console,
+        &["master", "state", "slots", "replicas"],
+        shards.collect(),
+    ));
+    if found.troubles.is_empty() && found.served < SLOTS.into() {
+        console.line(format_args!(
+            "all nodes agree, but only {} of {SLOTS} slots are served: check again in a few seconds",
+            found.served
+        ));
+        return Ok(());
+    }
+    if found.troubles.is_empty() {
+        console.line(format_args!(
+            "nothing was found: all nodes agree, and {} slots are served",
+            found.served
+        ));
+        return Ok(());
+    }
+    let troubles = found.troubles.iter().map(row).collect();
+    console.line(table(console, &["severity", "problem", "repair"], troubles));
+    if found.steps().next().is_some() {
+        let policy = if found.steps().any(Step::loses_data) {
+            " --policy cache"
+        } else {
+            ""
+        };
+        console.line(format_args!(
+            "`quorate redis fix{policy}` executes these steps and checks again"
+        ));
+    }
+    Ok(())
+}
+
+fn row(trouble: &Trouble) -> Vec<(String, Tone)> {
+    let severity = match trouble.severity {
+        Severity::Notice => ("notice", Tone::Plain),
+        Severity::Warning => ("warning", Tone::Middling),
+        Severity::Critical => ("critical", Tone::Bad),
+    };
+    let repair = match &trouble.repair {
+        Repair::Steps(steps) => shortened(steps),
+        Repair::Wait { why } => format!("wait for {why}"),
+        Repair::Person { remedy } => remedy.clone(),
+    };
+    vec![
+        (severity.0.to_owned(), severity.1),
+        (format!("{} ({})", trouble.problem, trouble.code), Tone::Plain),
+        (repair, Tone::Plain),
+    ]
+}
+
+/// Most steps that are shown of one repair.
+const STEPS_SHOWN: usize = 4;
+
+fn shortened(steps: &[Step]) -> String {
+    let shown = steps.iter().take(STEPS_SHOWN).map(ToString::to_string);
+    let mut lines: Vec<String> = shown.collect();
+    if let Some(more @ 1..) = steps.len().checked_sub(STEPS_SHOWN) {
+        lines.push(format!("and {more} more such steps"));
+    }
+    lines.join("; ")
+}

@@ -1,0 +1,71 @@
+//! `secrets`: passwords and keys that are kept in Kubernetes.
+
+use std::path::PathBuf;
+
+use quorate_deploy::kubernetes::connect::kubernetes;
+use quorate_deploy::manifests::{custody, written};
+use quorate_output::{Console, Exit, Problem};
+
+#[derive(Debug, Clone, clap::Args)]
+pub(super) struct SecretsOptions {
+    #[command(subcommand)]
+    verb: Verb,
+    /// Only list which Secrets would be written
+    #[arg(long, global = true)]
+    dry_run: bool,
+}
+
+#[derive(Debug, Clone, clap::Subcommand)]
+enum Verb {
+    /// Make what is missing and renew what is due, as the tier's own Job does; the first time DIR/secrets is taken over
+    Make {
+        /// The folder that `quorate manifests` has written
+        dir: PathBuf,
+    },
+    /// Copy what sidecars need into an application's namespace; repeat it after a change of quorate.yaml
+    Share {
+        /// The folder that `quorate manifests` has written
+        dir: PathBuf,
+        /// The application's namespace
+        namespace: String,
+        /// The MariaDB cluster or `tier` that the sidecar is for; needed where there are several
+        #[arg(long, value_name = "NAME")]
+        cluster: Option<String>,
+    },
+}
+
+pub(super) async fn run(console: Console, options: SecretsOptions) -> anyhow::Result<Exit> {
+    let (Verb::Make { dir } | Verb::Share { dir, .. }) = &options.verb;
+    let answers = written(dir)?;
+    let tier = kubernetes(&answers.namespace).await?;
+    let changes = match &options.verb {
+        Verb::Make { .. } => custody::make(&tier, dir, &answers).await?,
+        Verb::Share { namespace, cluster, .. } => {
+            if !answers
+                .applications
+                .iter()
+                .any(|it| it.starts_with(&format!("{namespace}/")))
+            {
+                let remedy = format!(
+                    "add `{namespace}/*` to `applications` in quorate.yaml, run `quorate manifests`, and install it"
+                );
+                return Err(Problem::usage(format!("no pod in {namespace} may have a router"), remedy).into());
+            }
+            let cluster = answers.cluster(cluster.as_deref())?;
+            Vec::from_iter(custody::share(&tier, &kubernetes(namespace).await?, cluster).await?)
+        }
+    };
+    let names: Vec<String> = changes.iter().map(|change| change.name.clone()).collect();
+    if !options.dry_run {
+        for change in changes {
+            change.apply().await?;
+        }
+    }
+    match (console.json, names.is_empty(), options.dry_run) {
+        (true, ..) => console.document(&names)?,
+        (_, true, _) => console.line("all Secrets are up to date"),
+        (_, _, true) => console.line(format_args!("would write {}", names.join(", "))),
+        _ => console.line(format_args!("wrote {}", names.join(", "))),
+    }
+    Ok(Exit::Ok)
+}

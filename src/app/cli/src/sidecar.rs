@@ -1,0 +1,115 @@
+//! `sidecar`: hooks and entrypoints of sidecar containers, whose images may have no shell.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::net::Ipv4Addr;
+use std::os::unix::process::CommandExt as _;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use quorate_deploy::manifests::ADMIN;
+use quorate_output::Exit;
+use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::redis_modules::Modules;
+
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// As long as the container's startup probe waits.
+const START_MAX: Duration = Duration::from_secs(300);
+/// An application without any socket for so long has ended.
+const QUIET: Duration = Duration::from_secs(3);
+/// Within this time every node's kube-proxy knows that a pod leaves its Services.
+const ENDPOINTS_LAG: Duration = Duration::from_secs(3);
+
+#[derive(Debug, Clone, clap::Subcommand)]
+pub(super) enum Hook {
+    /// Wait until the router accepts connections
+    #[command(name = "await-router")]
+    Router,
+    /// Wait until no other process in the pod has a TCP socket, at most for the pod's grace period
+    #[command(name = "await-application")]
+    Application,
+    /// Wait until Services send no new connections here
+    #[command(name = "await-service")]
+    Service,
+    /// Run the backup worker's scratch Redis server
+    RedisServer {
+        #[command(flatten)]
+        modules: Modules,
+        /// The arguments of redis-server
+        #[arg(last = true)]
+        arguments: Vec<String>,
+    },
+}
+
+pub(super) async fn run(hook: Hook) -> anyhow::Result<Exit> {
+    match hook {
+        Hook::Router => {
+            let listens = async {
+                while TcpStream::connect((Ipv4Addr::LOCALHOST, ADMIN)).await.is_err() {
+                    sleep(LOOK_EVERY).await;
+                }
+            };
+            timeout(START_MAX, listens)
+                .await
+                .context("the router does not start; its log shows why")?;
+        }
+        Hook::Application => {
+            let (mut seen, mut before) = (Instant::now(), BTreeSet::new());
+            while seen.elapsed() < QUIET {
+                // Twice, since one that the router closes between the two readings seems to be another's.
+                let foreign = &sockets_of_pod() - &sockets_of_router();
+                if !foreign.is_disjoint(&before) {
+                    seen = Instant::now();
+                }
+                before = foreign;
+                sleep(LOOK_EVERY).await;
+            }
+        }
+        Hook::Service => sleep(ENDPOINTS_LAG).await,
+        Hook::RedisServer { modules, arguments } => {
+            let error = Command::new("redis-server")
+                .args(arguments)
+                .args(modules.arguments()?)
+                .exec();
+            return Err(error).context("starting redis-server");
+        }
+    }
+    Ok(Exit::Ok)
+}
+
+/// Inodes of the TCP sockets in this network namespace that some process holds (`proc_net(5)`).
+fn sockets_of_pod() -> BTreeSet<u64> {
+    let tables = ["/proc/net/tcp", "/proc/net/tcp6"].map(|path| fs::read_to_string(path).unwrap_or_default());
+    let lines = tables.iter().flat_map(|table| table.lines());
+    let inodes = lines.filter_map(|line| line.split_ascii_whitespace().nth(9)?.parse().ok());
+    inodes.filter(|inode| *inode != 0).collect()
+}
+
+/// Inodes of the sockets of all processes that run this program.
+fn sockets_of_router() -> BTreeSet<u64> {
+    let program = fs::read_link("/proc/self/exe").ok();
+    let entries = |dir: PathBuf| {
+        fs::read_dir(dir)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|entry| entry.path())
+    };
+    entries("/proc".into())
+        .filter(|process| fs::read_link(process.join("exe")).ok() == program)
+        .flat_map(|process| entries(process.join("fd")))
+        .filter_map(|file| {
+            fs::read_link(file)
+                .ok()?
+                .to_str()?
+                .strip_prefix("socket:[")?
+                .strip_suffix(']')?
+                .parse()
+                .ok()
+        })
+        .collect()
+}

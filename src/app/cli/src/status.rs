@@ -1,0 +1,50 @@
+//! `status`: who leads, who replicates, who supervises.
+
+use quorate_api::rest::{ClusterStatus, Health, PhaseView, StatusView};
+use quorate_output::api::problem;
+use quorate_output::status::print;
+use quorate_output::{Console, Exit};
+
+use super::connect::client;
+use super::global::Global;
+
+#[derive(Debug, Clone, Copy, clap::Args)]
+pub(super) struct StatusOptions {
+    /// Refresh every second until Ctrl-C
+    #[arg(long)]
+    watch: bool,
+}
+
+pub(super) async fn run(console: Console, global: &Global, options: StatusOptions) -> anyhow::Result<Exit> {
+    let client = client(global)?;
+    loop {
+        let view = client.status().await.map_err(problem)?;
+        if console.json {
+            if options.watch {
+                console.record(&view)?;
+            } else {
+                console.document(&view)?;
+            }
+        } else {
+            print(console, &view);
+        }
+        if !options.watch {
+            return Ok(health(&view));
+        }
+        tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    }
+}
+
+/// Healthy, degraded, blocked, or without the supervisors that could do anything about it.
+fn health(view: &StatusView) -> Exit {
+    let blocked = |cluster: &ClusterStatus| matches!(cluster.phase, PhaseView::Blocked | PhaseView::Unknown);
+    if !view.has_quorum() {
+        Exit::NoQuorum
+    } else if view.clusters.iter().any(blocked) {
+        Exit::Refused
+    } else if view.summarize().state == Health::Healthy {
+        Exit::Ok
+    } else {
+        Exit::Degraded
+    }
+}

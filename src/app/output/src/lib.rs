@@ -1,0 +1,21 @@
+//! What people and programs see: console, tables, progress, exit codes, problems with a remedy.
+
+pub mod api;
+mod console;
+mod escape;
+mod exit;
+pub mod job;
+mod operator;
+mod problem;
+mod progress;
+pub mod status;
+mod table;
+pub mod time;
+
+pub use console::{ColorChoice, Console};
+pub use escape::{escape, escape_json};
+pub use exit::{EXIT_CODES, Exit};
+pub use operator::{interrupted, unexplained};
+pub use problem::{Problem, exit_of};
+pub use progress::Progress;
+pub use table::{Tone, fields, table};

@@ -1,0 +1,287 @@
+//! Prints the status of a tier as tables.
+
+use quorate_api::BuildInfo;
+use quorate_api::rest::{
+    ClusterStatus, ClusterSummary, ForecastView, Health, MemberRole, NodeRoleView, NodeStateView, NodeStatus,
+    PauseView, PhaseView, StatusView, SupervisorStatus,
+};
+
+use super::time;
+use crate::{Console, Tone, table};
+
+mod backup;
+mod engines;
+
+/// What was seen longer ago than this may have changed since.
+const OLD_MS: u64 = 2_000;
+/// The same for routers: one of very many speaks every three seconds.
+const ROUTER_OLD_MS: u64 = 5_000;
+
+/// The colour of a health state.
+pub const fn tone(state: Health) -> Tone {
+    match state {
+        Health::Healthy => Tone::Good,
+        Health::Degraded => Tone::Middling,
+        Health::Critical | Health::Unavailable => Tone::Bad,
+    }
+}
+
+/// The overall state in the first line, then each cluster and the supervisors.
+pub fn print(console: Console, view: &StatusView) {
+    let overview = view.summarize();
+    let state = overview.state.to_string().to_uppercase();
+    console.line(format_args!("{state}: {}", overview.summary));
+    if overview.clusters.is_empty() {
+        console.line("no cluster to show: all were removed, or this token is for other clusters");
+    }
+    overview.clusters.iter().for_each(|it| print_holds(console, it));
+    view.clusters.iter().for_each(|it| print_cluster(console, it));
+    view.redis.iter().for_each(|it| engines::print_redis(console, it));
+    view.seaweedfs
+        .iter()
+        .for_each(|it| engines::print_seaweedfs(console, it));
+    if let Some(status) = &view.backup {
+        backup::print(console, status);
+    }
+    print_supervisors(console, &overview.supervisors);
+    if !view.routers.is_empty() {
+        let rows = view.routers.iter().map(|it| {
+            let id = (it.id.clone(), Tone::Strong);
+            vec![id, heard(it.silent_ms, ROUTER_OLD_MS), version(it.build.as_ref())]
+        });
+        console.line(table(console, &["router", "heard", "version"], rows.collect()));
+    }
+    if !view.from_leader {
+        console.line(format_args!(
+            "{} answered and is not the leader: this is its local view",
+            view.answered_by
+        ));
+    }
+}
+
+/// A cluster's pause, and its nodes in maintenance mode.
+fn print_holds(console: Console, cluster: &ClusterSummary) {
+    let name = format!("{}/{}", cluster.engine.key(), cluster.name);
+    let origin = |hold: &PauseView| {
+        let until = hold.until_unix_ms.map(|at| format!(" until {}", time::moment(at)));
+        let (since, until) = (time::moment(hold.at_unix_ms), until.unwrap_or_default());
+        format!("by {} since {since}{until}: {}", hold.by, hold.why)
+    };
+    if let Some(pause) = &cluster.paused {
+        let end = format!("`quorate resume --cluster {}` ends it", cluster.name);
+        console.line(format_args!("{name}: PAUSED {} ({end})", origin(pause)));
+    }
+    for (node, hold) in &cluster.maintenance {
+        console.line(format_args!("{name}: {node} in MAINTENANCE {}", origin(hold)));
+    }
+}
+
+fn print_headline(console: Console, cluster: &ClusterStatus) {
+    // How long nothing has been written stands among the remarks; the epoch may have been open for days.
+    let since = if matches!(cluster.phase, PhaseView::Blocked | PhaseView::Unknown) {
+        String::new()
+    } else {
+        format!(" for {}", time::span(cluster.phase_ms))
+    };
+    let last_known = if cluster.phase == PhaseView::Unknown {
+        "last known "
+    } else {
+        ""
+    };
+    console.line(format_args!(
+        "MariaDB cluster {}: epoch {} {}{since}, {last_known}primary {}",
+        cluster.name,
+        cluster.epoch,
+        phase(cluster.phase),
+        cluster.primary.as_deref().unwrap_or("none"),
+    ));
+}
+
+fn print_cluster(console: Console, cluster: &ClusterStatus) {
+    // What cannot be done comes first; everything below looks as usual while writes go on.
+    if !cluster.quorum {
+        print_alarms(console, cluster);
+    }
+    console.line("");
+    print_headline(console, cluster);
+    let nodes = cluster
+        .nodes
+        .iter()
+        .map(|node| node_row(node, &cluster.ack_set))
+        .collect();
+    console.line(table(
+        console,
+        &["node", "role", "state", "gtid", "lag", "seen", "version", "note"],
+        nodes,
+    ));
+    print_routers(console, cluster);
+    print_remarks(console, cluster);
+}
+
+fn print_supervisors(console: Console, supervisors: &[SupervisorStatus]) {
+    console.line("");
+    let supervisors = supervisors.iter().map(|it| {
+        let (role, tone) = member(it.role);
+        vec![
+            (it.id.clone(), Tone::Strong),
+            (role.to_owned(), tone),
+            heard(it.silent_ms, OLD_MS),
+            (it.term.to_string(), Tone::Plain),
+            version(it.build.as_ref()),
+            (it.api.clone(), Tone::Plain),
+        ]
+    });
+    console.line(table(
+        console,
+        &["supervisor", "role", "heard", "term", "version", "api"],
+        supervisors.collect(),
+    ));
+}
+
+fn print_routers(console: Console, cluster: &ClusterStatus) {
+    let routers: Vec<_> = cluster
+        .routers
+        .iter()
+        .map(|it| {
+            let number = |value: Option<u64>| value.map_or_else(|| "-".to_owned(), |value| value.to_string());
+            let behind = it.confirmed.is_none_or(|confirmed| confirmed < cluster.epoch);
+            vec![
+                (it.id.clone(), Tone::Strong),
+                (number(it.confirmed), if behind { Tone::Middling } else { Tone::Good }),
+                (number(it.connections), Tone::Plain),
+                (number(it.held), Tone::Plain),
+                heard(it.silent_ms, ROUTER_OLD_MS),
+                version(it.build.as_ref()),
+            ]
+        })
+        .collect();
+    if routers.is_empty() {
+        console.line("no router is connected");
+    } else {
+        console.line(table(
+            console,
+            &["router", "epoch", "connections", "held", "heard", "version"],
+            routers,
+        ));
+        let shown = u64::try_from(cluster.routers.len()).unwrap_or(u64::MAX);
+        if let Some(more @ 1..) = cluster.router_count.checked_sub(shown) {
+            console.line(format_args!("and {more} routers that are no further behind"));
+        }
+    }
+}
+
+fn print_remarks(console: Console, cluster: &ClusterStatus) {
+    print_forecast(console, &cluster.forecast);
+    for held in &cluster.held_back {
+        let until = held
+            .until_ms
+            .map_or_else(String::new, |ms| format!(", for {} at most", time::span(ms)));
+        console.line(format_args!(
+            "held back: {}; waits for {}{until}",
+            held.what, held.waiting_for
+        ));
+    }
+    if cluster.quorum {
+        print_alarms(console, cluster);
+    }
+}
+
+fn print_alarms(console: Console, cluster: &ClusterStatus) {
+    for alarm in &cluster.alarms {
+        console.line(format_args!("ALARM: {alarm}"));
+    }
+}
+
+/// How old a reading is; one that is older than two seconds stands out.
+fn heard(ms: Option<u64>, old_ms: u64) -> (String, Tone) {
+    match ms {
+        None => ("never".to_owned(), Tone::Bad),
+        Some(ms) if ms < old_ms => (time::span(ms), Tone::Plain),
+        Some(ms) => (format!("{} ago", time::span(ms)), Tone::Bad),
+    }
+}
+
+/// Components older than 0.2.0 do not report their build, and those that are disconnected cannot.
+fn version(build: Option<&BuildInfo>) -> (String, Tone) {
+    match build {
+        Some(build) => (build.to_string(), Tone::Plain),
+        None => ("unknown".to_owned(), Tone::Middling),
+    }
+}
+
+fn node_row(node: &NodeStatus, ack_set: &[String]) -> Vec<(String, Tone)> {
+    let role = match node.role {
+        NodeRoleView::Primary => ("primary".to_owned(), Tone::Strong),
+        NodeRoleView::Replica if ack_set.contains(&node.id) => ("replica, acknowledges".to_owned(), Tone::Plain),
+        NodeRoleView::Replica => ("replica".to_owned(), Tone::Middling),
+        NodeRoleView::None => ("-".to_owned(), Tone::Middling),
+    };
+    vec![
+        (node.id.clone(), Tone::Strong),
+        role,
+        state(node.state),
+        (node.gtid.clone(), Tone::Plain),
+        (node.lag_ms.map_or_else(|| "-".to_owned(), time::span), Tone::Plain),
+        node.age_ms
+            .map_or_else(|| ("-".to_owned(), Tone::Plain), |ms| heard(Some(ms), OLD_MS)),
+        version(node.build.as_ref()),
+        (node.note.clone(), Tone::Plain),
+    ]
+}
+
+fn state(state: NodeStateView) -> (String, Tone) {
+    let (text, tone) = match state {
+        NodeStateView::Healthy => ("healthy", Tone::Good),
+        NodeStateView::Joining => ("joining", Tone::Middling),
+        NodeStateView::Lagging => ("lagging", Tone::Middling),
+        NodeStateView::Stuck => ("stuck", Tone::Bad),
+        NodeStateView::Down => ("down", Tone::Bad),
+        NodeStateView::Silent => ("silent", Tone::Bad),
+        NodeStateView::Diverged => ("diverged", Tone::Bad),
+        NodeStateView::Rebuilding => ("rebuilding", Tone::Middling),
+        NodeStateView::Unknown => ("unknown", Tone::Middling),
+    };
+    (text.to_owned(), tone)
+}
+
+const fn phase(phase: PhaseView) -> &'static str {
+    match phase {
+        PhaseView::Forming => "forming",
+        PhaseView::Revoking => "revoking",
+        PhaseView::Blocked => "BLOCKED",
+        PhaseView::Unknown => "in an UNKNOWN state",
+        PhaseView::Elected => "elected",
+        PhaseView::Open => "open",
+    }
+}
+
+const fn member(role: MemberRole) -> (&'static str, Tone) {
+    match role {
+        MemberRole::Leader => ("leader", Tone::Strong),
+        MemberRole::Follower => ("follower", Tone::Plain),
+        MemberRole::Learner => ("learner", Tone::Middling),
+        MemberRole::Absent => ("absent", Tone::Bad),
+        MemberRole::Unreachable => ("unreachable", Tone::Bad),
+    }
+}
+
+/// A server that merely crashes may come back before anybody takes over, and go on.
+pub fn forecast(forecast: &ForecastView) -> Option<String> {
+    let nobody = if forecast.uncertain {
+        "possibly no replica"
+    } else {
+        "no replica"
+    };
+    let (next, note) = (forecast.successor.as_deref().unwrap_or(nobody), &forecast.note);
+    // Amid a failover "nobody takes over" would be read as its outcome.
+    forecast
+        .has_primary()
+        .then(|| format!("if the primary's machine were lost now: {next} takes over; {note}"))
+}
+
+/// Prints what a failover would do now.
+pub fn print_forecast(console: Console, view: &ForecastView) {
+    if let Some(line) = forecast(view) {
+        console.line(line);
+    }
+}

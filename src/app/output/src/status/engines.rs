@@ -1,0 +1,113 @@
+//! The status of Redis and SeaweedFS clusters as text.
+
+use quorate_api::rest::{RedisStatus, RepairView, SeaweedfsStatus, ServerRole, ServerView, TroubleView};
+use quorate_model::redis::SLOTS;
+
+use super::state;
+use crate::time;
+use crate::{Console, Tone, table};
+
+pub(super) fn print_redis(console: Console, cluster: &RedisStatus) {
+    console.line("");
+    let manual = if cluster.automatic {
+        ""
+    } else {
+        ", automatic repair is off"
+    };
+    let map = cluster
+        .generation
+        .map(|generation| format!(" (generation {generation})"));
+    let map = map.unwrap_or_default();
+    console.line(format_args!(
+        "Redis Cluster {}: {} of {SLOTS} slots are served{manual}{map}",
+        cluster.name, cluster.served
+    ));
+    let shards = cluster.shards.iter().map(|shard| {
+        vec![
+            (shard.master.clone().unwrap_or_else(|| "none".to_owned()), Tone::Strong),
+            if shard.serves {
+                ("serves".to_owned(), Tone::Good)
+            } else {
+                ("does not serve".to_owned(), Tone::Bad)
+            },
+            (shard.slots.clone(), Tone::Plain),
+            (shard.replicas.join(", "), Tone::Plain),
+        ]
+    });
+    console.line(table(
+        console,
+        &["master", "state", "slots", "replicas"],
+        shards.collect(),
+    ));
+    print_members(console, &cluster.members);
+    print_troubles(console, &cluster.troubles, &cluster.repairs);
+}
+
+pub(super) fn print_seaweedfs(console: Console, cluster: &SeaweedfsStatus) {
+    console.line("");
+    let manual = if cluster.automatic {
+        ""
+    } else {
+        ", automatic repair is off"
+    };
+    let volumes = match cluster.volumes {
+        Some([all, complete]) => format!(
+            "{} volume servers, {complete} of {all} volumes are complete",
+            cluster.servers
+        ),
+        None => "no master answers".to_owned(),
+    };
+    console.line(format_args!("SeaweedFS {}: {volumes}{manual}", cluster.name));
+    print_members(console, &cluster.members);
+    print_troubles(console, &cluster.troubles, &cluster.repairs);
+}
+
+fn print_troubles(console: Console, troubles: &[TroubleView], repairs: &[RepairView]) {
+    for trouble in troubles {
+        console.line(format_args!(
+            "{} ({}): {}",
+            trouble.problem, trouble.code, trouble.repair
+        ));
+    }
+    // What failed is worth a line only while something is wrong.
+    let mut repairs = repairs.iter().rev();
+    if let Some(last) = repairs.find(|repair| repair.failed.is_none() || !troubles.is_empty()) {
+        let outcome = last
+            .failed
+            .as_deref()
+            .map_or_else(|| last.steps.join("; "), |why| format!("failed: {why}"));
+        console.line(format_args!(
+            "{} at {}: {}: {outcome}",
+            if last.failed.is_some() { "tried" } else { "repaired" },
+            time::moment(last.at_unix_ms),
+            last.problem
+        ));
+    }
+}
+
+fn print_members(console: Console, members: &[ServerView]) {
+    let rows = members.iter().map(|member| {
+        let name = if member.name == member.address {
+            member.name.clone()
+        } else {
+            format!("{} ({})", member.name, member.address)
+        };
+        let role = match member.role {
+            ServerRole::Master => "master",
+            ServerRole::Replica => "replica",
+            ServerRole::Volume => "volume server",
+            ServerRole::Filer => "filer",
+            ServerRole::Gateway => "S3 gateway",
+        };
+        vec![
+            (name, Tone::Strong),
+            (role.to_owned(), Tone::Plain),
+            state(member.state),
+            (member.detail.clone(), Tone::Plain),
+        ]
+    });
+    // Supervisors older than 0.2.0 list none.
+    if !members.is_empty() {
+        console.line(table(console, &["node", "role", "state", "note"], rows.collect()));
+    }
+}

@@ -1,0 +1,96 @@
+//! Tables for people.
+
+use comfy_table::presets::{NOTHING, UTF8_FULL_CONDENSED};
+use comfy_table::{Attribute, Cell, Color, ColumnConstraint, ContentArrangement, Table};
+
+use super::console::Printable;
+use super::{Console, escape};
+
+/// Line length of wrapped text in a pipe or on a wider terminal.
+const COLUMNS_MAX: u16 = 100;
+
+/// A table whose cells are escaped.
+#[derive(Debug)]
+pub struct EscapedTable(Table);
+
+impl Printable for EscapedTable {
+    fn printable(&self) -> String {
+        self.0.trim_fmt()
+    }
+}
+
+/// What a cell's colour says.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Tone {
+    /// Nothing special.
+    Plain,
+    /// The important one.
+    Strong,
+    /// Good.
+    Good,
+    /// In between.
+    Middling,
+    /// Bad.
+    Bad,
+}
+
+/// A table with a header; `rows` are cells with their tone.
+pub fn table(console: Console, header: &[&str], rows: Vec<Vec<(String, Tone)>>) -> EscapedTable {
+    let mut table = Table::new();
+    table
+        .load_style(UTF8_FULL_CONDENSED)
+        .set_content_arrangement(ContentArrangement::Dynamic);
+    if !console.color {
+        // It would take the width for unknown, too.
+        let width = table.width();
+        table.force_no_tty();
+        if let Some(width) = width {
+            table.set_width(width);
+        }
+    } else {
+        table.enforce_styling();
+    }
+    table.set_header(
+        header
+            .iter()
+            .map(|title| Cell::new(title).add_attribute(Attribute::Bold)),
+    );
+    for row in rows {
+        table.add_row(row.into_iter().map(|(text, tone)| cell(&text, tone)));
+    }
+    EscapedTable(table)
+}
+
+/// Labelled values without borders, wrapped to the terminal's width. Empty values are omitted.
+pub fn fields(console: Console, rows: &[(&str, String, Tone)]) -> EscapedTable {
+    let mut table = Table::new();
+    let terminal = table.width().filter(|width| *width > 0);
+    table
+        .load_style(NOTHING)
+        .set_content_arrangement(ContentArrangement::Dynamic)
+        .set_width(terminal.unwrap_or(COLUMNS_MAX).min(COLUMNS_MAX));
+    if console.color {
+        table.enforce_styling();
+    } else {
+        table.force_no_tty();
+    }
+    for (label, value, tone) in rows.iter().filter(|(_, value, _)| !value.is_empty()) {
+        table.add_row([cell(&format!("{label:<9}"), *tone), cell(value, *tone)]);
+    }
+    table.set_constraints([ColumnConstraint::ContentWidth]);
+    for column in table.column_iter_mut() {
+        column.set_padding((0, 1));
+    }
+    EscapedTable(table)
+}
+
+fn cell(text: &str, tone: Tone) -> Cell {
+    let cell = Cell::new(escape(text));
+    match tone {
+        Tone::Plain => cell,
+        Tone::Strong => cell.add_attribute(Attribute::Bold),
+        Tone::Good => cell.fg(Color::Green),
+        Tone::Middling => cell.fg(Color::Yellow),
+        Tone::Bad => cell.fg(Color::Red),
+    }
+}

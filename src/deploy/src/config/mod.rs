@@ -1,0 +1,16 @@
+//! Configuration files: one YAML file per role; a mistake is named by line and field.
+
+mod check;
+mod explain;
+mod files;
+mod read;
+mod roles;
+mod spelling;
+mod text;
+pub mod yaml;
+
+pub use check::{check, read_checked, read_with_warnings};
+pub(crate) use files::password as check_password_file;
+pub(crate) use read::read_answers;
+pub use roles::RoleConfig;
+pub use text::decode;

@@ -1,0 +1,137 @@
+//! Passwords, tokens and certificates for `manifests` and `init`. Existing ones are kept, so both commands can be repeated.
+
+use std::fs;
+use std::path::Path;
+
+use anyhow::Context as _;
+use quorate_api::clock::Clock;
+use quorate_api::pki::Authority;
+use quorate_api::rest::{AccessRole, TokenRecord, token_hash};
+use quorate_api::tls::{Age, Certificate, Role};
+use quorate_output::Problem;
+use rand::Rng as _;
+use rand::distr::Alphanumeric;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
+use serde_json::{Value, json};
+
+/// Characters of a generated secret: about 190 bits.
+const SECRET_CHARS: usize = 32;
+
+/// A process with a certificate of its own.
+#[derive(Debug)]
+pub(crate) struct Holder {
+    pub(crate) role: Role,
+    pub(crate) name: String,
+    /// Names under which people reach it.
+    pub(crate) hosts: Vec<String>,
+    /// The clusters that it is for.
+    pub(crate) clusters: Vec<String>,
+}
+
+/// Reads a password, which is generated if it is missing.
+pub(crate) fn password(path: &Path) -> anyhow::Result<String> {
+    if let Some(dir) = path.parent() {
+        fs::create_dir_all(dir).with_context(|| format!("creating `{}`", dir.display()))?;
+    }
+    ensure(path)?;
+    let text = fs::read_to_string(path).with_context(|| format!("reading `{}`", path.display()))?;
+    Ok(text.trim().to_owned())
+}
+
+/// Generates the administrator's token and the supervisors' tokens file.
+pub(crate) fn admin_token(token: &Path, records: &Path) -> anyhow::Result<()> {
+    ensure(token)?;
+    if records.exists() {
+        return Ok(());
+    }
+    let record = TokenRecord {
+        name: "admin".to_owned(),
+        role: AccessRole::Admin,
+        clusters: None,
+        sha256: token_hash(&password(token)?),
+    };
+    replace_private(records, &serde_json::to_vec_pretty(&[record])?)
+}
+
+/// Who may use S3: the account `app`, with everything.
+pub(crate) fn s3_identities(key: &str) -> Value {
+    json!({"identities": [{
+        "name": "app", "credentials": [{"accessKey": "app", "secretKey": key}],
+        "actions": ["Admin", "Read", "Write", "List", "Tagging"],
+    }]})
+}
+
+/// The credentials file of that account, for the backup worker.
+pub(crate) fn s3_credentials(key: &str) -> String {
+    format!("AWS_ACCESS_KEY_ID=app\nAWS_SECRET_ACCESS_KEY={key}\n")
+}
+
+/// The lines of redis.conf that set the password.
+pub(crate) fn redis_login(password: &str) -> String {
+    format!("requirepass {0}\nmasterauth {0}\n", redis_argument(password))
+}
+
+/// One argument in redis.conf. It is quoted only if necessary, so that existing Secrets stay unchanged.
+fn redis_argument(text: &str) -> String {
+    if text.contains(|c: char| c.is_ascii_whitespace() || matches!(c, '"' | '\'')) {
+        format!("\"{}\"", text.as_bytes().escape_ascii())
+    } else {
+        text.to_owned()
+    }
+}
+
+/// Generates a password file if it is missing.
+pub(crate) fn ensure(path: &Path) -> anyhow::Result<()> {
+    if path.exists() {
+        return Ok(());
+    }
+    replace_private(path, random_secret().as_bytes())
+}
+
+/// Issues a certificate unless there is one that will do for a while.
+pub(crate) fn issue(pki: &Path, holder: &Holder) -> anyhow::Result<()> {
+    let Holder {
+        role,
+        name,
+        hosts,
+        clusters,
+    } = holder;
+    let present = CertificateDer::from_pem_file(pki.join(format!("{name}.crt"))).ok();
+    let present = present.and_then(|it| Certificate::read(&[it]).ok());
+    let good = present.is_some_and(|it| {
+        it.life.age(Clock.unix()) == Age::Young
+            && clusters
+                .iter()
+                .all(|cluster| it.clusters.iter().any(|named| named == cluster))
+            && hosts.iter().all(|host| it.hosts.contains(host))
+    });
+    if !good {
+        Authority::load(pki)?
+            .naming_all(clusters)
+            .issue(*role, name, hosts)
+            .with_context(|| format!("making the certificate of {name}"))?;
+    }
+    Ok(())
+}
+
+/// A fresh secret.
+pub fn random_secret() -> String {
+    rand::rng()
+        .sample_iter(Alphanumeric)
+        .take(SECRET_CHARS)
+        .map(char::from)
+        .collect()
+}
+
+/// Writes a file that only this user may read, by writing a draft and renaming it.
+pub fn replace_private(path: &Path, content: &[u8]) -> anyhow::Result<()> {
+    quorate_fs::replace(path, content, quorate_fs::Options::PRIVATE.unsynced()).map_err(|error| {
+        Problem::new(
+            format!("cannot write `{}`", path.display()),
+            "check the free space and the permissions of the lab's folder",
+        )
+        .because(error)
+        .into()
+    })
+}

@@ -1,0 +1,7 @@
+//! Operations on a live Kubernetes cluster: install, upgrade, restart, node replacement and uninstall.
+
+pub mod connect;
+mod kubectl;
+pub mod platform;
+pub mod replace;
+pub mod upgrade;

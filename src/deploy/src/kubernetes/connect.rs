@@ -1,0 +1,15 @@
+//! Connects to the Kubernetes API server.
+
+use quorate_kubernetes::Kubernetes;
+use quorate_output::Problem;
+
+/// The API server, with the rights of `kubectl` or of this pod.
+pub async fn kubernetes(namespace: &str) -> Result<Kubernetes, Problem> {
+    Kubernetes::of_user(namespace).await.map_err(|error| {
+        Problem::new(
+            "no Kubernetes API can be reached",
+            "`kubectl get nodes` must work here: see KUBECONFIG",
+        )
+        .because(error)
+    })
+}

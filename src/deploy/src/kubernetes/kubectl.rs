@@ -1,0 +1,240 @@
+//! Runs `kubectl` for `upgrade` and `platform`. Unlike a plain API client, it renders kustomizations and merges changes.
+
+use std::path::Path;
+use std::process::{Output, Stdio};
+use std::time::Duration;
+
+use anyhow::Context as _;
+use quorate_api::rest::EpochList;
+use quorate_output::{Exit, Problem};
+use serde_json::{Value, json};
+use tokio::io::AsyncWriteExt as _;
+use tokio::process::Command;
+use tokio::time::{sleep, timeout};
+
+use crate::manifests;
+use crate::platform::inspect::{name, namespace};
+
+/// For one command.
+const LIMIT: Duration = Duration::from_secs(120);
+/// For a pod to respond to `kubectl exec`.
+const PROBE_LIMIT: Duration = Duration::from_secs(15);
+/// For a former primary to be a replica, and between two looks at that.
+const REJOIN_MAX: Duration = Duration::from_secs(60);
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// Commands in one namespace.
+#[derive(Debug)]
+pub(super) struct Kubectl {
+    namespace: String,
+}
+
+impl Kubectl {
+    pub(super) fn new(namespace: &str) -> Self {
+        Self {
+            namespace: namespace.to_owned(),
+        }
+    }
+
+    /// For the namespace of this object.
+    pub(super) fn of(object: &Value) -> Self {
+        Self::new(namespace(object))
+    }
+
+    pub(super) fn namespace(&self) -> &str {
+        &self.namespace
+    }
+
+    /// The objects of a folder.
+    pub(super) async fn render(&self, dir: &Path) -> anyhow::Result<Vec<Value>> {
+        let dir = dir.to_str().context("the directory's name is not UTF-8")?;
+        let text = self.run(&["kustomize", dir], &[]).await?;
+        manifests::kubectl_yaml::parse(&text).context("reading the output of `kubectl kustomize`")
+    }
+
+    /// An object as it is; none if there is none.
+    pub(super) async fn get(&self, kind: &str, name: &str) -> anyhow::Result<Option<Value>> {
+        let namespace = self.namespace.as_str();
+        let args = [
+            "get",
+            kind,
+            name,
+            "--namespace",
+            namespace,
+            "--ignore-not-found",
+            "--output",
+            "json",
+        ];
+        let text = self.run(&args, &[]).await?;
+        if text.trim().is_empty() {
+            return Ok(None);
+        }
+        Ok(Some(serde_json::from_str(&text)?))
+    }
+
+    /// The objects of these kinds that carry a label.
+    pub(super) async fn list(&self, kinds: &str, label: &str) -> anyhow::Result<Vec<Value>> {
+        self.objects(
+            &["get", kinds, "--namespace", &self.namespace, "--selector", label],
+            &[],
+        )
+        .await
+    }
+
+    /// The live state of those objects that exist, each in its own namespace.
+    pub(super) async fn live(&self, objects: &[Value]) -> anyhow::Result<Vec<Value>> {
+        if objects.is_empty() {
+            return Ok(Vec::new());
+        }
+        self.objects(&["get", "--ignore-not-found", "--filename", "-"], &identities(objects))
+            .await
+    }
+
+    /// Starts deleting the objects. Each remains until its pods are gone.
+    pub(super) async fn delete(&self, objects: &[Value]) -> anyhow::Result<()> {
+        if !objects.is_empty() {
+            let args = [
+                "delete",
+                "--ignore-not-found",
+                "--cascade=foreground",
+                "--wait=false",
+                "--filename",
+                "-",
+            ];
+            self.run(&args, &identities(objects)).await?;
+        }
+        Ok(())
+    }
+
+    /// Runs a command that prints nothing, one object or a list.
+    pub(super) async fn objects(&self, args: &[&str], input: &[Value]) -> anyhow::Result<Vec<Value>> {
+        let text = self.run(&[args, &["--output", "json"][..]].concat(), input).await?;
+        if text.trim().is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut printed: Value = serde_json::from_str(&text).context("reading kubectl's output")?;
+        Ok(match printed.get_mut("items").map(Value::take) {
+            Some(Value::Array(items)) => items,
+            Some(_) => Vec::new(),
+            None => vec![printed],
+        })
+    }
+
+    /// An object as it would be, by the API server's own word.
+    pub(super) async fn rehearse(&self, object: &Value) -> anyhow::Result<Value> {
+        let args = ["apply", "--dry-run=server", "--output", "json", "--filename", "-"];
+        let text = self.run(&args, std::slice::from_ref(object)).await?;
+        Ok(serde_json::from_str(&text)?)
+    }
+
+    pub(super) async fn apply(&self, objects: &[Value]) -> anyhow::Result<()> {
+        if !objects.is_empty() {
+            self.run(&["apply", "--filename", "-"], objects).await?;
+        }
+        Ok(())
+    }
+
+    /// Makes a database pod the primary of its cluster, and gives the former one time to acknowledge again: its pod looks ready meanwhile.
+    pub(super) async fn switch_over(&self, pod: &str, why: &str) -> anyhow::Result<()> {
+        let (cluster, _) = pod.rsplit_once('-').unwrap_or_default();
+        if self.primary(cluster).await.as_deref() == Some(pod) {
+            return Ok(());
+        }
+        self.quorate(&["switchover", "--cluster", cluster, "--to", pod, "--why", why])
+            .await?;
+        let whole = async {
+            while self.quorate(&["status"]).await.is_err() {
+                sleep(LOOK_EVERY).await;
+            }
+        };
+        // `status` may have another complaint. By then readiness tells Kubernetes the truth.
+        let _either_way = timeout(REJOIN_MAX, whole).await;
+        Ok(())
+    }
+
+    /// The primary of the cluster's latest epoch, if it is open. `status` is no use here: it fails while the tier is degraded.
+    async fn primary(&self, cluster: &str) -> Option<String> {
+        let text = self.quorate(&["epochs", "--cluster", cluster, "--json"]).await.ok()?;
+        let latest = serde_json::from_str::<EpochList>(&text).ok()?.epochs.pop()?;
+        latest.opened_after_ms.and(latest.primary)
+    }
+
+    /// An operator's verb, in a supervisor's pod.
+    async fn quorate(&self, verb: &[&str]) -> anyhow::Result<String> {
+        self.run(&self.exec_args("statefulset/supervisor", verb), &[]).await
+    }
+
+    /// Runs `quorate` in a supervisor that responds, and returns its output whatever the exit code.
+    pub(super) async fn in_supervisor(&self, command: &[&str], limit: Duration) -> anyhow::Result<Output> {
+        // The pods of a lost node count as ready for a while.
+        for pod in ["supervisor-0", "supervisor-1", "supervisor-2"] {
+            let probe = output(&self.exec_args(pod, &["--version"]), &[], PROBE_LIMIT).await;
+            if probe.is_ok_and(|it| it.status.success()) {
+                return output(&self.exec_args(pod, command), &[], limit).await;
+            }
+        }
+        let remedy = format!("see `kubectl get pods -n {}`", self.namespace);
+        Err(Problem::new("no supervisor pod responds", remedy)
+            .exiting(Exit::Unreachable)
+            .into())
+    }
+
+    fn exec_args<'a>(&'a self, pod: &'a str, command: &[&'a str]) -> Vec<&'a str> {
+        let exec = ["exec", "--namespace", self.namespace.as_str(), pod, "--", "quorate"];
+        [&exec[..], command].concat()
+    }
+
+    /// Runs `kubectl` with `input` on standard input, and returns its standard output.
+    pub(super) async fn run(&self, args: &[&str], input: &[Value]) -> anyhow::Result<String> {
+        let ended = output(args, input, LIMIT).await?;
+        if !ended.status.success() {
+            // It repeats a patch that was refused, and that may hold secrets.
+            let said = String::from_utf8_lossy(&ended.stderr);
+            let said: Vec<&str> = said
+                .lines()
+                .filter(|line| !line.contains("{\"") && !line.contains("{\\\""))
+                .collect();
+            let said = said.join("\n");
+            let hint = if said.contains("updates to statefulset spec") {
+                "Kubernetes cannot change a StatefulSet's volume claims; docs/kubernetes.md explains how to enlarge them"
+            } else if input.is_empty() {
+                "`kubectl get nodes` must work here: see KUBECONFIG"
+            } else {
+                "`kubectl diff -k DIR` shows what was to be changed"
+            };
+            return Err(Problem::new(format!("`kubectl {}` failed: {said}", args.join(" ")), hint).into());
+        }
+        Ok(String::from_utf8_lossy(&ended.stdout).into_owned())
+    }
+}
+
+async fn output(args: &[&str], input: &[Value], limit: Duration) -> anyhow::Result<Output> {
+    let mut child = Command::new("kubectl")
+        .args(args)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()
+        .map_err(|error| Problem::new("`kubectl` cannot be started", "install it, or add it to PATH").because(error))?;
+    let mut stdin = child.stdin.take().context("stdin was asked for")?;
+    let text = match input {
+        [] => String::new(),
+        [object] => object.to_string(),
+        _ => json!({"apiVersion": "v1", "kind": "List", "items": input}).to_string(),
+    };
+    let feeding = async {
+        // Why it did not read everything, it says itself.
+        let _ = stdin.write_all(text.as_bytes()).await;
+        drop(stdin);
+    };
+    let ended = async { tokio::join!(feeding, child.wait_with_output()).1 };
+    let ended = timeout(limit, ended).await;
+    Ok(ended.with_context(|| format!("`kubectl {}` timed out", args.join(" ")))??)
+}
+
+/// Just enough of each object to name it, so that no error message can quote a Secret.
+fn identities(objects: &[Value]) -> Vec<Value> {
+    let identity = |it: &Value| json!({"apiVersion": it["apiVersion"], "kind": it["kind"], "metadata": {"name": name(it), "namespace": namespace(it)}});
+    objects.iter().map(identity).collect()
+}

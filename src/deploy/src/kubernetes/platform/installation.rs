@@ -1,0 +1,111 @@
+//! The settings of a directory, and the objects that they produce.
+
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::Path;
+use std::{fs, io};
+
+use anyhow::Context as _;
+use serde_json::{Value, json};
+
+use super::stage::Stage;
+use crate::kubernetes::kubectl::Kubectl;
+use crate::kubernetes::upgrade;
+use crate::manifests::{self, Answers};
+use crate::platform::addons::{self, COREDNS, CoreDns};
+use crate::platform::inspect::{is_workload, kind};
+
+pub(super) struct Installation {
+    pub(super) answers: Answers,
+    /// For the tier's namespace.
+    pub(super) kubectl: Kubectl,
+    /// The objects of the tier and the platform, in installation order.
+    pub(super) objects: Vec<Value>,
+    pub(super) addons: Vec<Value>,
+}
+
+impl Installation {
+    /// Leaves `dir` unchanged: outdated manifests are regenerated in a temporary copy.
+    pub(super) async fn load(dir: &Path) -> anyhow::Result<Self> {
+        let answers = manifests::written(dir)?;
+        let kubectl = Kubectl::new(&answers.namespace);
+        let mut objects = if manifests::is_current(dir, &answers) {
+            kubectl.render(dir).await?
+        } else {
+            let copy = tempfile::tempdir().context("creating a temporary directory")?;
+            copy_inputs(dir, copy.path()).with_context(|| format!("copying `{}`", dir.display()))?;
+            manifests::write(copy.path())?;
+            kubectl.render(copy.path()).await?
+        };
+        objects.sort_by_key(|it| (Stage::of(it), is_workload(it).then(|| upgrade::turn(&answers, it))));
+        let mut addons = manifests::addons::objects(&answers);
+        addons.extend(manifests::addons::coredns(&answers).map(|it| it.config_map(&answers.cluster_domain)));
+        Ok(Self {
+            answers,
+            kubectl,
+            objects,
+            addons,
+        })
+    }
+
+    pub(super) fn stage(&self, stage: Stage) -> Vec<Value> {
+        self.objects
+            .iter()
+            .filter(|it| Stage::of(it) == stage)
+            .cloned()
+            .collect()
+    }
+
+    /// The Deployments and StatefulSets.
+    pub(super) fn servers(&self) -> Vec<Value> {
+        self.objects
+            .iter()
+            .filter(|it| is_workload(it) && kind(it) != "Job")
+            .cloned()
+            .collect()
+    }
+
+    /// Patches the cluster's CoreDNS, and returns the resulting Deployment.
+    pub(super) async fn patch_coredns(&self, settings: &CoreDns, dry_run: bool) -> anyhow::Result<Vec<Value>> {
+        let patch = format!("--patch={}", settings.patch());
+        let mode = if dry_run { "--dry-run=server" } else { "--dry-run=none" };
+        let args = [
+            "patch",
+            "deployment",
+            COREDNS,
+            "--namespace",
+            addons::NAMESPACE,
+            &patch,
+            mode,
+        ];
+        self.kubectl.objects(&args, &[]).await
+    }
+}
+
+/// Names a Secret for [`Kubectl::live`].
+pub(super) fn secret(namespace: &str, name: &str) -> Value {
+    json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"namespace": namespace, "name": name}})
+}
+
+/// Copies what the generator reads: the settings, the secrets and its previous output.
+fn copy_inputs(from: &Path, to: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(from)? {
+        let name = entry?.file_name();
+        let text = name.to_string_lossy();
+        if text == "secrets" || text == "config" || text.starts_with("sidecar-") || text.ends_with(".yaml") {
+            copy(&from.join(&name), &to.join(&name))?;
+        }
+    }
+    Ok(())
+}
+
+fn copy(from: &Path, to: &Path) -> io::Result<()> {
+    if !from.is_dir() {
+        return fs::copy(from, to).map(drop);
+    }
+    fs::DirBuilder::new().mode(0o700).create(to)?;
+    for entry in fs::read_dir(from)? {
+        let name = entry?.file_name();
+        copy(&from.join(&name), &to.join(&name))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,214 @@
+//! `replace-node`: free what has its disk on a machine that never returns.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use futures_util::future::LocalBoxFuture;
+use quorate_kubernetes::{Bound, Kubernetes, Machine, Whereabouts};
+use quorate_output::{Console, Exit, Problem, Progress};
+use serde::Serialize;
+use tokio::time::{Instant, sleep};
+
+use crate::kubernetes::connect::kubernetes;
+use crate::manifests::PART_OF;
+use crate::platform::monitoring::PROMETHEUS;
+
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// The longest wait for a place. Later the pods start by themselves.
+const PLACE_WITHIN: Duration = Duration::from_secs(600);
+
+/// The arguments of `quorate replace-node`.
+#[derive(Debug, Clone, clap::Args)]
+pub struct ReplaceOptions {
+    /// The machine, as `kubectl get nodes` names it
+    #[arg(value_name = "MACHINE")]
+    machine: String,
+    /// The namespace of the supervisors and databases
+    #[arg(short, long, value_name = "NAME", default_value = "quorate")]
+    namespace: String,
+    /// Only show which pods and PVCs would be deleted
+    #[arg(long)]
+    dry_run: bool,
+    /// Return after deleting them, without waiting for the new pods
+    #[arg(long)]
+    detach: bool,
+}
+
+/// A pod that starts anew, and what is left of its former self.
+#[derive(Debug, Serialize)]
+struct Freed<'a> {
+    pod: &'a str,
+    claims: &'a [String],
+    volumes: &'a [String],
+    /// Where it is ready; none if that was not waited for.
+    machine: Option<&'a String>,
+}
+
+/// Deletes a lost node's claims and pods, so that they are rescheduled.
+pub fn run(console: Console, options: ReplaceOptions) -> LocalBoxFuture<'static, anyhow::Result<Exit>> {
+    Box::pin(async move {
+        let kubernetes = kubernetes(&options.namespace).await?;
+        let name = &options.machine;
+        let machine = kubernetes.machine(name, &format!("{PART_OF}=quorate")).await?;
+        refuse(name, &options.namespace, &machine)?;
+        let mut places = BTreeMap::new();
+        if !options.dry_run {
+            for bound in &machine.bound {
+                kubernetes
+                    .free(bound)
+                    .await
+                    .with_context(|| format!("freeing {}", bound.pod))?;
+            }
+            if !options.detach {
+                places = wait(console, &kubernetes, &machine.bound).await?;
+            }
+        }
+        let freed = machine.bound.iter().map(|bound| Freed {
+            pod: &bound.pod,
+            claims: &bound.claims,
+            volumes: &bound.volumes,
+            machine: places.get(&bound.pod),
+        });
+        let freed: Vec<Freed<'_>> = freed.collect();
+        if console.json {
+            console.document(&freed)?;
+            return Ok(Exit::Ok);
+        }
+        let would = if options.dry_run {
+            "would be recreated"
+        } else {
+            "is being recreated"
+        };
+        for it in &freed {
+            match it.machine {
+                Some(machine) => console.line(format_args!("{} runs on {machine}", it.pod)),
+                None => console.line(format_args!("{} {would}, without its data from {name}", it.pod)),
+            }
+        }
+        let volumes: Vec<&str> = machine
+            .bound
+            .iter()
+            .flat_map(|bound| &bound.volumes)
+            .map(String::as_str)
+            .collect();
+        if !options.dry_run {
+            console.remark(format_args!(
+                "to remove the node from Kubernetes: kubectl delete node {name}; kubectl delete pv {}",
+                volumes.join(" ")
+            ));
+        }
+        Ok(Exit::Ok)
+    })
+}
+
+/// Why nothing may be freed.
+fn refuse(name: &str, namespace: &str, machine: &Machine) -> Result<(), Problem> {
+    let refused = |why: String, hint: &str| Err(Problem::new(why, hint).exiting(Exit::Refused));
+    if machine.ready == Some(true) {
+        let hint = "this command is for permanently lost nodes. To empty a working node, use `kubectl drain`";
+        return refused(format!("node {name} is Ready"), hint);
+    }
+    if machine.bound.is_empty() {
+        let hint = "`kubectl get nodes` has the names; `--namespace` shows where Quorate runs";
+        return refused(
+            format!("no pod in the namespace {namespace} has a volume on {name}"),
+            hint,
+        );
+    }
+    // Whoever is the last of its kind may have the only copy. Of supervisors two must agree that a third one joins.
+    let lonely = machine.bound.iter().find(|bound| {
+        let (ready, all) = machine.others.get(&bound.set).copied().unwrap_or_default();
+        // Prometheus copies nothing from its peers, and its samples must not block the repair of the databases.
+        bound.set != PROMETHEUS && (ready * 2 < all || ready == 0)
+    });
+    match lonely {
+        Some(bound) => refused(
+            format!(
+                "too few other pods of {} are ready: {} may have the only copy of its data",
+                bound.set, bound.pod
+            ),
+            "bring them back first; `quorate status` and `kubectl get pods` show what is missing",
+        ),
+        None => Ok(()),
+    }
+}
+
+/// Waits until all are ready on other machines, and says where.
+async fn wait(console: Console, kubernetes: &Kubernetes, all: &[Bound]) -> anyhow::Result<BTreeMap<String, String>> {
+    let mut progress = Progress::new(console);
+    let begun = Instant::now();
+    loop {
+        let (mut ready, mut stage) = (BTreeMap::new(), None);
+        for bound in all {
+            let pod = &bound.pod;
+            let said = match kubernetes.whereabouts(pod).await? {
+                Whereabouts::Ready(machine) => {
+                    ready.insert(pod.clone(), machine);
+                    continue;
+                }
+                Whereabouts::Gone => format!("{pod}: waiting for its StatefulSet to recreate it"),
+                Whereabouts::Starts(machine) => {
+                    format!("{pod}: starts on {machine}, and gets its data from the others")
+                }
+                Whereabouts::Waits(why) => format!("{pod}: not scheduled: {why}"),
+            };
+            stage.get_or_insert(said);
+        }
+        let Some(stage) = stage else {
+            progress.done();
+            return Ok(ready);
+        };
+        if begun.elapsed() > PLACE_WITHIN {
+            let hint =
+                "the PVCs and pods are deleted; the pods start once a node is available: `kubectl get pods -o wide`";
+            return Err(Problem::new(stage, hint).into());
+        }
+        progress.stage(stage);
+        sleep(LOOK_EVERY).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn machine(ready: Option<bool>, others: (usize, usize)) -> Machine {
+        Machine {
+            ready,
+            bound: vec![Bound {
+                pod: "mariadb-2".to_owned(),
+                set: "mariadb".to_owned(),
+                claims: vec!["data-mariadb-2".to_owned()],
+                volumes: vec!["pv-7".to_owned()],
+            }],
+            others: [("mariadb".to_owned(), others)].into(),
+        }
+    }
+
+    #[test]
+    fn a_single_prometheus_does_not_block_the_replacement() {
+        let mut lost = machine(Some(false), (0, 0));
+        lost.bound[0].set = PROMETHEUS.to_owned();
+        assert!(refuse("n3", "quorate", &lost).is_ok());
+    }
+
+    #[test]
+    fn only_what_is_surely_gone_and_has_siblings_is_freed() {
+        let why = |machine: &Machine| {
+            refuse("n3", "quorate", machine)
+                .err()
+                .map(|problem| problem.to_string())
+        };
+        assert_eq!(why(&machine(Some(false), (2, 2))), None);
+        assert_eq!(why(&machine(None, (1, 2))), None, "it was taken out of Kubernetes");
+        assert!(why(&machine(Some(true), (2, 2))).unwrap().contains("is Ready"));
+        assert!(
+            why(&machine(Some(false), (0, 2)))
+                .unwrap()
+                .contains("too few other pods")
+        );
+        let nothing = Machine::default();
+        assert!(why(&nothing).unwrap().contains("no pod in the namespace"));
+    }
+}

@@ -1,0 +1,364 @@
+//! `upgrade`: take a changed folder of manifests over, one part after the other.
+//!
+//! `kubectl apply -k` starts all parts anew at once. Nothing is lost then either, but two parts that change at the same moment cannot help each
+//! other, and nobody stops when the first one does not come back.
+
+pub(super) mod preflight;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use futures_util::future::LocalBoxFuture;
+use quorate_output::{Console, Exit, Problem, Progress};
+use serde::Serialize;
+use serde_json::Value;
+use tokio::time::{Instant, sleep};
+
+use super::kubectl::Kubectl;
+use crate::manifests::{self, Answers, Backup};
+use crate::platform::COMPONENT;
+use crate::platform::inspect::Readiness;
+
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// The arguments of `quorate upgrade`.
+#[derive(Debug, Clone, clap::Args)]
+pub struct UpgradeOptions {
+    /// The folder that `quorate manifests` has written
+    #[arg(value_name = "DIR")]
+    dir: PathBuf,
+    /// Only show which pods would be restarted, in which order and why
+    #[arg(long)]
+    dry_run: bool,
+    /// Minutes that one component may take to become ready before the upgrade stops
+    #[arg(long, value_name = "N", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=1440))]
+    patience: u64,
+}
+
+/// Pods that are made from one template.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub(super) struct Part {
+    /// For example `statefulset/mariadb`.
+    name: String,
+    /// Its pods in the order in which they are started anew.
+    pods: Vec<String>,
+    /// What changes; nothing if it goes on as it is.
+    pub(super) changes: Vec<String>,
+    /// Of a database the last of them. It is made the primary beforehand: Kubernetes goes by number, and replicas shall come first.
+    primary: Option<String>,
+    #[serde(skip)]
+    pub(super) object: Value,
+}
+
+/// When a part's turn is. Supervisors first: they understand older agents and routers. Routers before databases, since they must understand
+/// the agents' doors. SeaweedFS's own order is masters, volumes, filers.
+pub(super) fn turn(answers: &Answers, object: &Value) -> usize {
+    let name = object["metadata"]["name"].as_str().unwrap_or_default();
+    match (object["kind"].as_str(), name) {
+        _ if object["metadata"]["labels"][COMPONENT] == "registry" => 8,
+        _ if !is_in_tier(object) => 9,
+        (_, "supervisor") => 0,
+        // The backup worker is a client of all the others.
+        (Some("Deployment"), Backup::NAME) => 7,
+        (Some("Deployment"), _) => 1,
+        _ if answers.clusters.contains_key(name) => 2,
+        _ if answers.redis.iter().any(|it| it.name == name) => 3,
+        _ if name.ends_with("-master") => 4,
+        _ if name.ends_with("-volume") => 5,
+        _ => 6,
+    }
+}
+
+/// Whether the object belongs to the data tier rather than the inference platform.
+pub(super) fn is_in_tier(object: &Value) -> bool {
+    object["metadata"]["labels"][COMPONENT].is_null()
+}
+
+/// Triton's Services and Ingress are applied last, so that a blue-green switch waits for the new pool.
+pub(super) fn routes_inference(object: &Value) -> bool {
+    object["metadata"]["labels"][COMPONENT] == "triton"
+        && matches!(object["kind"].as_str(), Some("Service" | "Ingress"))
+}
+
+/// Applies changed manifests, one component at a time.
+pub fn run(console: Console, options: UpgradeOptions) -> LocalBoxFuture<'static, anyhow::Result<Exit>> {
+    Box::pin(async move {
+        let answers = manifests::written(&options.dir)?;
+        let kubectl = Kubectl::new(&answers.namespace);
+        if !manifests::is_current(&options.dir, &answers) {
+            let remedy = format!("run `quorate manifests {}` first", options.dir.display());
+            return Err(Problem::usage("the manifests are older than quorate.yaml", remedy).into());
+        }
+        let mut objects = kubectl.render(&options.dir).await?;
+        preflight::prepare(&kubectl, &answers, &mut objects).await?;
+        let secrets = preflight::secrets(&kubectl, &options.dir, &answers).await?;
+        let (mut sets, others): (Vec<Value>, Vec<Value>) = objects
+            .into_iter()
+            .partition(|object| matches!(object["kind"].as_str(), Some("StatefulSet" | "Deployment")));
+        sets.sort_by_key(|set| turn(&answers, set));
+        let mut parts = Vec::new();
+        for object in sets {
+            parts.push(part(&kubectl, &answers, object).await?);
+        }
+        let changed = parts.iter().filter(|part| !part.changes.is_empty()).count();
+        if !options.dry_run {
+            whole(&kubectl, &parts).await?;
+            let (namespaces, others): (Vec<Value>, Vec<Value>) =
+                others.into_iter().partition(|it| it["kind"] == "Namespace");
+            kubectl.apply(&namespaces).await?;
+            for secret in secrets {
+                secret.apply().await?;
+            }
+            let (traffic, others): (Vec<Value>, Vec<Value>) = others.into_iter().partition(routes_inference);
+            kubectl.apply(&others).await?;
+            roll(console, &kubectl, &parts, Duration::from_secs(options.patience * 60)).await?;
+            kubectl.apply(&traffic).await?;
+        }
+        if console.json {
+            console.document(&parts)?;
+            return Ok(Exit::Ok);
+        }
+        if options.dry_run {
+            for part in parts.iter().filter(|part| !part.changes.is_empty()) {
+                console.line(format_args!("{}: {}", part.name, part.changes.join(", ")));
+                if let Some(primary) = &part.primary {
+                    console.line(format_args!(
+                        "  replicas first: {primary} is the primary until its turn"
+                    ));
+                }
+                console.line(format_args!("  one after the other: {}", part.pods.join(", ")));
+            }
+            console.remark("a pod that is primary or master hands over before it stops, and the next one waits until the last replicates again");
+        }
+        match (changed, options.dry_run) {
+            (0, _) => console.remark("all pods match the manifests"),
+            (_, true) => console.remark("nothing was changed; the same command without --dry-run does it"),
+            (_, false) => console
+                .remark("to upgrade router sidecars, redeploy the applications with `quorate inject` or the component"),
+        }
+        Ok(Exit::Ok)
+    })
+}
+
+pub(super) async fn roll(
+    console: Console,
+    kubectl: &Kubectl,
+    parts: &[Part],
+    patience: Duration,
+) -> anyhow::Result<()> {
+    let mut progress = Progress::new(console);
+    for part in parts {
+        let is_changed = !part.changes.is_empty();
+        if let Some(primary) = &part.primary {
+            // It may be refused, in a pause for instance. That only costs switchovers.
+            progress.milestone(match kubectl.switch_over(primary, "upgrade").await {
+                Ok(()) => format!("{primary} is the primary, so the replicas come first"),
+                Err(error) => format!("the primary hands over when its turn comes, since {error}"),
+            });
+        }
+        if is_changed {
+            kubectl.apply(std::slice::from_ref(&part.object)).await?;
+        }
+        // Also for one that an earlier attempt has changed and not waited for.
+        until_new(&Kubectl::of(&part.object), part, patience, &mut progress).await?;
+        if is_changed {
+            progress.milestone(format!("{}: all pods are new and ready", part.name));
+        }
+    }
+    progress.done();
+    Ok(())
+}
+
+/// What would become of a part.
+pub(super) async fn part(kubectl: &Kubectl, answers: &Answers, object: Value) -> anyhow::Result<Part> {
+    let kind = object["kind"].as_str().unwrap_or_default().to_lowercase();
+    let name = object["metadata"]["name"].as_str().unwrap_or_default().to_owned();
+    let (changes, restarts) = match Kubectl::of(&object).get(&kind, &name).await? {
+        None => (vec!["is new".to_owned()], false),
+        Some(present) => {
+            let next = kubectl.rehearse(&object).await?;
+            (
+                changes(&present, &next),
+                present["spec"]["template"] != next["spec"]["template"],
+            )
+        }
+    };
+    let count = object["spec"]["replicas"].as_u64().unwrap_or(1);
+    let pods = if kind == "statefulset" {
+        (0..count).rev().map(|nth| format!("{name}-{nth}")).collect()
+    } else {
+        vec![format!("{count} pods")]
+    };
+    Ok(Part {
+        name: format!("{kind}/{name}"),
+        pods,
+        primary: (restarts && is_in_tier(&object) && answers.clusters.contains_key(&name)).then(|| format!("{name}-0")),
+        changes,
+        object,
+    })
+}
+
+/// Why pods must be started anew, by the templates that the API server has and would have.
+fn changes(present: &Value, next: &Value) -> Vec<String> {
+    let (had, has) = (replicas(present), replicas(next));
+    let scaled = (had != has).then(|| format!("{had} pods become {has}"));
+    let (present, next) = (&present["spec"]["template"], &next["spec"]["template"]);
+    if present == next {
+        return Vec::from_iter(scaled);
+    }
+    let (before, after) = (images(present), images(next));
+    let mut changes: Vec<String> = after
+        .iter()
+        .filter(|(name, image)| before.get(*name) != Some(image))
+        .map(|(name, image)| match before.get(name) {
+            Some(old) => format!("{name}: {old} becomes {image}"),
+            None => format!("{name}: {image} is added"),
+        })
+        .collect();
+    if changes.is_empty() {
+        changes.push("other settings".to_owned());
+    }
+    changes.extend(scaled);
+    changes
+}
+
+/// The image of each container.
+fn images(template: &Value) -> BTreeMap<&str, &str> {
+    let spec = &template["spec"];
+    let all = [&spec["initContainers"], &spec["containers"]];
+    let all = all.into_iter().filter_map(Value::as_array).flatten();
+    all.filter_map(|it| Some((it["name"].as_str()?, it["image"].as_str()?)))
+        .collect()
+}
+
+/// Refuses to begin while anything is missing that no upgrade took away: the pods that are there may be the last ones.
+pub(super) async fn whole(kubectl: &Kubectl, parts: &[Part]) -> anyhow::Result<()> {
+    for part in parts.iter().filter(|part| is_in_tier(&part.object)) {
+        let (kind, name) = part.name.split_once('/').unwrap_or_default();
+        let Some(present) = kubectl.get(kind, name).await? else {
+            continue;
+        };
+        let (ready, all) = (count(&present, "readyReplicas"), replicas(&present));
+        // What an earlier attempt has left half done goes on, or it could never be mended.
+        if ready < all && is_settled(&present) {
+            let why = format!("{}: {ready} of {all} pods are ready", part.name);
+            let hint = "restore the other pods first; see `quorate status` and `kubectl get pods`. If the new manifests fix them, run `kubectl apply -k`";
+            return Err(Problem::new(why, hint).exiting(Exit::Refused).into());
+        }
+    }
+    Ok(())
+}
+
+fn count(set: &Value, field: &str) -> u64 {
+    set["status"][field].as_u64().unwrap_or_default()
+}
+
+fn replicas(set: &Value) -> u64 {
+    set["spec"]["replicas"].as_u64().unwrap_or(1)
+}
+
+/// Whether every pod is made from the newest template, ready or not.
+fn is_settled(set: &Value) -> bool {
+    is_seen(set) && count(set, "updatedReplicas") == replicas(set)
+}
+
+/// Whether every pod is made from the newest template and ready.
+fn is_new(set: &Value) -> bool {
+    Readiness::of(set).complete
+}
+
+/// Whether what Kubernetes says of the pods is about the newest template.
+fn is_seen(set: &Value) -> bool {
+    set["status"]["observedGeneration"] == set["metadata"]["generation"]
+}
+
+async fn until_new(kubectl: &Kubectl, part: &Part, patience: Duration, progress: &mut Progress) -> anyhow::Result<()> {
+    let (kind, name) = part.name.split_once('/').unwrap_or_default();
+    let begun = Instant::now();
+    loop {
+        let set = kubectl.get(kind, name).await?.unwrap_or_default();
+        if is_new(&set) {
+            return Ok(());
+        }
+        let new = if is_seen(&set) {
+            count(&set, "updatedReplicas")
+        } else {
+            0
+        };
+        let (ready, all) = (count(&set, "readyReplicas"), replicas(&set));
+        let stage = format!("{}: {new} of {all} pods are new, {ready} are ready", part.name);
+        if begun.elapsed() > patience {
+            let hint = format!(
+                "`kubectl get pods -n {}` shows the pod that is not ready. Fix the cause, delete that pod, and repeat the command",
+                kubectl.namespace()
+            );
+            return Err(Problem::new(format!("{stage} after {} minutes", patience.as_secs() / 60), hint).into());
+        }
+        progress.stage(stage);
+        sleep(LOOK_EVERY).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn set(image: &str, generation: u64, new: u64) -> Value {
+        json!({
+            "metadata": {"generation": generation},
+            "spec": {"replicas": 3, "template": {"spec": {"containers": [{"name": "mariadb", "image": image}]}}},
+            "status": {"observedGeneration": 2, "replicas": 3, "updatedReplicas": new, "readyReplicas": 3, "availableReplicas": 3},
+        })
+    }
+
+    #[test]
+    fn a_part_is_new_once_every_pod_is_made_from_the_newest_template() {
+        assert!(is_new(&set("a", 2, 3)));
+        assert!(!is_new(&set("a", 2, 2)));
+        assert!(!is_new(&set("a", 3, 3)), "Kubernetes has not looked at it yet");
+        assert!(is_settled(&set("a", 2, 3)) && !is_settled(&set("a", 2, 2)));
+    }
+
+    #[test]
+    fn one_more_pod_is_a_change() {
+        let mut wider = set("a", 2, 3);
+        wider["spec"]["replicas"] = 4.into();
+        assert_eq!(changes(&set("a", 2, 3), &wider), ["3 pods become 4"]);
+    }
+
+    #[test]
+    fn changed_images_are_named() {
+        assert_eq!(changes(&set("a", 2, 3), &set("a", 3, 3)), [""; 0]);
+        assert_eq!(changes(&set("a", 2, 3), &set("b", 3, 3)), ["mariadb: a becomes b"]);
+    }
+
+    #[test]
+    fn supervisors_come_first_and_databases_after_the_routers() {
+        let object = |kind: &str, name: &str| json!({"kind": kind, "metadata": {"name": name}});
+        let mut all = [
+            object("StatefulSet", "mariadb"),
+            object("StatefulSet", "seaweedfs-filer"),
+            object("StatefulSet", "models-master"),
+            object("StatefulSet", "cache"),
+            object("Deployment", "mariadb-router"),
+            object("StatefulSet", "supervisor"),
+        ];
+        let answers = serde_json::from_value(json!({"redis": {"name": "cache"}})).unwrap();
+        all.sort_by_key(|set| turn(&answers, set));
+        let names = all.map(|it| it["metadata"]["name"].as_str().unwrap().to_owned());
+        assert_eq!(
+            names,
+            [
+                "supervisor",
+                "mariadb-router",
+                "mariadb",
+                "cache",
+                "models-master",
+                "seaweedfs-filer"
+            ]
+        );
+    }
+}

@@ -1,0 +1,17 @@
+//! Turns the description of a site into a running deployment.
+//!
+//! ```text
+//!   hosts.yaml   ─► init       configuration, credentials and systemd units of each host
+//!   quorate.yaml ─► manifests  the tier's and the platform's objects ─► kubernetes   install, upgrade, uninstall
+//! ```
+//!
+//! [`config`] reads these files and those of the roles. [`redis_cluster`] and [`restore`] give a new tier its first state.
+
+pub mod config;
+pub mod credentials;
+pub mod init;
+pub mod kubernetes;
+pub mod manifests;
+mod platform;
+pub mod redis_cluster;
+pub mod restore;

@@ -1,0 +1,340 @@
+//! The short file that says what is wanted.
+
+mod backup;
+mod check;
+mod composition;
+mod engines;
+mod response_cache;
+mod tuning;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use quorate_router::OneOrMany;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::platform::Platform;
+use crate::platform::placement::{Placement, Resources};
+
+pub(crate) use self::backup::Backup;
+pub(crate) use self::engines::{Redis, Seaweedfs};
+use super::files::{ADMIN_TOKEN, PASSWORDS};
+use super::{redis, seaweedfs};
+use crate::config::{check_password_file, read_answers};
+use quorate_output::Problem;
+
+/// Name of the answer file in the folder.
+pub(super) const FILE: &str = "quorate.yaml";
+/// The default of `tier`.
+const TIER: &str = "main";
+/// Share of a database pod's memory that is its buffer pool, in percent.
+const POOL_PERCENT: u32 = 60;
+
+/// What is wanted in Kubernetes. Everything has a default.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct Answers {
+    /// The namespace of supervisors and databases.
+    pub namespace: String,
+    /// The image with the `quorate` program.
+    pub(crate) image: String,
+    /// The domain of the cluster's DNS names.
+    pub(crate) cluster_domain: String,
+    /// The MariaDB clusters by name; `{}` for none. Pods and Services are named after them.
+    pub clusters: BTreeMap<String, Database>,
+    /// The name of the routers and sidecars that serve Redis and S3 without MariaDB. Unless set: `main` if `clusters` is empty, else none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) tier: Option<String>,
+    /// One Redis Cluster or a list of them. Every router serves them all.
+    #[serde(skip_serializing_if = "OneOrMany::is_empty")]
+    pub(crate) redis: OneOrMany<Redis>,
+    /// One SeaweedFS cluster or a list of them. Every router serves their S3.
+    #[serde(skip_serializing_if = "OneOrMany::is_empty")]
+    pub(crate) seaweedfs: OneOrMany<Seaweedfs>,
+    /// Backups of all clusters; none unless set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) backup: Option<Backup>,
+    /// Triton, the model registry and optional site components; none unless set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub platform: Option<Platform>,
+    /// The disk of each supervisor.
+    pub(crate) supervisor_disk: Disk,
+    /// Node selector, tolerations and resources of the supervisors.
+    #[serde(skip_serializing_if = "Placement::is_empty")]
+    pub(crate) supervisor_pod: Placement,
+    /// Node selector, tolerations and resources of the routers behind Services.
+    #[serde(skip_serializing_if = "Placement::is_empty")]
+    pub(crate) router_pod: Placement,
+    /// Requests and limits of sidecars.
+    #[serde(skip_serializing_if = "Resources::is_empty")]
+    pub(crate) sidecar_resources: Resources,
+    /// Routers behind the Services `NAME-rw` and `NAME-ro`, for applications without a sidecar. 0: none.
+    pub(crate) routers: u32,
+    /// Whether routers and sidecars offer MySQL clients TLS with a self-signed certificate. False unless set; a generated file sets it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) self_signed_tls: bool,
+    /// Whether the kustomize component sets Istio's `excludeOutboundPorts` annotation, replacing a pod's own. False unless set; a
+    /// generated file sets it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) istio_annotation: bool,
+    /// Service accounts whose pods may have a router beside them: `NAMESPACE/NAME`, or `NAMESPACE/*`.
+    pub applications: Vec<String>,
+    /// Supervisors and agents get their certificates renewed automatically. This puts the root's key into the supervisors' Secret.
+    pub(crate) renew_certificates: bool,
+    /// Where passwords and keys are made and kept.
+    pub secrets: Custody,
+    /// Supervisors, agents and Redis servers get their certificates from cert-manager. From Quorate's own authority unless set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) cert_manager: Option<CertManager>,
+    /// How a router is put beside an application.
+    pub(crate) sidecar: Sidecar,
+}
+
+/// Where passwords and keys are made and kept.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Custody {
+    /// In the folder `secrets`. The root's key stays off the cluster.
+    Folder,
+    /// In the cluster, by a Job that also renews certificates. The folder holds nothing secret, and may go into Git.
+    Cluster,
+}
+
+/// How a router is put beside an application.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Sidecar {
+    /// As an init container that keeps running; from Kubernetes 1.29 on.
+    Native,
+    /// As the first container, for Kubernetes 1.28. Init containers and Jobs use the Services instead.
+    Classic,
+}
+
+/// Who signs certificates in cert-manager.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct CertManager {
+    /// `Issuer/NAME` or `ClusterIssuer/NAME`. Whoever may use it can pose as a supervisor, so give the tier one of its own.
+    pub(crate) issuer: String,
+    /// The issuer's root certificate, as PEM.
+    pub(crate) ca: String,
+}
+
+/// One MariaDB cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct Database {
+    /// MariaDB's official image, or one with the same programs.
+    pub(crate) image: String,
+    /// Database pods, each on a node of its own.
+    pub(crate) nodes: u16,
+    /// Memory of a pod in MiB; 60 % of it is the InnoDB buffer pool.
+    pub(crate) memory_mib: u32,
+    /// The disk of each pod.
+    pub(crate) disk: Disk,
+    /// Node selector, tolerations and resources of the pods.
+    #[serde(skip_serializing_if = "Placement::is_empty")]
+    pub(crate) pod: Placement,
+    /// Server options, such as `max_connections: 1000`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) settings: BTreeMap<String, String>,
+}
+
+/// A persistent volume.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Disk {
+    /// Size, for example `100Gi`.
+    pub(crate) size: String,
+    /// Storage class; a local disk, never NFS. The cluster's default unless set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) storage_class: Option<String>,
+}
+
+impl Default for Answers {
+    fn default() -> Self {
+        Self {
+            namespace: "quorate".to_owned(),
+            image: format!("localhost/quorate:{}", env!("CARGO_PKG_VERSION")),
+            cluster_domain: "cluster.local".to_owned(),
+            clusters: BTreeMap::from([("mariadb".to_owned(), Database::default())]),
+            tier: None,
+            redis: OneOrMany::default(),
+            seaweedfs: OneOrMany::default(),
+            backup: None,
+            platform: None,
+            renew_certificates: false,
+            secrets: Custody::Folder,
+            cert_manager: None,
+            sidecar: Sidecar::Native,
+            supervisor_disk: Disk::default(),
+            supervisor_pod: Placement::default(),
+            router_pod: Placement::default(),
+            sidecar_resources: Resources::default(),
+            routers: 2,
+            self_signed_tls: true,
+            istio_annotation: true,
+            applications: vec!["default/*".to_owned()],
+        }
+    }
+}
+
+impl Default for Database {
+    fn default() -> Self {
+        Self {
+            image: "mariadb:10.11".to_owned(),
+            nodes: 3,
+            memory_mib: 4096,
+            pod: Placement::default(),
+            settings: BTreeMap::new(),
+            disk: Disk {
+                size: "100Gi".to_owned(),
+                storage_class: None,
+            },
+        }
+    }
+}
+
+impl Default for Disk {
+    fn default() -> Self {
+        Self {
+            size: "2Gi".to_owned(),
+            storage_class: None,
+        }
+    }
+}
+
+impl Database {
+    /// `innodb_buffer_pool_size` in MiB.
+    pub(super) const fn buffer_pool_mib(&self) -> u32 {
+        self.memory_mib.saturating_mul(POOL_PERCENT) / 100
+    }
+}
+
+impl Answers {
+    /// Every image that the pods run.
+    pub fn images(&self) -> BTreeSet<&str> {
+        let databases = self.clusters.values().map(|database| database.image.as_str());
+        databases
+            .chain(self.redis.iter().map(|it| it.image.as_str()))
+            .chain(self.seaweedfs.iter().map(|it| it.image.as_str()))
+            .chain(self.platform.iter().flat_map(Platform::images))
+            .chain([self.image.as_str()])
+            .collect()
+    }
+
+    /// The name of the routers without MariaDB, if there are any.
+    pub(super) fn tier(&self) -> Option<&str> {
+        self.tier
+            .as_deref()
+            .or_else(|| self.clusters.is_empty().then_some(TIER))
+    }
+
+    /// The ids under which routers link to the supervisors. Each has its own routers and sidecar component.
+    pub(super) fn router_groups(&self) -> impl Iterator<Item = &str> {
+        self.tier().into_iter().chain(self.clusters.keys().map(String::as_str))
+    }
+
+    /// The MariaDB cluster with the metadata of `store`, unless that is kept elsewhere.
+    pub(super) fn filer_database<'a>(&'a self, store: &'a Seaweedfs) -> Option<&'a str> {
+        let name = store.database.as_ref().or_else(|| self.clusters.keys().next());
+        name.filter(|_| store.store_secret.is_none()).map(String::as_str)
+    }
+
+    /// The router group that is meant. It may be left out while there is one.
+    pub fn cluster(&self, wanted: Option<&str>) -> Result<&str, Problem> {
+        let names: Vec<&str> = self.router_groups().collect();
+        let meant = names
+            .iter()
+            .find(|name| wanted.map_or(names.len() == 1, |wanted| wanted == **name));
+        meant.copied().ok_or_else(|| {
+            Problem::usage(
+                wanted.map_or_else(
+                    || format!("{FILE} has several kinds of sidecar"),
+                    |name| format!("{FILE} has no MariaDB cluster or tier `{name}`"),
+                ),
+                format!("use --cluster with one of: {}", names.join(", ")),
+            )
+        })
+    }
+}
+
+/// The answers in the folder; the usual ones if there are none.
+pub fn answers(dir: &Path) -> anyhow::Result<Answers> {
+    read(dir).map(|(answers, _)| answers)
+}
+
+/// Likely mistakes in the folder's `quorate.yaml` and password files.
+pub fn warnings(dir: &Path) -> anyhow::Result<Vec<String>> {
+    let (answers, mut warnings) = read(dir)?;
+    warnings.extend(answers.seaweedfs.iter().filter_map(Seaweedfs::image_warning));
+    let pools = answers.platform.iter().flat_map(|platform| &platform.pools);
+    for (name, pool) in pools.filter(|(_, pool)| pool.is_outdated()) {
+        warnings.push(format!(
+            "Triton pool `{name}`: image {} may not start. Use 23.05 or later",
+            pool.image
+        ));
+    }
+    warnings.extend(answers.backup.iter().flat_map(|backup| backup.warnings(&answers)));
+    let files = answers
+        .clusters
+        .keys()
+        .flat_map(|cluster| PASSWORDS.map(|account| format!("secrets/{cluster}/{account}")));
+    let of_store = |store: &Seaweedfs| [seaweedfs::PASSWORD, seaweedfs::KEY].map(|file| store.secret_file(file));
+    let files = files
+        .chain(answers.redis.iter().map(|it| it.secret_file(redis::PASSWORD)))
+        .chain(answers.seaweedfs.iter().flat_map(of_store))
+        .chain(super::platform::secrets::originals(&answers))
+        .chain([format!("secrets/{ADMIN_TOKEN}")])
+        .map(|name| dir.join(name))
+        .filter(|path| path.exists());
+    warnings.extend(files.filter_map(|path| check_password_file(&path).err()));
+    Ok(warnings)
+}
+
+fn read(dir: &Path) -> anyhow::Result<(Answers, Vec<String>)> {
+    let path = dir.join(FILE);
+    if !path.exists() {
+        return Ok((Answers::default(), Vec::new()));
+    }
+    let parsed = read_answers::<Answers>(&path)?;
+    // Kubernetes accepts no name with such characters.
+    if let Some(mistake) = parsed.pasted_values().first() {
+        return Err(Problem::usage(format!("{FILE}: {mistake}"), "").into());
+    }
+    let bare_keys = parsed.ignored_keys();
+    let (mut answers, mut warnings) = (parsed.value, Vec::new());
+    for key in bare_keys {
+        match key.as_str() {
+            "redis" => answers.redis.push(Redis::default()),
+            "seaweedfs" => answers.seaweedfs.push(Seaweedfs::default()),
+            "platform" => answers.platform = Some(Platform::default()),
+            "backup" => {
+                let remedy = "set `claim` or `s3` below it, or remove the line";
+                return Err(Problem::usage(format!("{FILE}: backup has no value"), remedy).into());
+            }
+            _ => {
+                warnings.push(format!(
+                    "{FILE}: {key} has no value and is ignored. Set it, or remove the line"
+                ));
+                continue;
+            }
+        }
+        warnings.push(format!(
+            "{FILE}: `{key}:` without a value installs it with the defaults. Write `{key}: {{}}` to confirm, or remove the line"
+        ));
+    }
+    super::platform::settings::resolve(&mut answers)?;
+    answers.check()?;
+    Ok((answers, warnings))
+}
+
+/// The answers in a folder that must have some: a mistyped path is not the usual tier.
+pub fn written(dir: &Path) -> anyhow::Result<Answers> {
+    if !dir.join(FILE).exists() {
+        let why = format!("there is no {FILE} in `{}`", dir.display());
+        return Err(Problem::usage(why, "name the folder that `quorate manifests` has written").into());
+    }
+    answers(dir)
+}

@@ -1,0 +1,225 @@
+//! The settings of Redis and SeaweedFS clusters.
+//!
+//! A cluster with its engine's default name keeps the object and file names that it had before a tier could have several.
+
+use std::collections::BTreeMap;
+
+use quorate_router::Durability;
+use quorate_supervisor::config::{RedisPolicy, RepairConfig};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::Disk;
+use crate::platform::placement::Placement;
+
+/// A Redis Cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Redis {
+    /// The name of the cluster, its pods and its Service. Changing it creates another, empty cluster.
+    pub(crate) name: String,
+    /// Its port in sidecars; the cache listener has the next one. Each cluster needs its own.
+    pub(crate) port: u16,
+    /// `replicated`: routers acknowledge a write only once a replica has it.
+    pub(crate) durability: Durability,
+    /// `automatic`, or `manual`: supervisors and agents then only report faults.
+    pub(crate) repair: RepairConfig,
+    /// Redis's official image, or Valkey's, or one with the same programs.
+    pub(crate) image: String,
+    /// Pods: half of them masters, the others their replicas.
+    pub(crate) nodes: u16,
+    /// Memory of a pod in MiB; 60 % of it is for keys.
+    pub(crate) memory_mib: u32,
+    /// What happens when a master and all its replicas are lost: `store` waits for their data, `cache` gives it up.
+    pub(crate) policy: RedisPolicy,
+    /// What a server does that has no room for another key, in Redis's own words: `noeviction`, or for a cache `allkeys-lru`.
+    pub(crate) maxmemory_policy: String,
+    /// The disk of each pod.
+    pub(crate) disk: Disk,
+    /// Whether to load the modules that the image bundles, as the entrypoint of `redis:8` does.
+    #[serde(skip_serializing_if = "Clone::clone")]
+    pub(crate) modules: bool,
+    /// Node selector, tolerations and resources of the pods.
+    #[serde(skip_serializing_if = "Placement::is_empty")]
+    pub(crate) pod: Placement,
+    /// Directives of `redis.conf`, such as `appendfsync: always`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) settings: BTreeMap<String, String>,
+}
+
+/// A SeaweedFS with three masters and two filers.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Seaweedfs {
+    /// The name of the cluster and the prefix of its pods. Changing it creates another, empty cluster.
+    pub(crate) name: String,
+    /// Its S3 port in sidecars. Each cluster needs its own.
+    pub(crate) port: u16,
+    /// The MariaDB cluster that stores the filers' metadata; the first in alphabetical order unless set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) database: Option<String>,
+    /// Instead of `database`: your own Secret, whose key `filer.toml` configures a shared store.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) store_secret: Option<String>,
+    /// Whether the default storage policy is enabled. Unless set: true for a new cluster, unchanged for one that the folder already has.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) default_policy: Option<bool>,
+    /// `automatic`, or `manual`: supervisors and agents then only report faults.
+    pub(crate) repair: RepairConfig,
+    /// SeaweedFS's official image, or one with the same program.
+    pub(crate) image: String,
+    /// Volume servers, each on a node of its own. With three, one may be lost and everything still gets two copies.
+    pub(crate) volumes: u16,
+    /// Size of a volume in MiB. A bucket begins with several, each of which has two copies.
+    pub(crate) volume_mib: u32,
+    /// Memory of a pod in MiB.
+    pub(crate) memory_mib: u32,
+    /// Buckets of which sidecars keep copies (up to 10 GiB on their node), so that models stay loaded while the store is away.
+    pub(crate) cached_buckets: Vec<String>,
+    /// Mutual TLS for all calls to and between its servers. Servers with it and without cannot reach each other: after a change delete all their pods at once.
+    pub(crate) tls: bool,
+    /// The same for the content of objects; needs `tls`, and the same restart. With it SeaweedFS cannot read ranges of objects that have server-side encryption.
+    pub(crate) encrypt_content: bool,
+    /// The disk of each volume server.
+    pub(crate) disk: Disk,
+    /// Node selector, tolerations and resources of the pods.
+    #[serde(skip_serializing_if = "Placement::is_empty")]
+    pub(crate) pod: Placement,
+    /// Replaces `pod` for the masters.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) master_pod: Option<Placement>,
+    /// Replaces `pod` for the filers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) filer_pod: Option<Placement>,
+    /// Flags of `weed master`, `volume` and `filer`, such as `volume: {compactionMBps: 50}`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) settings: BTreeMap<String, BTreeMap<String, String>>,
+}
+
+impl Default for Redis {
+    fn default() -> Self {
+        Self {
+            name: Self::NAME.to_owned(),
+            port: Self::PORT,
+            durability: Durability::default(),
+            repair: RepairConfig::Automatic,
+            image: "redis:7.2".to_owned(),
+            policy: RedisPolicy::Store,
+            nodes: 6,
+            modules: true,
+            pod: Placement::default(),
+            settings: BTreeMap::new(),
+            memory_mib: 1024,
+            maxmemory_policy: "noeviction".to_owned(),
+            disk: Disk {
+                size: "10Gi".to_owned(),
+                storage_class: None,
+            },
+        }
+    }
+}
+
+impl Default for Seaweedfs {
+    fn default() -> Self {
+        Self {
+            name: Self::NAME.to_owned(),
+            port: Self::PORT,
+            database: None,
+            store_secret: None,
+            default_policy: None,
+            repair: RepairConfig::Automatic,
+            image: "chrislusf/seaweedfs:4.18".to_owned(),
+            volumes: 3,
+            pod: Placement::default(),
+            master_pod: None,
+            filer_pod: None,
+            settings: BTreeMap::new(),
+            volume_mib: 1024,
+            cached_buckets: Vec::new(),
+            tls: true,
+            encrypt_content: false,
+            memory_mib: 1024,
+            disk: Disk {
+                size: "500Gi".to_owned(),
+                storage_class: None,
+            },
+        }
+    }
+}
+
+impl Redis {
+    const NAME: &str = "redis";
+    pub(crate) const PORT: u16 = 6379;
+
+    pub(crate) fn has_default_name(&self) -> bool {
+        self.name == Self::NAME
+    }
+
+    /// Whether a full server evicts keys that have no TTL.
+    pub(crate) fn evicts(&self) -> bool {
+        self.maxmemory_policy.starts_with("allkeys-")
+    }
+
+    /// The port of the routers' cache listener.
+    pub(crate) const fn cache_port(&self) -> u16 {
+        self.port.saturating_add(1)
+    }
+
+    /// The path of one of its secret files, from the tier's folder.
+    pub(crate) fn secret_file(&self, file: &str) -> String {
+        secret_file(&self.name, Self::NAME, file)
+    }
+
+    /// The key of its password in the Secrets of supervisors and routers.
+    pub(crate) fn password_key(&self) -> String {
+        if self.has_default_name() {
+            self.name.clone()
+        } else {
+            format!("redis-{}", self.name)
+        }
+    }
+}
+
+impl Seaweedfs {
+    const NAME: &str = "seaweedfs";
+    pub(crate) const PORT: u16 = 8333;
+    /// The oldest version that the manifests are tested with.
+    const TESTED: (u32, u32) = (4, 18);
+
+    /// Explains why an old image does not start. It is only a warning, because a private image may be numbered differently.
+    pub(super) fn image_warning(&self) -> Option<String> {
+        let (_, tag) = self.image.split('@').next()?.rsplit('/').next()?.split_once(':')?;
+        let (major, rest) = tag.trim_start_matches('v').split_once('.')?;
+        let minor = rest.split(|c: char| !c.is_ascii_digit()).next()?;
+        let version: (u32, u32) = (major.parse().ok()?, minor.parse().ok()?);
+        let verdict = if version.0 < 4 {
+            "will not start"
+        } else {
+            "may not start"
+        };
+        (version < Self::TESTED).then(|| {
+            format!(
+                "SeaweedFS cluster `{}`: image {} {verdict}. The pods pass -telemetry and -s3.port.iceberg, and `weed` exits on \
+                 a flag that its version lacks. Use 4.18 or later; docs/seaweedfs.md describes the upgrade",
+                self.name, self.image
+            )
+        })
+    }
+
+    pub(crate) fn has_default_name(&self) -> bool {
+        self.name == Self::NAME
+    }
+
+    /// The path of one of its secret files, from the tier's folder.
+    pub(crate) fn secret_file(&self, file: &str) -> String {
+        secret_file(&self.name, Self::NAME, file)
+    }
+}
+
+fn secret_file(name: &str, default: &str, file: &str) -> String {
+    if name == default {
+        format!("secrets/{file}")
+    } else {
+        format!("secrets/{name}/{file}")
+    }
+}

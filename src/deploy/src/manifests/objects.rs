@@ -1,0 +1,219 @@
+//! What the parts' Kubernetes objects have in common.
+
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
+
+use super::answers::{Answers, Disk};
+use super::placement::tolerate;
+
+/// Label of every object.
+pub(crate) const PART_OF: &str = "app.kubernetes.io/part-of";
+/// Label with the part's name, by which Services and policies find its pods.
+pub(super) const NAME: &str = "app.kubernetes.io/name";
+/// The user of the official MariaDB image.
+pub(super) const MYSQL: u32 = 999;
+/// Annotation of pods: a digest of the settings that they were started with.
+pub(super) const SETTINGS: &str = "quorate.io/settings";
+/// Everything runs before what merely uses it.
+pub(super) const PRIORITY_CLASS: &str = "quorate-data";
+
+/// Labels of a part and its pods.
+pub(super) fn labels(name: &str) -> Value {
+    json!({PART_OF: "quorate", NAME: name})
+}
+
+/// Pods of a part.
+pub(super) fn selector(name: &str) -> Value {
+    json!({NAME: name})
+}
+
+/// A Service with the ports given as `(name, port, target port)`. Without a cluster address it gives every pod a DNS name, ready or not.
+pub(super) fn service(name: &str, pods: &str, headless: bool, ports: &[(&str, u16, &str)]) -> Value {
+    let ports: Vec<Value> = ports
+        .iter()
+        .map(|(name, port, target)| json!({"name": name, "port": port, "targetPort": target}))
+        .collect();
+    let mut spec = json!({"selector": selector(pods), "ports": ports});
+    if headless {
+        spec["clusterIP"] = "None".into();
+        spec["publishNotReadyAddresses"] = true.into();
+    }
+    json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": name, "labels": labels(pods)}, "spec": spec})
+}
+
+/// A rule of a role.
+pub(super) fn rule(group: &str, resource: &str, verbs: &[&str]) -> Value {
+    json!({"apiGroups": [group], "resources": [resource], "verbs": verbs})
+}
+
+/// A `Role` or a `ClusterRole`, and what binds a service account to it.
+pub(super) fn granted(kind: &str, name: &str, (namespace, account): (&str, &str), rules: &[Value]) -> [Value; 2] {
+    let metadata = json!({"name": name, "labels": labels(account)});
+    [
+        json!({"apiVersion": "rbac.authorization.k8s.io/v1", "kind": kind, "metadata": metadata, "rules": rules}),
+        json!({
+            "apiVersion": "rbac.authorization.k8s.io/v1", "kind": format!("{kind}Binding"), "metadata": metadata,
+            "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": kind, "name": name},
+            "subjects": [{"kind": "ServiceAccount", "name": account, "namespace": namespace}],
+        }),
+    ]
+}
+
+/// Lets a drain take one pod at a time.
+pub(super) fn disruption_budget(name: &str) -> Value {
+    json!({
+        "apiVersion": "policy/v1", "kind": "PodDisruptionBudget",
+        "metadata": {"name": name, "labels": labels(name)},
+        "spec": {"maxUnavailable": 1, "selector": {"matchLabels": selector(name)}},
+    })
+}
+
+/// Lets nothing in but these ports. Many networks enforce no policies; mutual TLS is what protects the ports.
+pub(super) fn network_policy(name: &str, ports: &[&str]) -> Value {
+    let ports: Vec<Value> = ports
+        .iter()
+        .map(|port| json!({"protocol": "TCP", "port": port}))
+        .collect();
+    json!({
+        "apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy",
+        "metadata": {"name": name, "labels": labels(name)},
+        "spec": {"podSelector": {"matchLabels": selector(name)}, "policyTypes": ["Ingress"], "ingress": [{"ports": ports}]},
+    })
+}
+
+/// Three or more pods with disks of their own, each on another node.
+///
+/// They stay where they are when their node is lost: a local disk cannot follow, and the others have taken over long before Kubernetes
+/// notices.
+pub(super) fn stateful_set(name: &str, service: &str, replicas: u16, disk: &Disk, mut pod: Value) -> Value {
+    pod["affinity"] = json!({"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [
+        {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": selector(name)}},
+    ]}});
+    let stays = |key: &str| json!({"key": key, "operator": "Exists", "effect": "NoExecute"});
+    tolerate(
+        &mut pod,
+        [
+            stays("node.kubernetes.io/not-ready"),
+            stays("node.kubernetes.io/unreachable"),
+            on_gpu_nodes(),
+        ],
+    );
+    pod["priorityClassName"] = PRIORITY_CLASS.into();
+    // The Service `s3` would set S3_PORT in every pod, which SeaweedFS takes for a setting of its own.
+    pod["enableServiceLinks"] = false.into();
+    json!({
+        "apiVersion": "apps/v1", "kind": "StatefulSet",
+        "metadata": {"name": name, "labels": labels(name)},
+        "spec": {
+            "serviceName": service, "replicas": replicas, "podManagementPolicy": "Parallel", "minReadySeconds": 5,
+            "selector": {"matchLabels": selector(name)},
+            "template": {"metadata": {"labels": labels(name)}, "spec": pod},
+            "volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": claim(disk)}],
+        },
+    })
+}
+
+/// The specification of a volume claim.
+pub(super) fn claim(disk: &Disk) -> Value {
+    let mut claim = json!({
+        "accessModes": ["ReadWriteOnce"],
+        "resources": {"requests": {"storage": disk.size}},
+    });
+    if let Some(class) = &disk.storage_class {
+        claim["storageClassName"] = class.clone().into();
+    }
+    claim
+}
+
+/// A toleration: small sites have no three machines without a GPU.
+pub(super) fn on_gpu_nodes() -> Value {
+    json!({"key": "nvidia.com/gpu", "operator": "Exists", "effect": "NoSchedule"})
+}
+
+/// Notes the settings that the pods of a set read only when they start, so that changed ones start them anew, one after the other.
+pub(super) fn started_with(objects: &mut [Value], settings: &str) {
+    let sets = objects.iter_mut().filter(|object| object["kind"] == "StatefulSet");
+    sets.for_each(|set| set["spec"]["template"]["metadata"]["annotations"][SETTINGS] = digest(settings).into());
+}
+
+/// A pod that does something once. Kubernetes lets nobody change a Job, so one that shall do something else has another name.
+pub(super) fn job(name: &str, pod: &Value) -> Value {
+    let mut pod = pod.clone();
+    tolerate(&mut pod, [on_gpu_nodes()]);
+    let unique = format!("{name}-{}", digest(&pod.to_string()));
+    json!({
+        "apiVersion": "batch/v1", "kind": "Job",
+        "metadata": {"name": unique, "labels": labels(name)},
+        "spec": {"backoffLimit": 100, "template": {"metadata": {"labels": {NAME: name}}, "spec": pod}},
+    })
+}
+
+/// Tells texts apart; eight digits.
+pub(super) fn digest(text: &str) -> String {
+    let digest = Sha256::digest(text);
+    digest.iter().take(4).map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// As `restricted` pod security wants it, with this user.
+pub(super) fn pod_security(user: u32) -> Value {
+    json!({
+        "runAsNonRoot": true, "runAsUser": user, "runAsGroup": user, "fsGroup": user,
+        "fsGroupChangePolicy": "OnRootMismatch", "seccompProfile": {"type": "RuntimeDefault"},
+    })
+}
+
+/// The same for a container.
+pub(super) fn container_security() -> Value {
+    json!({"allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": {"drop": ["ALL"]}})
+}
+
+/// The pod's name, by which it finds its configuration.
+pub(super) fn pod_name() -> Value {
+    json!({"name": "POD_NAME", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}})
+}
+
+/// The same with its address and its machine.
+pub(super) fn whereabouts() -> [Value; 3] {
+    let field = |name: &str, path: &str| json!({"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}});
+    [
+        pod_name(),
+        field("POD_IP", "status.podIP"),
+        field("NODE_NAME", "spec.nodeName"),
+    ]
+}
+
+/// The Secret in which cert-manager keeps a pod's certificate.
+pub(super) fn issued(pod: &str) -> String {
+    format!("quorate-tls-{pod}")
+}
+
+/// The volume `secrets` of these pods. Certificates from cert-manager appear in it under the names that they have without.
+pub(super) fn secrets_volume(answers: &Answers, secret: &str, pods: impl IntoIterator<Item = String>) -> Value {
+    if answers.cert_manager.is_none() {
+        return json!({"name": "secrets", "secret": {"secretName": secret, "defaultMode": 0o440}});
+    }
+    let mut sources = vec![json!({"secret": {"name": secret}})];
+    sources.extend(pods.into_iter().map(|pod| {
+        let items = ["crt", "key"].map(|end| json!({"key": format!("tls.{end}"), "path": format!("{pod}.{end}")}));
+        json!({"secret": {"name": issued(&pod), "items": items}})
+    }));
+    json!({"name": "secrets", "projected": {"sources": sources, "defaultMode": 0o440}})
+}
+
+/// An HTTP probe.
+pub(super) fn probe(path: &str, port: &str, scheme: &str, (period_s, failures): (u32, u32)) -> Value {
+    json!({
+        "httpGet": {"path": path, "port": port, "scheme": scheme},
+        "periodSeconds": period_s, "failureThreshold": failures, "timeoutSeconds": 3,
+    })
+}
+
+/// The DNS name of a pod.
+pub(super) fn pod_host(answers: &Answers, pod: &str, service: &str) -> String {
+    format!("{pod}.{service}.{}.svc.{}", answers.namespace, answers.cluster_domain)
+}
+
+/// Objects as one file.
+pub fn yaml(objects: &[Value]) -> anyhow::Result<String> {
+    super::kubectl_yaml::render(objects)
+}

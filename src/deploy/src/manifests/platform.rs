@@ -1,0 +1,145 @@
+//! The inference platform's part of the folder: the objects of [`crate::platform`], connected to the data tier.
+
+mod bootstrap;
+pub(super) mod secrets;
+pub(super) mod settings;
+
+use serde_json::{Value, json};
+
+use super::answers::{Answers, Redis, Seaweedfs};
+use super::objects::{PART_OF, SETTINGS, digest, yaml};
+use super::sidecar;
+use crate::platform::workloads::{Tier, Workload, registry, triton};
+use crate::platform::{COMPONENT, Platform};
+
+/// The directory of its files.
+pub(super) const DIR: &str = "platform";
+/// The file with its namespace, without the extension.
+const NAMESPACES: &str = "platform/namespaces";
+
+/// Its files in installation order: each path without the extension, and the objects.
+pub(super) fn files(answers: &Answers) -> Vec<(String, Vec<Value>)> {
+    let Some(platform) = &answers.platform else {
+        return Vec::new();
+    };
+    let tier = Tier {
+        image: &answers.image,
+        cluster_domain: &answers.cluster_domain,
+        s3_port: settings::store(answers, platform).map_or(Seaweedfs::PORT, |store| store.port),
+        cache_port: answers.response_cache().map(Redis::cache_port),
+        otlp_endpoint: otlp_endpoint(answers),
+    };
+    let group = settings::router_group(answers, platform);
+    let mut stages = vec![("namespaces", vec![namespace(platform)])];
+    if platform.has_registry() {
+        stages.push(("bootstrap", vec![bootstrap::job(answers, group)]));
+        let mut workload = registry::workload(platform, &tier);
+        sidecar::add_to_template(&mut workload.deployment["spec"]["template"], answers, group);
+        stages.push(("registry", objects(workload)));
+    }
+    let mut pools = triton::shared(platform);
+    for (name, pool) in &platform.pools {
+        let mut workload = triton::workload(platform, &tier, name, pool);
+        if pool.sidecar {
+            let template = &mut workload.deployment["spec"]["template"];
+            sidecar::add_to_template(template, answers, group);
+            persist_router_state(&mut template["spec"]);
+        }
+        pools.extend(objects(workload));
+    }
+    stages.extend([("triton", pools), ("monitoring", monitoring(answers, platform))]);
+    stages.retain(|(_, objects)| !objects.is_empty());
+    let label = |(stage, mut objects): (&str, Vec<Value>)| {
+        for object in &mut objects {
+            object["metadata"]["labels"][COMPONENT] = stage.into();
+        }
+        (format!("{DIR}/{stage}"), objects)
+    };
+    stages.into_iter().map(label).collect()
+}
+
+/// Where the tier and the platform send traces.
+pub(super) fn otlp_endpoint(answers: &Answers) -> Option<String> {
+    Some(
+        answers
+            .platform
+            .as_ref()?
+            .tracing
+            .as_ref()?
+            .endpoint(&answers.namespace),
+    )
+}
+
+fn monitoring(answers: &Answers, platform: &Platform) -> Vec<Value> {
+    crate::platform::monitoring::objects(platform, &answers.namespace)
+}
+
+/// Other applications run there too, so it gets no Pod Security level, and Helm and Argo CD never delete it.
+fn namespace(platform: &Platform) -> Value {
+    json!({
+        "apiVersion": "v1", "kind": "Namespace",
+        "metadata": {
+            "name": platform.namespace, "labels": {PART_OF: "quorate"},
+            "annotations": {"helm.sh/resource-policy": "keep", "argocd.argoproj.io/sync-options": "Prune=false,Delete=false"},
+        },
+    })
+}
+
+fn objects(workload: Workload) -> Vec<Value> {
+    let Workload {
+        mut deployment,
+        config,
+        mut others,
+    } = workload;
+    if let Some(config) = config {
+        deployment["spec"]["template"]["metadata"]["annotations"][SETTINGS] =
+            digest(&config["data"].to_string()).into();
+        others.push(config);
+    }
+    others.push(deployment);
+    others
+}
+
+/// Keeps the router's certificate on disk. After a reboot, a router without one would hold Triton back until a supervisor responds.
+fn persist_router_state(pod: &mut Value) {
+    let volumes = pod["volumes"].as_array_mut().into_iter().flatten();
+    for volume in volumes.filter(|volume| volume["name"] == "quorate-run") {
+        volume["emptyDir"] = json!({});
+    }
+}
+
+/// Lets the kustomization span namespaces: its `namespace` field would move every object into the tier's.
+pub(super) fn extend_kustomization(kustomization: &mut Value, answers: &Answers) -> anyhow::Result<()> {
+    if let Some(fields) = kustomization.as_object_mut().filter(|_| answers.platform.is_some()) {
+        let transformer = json!({
+            "apiVersion": "builtin", "kind": "NamespaceTransformer",
+            "metadata": {"name": "tier", "namespace": answers.namespace}, "unsetOnly": true,
+        });
+        fields.retain(|key, _| key != "namespace");
+        fields.insert("transformers".to_owned(), json!([yaml(&[transformer])?]));
+        if let Some(Value::Array(resources)) = fields.get_mut("resources") {
+            resources.extend(
+                files(answers)
+                    .iter()
+                    .map(|(name, _)| Value::from(format!("{name}.yaml"))),
+            );
+        }
+    }
+    Ok(())
+}
+
+/// The Helm template of its files. Helm refuses to adopt an existing namespace, so that is included only if it is missing.
+pub(super) fn chart_template(answers: &Answers) -> String {
+    let mut text = String::new();
+    for (name, objects) in files(answers) {
+        let include = format!("---\n{{{{ .Files.Get \"{name}.yaml\" }}}}\n");
+        text += &match objects.first().filter(|_| name == NAMESPACES) {
+            Some(namespace) => format!(
+                "{{{{- if not (lookup \"v1\" \"Namespace\" \"\" {}) }}}}\n{include}{{{{- end }}}}\n",
+                namespace["metadata"]["name"]
+            ),
+            None => include,
+        };
+    }
+    text
+}

@@ -1,0 +1,79 @@
+//! The platform's tokens and passwords, and the Secrets that hold them.
+
+use std::path::Path;
+
+use super::{bootstrap, settings};
+use crate::credentials::password;
+use crate::credentials::replace_private;
+use crate::manifests::answers::Answers;
+use crate::manifests::chart::Generated;
+use crate::manifests::{redis, routers, seaweedfs, sidecar};
+use crate::platform::Platform;
+use crate::platform::settings::TritonPool;
+use crate::platform::workloads::{
+    CACHE_PASSWORD, DATABASE_PASSWORD, OPERATOR_TOKEN, S3_KEY, SYNCER_TOKEN, registry, triton,
+};
+
+fn file(name: &str) -> String {
+    format!("secrets/{}/{name}", registry::NAME)
+}
+
+fn has_registry(answers: &Answers) -> bool {
+    answers.platform.as_ref().is_some_and(Platform::has_registry)
+}
+
+/// The randomly generated files, by their paths in the folder.
+pub(in crate::manifests) fn originals(answers: &Answers) -> Vec<String> {
+    if has_registry(answers) {
+        [OPERATOR_TOKEN, SYNCER_TOKEN, DATABASE_PASSWORD].map(file).into()
+    } else {
+        Vec::new()
+    }
+}
+
+/// Generates the missing files in the tier's folder `dir`.
+pub(in crate::manifests) fn ensure(dir: &Path, answers: &Answers) -> anyhow::Result<()> {
+    if !has_registry(answers) {
+        return Ok(());
+    }
+    for path in originals(answers) {
+        password(&dir.join(path))?;
+    }
+    let script = bootstrap::script(&password(&dir.join(file(DATABASE_PASSWORD)))?);
+    replace_private(&dir.join(file(bootstrap::SCRIPT)), script.as_bytes())
+}
+
+/// The Secrets. Those in the platform's namespace are copies: the tier's namespace has every original.
+pub(in crate::manifests) fn generated(answers: &Answers) -> Vec<Generated> {
+    let Some(platform) = &answers.platform else {
+        return Vec::new();
+    };
+    let copy = |name: &str, files: Vec<String>| Generated {
+        namespace: Some(platform.namespace.clone()),
+        ..Generated::new(name, files)
+    };
+    let group = settings::router_group(answers, platform);
+    let router_files = sidecar::files(answers, group).into_iter();
+    let router_files = router_files.map(|name| sidecar::folder(group).join(name).display().to_string());
+    let mut secrets = vec![copy(&routers::secret(group, true), router_files.collect())];
+    let s3 = settings::store(answers, platform).map(|store| format!("{S3_KEY}={}", store.secret_file(seaweedfs::KEY)));
+    let mut triton_files = Vec::new();
+    if platform.has_registry() {
+        let files = || originals(answers).into_iter();
+        secrets.push(Generated::new(
+            bootstrap::SECRET,
+            files().chain([file(bootstrap::SCRIPT)]),
+        ));
+        secrets.push(copy(registry::NAME, files().chain(s3.clone()).collect()));
+        triton_files.push(file(SYNCER_TOKEN));
+    }
+    triton_files.extend(s3.filter(|_| platform.pools.values().any(|pool| pool.repository.is_some())));
+    let cache = answers
+        .response_cache()
+        .filter(|_| platform.pools.values().any(TritonPool::uses_redis));
+    triton_files.extend(cache.map(|cache| format!("{CACHE_PASSWORD}={}", cache.secret_file(redis::PASSWORD))));
+    if !triton_files.is_empty() {
+        secrets.push(copy(triton::NAME, triton_files));
+    }
+    secrets
+}

@@ -1,0 +1,93 @@
+//! What the last run wrote into a folder. Defaults must not change under a tier that may be installed from it.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use quorate_output::Problem;
+use serde_json::Value;
+
+use super::answers::{Answers, FILE};
+use super::{kubectl_yaml, routers, sidecar};
+
+/// A folder before it is written again.
+pub(super) struct Previous {
+    dir: PathBuf,
+    /// A supervisor's configuration; null in a new folder.
+    supervisor: Value,
+}
+
+impl Previous {
+    pub(super) fn read(dir: &Path) -> Self {
+        let supervisor = documents(&dir.join("config/supervisor-0.yaml"))
+            .pop()
+            .unwrap_or_default();
+        Self {
+            dir: dir.to_owned(),
+            supervisor,
+        }
+    }
+
+    /// Whether a SeaweedFS cluster had the default policy; none if it is new.
+    pub(super) fn default_policy(&self, store: &str) -> Option<bool> {
+        Some(self.supervisor["seaweedfs"].get(store)?["default_policy"] == true)
+    }
+
+    /// Refuses settings that would drop a cluster or move the filers' metadata as a side effect.
+    pub(super) fn check(&self, answers: &Answers) -> Result<(), Problem> {
+        self.keeps_router_groups(answers)?;
+        for (path, store) in answers.seaweedfs.with_paths("seaweedfs") {
+            if store.database.is_none()
+                && let Some(next) = answers.filer_database(store)
+                && let Some(present) = self.filer_database(&store.name).filter(|present| present != next)
+            {
+                return Err(Problem::usage(
+                    format!(
+                        "{FILE}: the filer store of `{}` would change from `{present}` to `{next}`, which has none of its objects",
+                        store.name
+                    ),
+                    format!("set {path}.database to `{present}`"),
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Adding `clusters: {second: {}}` is rarely meant to drop the default cluster, and the supervisors would not start without it.
+    fn keeps_router_groups(&self, answers: &Answers) -> Result<(), Problem> {
+        let files = fs::read_dir(&self.dir).into_iter().flatten().flatten();
+        let names = files.filter_map(|file| Some(file.file_name().to_str()?.strip_suffix(".yaml")?.to_owned()));
+        let mut groups = names.filter(|name| self.dir.join(sidecar::folder(name)).is_dir());
+        let is_tier = |name: &str| self.supervisor["tier"] == name;
+        let is_kept =
+            |name: &str| answers.clusters.contains_key(name) || (is_tier(name) && answers.tier() == Some(name));
+        match groups.find(|name| !is_kept(name)) {
+            None => Ok(()),
+            Some(name) if is_tier(&name) => Err(Problem::usage(
+                format!("{FILE}: the routers and sidecars of `{name}` would be dropped"),
+                format!("add `tier: {name}`. If the tier was never installed, delete {name}.yaml"),
+            )),
+            Some(name) => Err(Problem::usage(
+                format!("{FILE}: `clusters` no longer has `{name}`"),
+                format!(
+                    "name it there too. If it was never installed, or was ended with `quorate cluster remove`, delete {name}.yaml"
+                ),
+            )),
+        }
+    }
+
+    /// The MariaDB cluster whose sidecar the filers had.
+    fn filer_database(&self, store: &str) -> Option<String> {
+        let objects = documents(&self.dir.join(format!("{store}.yaml")));
+        let volumes = objects
+            .iter()
+            .filter_map(|it| it["spec"]["template"]["spec"]["volumes"].as_array());
+        let prefix = routers::secret("", true);
+        volumes
+            .flatten()
+            .find_map(|it| Some(it["secret"]["secretName"].as_str()?.strip_prefix(&prefix)?.to_owned()))
+    }
+}
+
+fn documents(path: &Path) -> Vec<Value> {
+    kubectl_yaml::parse(&fs::read_to_string(path).unwrap_or_default()).unwrap_or_default()
+}

@@ -1,0 +1,211 @@
+//! Routers in pods: beside an application, or behind the Services `NAME-rw` and `NAME-ro`.
+
+use quorate_router::S3Cache;
+use serde_json::{Value, json};
+
+use super::answers::{Answers, Redis, Seaweedfs};
+use super::objects::{
+    PRIORITY_CLASS, container_security, disruption_budget, labels, on_gpu_nodes, pod_security, probe, selector, service,
+};
+use super::placement::{place, resize};
+
+/// The audience of the tokens by which routers get their certificates.
+pub(super) const AUDIENCE: &str = "quorate";
+/// Folder for the certificate and the last routes; gone with the pod.
+pub(super) const RUN: &str = "/run/quorate";
+/// Folder with what the router is given: its configuration, the authorities, its password at the databases.
+pub(super) const GIVEN: &str = "/etc/quorate";
+/// File of the service account token.
+pub(super) const TOKEN: &str = "/var/run/secrets/quorate/token";
+/// Port of a router beside an application that leads straight to the primary.
+pub(super) const TUNNEL: u16 = 3308;
+/// Folder for uploads under way.
+pub(super) const SPOOL: &str = "/var/spool/quorate";
+/// Port of health and metrics.
+pub const ADMIN: u16 = 9105;
+/// Service account of the routers behind Services.
+pub(super) const ACCOUNT: &str = "quorate-router";
+const USER: u32 = 65_532;
+
+/// The service accounts whose pods may have a router.
+pub(super) fn accounts(answers: &Answers) -> Vec<String> {
+    let own = |account: &str| format!("{}/{account}", answers.namespace);
+    let filers = answers
+        .seaweedfs
+        .iter()
+        .filter(|it| it.store_secret.is_none())
+        .map(|it| own(&it.name));
+    let applications = answers.applications.iter().cloned();
+    applications.chain([own(ACCOUNT)]).chain(filers).collect()
+}
+
+/// Name of the Secret with what the routers of a cluster are given.
+pub(super) fn secret(cluster: &str, beside: bool) -> String {
+    let kind = if beside { "sidecar" } else { "router" };
+    format!("quorate-{kind}-{cluster}")
+}
+
+/// Copies of objects. Only sidecars keep any: nobody checks signatures while they are served.
+pub(super) fn cache(store: &Seaweedfs, beside: bool) -> Option<S3Cache> {
+    (beside && !store.cached_buckets.is_empty()).then(|| S3Cache {
+        buckets: store.cached_buckets.clone(),
+        dir: format!("/var/cache/quorate{}", suffix(store)).into(),
+        size_mb: 10_240,
+    })
+}
+
+fn suffix(store: &Seaweedfs) -> String {
+    if store.has_default_name() {
+        String::new()
+    } else {
+        format!("-{}", store.name)
+    }
+}
+
+/// Each cache with the name of its volume.
+fn caches(answers: &Answers, beside: bool) -> impl Iterator<Item = (String, S3Cache)> {
+    answers
+        .seaweedfs
+        .iter()
+        .filter_map(move |store| Some((format!("quorate-cache{}", suffix(store)), cache(store, beside)?)))
+}
+
+/// The router's container.
+pub(super) fn container(answers: &Answers, beside: bool) -> Value {
+    let mut container = json!({
+        "name": "quorate",
+        "image": answers.image,
+        "args": ["route", "--config", format!("{GIVEN}/router.yaml"), "--log-format", "json"],
+        "ports": [{"name": "quorate-admin", "containerPort": ADMIN}],
+        // Holds back the application's start until the router has its certificate and takes connections.
+        "startupProbe": probe("/healthz", "quorate-admin", "HTTP", (1, 300)),
+        "resources": {"requests": {"cpu": "20m", "memory": "32Mi"}, "limits": {"memory": "256Mi"}},
+        "securityContext": {
+            "runAsNonRoot": true, "runAsUser": USER, "seccompProfile": {"type": "RuntimeDefault"},
+            "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": {"drop": ["ALL"]},
+        },
+        "volumeMounts": [
+            {"name": "quorate", "mountPath": GIVEN, "readOnly": true},
+            {"name": "quorate-run", "mountPath": RUN},
+            {"name": "quorate-token", "mountPath": "/var/run/secrets/quorate", "readOnly": true},
+        ],
+    });
+    if let (Some(_), Some(mounts)) = (answers.seaweedfs.first(), container["volumeMounts"].as_array_mut()) {
+        mounts.push(json!({"name": "quorate-spool", "mountPath": SPOOL}));
+        mounts.extend(caches(answers, beside).map(|(name, cache)| json!({"name": name, "mountPath": cache.dir})));
+    }
+    if beside {
+        resize(&mut container, &answers.sidecar_resources);
+    }
+    container
+}
+
+/// Its volumes.
+pub(super) fn volumes(answers: &Answers, cluster: &str, beside: bool) -> Value {
+    let token = json!({"audience": AUDIENCE, "expirationSeconds": 3600, "path": "token"});
+    let mut volumes = json!([
+        {"name": "quorate", "secret": {"secretName": secret(cluster, beside)}},
+        {"name": "quorate-run", "emptyDir": {"medium": "Memory", "sizeLimit": "8Mi"}},
+        {"name": "quorate-token", "projected": {"sources": [{"serviceAccountToken": token}]}},
+    ]);
+    if let (Some(_), Some(all)) = (answers.seaweedfs.first(), volumes.as_array_mut()) {
+        let limit = format!("{}Gi", 2 * answers.seaweedfs.len());
+        all.push(json!({"name": "quorate-spool", "emptyDir": {"sizeLimit": limit}}));
+        all.extend(caches(answers, beside).map(|(name, _)| json!({"name": name, "emptyDir": {}})));
+    }
+    volumes
+}
+
+/// The container ports of the routers `pods` for Redis and S3, and a Service for each cluster. Services have the standard ports.
+fn engine_services(answers: &Answers, pods: &str) -> (Vec<Value>, Vec<Value>) {
+    let (mut ports, mut services) = (Vec::new(), Vec::new());
+    // A port's name has at most 15 characters, too few for the cluster's.
+    let mut expose = |kind: &str, port: u16, standard: u16| {
+        let name = if port == standard {
+            kind.to_owned()
+        } else {
+            format!("{kind}-{port}")
+        };
+        ports.push(json!({"name": name, "containerPort": port}));
+        name
+    };
+    for redis in answers.redis.iter() {
+        let store = expose("redis", redis.port, Redis::PORT);
+        let cache = expose("cache", redis.cache_port(), Redis::PORT + 1);
+        services.push(service(
+            &redis.name,
+            pods,
+            false,
+            &[("redis", Redis::PORT, &store), ("cache", Redis::PORT + 1, &cache)],
+        ));
+    }
+    for store in answers.seaweedfs.iter() {
+        let name = if store.has_default_name() { "s3" } else { &store.name };
+        let target = expose("s3", store.port, Seaweedfs::PORT);
+        services.push(service(name, pods, false, &[("s3", Seaweedfs::PORT, &target)]));
+    }
+    (ports, services)
+}
+
+/// The objects of a group of routers behind Services.
+pub(super) fn objects(answers: &Answers, cluster: &str) -> Vec<Value> {
+    let name = format!("{cluster}-router");
+    let mut container = container(answers, false);
+    let (mut ports, mut objects) = (Vec::new(), Vec::new());
+    if answers.clusters.contains_key(cluster) {
+        for (kind, port) in [("rw", 3306), ("ro", 3307)] {
+            ports.push(json!({"name": kind, "containerPort": port}));
+            objects.push(service(
+                &format!("{cluster}-{kind}"),
+                &name,
+                false,
+                &[("mysql", 3306, kind)],
+            ));
+        }
+    }
+    ports.push(json!({"name": "quorate-admin", "containerPort": ADMIN}));
+    let (engine_ports, services) = engine_services(answers, &name);
+    container["ports"] = [ports, engine_ports].concat().into();
+    container["readinessProbe"] = probe("/readyz", "quorate-admin", "HTTP", (2, 2));
+    container["securityContext"] = container_security();
+    container["lifecycle"] = json!({"preStop": {"exec": {"command": ["/quorate", "sidecar", "await-service"]}}});
+    let apart = json!({"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{
+        "weight": 100,
+        "podAffinityTerm": {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": selector(&name)}},
+    }]}});
+    let pod = json!({
+        "serviceAccountName": ACCOUNT,
+        "automountServiceAccountToken": false,
+        "securityContext": pod_security(USER),
+        "affinity": apart,
+        "priorityClassName": PRIORITY_CLASS,
+        "tolerations": [on_gpu_nodes()],
+        "containers": [container],
+        "volumes": volumes(answers, cluster, false),
+    });
+    objects.extend([
+        disruption_budget(&name),
+        json!({
+            "apiVersion": "apps/v1", "kind": "Deployment",
+            "metadata": {"name": name, "labels": labels(&name)},
+            "spec": {
+                "replicas": answers.routers,
+                "selector": {"matchLabels": selector(&name)},
+                "template": {"metadata": {"labels": labels(&name)}, "spec": place(pod, &answers.router_pod)},
+            },
+        }),
+    ]);
+    // All routers serve Redis and S3; the Services lead to the first group.
+    if answers.router_groups().next() == Some(cluster) {
+        objects.extend(services);
+    }
+    objects
+}
+
+/// Their service account, for the routers of all clusters.
+pub(super) fn account() -> Value {
+    json!({
+        "apiVersion": "v1", "kind": "ServiceAccount", "automountServiceAccountToken": false,
+        "metadata": {"name": ACCOUNT, "labels": labels(ACCOUNT)},
+    })
+}

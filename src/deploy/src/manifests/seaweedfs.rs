@@ -1,0 +1,340 @@
+//! A SeaweedFS: masters, volume servers and filers with S3 gateways, each with `quorate storage serve` as its first process.
+//!
+//! The filers share one metadata [`store`], so a lost filer takes no object with it.
+
+mod gateway;
+mod store;
+
+use std::path::Path;
+
+use quorate_api::tls::Role;
+use quorate_seaweedfs::Tls;
+use quorate_supervisor::config::SeaweedfsTls;
+use serde_json::{Value, json};
+
+use crate::platform::placement::Placement;
+
+pub(super) use self::store::schema;
+use super::agents::{self, Link};
+use super::answers::{Answers, Disk, Seaweedfs};
+use super::databases::{METRICS, PROGRAM, program_container};
+use super::files::CA;
+use super::objects::{
+    container_security, disruption_budget, network_policy, pod_host, pod_security, secrets_volume, selector, service,
+    stateful_set,
+};
+use super::placement::place;
+use super::supervisors;
+
+/// File with the password of the filers' database account.
+pub(super) const PASSWORD: &str = "seaweedfs";
+/// File with the secret key of S3's account `app`.
+pub(super) const KEY: &str = "s3";
+/// Files that are made of these: the filers' store, how its database is made, and who may use S3.
+pub(super) const STORE: &str = "filer.toml";
+pub(super) const DATABASE: &str = "database.sql";
+pub(super) const IDENTITIES: &str = "s3.json";
+/// The file that turns on mutual TLS.
+pub(super) const SECURITY: &str = "security.toml";
+/// Where they find it. SeaweedFS looks there, and in /etc/seaweedfs, which only filers have.
+const TLS_FOLDER: &str = "/usr/local/etc/seaweedfs";
+
+const MASTERS: u16 = 3;
+const FILERS: u16 = 2;
+/// The user that the servers run as; any but root will do.
+const USER: u32 = 1000;
+/// Not 8333: there a router listens beside the filers.
+const S3: u16 = 8334;
+
+/// One kind of server, with its port for HTTP. That for gRPC is ten thousand above.
+#[derive(Debug, Clone, Copy, PartialEq)]
+struct Kind {
+    verb: &'static str,
+    port: u16,
+}
+
+const MASTER: Kind = Kind {
+    verb: "master",
+    port: 9333,
+};
+const VOLUME: Kind = Kind {
+    verb: "volume",
+    port: 8080,
+};
+const FILER: Kind = Kind {
+    verb: "filer",
+    port: 8888,
+};
+
+/// The ports to which routers connect.
+pub(super) const ROUTED_PORTS: [u16; 2] = [S3, FILER.port];
+
+impl Kind {
+    fn placement(self, config: &Seaweedfs) -> &Placement {
+        let own = match self {
+            MASTER => config.master_pod.as_ref(),
+            FILER => config.filer_pod.as_ref(),
+            _ => None,
+        };
+        own.unwrap_or(&config.pod)
+    }
+
+    /// The name of its StatefulSet and Service.
+    fn set(self, config: &Seaweedfs) -> String {
+        format!("{}-{}", config.name, self.verb)
+    }
+}
+
+fn addresses(answers: &Answers, set: &str, count: u16, port: u16) -> Vec<String> {
+    (0..count)
+        .map(|nth| format!("{}:{port}", pod_host(answers, &format!("{set}-{nth}"), set)))
+        .collect()
+}
+
+/// `host:port` of the masters.
+pub(super) fn masters(answers: &Answers, config: &Seaweedfs) -> Vec<String> {
+    addresses(answers, &MASTER.set(config), MASTERS, MASTER.port)
+}
+
+/// `host:port` of the S3 gateways, and of the filers that they are part of.
+pub(super) fn gateways(answers: &Answers, config: &Seaweedfs) -> [Vec<String>; 2] {
+    ROUTED_PORTS.map(|port| addresses(answers, &FILER.set(config), FILERS, port))
+}
+
+/// The filers' Secret.
+pub(super) fn secret(config: &Seaweedfs) -> String {
+    format!("quorate-{}", config.name)
+}
+
+/// The Secret with the certificate of all servers.
+pub(super) fn tls_secret(config: &Seaweedfs) -> String {
+    format!("quorate-{}-tls", config.name)
+}
+
+/// The name of that certificate. The agents need it for their link, even if the servers run without TLS.
+pub(super) fn certificate(config: &Seaweedfs) -> String {
+    format!("{}-servers", config.name)
+}
+
+/// The hosts of all volume servers, for their certificate.
+pub(super) fn volume_hosts(answers: &Answers, config: &Seaweedfs) -> String {
+    pod_host(answers, "*", &VOLUME.set(config))
+}
+
+/// How whoever has the certificate `name` in `folder` calls the servers.
+pub(super) fn tls(folder: &str, name: &str) -> SeaweedfsTls {
+    let file = |name: &str| Path::new(folder).join(name);
+    SeaweedfsTls {
+        ca: file(CA),
+        cert: file(&format!("{name}.crt")),
+        key: file(&format!("{name}.key")),
+        name: Some(Role::Seaweedfs.dns_suffix().to_owned()),
+    }
+}
+
+/// The content of [`SECURITY`].
+pub(super) fn security(config: &Seaweedfs) -> String {
+    let supervisors = supervisors::names().map(|name| Role::Supervisor.dns_name(&name));
+    let callers: Vec<String> = supervisors
+        .chain([Role::Seaweedfs.dns_name(&certificate(config))])
+        .collect();
+    quorate_seaweedfs::security(
+        &tls(TLS_FOLDER, &certificate(config)).into(),
+        &callers,
+        config.encrypt_content,
+    )
+}
+
+/// Variables with which `quorate storage` needs no options in a supervisor's pod. Several clusters have no default master.
+pub(super) fn environment(answers: &Answers) -> Vec<Value> {
+    let variable = |name: &str, value: Value| json!({"name": format!("QUORATE_SEAWEEDFS_{name}"), "value": value});
+    let mut all = Vec::new();
+    if let [only] = answers.seaweedfs.as_slice() {
+        all.push(variable("MASTER", masters(answers, only).join(",").into()));
+    }
+    if !answers.seaweedfs.is_empty() && answers.seaweedfs.iter().all(|it| it.tls) {
+        let SeaweedfsTls { ca, cert, key, name } = tls(super::configs::SECRETS, "$(POD_NAME)");
+        let files = [
+            ("CACERT", json!(ca)),
+            ("CERT", json!(cert)),
+            ("KEY", json!(key)),
+            ("TLS_NAME", json!(name)),
+        ];
+        all.extend(files.map(|(name, value)| variable(name, value)));
+    }
+    all
+}
+
+/// Its objects.
+pub(super) fn objects(answers: &Answers, config: &Seaweedfs) -> Vec<Value> {
+    let peers = masters(answers, config).join(",");
+    let small = Disk {
+        size: "1Gi".to_owned(),
+        ..config.disk.clone()
+    };
+    let words = |words: &[&str]| -> Vec<String> { words.iter().map(|word| (*word).to_owned()).collect() };
+    let mut master = words(&["-mdir=/data", "-defaultReplication=010", "-telemetry=false"]);
+    // Shorter ones elect anew when a machine is busy, and after each election nothing can be written for 15 s.
+    master.extend(words(&["-electionTimeout=3s", "-heartbeatInterval=300ms"]));
+    // Or masters that all start anew give out the ids of volumes whose servers come later.
+    master.push("-resumeState=true".to_owned());
+    // Or whoever reaches that port deletes a bucket's volumes with one request.
+    master.push("-disableHttp".to_owned());
+    master.extend([
+        format!("-peers={peers}"),
+        format!("-volumeSizeLimitMB={}", config.volume_mib),
+    ]);
+    let mut volume = words(&["-dir=/data", "-max=0", "-rack=$(NODE_NAME)"]);
+    volume.push(format!("-mserver={peers}"));
+    let mut filer = words(&["-s3.config=/etc/seaweedfs/s3.json", "-s3.port.iceberg=0"]);
+    filer.push(format!("-s3.port={S3}"));
+    filer.push(format!("-master={peers}"));
+    let set = |kind: Kind, count, disk, further| {
+        let name = kind.set(config);
+        stateful_set(&name, &name, count, disk, pod(answers, config, kind, further))
+    };
+    let mut filers = set(FILER, FILERS, &small, filer);
+    // The first one makes the store; two at once would give it two names. They have nothing of their own.
+    filers["spec"]["podManagementPolicy"] = "OrderedReady".into();
+    filers["spec"]["volumeClaimTemplates"] = json!([]);
+    gateway::split_off(&mut filers["spec"]["template"], answers, config);
+    let spec = &mut filers["spec"]["template"]["spec"];
+    let mut objects = store::connect(spec, answers, config);
+    objects.extend([
+        slowly(set(MASTER, MASTERS, &small, master)),
+        set(VOLUME, config.volumes, &config.disk, volume),
+        filers,
+    ]);
+    for kind in [MASTER, VOLUME, FILER] {
+        let mut ports = vec![("http", kind.port, "http"), ("grpc", kind.port + 10_000, "grpc")];
+        if kind == FILER {
+            ports.push(("s3", S3, "s3"));
+        }
+        ports.push(("metrics", METRICS, "metrics"));
+        let name = kind.set(config);
+        objects.extend([
+            service(&name, &name, true, &ports),
+            disruption_budget(&name),
+            ingress(config, kind),
+        ]);
+    }
+    objects
+}
+
+/// Routers, which may be in any pod, reach the gateways and the filers' HTTP, and Prometheus the agents. All else is for the servers and the supervisors.
+fn ingress(config: &Seaweedfs, kind: Kind) -> Value {
+    let is_filer = kind == FILER;
+    let mut policy = network_policy(&kind.set(config), if is_filer { &["grpc"] } else { &["http", "grpc"] });
+    let callers = [
+        MASTER.set(config),
+        VOLUME.set(config),
+        FILER.set(config),
+        supervisors::SET.to_owned(),
+    ];
+    let mut own = policy["spec"]["ingress"][0].take();
+    own["from"] = json!(callers.map(|set| json!({"podSelector": {"matchLabels": selector(&set)}})));
+    if let Some(ports) = own["ports"].as_array_mut().filter(|_| is_filer) {
+        // Supervisors ping a gateway at its gRPC.
+        ports.push(json!({"protocol": "TCP", "port": S3 + 10_000}));
+    }
+    let open: &[&str] = if is_filer {
+        &["http", "s3", "metrics"]
+    } else {
+        &["metrics"]
+    };
+    let open: Value = open
+        .iter()
+        .map(|port| json!({"protocol": "TCP", "port": port}))
+        .collect();
+    policy["spec"]["ingress"] = json!([own, {"ports": open}]);
+    policy
+}
+
+/// Lets a rolling restart wait until writes go on after one election, before it causes the next.
+fn slowly(mut masters: Value) -> Value {
+    masters["spec"]["minReadySeconds"] = 30.into();
+    masters
+}
+
+fn command(answers: &Answers, config: &Seaweedfs, kind: Kind, further: Vec<String>) -> Vec<String> {
+    let serve = format!("{PROGRAM}/quorate");
+    let mut command = [&serve, "storage", "serve"].map(str::to_owned).to_vec();
+    // A master must miss a lost filer at once, or the other one asks it for locks for 80 s.
+    let bind = if kind == MASTER {
+        command.extend([
+            "--front=$(POD_IP)".to_owned(),
+            format!("--ports={},{}", kind.port, kind.port + 10_000),
+        ]);
+        // A name: newer versions dial from an address that is given here, and would reach nobody.
+        "localhost"
+    } else {
+        "0.0.0.0"
+    };
+    let tls = config.tls.then(|| Tls::from(tls(TLS_FOLDER, &certificate(config))));
+    command.extend(tls.iter().flat_map(Tls::client_flags));
+    let tls = tls.filter(|_| config.encrypt_content && kind != MASTER);
+    command.extend(tls.iter().flat_map(Tls::restart_flags));
+    command.extend(["--", "weed", "-logtostderr=true", kind.verb].map(str::to_owned));
+    command.push(format!("-ip={}", pod_host(answers, "$(POD_NAME)", &kind.set(config))));
+    command.extend([format!("-ip.bind={bind}"), format!("-port={}", kind.port)]);
+    command.extend(further);
+    if kind == FILER {
+        command.extend(tls.iter().flat_map(|tls| tls.gateway_flags("-s3.")));
+    }
+    for (name, value) in config.settings.get(kind.verb).into_iter().flatten() {
+        let flag = format!("-{name}=");
+        command.retain(|word| !word.starts_with(&flag));
+        // Kubernetes would expand `$(NAME)`.
+        command.push(flag + &value.replace('$', "$$"));
+    }
+    command
+}
+
+fn pod(answers: &Answers, config: &Seaweedfs, kind: Kind, further: Vec<String>) -> Value {
+    let memory = format!("{}Mi", config.memory_mib);
+    let mut mounts = vec![
+        json!({"name": "program", "mountPath": PROGRAM}),
+        json!({"name": "tmp", "mountPath": "/tmp"}),
+    ];
+    let mut volumes = vec![
+        json!({"name": "program", "emptyDir": {}}),
+        json!({"name": "tmp", "emptyDir": {}}),
+    ];
+    if kind == FILER {
+        mounts.push(json!({"name": "secrets", "mountPath": "/etc/seaweedfs", "readOnly": true}));
+        volumes.push(store::volume(config));
+    } else {
+        mounts.push(json!({"name": "data", "mountPath": "/data"}));
+    }
+    let mut volume = secrets_volume(answers, &tls_secret(config), [certificate(config)]);
+    volume["name"] = "tls".into();
+    volumes.push(volume);
+    mounts.push(json!({"name": "tls", "mountPath": TLS_FOLDER, "readOnly": true}));
+    let mut pod = json!({
+        "automountServiceAccountToken": false,
+        "terminationGracePeriodSeconds": 30,
+        "securityContext": pod_security(USER),
+        "initContainers": [program_container(answers)],
+        "containers": [{
+            "name": kind.verb,
+            "image": config.image,
+            "command": command(answers, config, kind, further),
+            "ports": [
+                {"name": "http", "containerPort": kind.port},
+                {"name": "grpc", "containerPort": kind.port + 10_000},
+            ],
+            "resources": {"requests": {"cpu": "50m", "memory": memory}, "limits": {"memory": memory}},
+            "securityContext": container_security(),
+            "volumeMounts": mounts,
+        }],
+        "volumes": volumes,
+    });
+    let link = Link {
+        cluster: &config.name,
+        secrets: TLS_FOLDER,
+        certificate: &certificate(config),
+        state: if kind == FILER { "/tmp" } else { "/data" },
+    };
+    agents::connect(&mut pod["containers"][0], answers, &link);
+    place(pod, kind.placement(config))
+}

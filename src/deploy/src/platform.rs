@@ -1,0 +1,16 @@
+//! Kubernetes objects and preflight checks of the inference platform.
+
+pub(crate) mod addons;
+pub(crate) mod inspect;
+mod invalid;
+pub(crate) mod monitoring;
+mod objects;
+pub(crate) mod placement;
+pub(crate) mod preflight;
+pub(crate) mod quantity;
+pub(crate) mod settings;
+pub(crate) mod workloads;
+
+pub(crate) use invalid::Invalid;
+pub(crate) use objects::COMPONENT;
+pub(crate) use settings::Platform;

@@ -1,0 +1,48 @@
+//! The syncer container in a Triton pod.
+
+use k8s_openapi::api::core::v1::{Container, EnvVar, EnvVarSource, ObjectFieldSelector};
+use serde_json::{Value, json};
+
+use super::{SYNCER_TOKEN, Tier, pod, registry};
+use crate::platform::objects::mount;
+use crate::platform::settings::RolloutSettings;
+
+/// The volume that it shares with Triton.
+pub(super) const VOLUME: &str = "models";
+/// Where both mount it.
+pub(super) const DIRECTORY: &str = "/models";
+const PORT: u16 = 8003;
+
+pub(super) fn container(tier: &Tier<'_>) -> Container {
+    let mut container = pod::model_container(tier, "syncer", "sync", PORT);
+    container.env.get_or_insert_default().push(EnvVar {
+        name: "QUORATE_POD".to_owned(),
+        value: None,
+        value_from: Some(EnvVarSource {
+            field_ref: Some(ObjectFieldSelector {
+                field_path: "metadata.name".to_owned(),
+                api_version: None,
+            }),
+            ..EnvVarSource::default()
+        }),
+    });
+    container
+        .volume_mounts
+        .get_or_insert_default()
+        .push(mount(VOLUME, DIRECTORY));
+    container
+}
+
+pub(super) fn config(namespace: &str, pool: &str, rollout: &RolloutSettings, tier: &Tier<'_>) -> Value {
+    let mut config = json!({
+        "registry": registry::urls(namespace, tier),
+        "token_file": pod::secret_file(SYNCER_TOKEN),
+        "pool": pool,
+        "directory": DIRECTORY,
+        "listen": format!("0.0.0.0:{PORT}"),
+    });
+    for (key, seconds) in rollout.entries() {
+        config[key] = seconds.into();
+    }
+    config
+}

@@ -1,0 +1,103 @@
+//! Forms a Redis Cluster of empty servers.
+
+use std::time::Duration;
+
+use anyhow::Context as _;
+use quorate_model::redis::{Examination, Policy, SLOTS, Sight, Sights, Step, View};
+use quorate_output::{Exit, Problem};
+use quorate_redis::Client;
+use quorate_supervisor::redis::operation::{ErrorKind, Host, OperationError, Session, not_converging, repair};
+
+/// Polls of servers that are starting, and the pause between them.
+const STARTS_MAX: usize = 100;
+
+const START_PAUSE: Duration = Duration::from_millis(200);
+
+/// Makes a cluster of empty servers, the first `masters` of which get the slots. Servers that are one already are left alone.
+pub async fn form(client: &Client, nodes: &[String], masters: usize) -> anyhow::Result<()> {
+    let client = &client.polling();
+    for _ in 0..STARTS_MAX {
+        let sights = client.look(nodes).await;
+        let known = |sight: &Sight| matches!(sight, Sight::Answers(view) if view.nodes.len() > 1);
+        if nodes.iter().filter_map(|node| sights.get(node)).all(known) {
+            return Ok(());
+        }
+        if sights.values().all(|sight| matches!(sight, Sight::Answers(_))) {
+            // `look` lists members under their announced addresses, and drops the names given here.
+            let mut named = Sights::new();
+            for node in nodes {
+                named.insert(node.clone(), client.look_at(node).await);
+            }
+            // An interrupted creation is resumed. Once the cluster has replicas or keys, the remaining servers join it.
+            let steps = match planned(nodes, &named, masters) {
+                Err(_) if sights.values().any(known) => {
+                    let lonely = nodes
+                        .iter()
+                        .filter(|node| sights.get(*node).is_some_and(|it| !known(it)));
+                    let invited = lonely.map(|node| quorate_planner::redis::invite(&sights, node));
+                    let steps: Result<Vec<Vec<Step>>, String> = invited.collect();
+                    steps.map_err(anyhow::Error::msg)?.concat()
+                }
+                steps => steps?,
+            };
+            return join(client, nodes, &steps, &sights, &()).await.map(drop);
+        }
+        tokio::time::sleep(START_PAUSE).await;
+    }
+    Err(Problem::new("the Redis servers do not answer", "see their logs").into())
+}
+
+/// The steps that create the cluster. Fails unless the servers are empty.
+pub fn planned(nodes: &[String], sights: &Sights, masters: usize) -> anyhow::Result<Vec<Step>> {
+    let steps = quorate_planner::redis::create(nodes, sights, masters);
+    steps.map_err(|why| {
+        let remedy = "name empty servers that run with `cluster-enabled yes`; a cluster that exists is repaired by `quorate redis fix`";
+        Problem::usage(why, remedy).into()
+    })
+}
+
+/// Carries out a creation, and lets the nodes that are left follow a master each.
+pub async fn join(
+    client: &Client,
+    nodes: &[String],
+    steps: &[Step],
+    sights: &Sights,
+    host: &dyn Host,
+) -> anyhow::Result<Examination> {
+    for step in steps {
+        host.note(step.to_string());
+        client.carry_out(step, sights).await.with_context(|| step.to_string())?;
+    }
+    // Until all have heard of each other some seem to belong elsewhere.
+    for _ in 0..STARTS_MAX {
+        let sights = client.look(nodes).await;
+        let knows_all = |sight: &Sight| matches!(sight, Sight::Answers(view) if view.nodes.len() >= nodes.len() && knows_all_slots(view));
+        if sights.values().all(knows_all) {
+            break;
+        }
+        tokio::time::sleep(START_PAUSE).await;
+    }
+    let (found, whole) = repair(&mut Session::new(client, nodes, host), Policy::Store)
+        .await
+        .map_err(problem)?;
+    if whole {
+        Ok(found)
+    } else {
+        Err(problem(not_converging()))
+    }
+}
+
+/// A node learns a master's slots some time after its address, and answers `CLUSTERDOWN` for them until then.
+fn knows_all_slots(view: &View) -> bool {
+    view.nodes.values().map(|line| line.slots.len()).sum::<usize>() == usize::from(SLOTS)
+}
+
+/// Maps the error of a Redis operation to a problem with an exit code.
+pub fn problem(error: OperationError) -> anyhow::Error {
+    let exit = match error.kind {
+        ErrorKind::Invalid => Exit::Usage,
+        ErrorKind::Refused => Exit::Refused,
+        ErrorKind::Failed | ErrorKind::Cancelled | ErrorKind::NoQuorum => Exit::Failure,
+    };
+    Problem::new(error.what, error.remedy).exiting(exit).into()
+}

@@ -1,0 +1,45 @@
+//! The lab's MariaDB accounts and other secrets: random, in private files.
+
+use std::fs;
+
+use quorate_deploy::credentials::random_secret;
+use quorate_deploy::credentials::replace_private;
+use quorate_output::Problem;
+
+use super::dir::LabDir;
+use super::inventory::AccountEntry;
+
+/// The application's account; may create and use database `app`.
+pub(crate) const APP: &str = "app";
+/// The account for people.
+pub(crate) const ADMIN: &str = "admin";
+
+/// Makes a secret unless it exists.
+pub(crate) fn ensure(dir: &LabDir, name: &str) -> anyhow::Result<()> {
+    let path = dir.secret(name);
+    if path.exists() {
+        return Ok(());
+    }
+    replace_private(&path, random_secret().as_bytes())
+}
+
+/// Reads an account whose secret file bears its name.
+pub(crate) fn read(dir: &LabDir, user: &str) -> anyhow::Result<AccountEntry> {
+    let path = dir.secret(user);
+    let password = fs::read_to_string(&path).map_err(|error| {
+        Problem::new(
+            format!("cannot read `{}`", path.display()),
+            "delete the lab's folder and run `quorate lab up`",
+        )
+        .because(error)
+    })?;
+    Ok(AccountEntry {
+        user: user.to_owned(),
+        password: password.trim_end().to_owned(),
+    })
+}
+
+/// A short random id of lower-case letters and digits.
+pub(crate) fn random_id() -> String {
+    random_secret().to_ascii_lowercase().chars().take(6).collect()
+}

@@ -1,0 +1,49 @@
+//! All of Quorate on one machine, with real servers: for the first five minutes, for tests and for game days.
+//!
+//! ```text
+//!  quorate lab up ──► create: folder, certificates, secrets, one configuration per process
+//!        │
+//!        └─ starts ─► runner (a process of its own) ─ starts and restarts ─► supervise ×3, agent ×N, route ×1
+//!                        │                                                        └─► mariadbd
+//!                        └─ keeps DIR/lab.json: who runs where, under which pid
+//! ```
+//!
+//! Everything else (`status`, `down`, `kill`, `freeze`, the demo, tests) reads `lab.json`. A process is signalled only
+//! after its command line proved that it belongs to this lab ([`process`]).
+
+mod accounts;
+mod addresses;
+mod agents;
+mod backup;
+mod check;
+mod configs;
+mod create;
+mod database;
+pub mod demo;
+mod dir;
+mod down;
+mod form;
+pub(crate) mod inventory;
+mod logs;
+mod options;
+mod platform;
+mod play;
+mod ports;
+pub(crate) mod process;
+mod redis;
+mod restore;
+pub mod runner;
+mod seaweedfs;
+mod show;
+mod spec;
+mod targets;
+mod up;
+
+pub use dir::LabDir;
+pub use down::{DownOptions, down};
+pub use inventory::Inventory;
+pub use options::UpOptions;
+pub use play::{Deed, KillScope, play};
+pub use show::show;
+pub use targets::{filer_dir, redis_servers, redis_tls, seaweedfs_access};
+pub use up::{Until, up};

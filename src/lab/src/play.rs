@@ -1,0 +1,163 @@
+//! `lab kill|freeze|thaw|restart ID`: faults for play.
+
+use std::fmt;
+use std::time::Duration;
+
+use quorate_output::{Console, Exit, Problem};
+use rustix::process::Signal;
+use serde::Serialize;
+
+use super::dir::LabDir;
+use super::inventory::Inventory;
+use super::process;
+use super::runner::{self, Request};
+
+/// What is done to a process.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Deed {
+    /// SIGKILL.
+    Kill(KillScope),
+    /// SIGSTOP: it lives and answers nothing.
+    Freeze,
+    /// SIGCONT.
+    Thaw,
+    /// A planned stop, then a start at once.
+    Restart,
+}
+
+/// What of a node is killed.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum KillScope {
+    /// A crash of the server.
+    #[default]
+    Server,
+    /// The agent alone.
+    Agent,
+    /// Both together: a lost machine.
+    All,
+}
+
+impl fmt::Display for Deed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Kill(_) => "killed",
+            Self::Freeze => "froze",
+            Self::Thaw => "thawed",
+            Self::Restart => "restarted",
+        })
+    }
+}
+
+#[derive(Debug, Serialize)]
+struct Outcome<'a> {
+    deed: Deed,
+    id: &'a str,
+    pids: Vec<u32>,
+}
+
+/// A server that changes its role is away for a moment. It is looked for so often, and so many times.
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+const LOOKS: u32 = 100;
+
+/// Does it.
+pub async fn play(console: Console, dir: &LabDir, deed: Deed, id: &str) -> anyhow::Result<Exit> {
+    // A wrong name is said at once.
+    pids(&Inventory::require(dir)?, deed, id)?;
+    let pids = match deed {
+        Deed::Restart => {
+            let request = Request::Restart { id: id.to_owned() };
+            vec![runner::ask(dir, &request).await?]
+        }
+        Deed::Kill(_) => send(dir, deed, id, Signal::KILL).await?,
+        Deed::Freeze => frozen(send(dir, deed, id, Signal::STOP).await?).await,
+        Deed::Thaw => send(dir, deed, id, Signal::CONT).await?,
+    };
+    if console.json {
+        console.document(&Outcome { deed, id, pids })?;
+    } else {
+        let list: Vec<String> = pids.iter().map(ToString::to_string).collect();
+        console.line(format_args!("{deed} {id} (pid {})", list.join(", ")));
+    }
+    Ok(Exit::Ok)
+}
+
+/// Waits until they stand still. A process serves on until the thread that got the signal has its turn.
+async fn frozen(pids: Vec<u32>) -> Vec<u32> {
+    for _ in 0..LOOKS {
+        if pids
+            .iter()
+            .all(|pid| process::is_stopped(*pid) || !process::is_alive(*pid))
+        {
+            break;
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+    pids
+}
+
+/// The processes concerned, in the order in which they are signalled.
+fn pids(inventory: &Inventory, deed: Deed, id: &str) -> Result<Vec<u32>, Problem> {
+    if let Some(node) = inventory.mariadb.iter().find(|node| node.id == id) {
+        let both = [node.agent_pid, node.pid];
+        let wanted: Vec<Option<u32>> = match deed {
+            Deed::Kill(KillScope::Server) => vec![node.pid],
+            Deed::Kill(KillScope::Agent) => vec![node.agent_pid],
+            Deed::Kill(KillScope::All) | Deed::Freeze | Deed::Restart => both.to_vec(),
+            // The server first: what it does while its agent still sleeps reaches nobody.
+            Deed::Thaw => both.into_iter().rev().collect(),
+        };
+        return Ok(wanted.into_iter().flatten().collect());
+    }
+    if let Some(server) = inventory.servers().find(|server| server.id == id) {
+        let wanted = match deed {
+            Deed::Kill(KillScope::Agent) => [server.agent_pid, None],
+            Deed::Kill(KillScope::All) => [server.agent_pid, server.pid],
+            Deed::Kill(KillScope::Server) | Deed::Freeze | Deed::Thaw | Deed::Restart => [None, server.pid],
+        };
+        return Ok(wanted.into_iter().flatten().collect());
+    }
+    let supervisors = inventory.supervisors.iter().map(|it| (&it.id, it.pid));
+    let routers = inventory.routers.iter().map(|it| (&it.id, it.pid));
+    supervisors
+        .chain(routers)
+        .chain(inventory.backup.iter().map(|it| (&it.id, it.pid)))
+        .chain(inventory.platform.iter().map(|it| (&it.id, it.pid)))
+        .find(|(name, _)| *name == id)
+        .map(|(_, pid)| pid.into_iter().collect())
+        .ok_or_else(|| Problem::usage(format!("there is no process `{id}` in this lab"), names(inventory)))
+}
+
+fn names(inventory: &Inventory) -> String {
+    let supervisors = inventory.supervisors.iter().map(|it| it.id.as_str());
+    let nodes = inventory.mariadb.iter().map(|it| it.id.as_str());
+    let routers = inventory.routers.iter().map(|it| it.id.as_str());
+    let servers = inventory.servers().map(|it| it.id.as_str());
+    let worker = inventory.backup.iter().map(|it| it.id.as_str());
+    let all: Vec<&str> = supervisors
+        .chain(nodes)
+        .chain(routers)
+        .chain(servers)
+        .chain(worker)
+        .chain(inventory.platform.iter().map(|it| it.id.as_str()))
+        .collect();
+    format!("there are: {}", all.join(", "))
+}
+
+/// Signals a part of the lab; one that is just being started again is waited for.
+async fn send(dir: &LabDir, deed: Deed, id: &str, signal: Signal) -> anyhow::Result<Vec<u32>> {
+    for _ in 0..LOOKS {
+        let pids = pids(&Inventory::require(dir)?, deed, id)?.into_iter();
+        let sent: Vec<u32> = pids.filter(|pid| process::signal(*pid, dir, signal)).collect();
+        if !sent.is_empty() {
+            return Ok(sent);
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+    let problem = Problem::new(
+        format!("{id} is not running now"),
+        "see `quorate lab status`; the runner restarts what died after --restart-delay",
+    );
+    Err(problem.into())
+}

@@ -1,0 +1,135 @@
+//! The lab's Redis Cluster: Redis's or Valkey's own servers, formed once.
+
+use std::env;
+use std::fs;
+use std::path::PathBuf;
+
+use anyhow::Context as _;
+use quorate_api::pki::CA_CERT;
+use quorate_api::redis::RedisTls;
+use quorate_api::tls::Role;
+use quorate_deploy::credentials::replace_private;
+use quorate_output::Problem;
+use quorate_supervisor::config::RedisPolicy;
+use tokio::process::Command;
+
+use super::agents;
+use super::dir::LabDir;
+use super::spec::LabSpec;
+
+/// For a cluster with the policy `cache`.
+const EVICTION: &str = "maxmemory 64mb\nmaxmemory-policy allkeys-lru\n";
+/// Masters; every other server is a replica.
+pub(super) const MASTERS: u16 = 3;
+/// Most servers in one cluster.
+pub(super) const REDIS_MAX: u16 = 12;
+/// Either will do.
+const PROGRAMS: [&str; 2] = ["redis-server", "valkey-server"];
+
+/// Whether so many servers can be a cluster here.
+pub(super) fn check(servers: u16, shards: Option<u16>) -> Result<(), Problem> {
+    let masters = shards.unwrap_or(MASTERS);
+    if servers == 0 {
+        return Ok(());
+    }
+    if servers < 2 * masters {
+        return Err(Problem::usage(
+            format!("--redis is {servers}, too few servers for a failover"),
+            format!(
+                "{masters} masters with a replica each are {}: --redis {}",
+                2 * masters,
+                2 * masters
+            ),
+        ));
+    }
+    program().map(drop)
+}
+
+fn program() -> Result<PathBuf, Problem> {
+    let path = env::var_os("PATH").unwrap_or_default();
+    let mut files = env::split_paths(&path).flat_map(|folder| PROGRAMS.map(|name| folder.join(name)));
+    files.find(|file| file.is_file()).ok_or_else(|| {
+        Problem::new(
+            "there is no redis-server in PATH",
+            "on Debian: apt-get install redis-server (or `make setup`, which does it)",
+        )
+    })
+}
+
+/// Writes the servers' configurations, beside their data.
+pub(super) fn configure(dir: &LabDir, spec: &LabSpec) -> anyhow::Result<()> {
+    for server in spec.redis_ports() {
+        let data = dir.data(&server.id);
+        fs::create_dir_all(&data).with_context(|| format!("creating `{}`", data.display()))?;
+        let (port, bus, data) = (server.port, server.bus, data.display());
+        let listen = if spec.redis_tls {
+            let RedisTls { ca, cert, key, .. } = tls(dir, &server.id);
+            let [ca, cert, key] = [Some(ca), cert, key].map(|path| path.unwrap_or_default().display().to_string());
+            format!(
+                "port 0\ntls-port {port}\ntls-cluster yes\ntls-replication yes\ntls-ca-cert-file \"{ca}\"\n\
+                 tls-cert-file \"{cert}\"\ntls-key-file \"{key}\""
+            )
+        } else {
+            format!("port {port}")
+        };
+        let eviction = if is_cache(spec, &server.cluster) { EVICTION } else { "" };
+        // Coverage: one shard that is away does not take the others' clients with it.
+        let text = format!(
+            "{listen}\ncluster-port {bus}\nbind 127.0.0.1\ndir \"{data}\"\nsave \"\"\nappendonly yes\n\
+             cluster-enabled yes\ncluster-require-full-coverage no\ncluster-node-timeout 5000\nrepl-diskless-sync-delay 0\n\
+             enable-debug-command local\n{eviction}\
+             proc-title-template \"{{title}} {{config-file}} {{listen-addr}} {{server-mode}}\"\n"
+        );
+        replace_private(&file(dir, &server.id), text.as_bytes())?;
+    }
+    Ok(())
+}
+
+/// The certificate of a process of the lab, for encrypted connections to the Redis servers.
+pub(super) fn tls(dir: &LabDir, id: &str) -> RedisTls {
+    let file = |name: &str| dir.pki().join(name);
+    RedisTls {
+        ca: file(CA_CERT),
+        cert: Some(file(&format!("{id}.crt"))),
+        key: Some(file(&format!("{id}.key"))),
+        name: Some(Role::Redis.dns_suffix().to_owned()),
+    }
+}
+
+fn is_cache(spec: &LabSpec, cluster: &str) -> bool {
+    spec.redis_clusters()
+        .iter()
+        .any(|it| it.name == cluster && it.policy == RedisPolicy::Cache)
+}
+
+fn file(dir: &LabDir, id: &str) -> PathBuf {
+    dir.data(id).join("redis.conf")
+}
+
+/// Starts a server under its agent.
+pub(super) fn command(dir: &LabDir, id: &str) -> anyhow::Result<Command> {
+    let spec = LabSpec::load(dir)?.context("the lab has no layout")?;
+    let own = spec
+        .redis_ports()
+        .into_iter()
+        .find(|it| it.id == id)
+        .context("an unknown server")?;
+    let mut command = agents::command(dir, &spec, id, &own.cluster, &own.metrics)?;
+    command.args(["redis", "serve", "--fence-writes"]);
+    if is_cache(&spec, &own.cluster) {
+        command.args(["--restart-timeout=0", "--quarantine-mib=0"]);
+    }
+    if spec.redis_tls {
+        let RedisTls { ca, cert, key, name } = tls(dir, id);
+        command
+            .arg("--cacert")
+            .arg(ca)
+            .arg("--cert")
+            .args(cert)
+            .arg("--key")
+            .args(key);
+        command.arg("--tls-name").args(name);
+    }
+    command.arg("--").arg(program()?).arg(file(dir, id));
+    Ok(command)
+}

@@ -1,0 +1,297 @@
+//! The lab's SeaweedFS: masters, volume servers, filers and S3 gateways, as a tier of three machines or more would have them.
+//!
+//! The filers keep their names in the lab's own MariaDB, through its router: a lost filer takes no acknowledged object with it.
+
+use std::env;
+use std::fs;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable as _;
+use quorate_api::pki::CA_CERT;
+use quorate_api::tls::Role;
+use quorate_deploy::credentials::replace_private;
+use quorate_output::Problem;
+use quorate_seaweedfs::{ONE_MACHINE_ENV, Tls, security, store};
+use quorate_supervisor::config::{SeaweedfsConfig, SeaweedfsTls};
+use serde_json::json;
+use tokio::net::TcpStream;
+use tokio::process::Command;
+use tokio::time::Instant;
+
+use super::database::options;
+use super::dir::LabDir;
+use super::inventory::Inventory;
+use super::spec::{LabSpec, WeedPorts, WeedRole};
+use super::{accounts, agents, check};
+
+/// Least volume servers: with a copy on another one, one may be lost, and there is still room for both.
+pub(super) const VOLUMES_MIN: u16 = 3;
+/// Most volume servers in a lab.
+pub(super) const VOLUMES_MAX: u16 = 9;
+/// A bucket of which the routers keep copies.
+pub(super) const KEPT: &str = "models";
+/// The default: one copy on another rack.
+const REPLICATION: &str = "010";
+/// Size of a volume, in MiB. Small ones leave room for many buckets.
+const VOLUME_MB: u32 = 64;
+/// Volumes of one server. A bucket takes a dozen copies, and three of four servers must hold them all.
+const VOLUMES_EACH: u32 = 100;
+/// Looks for a filer that starts: a minute.
+const START_LOOKS: u32 = 1200;
+/// How long the creation of the filers' database is retried.
+const CREATE_MAX: Duration = Duration::from_secs(60);
+/// Between looks whether a filer, or its store, is there.
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+
+/// Whether so many volume servers can run here.
+pub(super) fn check(volumes: u16) -> Result<(), Problem> {
+    if volumes == 0 {
+        return Ok(());
+    }
+    if volumes < VOLUMES_MIN {
+        return Err(Problem::usage(
+            format!("--seaweedfs is {volumes}; writes would stop when one volume server is lost"),
+            format!("use {VOLUMES_MIN} or more: --seaweedfs {VOLUMES_MIN}"),
+        ));
+    }
+    program().map(drop)
+}
+
+fn program() -> Result<PathBuf, Problem> {
+    let path = env::var_os("PATH").unwrap_or_default();
+    // Where `make setup` puts it, which is not on every path.
+    let home = env::home_dir().map(|home| home.join(".local/bin"));
+    let mut files = env::split_paths(&path).chain(home).map(|folder| folder.join("weed"));
+    files.find(|file| file.is_file()).ok_or_else(|| {
+        Problem::new(
+            "there is no `weed`, SeaweedFS's program, in PATH",
+            "`make setup` installs it from conda-forge; or take it from https://github.com/seaweedfs/seaweedfs/releases",
+        )
+    })
+}
+
+/// Writes what the servers read at their start.
+pub(super) fn configure(dir: &LabDir, spec: &LabSpec) -> anyhow::Result<()> {
+    let servers = spec.weed_ports();
+    if servers.is_empty() {
+        return Ok(());
+    }
+    let mut callers: Vec<String> = servers.iter().map(|it| Role::Seaweedfs.dns_name(&it.id)).collect();
+    callers.extend(
+        spec.supervisor_ports()
+            .iter()
+            .map(|it| Role::Supervisor.dns_name(&it.id)),
+    );
+    for server in &servers {
+        let data = dir.data(&server.id);
+        fs::create_dir_all(&data).with_context(|| format!("creating `{}`", data.display()))?;
+        // Of an earlier start: the store has to be there again first.
+        let _there_was_none = fs::remove_file(store_file(dir, &server.id));
+        let text = spec
+            .seaweedfs_tls
+            .then(|| security(&tls(dir, &server.id).into(), &callers, spec.encrypt_content));
+        replace_private(&data.join("security.toml"), text.unwrap_or_default().as_bytes())?;
+    }
+    let app = accounts::read(dir, accounts::APP)?;
+    let actions = ["Admin", "Read", "Write", "List", "Tagging"];
+    let identity = json!({
+        "name": app.user,
+        "credentials": [{"accessKey": app.user, "secretKey": app.password}],
+        "actions": actions,
+    });
+    let text = serde_json::to_vec_pretty(&json!({"identities": [identity]}))?;
+    replace_private(&identities(dir), &text)
+}
+
+/// A supervisor's settings for one cluster.
+pub(super) fn config(dir: &LabDir, spec: &LabSpec, cluster: &str, supervisor: &str) -> SeaweedfsConfig {
+    let masters = spec.weed_servers(cluster, WeedRole::Master);
+    SeaweedfsConfig {
+        // Long enough for a restart; nobody wants to wait for a minute here.
+        grace_s: 10,
+        tls: spec.seaweedfs_tls.then(|| tls(dir, supervisor)),
+        default_policy: !spec.engines.no_default_policy,
+        ..SeaweedfsConfig::usual(masters.iter().map(WeedPorts::both).collect())
+    }
+}
+
+fn tls(dir: &LabDir, id: &str) -> SeaweedfsTls {
+    let file = |name: &str| dir.pki().join(name);
+    SeaweedfsTls {
+        ca: file(CA_CERT),
+        cert: file(&format!("{id}.crt")),
+        key: file(&format!("{id}.key")),
+        name: Some(Role::Seaweedfs.dns_suffix().to_owned()),
+    }
+}
+
+fn identities(dir: &LabDir) -> PathBuf {
+    dir.conf_dir().join("s3.json")
+}
+
+fn store_file(dir: &LabDir, id: &str) -> PathBuf {
+    dir.data(id).join("filer.toml")
+}
+
+/// Gives the filers of each cluster their store, which lets them start.
+pub(super) async fn prepare(dir: &LabDir, inventory: &Inventory) -> anyhow::Result<()> {
+    let spec = LabSpec::load(dir)?.context("the lab has no layout")?;
+    for (index, cluster) in spec.seaweedfs_clusters().iter().enumerate() {
+        let text = match &spec.engines.filer_store {
+            Some(file) => check::filer_store(file)?,
+            None if index == 0 => create_store(dir, inventory, store::SCHEMA).await?,
+            None => create_store(dir, inventory, &store::schema_of(cluster)).await?,
+        };
+        for filer in spec.weed_servers(cluster, WeedRole::Filer) {
+            replace_private(&store_file(dir, &filer.id), text.as_bytes())?;
+            // One after the other: filers that find an empty store at the same time give it two names, take each other's for another
+            // store, and carry out each other's changes once more, late. Objects then vanish for moments, or get old content.
+            listens(&filer).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Creates a database and its account in the first MariaDB cluster, and returns the `filer.toml` for it.
+async fn create_store(dir: &LabDir, inventory: &Inventory, schema: &str) -> anyhow::Result<String> {
+    accounts::ensure(dir, schema)?;
+    let router = inventory.routers.first().context("the lab has no router")?;
+    let account = accounts::read(dir, schema)?;
+    let opts = options(&router.rw, &inventory.accounts.admin).context("the router has no address")?;
+    let create = async || {
+        let mut admin = Conn::new(opts.clone()).await?;
+        for sql in store::database(schema, &account.password).lines() {
+            admin.query_drop(sql).await?;
+        }
+        // A restored database has the account already, with the password of the lab that was backed up.
+        admin
+            .query_drop(format!(
+                "ALTER USER '{schema}'@'%' IDENTIFIED BY '{}'",
+                account.password
+            ))
+            .await?;
+        admin.disconnect().await
+    };
+    // On a busy machine the primary may close for a moment. The statements are idempotent.
+    let deadline = Instant::now() + CREATE_MAX;
+    while let Err(error) = create().await {
+        if Instant::now() >= deadline {
+            return Err(error).context("creating the filers' database");
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+    // Not through `rw`: one filer must see at once what another one has written.
+    let (host, port) = router.tunnel.rsplit_once(':').context("the router has no port")?;
+    let port = port.parse().context("the router's port is no number")?;
+    Ok(store::settings(schema, host, port, &account.password))
+}
+
+async fn listens(filer: &WeedPorts) -> anyhow::Result<()> {
+    for _ in 0..START_LOOKS {
+        if TcpStream::connect(filer.address()).await.is_ok() {
+            return Ok(());
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+    Err(Problem::new(
+        format!("filer {} did not start within a minute", filer.id),
+        format!(
+            "check that its store is reachable; see log/{}.log in the lab's folder",
+            filer.id
+        ),
+    )
+    .into())
+}
+
+/// Returns once the server can start: a filer needs its store.
+pub(super) async fn ready(dir: &LabDir, role: WeedRole, id: &str) {
+    while role == WeedRole::Filer && !store_file(dir, id).exists() {
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+}
+
+/// Starts a server under its agent.
+pub(super) fn command(dir: &LabDir, role: WeedRole, id: &str) -> anyhow::Result<Command> {
+    let spec = LabSpec::load(dir)?.context("the lab has no layout")?;
+    let all = spec.weed_ports();
+    let own = all.iter().find(|server| server.id == id).context("an unknown server")?;
+    let masters = Vec::from_iter(
+        spec.weed_servers(&own.cluster, WeedRole::Master)
+            .iter()
+            .map(WeedPorts::both),
+    )
+    .join(",");
+    let replication = spec.engines.seaweedfs_replication.as_deref().unwrap_or(REPLICATION);
+    // 001 and 002 place all copies in one rack.
+    let rack = if replication.ends_with('0') { id } else { "lab" };
+    let data = dir.data(id).display().to_string();
+    let further = match role {
+        WeedRole::Master => vec![
+            "-ip=127.0.0.1".to_owned(),
+            format!("-mdir={data}"),
+            format!("-peers={masters}"),
+            format!("-defaultReplication={replication}"),
+            format!("-volumeSizeLimitMB={VOLUME_MB}"),
+            // Another leader after 4 s instead of 17 s. Shorter ones elect anew when the machine is busy, and each time nothing can be
+            // written for 15 s.
+            "-electionTimeout=3s".to_owned(),
+            "-heartbeatInterval=300ms".to_owned(),
+            // Or masters that all start anew give out the ids of volumes whose servers come later.
+            "-resumeState=true".to_owned(),
+            "-telemetry=false".to_owned(),
+        ],
+        WeedRole::Volume => vec![
+            "-ip=127.0.0.1".to_owned(),
+            format!("-dir={data}"),
+            format!("-mserver={masters}"),
+            format!("-rack={rack}"),
+            format!("-max={VOLUMES_EACH}"),
+        ],
+        WeedRole::Filer => vec!["-ip=127.0.0.1".to_owned(), format!("-master={masters}")],
+        WeedRole::Gateway => vec![
+            format!("-filer={}", filers_of(&all, own)),
+            format!("-config={}", identities(dir).display()),
+            "-port.iceberg=0".to_owned(),
+        ],
+    };
+    let own_files = spec.seaweedfs_tls.then(|| Tls::from(tls(dir, id)));
+    let tls = own_files
+        .clone()
+        .filter(|_| spec.encrypt_content && role != WeedRole::Master);
+    let gateway = tls.iter().filter(|_| role == WeedRole::Gateway);
+    let mut command = agents::command(dir, &spec, id, &own.cluster, &own.metrics)?;
+    command
+        .args(["storage", "serve", "--master", &masters])
+        .args(own_files.iter().flat_map(Tls::client_flags))
+        .args(tls.iter().flat_map(Tls::restart_flags))
+        .args(tls.as_ref().map(|_| "--restart-within=1"))
+        .arg("--")
+        .arg(program()?)
+        .arg(format!("-logdir={data}"))
+        .arg(role.verb())
+        .arg(format!("-port={}", own.port))
+        .arg(format!("-port.grpc={}", own.grpc))
+        .args(further)
+        .args(gateway.flat_map(|tls| tls.gateway_flags("-")))
+        .envs(ONE_MACHINE_ENV)
+        .args((spec.seaweedfs_tls && role == WeedRole::Master).then_some("-disableHttp"))
+        // It looks for its settings here.
+        .current_dir(&data);
+    Ok(command)
+}
+
+/// Each gateway begins with another filer. It asks the first one for every lock, even when that one is lost.
+fn filers_of(all: &[WeedPorts], gateway: &WeedPorts) -> String {
+    let of = |role| {
+        all.iter()
+            .filter(move |server| server.role == role && server.cluster == gateway.cluster)
+    };
+    let nth = of(WeedRole::Gateway).position(|server| server.id == gateway.id);
+    let mut filers: Vec<String> = of(WeedRole::Filer).map(WeedPorts::both).collect();
+    let first = nth.unwrap_or_default() % filers.len().max(1);
+    filers.rotate_left(first);
+    filers.join(",")
+}

@@ -1,0 +1,301 @@
+//! How a lab is laid out: who there is and on which ports. Kept in `DIR/spec.json`, so that `lab up` can resume.
+
+mod engines;
+mod layout;
+
+use std::path::PathBuf;
+use std::str::FromStr;
+use std::time::Duration;
+
+use quorate_supervisor::config::{RaftProfile, RedisPolicy};
+use serde::{Deserialize, Serialize};
+
+pub(crate) use self::engines::{EngineOptions, RedisCluster};
+use self::layout::Layout;
+pub(crate) use super::addresses::{
+    LabCluster, ListenerKind, NodePorts, RedisPorts, RouterPorts, SupervisorPorts, TritonPorts, WeedPorts, WeedRole,
+};
+use super::dir::LabDir;
+use super::ports;
+use quorate_output::Problem;
+
+/// Most MariaDB nodes in a lab: more would not teach anything new.
+pub(crate) const MARIADB_MAX: u16 = 9;
+/// The id of the backup worker.
+pub(crate) const WORKER: &str = "b1";
+/// The id of the model registry.
+pub(crate) const REGISTRY: &str = "registry";
+
+/// When a process that died is started again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum RestartDelay {
+    /// After this long; longer while it keeps dying.
+    After(Duration),
+    /// Only on request.
+    Never,
+}
+
+impl FromStr for RestartDelay {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        if text == "never" {
+            return Ok(Self::Never);
+        }
+        let wrong = || format!("`{text}` is not a valid delay: use for example 1s, 250ms or never");
+        let (number, unit) = text.split_at(text.find(|c: char| c.is_ascii_alphabetic()).ok_or_else(wrong)?);
+        let number: u64 = number.parse().map_err(|_| wrong())?;
+        match unit {
+            "ms" => Ok(Self::After(Duration::from_millis(number))),
+            "s" => Ok(Self::After(Duration::from_secs(number))),
+            _ => Err(wrong()),
+        }
+    }
+}
+
+/// The layout.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LabSpec {
+    /// Cluster id, unique to this lab: processes of another lab are refused.
+    pub(crate) cluster: String,
+    /// Names of the clusters, if there are several.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) clusters: Vec<String>,
+    /// First port.
+    pub(crate) base_port: u16,
+    /// How many MariaDB nodes each cluster has.
+    pub(crate) mariadb: u16,
+    /// How many routers each cluster has.
+    pub(crate) routers: u16,
+    /// How many servers each Redis Cluster has.
+    #[serde(default)]
+    pub(crate) redis: u16,
+    /// Whether they and their clients encrypt.
+    #[serde(default)]
+    pub(crate) redis_tls: bool,
+    /// How many volume servers each SeaweedFS cluster has.
+    #[serde(default)]
+    pub(crate) seaweedfs: u16,
+    /// Whether its servers call each other with mutual TLS.
+    #[serde(default)]
+    pub(crate) seaweedfs_tls: bool,
+    /// Whether the content of objects has it too.
+    #[serde(default)]
+    pub(crate) encrypt_content: bool,
+    /// Whether it has a model registry.
+    #[serde(default)]
+    pub(crate) registry: bool,
+    /// How many Triton servers it has.
+    #[serde(default)]
+    pub(crate) triton: u16,
+    #[serde(flatten)]
+    pub(crate) engines: EngineOptions,
+    /// When the dead are restarted.
+    pub(crate) restart: RestartDelay,
+    /// The supervisors' election timeouts.
+    #[serde(default)]
+    pub(crate) raft_profile: RaftProfile,
+    /// Its backups, if they are on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) backup: Option<LabBackup>,
+    /// The repository or data directory that it was created from.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) origin: Option<String>,
+}
+
+/// Where and when a lab is backed up.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LabBackup {
+    pub(crate) location: String,
+    pub(crate) key_file: Option<PathBuf>,
+    pub(crate) interval_s: Option<u32>,
+    pub(crate) drill_interval_s: Option<u32>,
+}
+
+/// What a process is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Kind {
+    /// `quorate supervise`
+    Supervisor,
+    /// `quorate agent`
+    Agent,
+    /// `quorate route`
+    Router,
+    /// `redis-server`
+    Redis,
+    /// `weed`
+    Weed(WeedRole),
+    /// `quorate backup serve`
+    Backup,
+    /// `quorate model serve`
+    Registry,
+    /// `tritonserver`
+    Triton,
+    /// `quorate model sync`
+    Syncer,
+}
+
+impl LabSpec {
+    /// How many ports it takes.
+    pub(crate) fn port_count(&self) -> u16 {
+        Layout::of(self).port_count
+    }
+
+    /// The MariaDB clusters. A lab without MariaDB has one without nodes, whose id is the supervisors' `tier`.
+    pub(crate) fn clusters(&self) -> Vec<LabCluster> {
+        if self.clusters.is_empty() {
+            return vec![LabCluster {
+                name: "lab".to_owned(),
+                id: self.cluster.clone(),
+            }];
+        }
+        let cluster = |name: &String| LabCluster {
+            name: name.clone(),
+            id: format!("{}-{name}", self.cluster),
+        };
+        self.clusters.iter().map(cluster).collect()
+    }
+
+    pub(crate) fn redis_clusters(&self) -> Vec<RedisCluster> {
+        match (self.redis, self.engines.redis_clusters.as_slice()) {
+            (0, _) => Vec::new(),
+            (_, []) => vec![RedisCluster {
+                name: "cache".to_owned(),
+                policy: RedisPolicy::Store,
+            }],
+            (_, named) => named.to_vec(),
+        }
+    }
+
+    pub(crate) fn seaweedfs_clusters(&self) -> Vec<String> {
+        match (self.seaweedfs, self.engines.seaweedfs_clusters.as_slice()) {
+            (0, _) => Vec::new(),
+            (_, []) => vec!["store".to_owned()],
+            (_, named) => named.to_vec(),
+        }
+    }
+
+    /// Checks that all its ports are free.
+    pub(crate) fn check_ports(&self) -> Result<(), Problem> {
+        ports::check_block(self.base_port, self.port_count())
+    }
+
+    /// The address of the backup worker's metrics.
+    pub(crate) fn worker_metrics(&self) -> Option<String> {
+        Layout::of(self).worker_metrics
+    }
+
+    /// `host:port` of the model registry.
+    pub(crate) fn registry_address(&self) -> Option<String> {
+        Layout::of(self).registry
+    }
+
+    /// The Triton servers and their syncers.
+    pub(crate) fn triton_ports(&self) -> Vec<TritonPorts> {
+        Layout::of(self).tritons
+    }
+
+    /// The routers.
+    pub(crate) fn router_ports(&self) -> Vec<RouterPorts> {
+        Layout::of(self).routers
+    }
+
+    /// The supervisors.
+    pub(crate) fn supervisor_ports(&self) -> Vec<SupervisorPorts> {
+        Layout::of(self).supervisors
+    }
+
+    /// The MariaDB nodes.
+    pub(crate) fn node_ports(&self) -> Vec<NodePorts> {
+        Layout::of(self).nodes
+    }
+
+    /// The servers of all Redis Clusters.
+    pub(crate) fn redis_ports(&self) -> Vec<RedisPorts> {
+        Layout::of(self).redis
+    }
+
+    /// The processes of all SeaweedFS clusters, in the order in which they are started.
+    pub(crate) fn weed_ports(&self) -> Vec<WeedPorts> {
+        Layout::of(self).weed
+    }
+
+    /// `host:port` of the servers of one Redis Cluster.
+    pub(crate) fn redis_addresses(&self, cluster: &str) -> Vec<String> {
+        self.redis_ports()
+            .iter()
+            .filter(|it| it.cluster == cluster)
+            .map(RedisPorts::address)
+            .collect()
+    }
+
+    /// The processes of one SeaweedFS cluster that have this role.
+    pub(crate) fn weed_servers(&self, cluster: &str, role: WeedRole) -> Vec<WeedPorts> {
+        self.weed_ports()
+            .into_iter()
+            .filter(|it| it.cluster == cluster && it.role == role)
+            .collect()
+    }
+
+    /// The clusters that a process belongs to: all for a supervisor.
+    pub(crate) fn clusters_of(&self, id: &str) -> Vec<LabCluster> {
+        let nodes = self.node_ports().into_iter().map(|it| (it.id, it.cluster));
+        let routers = self.router_ports().into_iter().map(|it| (it.id, it.cluster));
+        let own = nodes.chain(routers).find(|(other, _)| other == id);
+        own.map_or_else(|| self.clusters(), |(_, cluster)| vec![cluster])
+    }
+
+    /// Every process, in the order in which they are started.
+    pub(crate) fn processes(&self) -> Vec<(String, Kind)> {
+        let supervisors = self.supervisor_ports().into_iter().map(|it| (it.id, Kind::Supervisor));
+        let agents = self.node_ports().into_iter().map(|it| (it.id, Kind::Agent));
+        let routers = self.router_ports().into_iter().map(|it| (it.id, Kind::Router));
+        let redis = self.redis_ports().into_iter().map(|it| (it.id, Kind::Redis));
+        let weed = self.weed_ports().into_iter().map(|it| (it.id, Kind::Weed(it.role)));
+        let tritons = self.triton_ports().into_iter();
+        supervisors
+            .chain(agents)
+            .chain(routers)
+            .chain(redis)
+            .chain(weed)
+            .chain(self.backup.iter().map(|_| (WORKER.to_owned(), Kind::Backup)))
+            .chain(self.registry.then(|| (REGISTRY.to_owned(), Kind::Registry)))
+            .chain(tritons.flat_map(|it| [(it.id, Kind::Triton), (it.syncer_id, Kind::Syncer)]))
+            .collect()
+    }
+
+    /// Reads the layout of an existing lab; none if there is none.
+    pub(crate) fn load(dir: &LabDir) -> anyhow::Result<Option<Self>> {
+        let path = dir.spec();
+        match std::fs::read(&path) {
+            Ok(bytes) => Ok(Some(serde_json::from_slice(&bytes).map_err(|error| {
+                Problem::new(
+                    format!("`{}` is damaged", path.display()),
+                    "delete the lab's folder or choose another with --dir",
+                )
+                .because(error)
+            })?)),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(Problem::new(
+                format!("cannot read `{}`", path.display()),
+                "check its permissions, or choose another folder with --dir",
+            )
+            .because(error)
+            .into()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn delays_are_read() {
+        assert_eq!("1s".parse(), Ok(RestartDelay::After(Duration::from_secs(1))));
+        assert_eq!("250ms".parse(), Ok(RestartDelay::After(Duration::from_millis(250))));
+        assert_eq!("never".parse(), Ok(RestartDelay::Never));
+        assert!("1".parse::<RestartDelay>().is_err());
+        assert!("1h".parse::<RestartDelay>().is_err());
+    }
+}
