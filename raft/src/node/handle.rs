@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::{Instant, ReadPolicy};
@@ -45,11 +46,13 @@ impl Node {
     ///
     /// # Errors
     /// Settings, disk or listener cannot be used; each error says what to do.
-    pub async fn start(config: Config, tls: Tls) -> Result<Self, StartError> {
-        let (inner, server) = start::start(config, &tls).await?;
-        Ok(Self {
-            inner,
-            server: Arc::new(server),
+    pub fn start(config: Config, tls: Tls) -> BoxFuture<'static, Result<Self, StartError>> {
+        Box::pin(async move {
+            let (inner, server) = start::start(config, &tls).await?;
+            Ok(Self {
+                inner,
+                server: Arc::new(server),
+            })
         })
     }
 

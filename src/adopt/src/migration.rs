@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use serde::Serialize;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep};
@@ -96,38 +97,40 @@ impl Migration {
     ///
     /// # Errors
     /// A connection breaks during the checks.
-    pub async fn check(&self) -> Result<Preflight> {
-        Box::pin(preflight::check(self)).await
+    pub fn check(&self) -> LocalBoxFuture<'_, Result<Preflight>> {
+        Box::pin(async move { Box::pin(preflight::check(self)).await })
     }
 
     /// Runs until the tier is open. Call it only if [`Self::check`] found no obstacle.
     ///
     /// # Errors
     /// A step failed or was interrupted; another run resumes it.
-    pub async fn run(self) -> Result<Outcome> {
-        let mut attempts = Attempts {
-            restart: self.restart,
-            failing_since: None,
-        };
-        let mut reported = String::new();
-        loop {
-            match Box::pin(self.attempt(&mut attempts)).await {
-                Ok(Some(outcome)) => return Ok(outcome),
-                Ok(None) => self.progress("waiting for the cutover in another process".to_owned()),
-                Err(error) => {
-                    let first = attempts.failing_since.is_none();
-                    let since = attempts.failing_since.get_or_insert_with(Instant::now);
-                    if error.kind != ErrorKind::Transient || since.elapsed() > RETRY_TIMEOUT {
-                        return Err(error);
-                    }
-                    if first || error.problem != reported {
-                        self.notice(format!("{error}; retrying"));
-                        reported = error.problem;
+    pub fn run(self) -> LocalBoxFuture<'static, Result<Outcome>> {
+        Box::pin(async move {
+            let mut attempts = Attempts {
+                restart: self.restart,
+                failing_since: None,
+            };
+            let mut reported = String::new();
+            loop {
+                match Box::pin(self.attempt(&mut attempts)).await {
+                    Ok(Some(outcome)) => return Ok(outcome),
+                    Ok(None) => self.progress("waiting for the cutover in another process".to_owned()),
+                    Err(error) => {
+                        let first = attempts.failing_since.is_none();
+                        let since = attempts.failing_since.get_or_insert_with(Instant::now);
+                        if error.kind != ErrorKind::Transient || since.elapsed() > RETRY_TIMEOUT {
+                            return Err(error);
+                        }
+                        if first || error.problem != reported {
+                            self.notice(format!("{error}; retrying"));
+                            reported = error.problem;
+                        }
                     }
                 }
+                sleep(POLL).await;
             }
-            sleep(POLL).await;
-        }
+        })
     }
 
     /// Returns `None` while another process cuts over.

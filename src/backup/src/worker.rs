@@ -18,6 +18,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use quorate_api::BuildInfo;
 use quorate_api::link::{FromSupervisor, Hello, PROTOCOL, Peer, ToSupervisor, encode};
 use quorate_api::tls::{Tls, keep_fresh};
@@ -40,51 +41,53 @@ const ORDERS_MAX: usize = 16;
 const STOP_MAX: Duration = Duration::from_secs(5);
 
 /// Runs the worker until `shutdown`. A failing repository is reported and retried, and does not stop it.
-pub async fn run(config: Config, build: BuildInfo, shutdown: CancellationToken) -> Result<()> {
-    let tls = Tls::load(&config.tls).context("cannot load the certificates in `tls`")?;
-    let _lock =
-        claim_work_dir(&config).with_context(|| format!("cannot use work_dir `{}`", config.work_dir.display()))?;
-    let (tasks, linked) = (TaskTracker::new(), Arc::<AtomicU64>::default());
-    if let Some(metrics) = config.metrics {
-        let listener = TcpListener::bind(metrics.listen).await;
-        let listener = listener.with_context(|| format!("cannot listen on {} (metrics.listen)", metrics.listen))?;
-        tasks.spawn(endpoints::serve(
-            listener,
-            tls.clone(),
-            linked.clone(),
-            shutdown.clone(),
-        ));
-    }
-    tasks.spawn(keep_fresh(tls.clone(), shutdown.clone()));
-    let (reports, (sender, orders)) = (watch::Sender::new(None), mpsc::channel(ORDERS_MAX));
-    for address in &config.supervisors {
-        let own = tls.clone();
-        let link = Link {
-            address: address.clone(),
-            hello: Hello {
-                protocol: PROTOCOL,
-                cluster: config.tier.as_str().into(),
-                peer: Peer::Backup {
-                    worker: config.id.clone(),
+pub fn run(config: Config, build: BuildInfo, shutdown: CancellationToken) -> LocalBoxFuture<'static, Result<()>> {
+    Box::pin(async move {
+        let tls = Tls::load(&config.tls).context("cannot load the certificates in `tls`")?;
+        let _lock =
+            claim_work_dir(&config).with_context(|| format!("cannot use work_dir `{}`", config.work_dir.display()))?;
+        let (tasks, linked) = (TaskTracker::new(), Arc::<AtomicU64>::default());
+        if let Some(metrics) = config.metrics {
+            let listener = TcpListener::bind(metrics.listen).await;
+            let listener = listener.with_context(|| format!("cannot listen on {} (metrics.listen)", metrics.listen))?;
+            tasks.spawn(endpoints::serve(
+                listener,
+                tls.clone(),
+                linked.clone(),
+                shutdown.clone(),
+            ));
+        }
+        tasks.spawn(keep_fresh(tls.clone(), shutdown.clone()));
+        let (reports, (sender, orders)) = (watch::Sender::new(None), mpsc::channel(ORDERS_MAX));
+        for address in &config.supervisors {
+            let own = tls.clone();
+            let link = Link {
+                address: address.clone(),
+                hello: Hello {
+                    protocol: PROTOCOL,
+                    cluster: config.tier.as_str().into(),
+                    peer: Peer::Backup {
+                        worker: config.id.clone(),
+                    },
+                    build: Some(build.clone()),
                 },
-                build: Some(build.clone()),
-            },
-            tls: tls.clone(),
-            reports: reports.subscribe(),
-            translate: Box::new(move |frame| receive(&own, frame)),
-            events: sender.clone(),
-            linked: linked.clone(),
-            renewed: tls.changes(),
-        };
-        tasks.spawn(link.run(shutdown.clone()));
-    }
-    tracing::info!(repository = config.repository.location, "the backup worker started");
-    shutdown
-        .run_until_cancelled(follow_orders(Arc::new(config), tls, &tasks, orders, reports))
-        .await;
-    tasks.close();
-    let _ = timeout(STOP_MAX, tasks.wait()).await;
-    Ok(())
+                tls: tls.clone(),
+                reports: reports.subscribe(),
+                translate: Box::new(move |frame| receive(&own, frame)),
+                events: sender.clone(),
+                linked: linked.clone(),
+                renewed: tls.changes(),
+            };
+            tasks.spawn(link.run(shutdown.clone()));
+        }
+        tracing::info!(repository = config.repository.location, "the backup worker started");
+        shutdown
+            .run_until_cancelled(follow_orders(Arc::new(config), tls, &tasks, orders, reports))
+            .await;
+        tasks.close();
+        let _ = timeout(STOP_MAX, tasks.wait()).await;
+        Ok(())
+    })
 }
 
 fn receive(tls: &Tls, frame: FromSupervisor) -> Option<Order> {

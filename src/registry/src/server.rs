@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{sleep, timeout};
@@ -24,7 +25,6 @@ use crate::catalog::Catalog;
 use crate::store::Store;
 use crate::wire::REQUEST_TIMEOUT;
 use crate::{Config, Error, ErrorCode, Result};
-
 use telemetry::Telemetry;
 use tokens::Keyring;
 
@@ -56,32 +56,34 @@ pub fn check_credentials(config: &Config) -> Result<()> {
 ///
 /// # Errors
 /// If a file of the configuration is unusable, the address is taken, or a later release has upgraded the database.
-pub async fn run(config: Config, shutdown: CancellationToken) -> Result<()> {
-    check_credentials(&config)?;
-    let tls = config.tls.as_ref().map(listener::acceptor).transpose()?;
-    let registry = Arc::new(Registry {
-        catalog: Catalog {
-            store: Store::new(&config.mariadb)?,
-            bucket: Bucket::new(&config.s3)?,
-        },
-        keyring: watch::Sender::new(Keyring::load(&config)),
-        transfers: Arc::new(Semaphore::new(TRANSFERS_MAX)),
-        telemetry: Telemetry::new(),
-        ready: AtomicBool::new(false),
-    });
-    let socket = TcpListener::bind(config.listen).await.map_err(|error| {
-        Error::new(
-            ErrorCode::Io,
-            format!("listen: cannot bind {}: {error}", config.listen),
-            "choose a free address",
-        )
-    })?;
-    tracing::info!(address = %config.listen, "the model registry is listening");
-    tokio::select! {
-        () = listener::serve(socket, tls, routes::router(&registry), shutdown) => Ok(()),
-        Err(error) = migrate(&registry) => Err(error),
-        never = reload_tokens(&registry, &config) => match never {},
-    }
+pub fn run(config: Config, shutdown: CancellationToken) -> LocalBoxFuture<'static, Result<()>> {
+    Box::pin(async move {
+        check_credentials(&config)?;
+        let tls = config.tls.as_ref().map(listener::acceptor).transpose()?;
+        let registry = Arc::new(Registry {
+            catalog: Catalog {
+                store: Store::new(&config.mariadb)?,
+                bucket: Bucket::new(&config.s3)?,
+            },
+            keyring: watch::Sender::new(Keyring::load(&config)),
+            transfers: Arc::new(Semaphore::new(TRANSFERS_MAX)),
+            telemetry: Telemetry::new(),
+            ready: AtomicBool::new(false),
+        });
+        let socket = TcpListener::bind(config.listen).await.map_err(|error| {
+            Error::new(
+                ErrorCode::Io,
+                format!("listen: cannot bind {}: {error}", config.listen),
+                "choose a free address",
+            )
+        })?;
+        tracing::info!(address = %config.listen, "the model registry is listening");
+        tokio::select! {
+            () = listener::serve(socket, tls, routes::router(&registry), shutdown) => Ok(()),
+            Err(error) = migrate(&registry) => Err(error),
+            never = reload_tokens(&registry, &config) => match never {},
+        }
+    })
 }
 
 async fn migrate(registry: &Registry) -> Result<()> {

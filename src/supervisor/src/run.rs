@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use quorate_api::BuildInfo;
 use quorate_api::clock::Clock;
 use quorate_api::files::raise_file_limit;
@@ -52,78 +53,84 @@ pub async fn run(config: Config, shutdown: CancellationToken) -> Result<(), Erro
 ///
 /// # Errors
 /// As [`run`].
-pub async fn run_with_build(config: Config, build: BuildInfo, shutdown: CancellationToken) -> Result<(), Error> {
-    config.check()?;
-    raise_file_limit();
-    let tls = Tls::load(&config.tls)?;
-    check_name(&config, &tls)?;
-    let certificates = Certificates::new(tls.clone(), config.renewer().map_err(Error::Renewal)?);
-    let keys = Arc::new(Keys::load(config.tokens_file.clone())?);
-    let claim = claim::Claim::take(&config)?;
-    start_resolver(&config);
-    let links = bind("link", config.listen.link)?;
-    let apis = bind("api", config.listen.api)?;
-    let raft = raft::Raft::start(&config, &tls).await?;
-    let stop = shutdown.child_token();
-    // The links' thread must end too if this future is dropped.
-    let _stopping = stop.clone().drop_guard();
-    let tasks = TaskTracker::new();
+pub fn run_with_build(
+    config: Config,
+    build: BuildInfo,
+    shutdown: CancellationToken,
+) -> BoxFuture<'static, Result<(), Error>> {
+    Box::pin(async move {
+        config.check()?;
+        raise_file_limit();
+        let tls = Tls::load(&config.tls)?;
+        check_name(&config, &tls)?;
+        let certificates = Certificates::new(tls.clone(), config.renewer().map_err(Error::Renewal)?);
+        let keys = Arc::new(Keys::load(config.tokens_file.clone())?);
+        let claim = claim::Claim::take(&config)?;
+        start_resolver(&config);
+        let links = bind("link", config.listen.link)?;
+        let apis = bind("api", config.listen.api)?;
+        let raft = raft::Raft::start(&config, &tls).await?;
+        let stop = shutdown.child_token();
+        // The links' thread must end too if this future is dropped.
+        let _stopping = stop.clone().drop_guard();
+        let tasks = TaskTracker::new();
 
-    let (confirmed, leadership) = watch::channel(Leadership::default());
-    let environment = Environment {
-        node: raft.node().clone(),
-        leadership,
-        tasks: tasks.clone(),
-        stop: stop.clone(),
-    };
-    let lanes = start_clusters(&config, &environment)?;
-    let (core, inputs) = mpsc::channel(INPUTS_MAX);
-    let (views, told) = watch::channel(Views::new());
-    let builds = Builds::new(build.clone());
-    let gate = Gate {
-        tls: tls.clone(),
-        certificates: certificates.clone(),
-        builds: builds.clone(),
-        rules: rules(&config, &lanes),
-        core: core.clone(),
-        routes: Fanout::new(tasks.clone()),
-        ids: AtomicU64::new(0),
-    };
-    listen(links, gate, &tasks, stop.clone()).map_err(Error::Thread)?;
-    dial_peers((&config, &tls), build, &told, &lanes, &tasks, &stop);
-    tasks.spawn(keep_fresh(tls.clone(), stop.clone()));
-    let node = raft.node().clone();
-    let renewal = renew::renew(tls.clone(), certificates.clone(), keys.clone(), node, stop.clone());
-    tasks.spawn(renewal);
+        let (confirmed, leadership) = watch::channel(Leadership::default());
+        let environment = Environment {
+            node: raft.node().clone(),
+            leadership,
+            tasks: tasks.clone(),
+            stop: stop.clone(),
+        };
+        let lanes = start_clusters(&config, &environment)?;
+        let (core, inputs) = mpsc::channel(INPUTS_MAX);
+        let (views, told) = watch::channel(Views::new());
+        let builds = Builds::new(build.clone());
+        let gate = Gate {
+            tls: tls.clone(),
+            certificates: certificates.clone(),
+            builds: builds.clone(),
+            rules: rules(&config, &lanes),
+            core: core.clone(),
+            routes: Fanout::new(tasks.clone()),
+            ids: AtomicU64::new(0),
+        };
+        listen(links, gate, &tasks, stop.clone()).map_err(Error::Thread)?;
+        dial_peers((&config, &tls), build, &told, &lanes, &tasks, &stop);
+        tasks.spawn(keep_fresh(tls.clone(), stop.clone()));
+        let node = raft.node().clone();
+        let renewal = renew::renew(tls.clone(), certificates.clone(), keys.clone(), node, stop.clone());
+        tasks.spawn(renewal);
 
-    tasks.spawn(disk::measure(config.data_dir.clone(), core.clone(), stop.clone()));
+        tasks.spawn(disk::measure(config.data_dir.clone(), core.clone(), stop.clone()));
 
-    let signer = serve_pods(&config, &lanes, raft.node(), &core, &tasks, &stop)?;
-    let known = (keys, certificates, builds);
-    let api = Api::new(
-        &config,
-        known,
-        environment.node,
-        core.clone(),
-        &lanes,
-        signer,
-        stop.clone(),
-    );
-    let core = Core::new(&config, raft.node(), lanes, (core, inputs), views, confirmed, &tasks);
-    info!(id = config.id, link = %config.listen.link, api = %config.listen.api, "supervisor runs");
-    let ended = tokio::select! {
-        ended = core.run(stop.clone()) => ended,
-        served = rest::serve(apis, &tls, api) => served,
-    };
-    stop.cancel();
-    tasks.close();
-    raft.stop().await;
-    if timeout(STOP_TIMEOUT, tasks.wait()).await.is_err() {
-        warn!("some tasks did not end in time");
-    }
-    drop(claim);
-    info!(id = config.id, "supervisor ended");
-    ended
+        let signer = serve_pods(&config, &lanes, raft.node(), &core, &tasks, &stop)?;
+        let known = (keys, certificates, builds);
+        let api = Api::new(
+            &config,
+            known,
+            environment.node,
+            core.clone(),
+            &lanes,
+            signer,
+            stop.clone(),
+        );
+        let core = Core::new(&config, raft.node(), lanes, (core, inputs), views, confirmed, &tasks);
+        info!(id = config.id, link = %config.listen.link, api = %config.listen.api, "supervisor runs");
+        let ended = tokio::select! {
+            ended = core.run(stop.clone()) => ended,
+            served = rest::serve(apis, &tls, api) => served,
+        };
+        stop.cancel();
+        tasks.close();
+        raft.stop().await;
+        if timeout(STOP_TIMEOUT, tasks.wait()).await.is_err() {
+            warn!("some tasks did not end in time");
+        }
+        drop(claim);
+        info!(id = config.id, "supervisor ended");
+        ended
+    })
 }
 
 /// A follower first dials some of these addresses at an election, when DNS may have been lost with the leader's machine.

@@ -7,6 +7,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use quorate_mariadb::Layout;
 use quorate_mariadb::backup::{Adoption, BackupError, Tools, adopt, seal};
 use quorate_mariadb::config::{Include, ServerConfig};
@@ -132,16 +133,23 @@ async fn blocking<T: Send + 'static>(
 ///
 /// # Errors
 /// See [`AdoptError`].
-pub async fn adopt_datadir(config: &Config, source: &Path, dry_run: bool) -> Result<Adopted, AdoptError> {
-    Box::pin(run(config, source, if dry_run { Mode::DryRun } else { Mode::Copy })).await
+pub fn adopt_datadir<'a>(
+    config: &'a Config,
+    source: &'a Path,
+    dry_run: bool,
+) -> LocalBoxFuture<'a, Result<Adopted, AdoptError>> {
+    Box::pin(async move { Box::pin(run(config, source, if dry_run { Mode::DryRun } else { Mode::Copy })).await })
 }
 
 /// As [`adopt_datadir`], but moves the files out of `source`, a temporary directory on the node's volume.
 ///
 /// # Errors
 /// See [`AdoptError`]. `source` may be incomplete afterwards.
-pub async fn adopt_scratch_datadir(config: &Config, source: &Path) -> Result<Adopted, AdoptError> {
-    Box::pin(run(config, source, Mode::Move)).await
+pub fn adopt_scratch_datadir<'a>(
+    config: &'a Config,
+    source: &'a Path,
+) -> LocalBoxFuture<'a, Result<Adopted, AdoptError>> {
+    Box::pin(async move { Box::pin(run(config, source, Mode::Move)).await })
 }
 
 async fn run(config: &Config, source: &Path, mode: Mode) -> Result<Adopted, AdoptError> {

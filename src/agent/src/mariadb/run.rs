@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use quorate_api::BuildInfo;
 use quorate_api::clock::Clock;
 use quorate_api::files::raise_file_limit;
@@ -55,53 +56,59 @@ pub async fn run(config: Config, shutdown: CancellationToken) -> Result<(), Erro
 ///
 /// # Errors
 /// As [`run`].
-pub async fn run_with_build(config: Config, build: BuildInfo, shutdown: CancellationToken) -> Result<(), Error> {
-    let complaints = config.complaints();
-    if !complaints.is_empty() {
-        return Err(Error::Config(complaints));
-    }
-    raise_file_limit();
-    let tls = load_tls(&config)?;
-    let secrets = Secrets::from_dir(&config.secrets_dir).map_err(Error::Secrets)?;
-    let listeners = Listeners::bind(&config).await?;
-    let mut signals = Signals::listen().map_err(Error::Signals)?;
-    let server = tokio::select! {
-        server = prepare_server(&config, &secrets) => server?,
-        () = signals.asked(&shutdown) => return Ok(()),
-    };
-    tracing::info!(node = config.node, incarnation = %server.identity.incarnation, "agent starts");
-    quorate_dns::persist(config.server.home.join(quorate_dns::CACHE_FILE));
+pub fn run_with_build(
+    config: Config,
+    build: BuildInfo,
+    shutdown: CancellationToken,
+) -> BoxFuture<'static, Result<(), Error>> {
+    Box::pin(async move {
+        let complaints = config.complaints();
+        if !complaints.is_empty() {
+            return Err(Error::Config(complaints));
+        }
+        raise_file_limit();
+        let tls = load_tls(&config)?;
+        let secrets = Secrets::from_dir(&config.secrets_dir).map_err(Error::Secrets)?;
+        let listeners = Listeners::bind(&config).await?;
+        let mut signals = Signals::listen().map_err(Error::Signals)?;
+        let server = tokio::select! {
+            server = prepare_server(&config, &secrets) => server?,
+            () = signals.asked(&shutdown) => return Ok(()),
+        };
+        tracing::info!(node = config.node, incarnation = %server.identity.incarnation, "agent starts");
+        quorate_dns::persist(config.server.home.join(quorate_dns::CACHE_FILE));
 
-    let (events, inbox) = mpsc::channel(EVENTS_MAX);
-    let agent = Agent {
-        caller: Caller {
-            client: tls.client(),
-            tls: tls.clone(),
-            cluster: ClusterId::new(config.cluster.as_str()),
-            node: NodeId::new(config.node.as_str()),
-        },
-        tls,
-        peers: Arc::default(),
-        events,
-        tasks: TaskTracker::new(),
-        stop: CancellationToken::new(),
-        config,
-        build,
-    };
-    let _stop_at_the_end = agent.stop.clone().drop_guard();
-    agent.spawn(agent.signals(signals, shutdown));
-    agent.spawn(keep_fresh(agent.tls.clone(), agent.stop.clone()));
-    agent.spawn(agent.peers.clone().run(agent.stop.clone()));
-    let (disk, asked) = mpsc::channel(1);
-    watch_disk(agent.config.server.home.clone(), asked, agent.events.clone()).map_err(Error::DiskProbe)?;
-    let shell = agent.assemble(server, secrets, listeners, disk);
-    shell.run(inbox).await;
-    agent.stop.cancel();
-    agent.tasks.close();
-    if tokio::time::timeout(TASKS_END_MAX, agent.tasks.wait()).await.is_err() {
-        tracing::warn!("some tasks did not end in time");
-    }
-    Ok(())
+        let (events, inbox) = mpsc::channel(EVENTS_MAX);
+        let agent = Agent {
+            caller: Caller {
+                client: tls.client(),
+                tls: tls.clone(),
+                cluster: ClusterId::new(config.cluster.as_str()),
+                node: NodeId::new(config.node.as_str()),
+            },
+            tls,
+            peers: Arc::default(),
+            events,
+            tasks: TaskTracker::new(),
+            stop: CancellationToken::new(),
+            config,
+            build,
+        };
+        let _stop_at_the_end = agent.stop.clone().drop_guard();
+        agent.spawn(agent.signals(signals, shutdown));
+        agent.spawn(keep_fresh(agent.tls.clone(), agent.stop.clone()));
+        agent.spawn(agent.peers.clone().run(agent.stop.clone()));
+        let (disk, asked) = mpsc::channel(1);
+        watch_disk(agent.config.server.home.clone(), asked, agent.events.clone()).map_err(Error::DiskProbe)?;
+        let shell = agent.assemble(server, secrets, listeners, disk);
+        shell.run(inbox).await;
+        agent.stop.cancel();
+        agent.tasks.close();
+        if tokio::time::timeout(TASKS_END_MAX, agent.tasks.wait()).await.is_err() {
+            tracing::warn!("some tasks did not end in time");
+        }
+        Ok(())
+    })
 }
 
 /// What every part is given.

@@ -6,6 +6,7 @@ use std::future::pending;
 use std::process::ExitStatus;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_model::agent::ProcessState;
@@ -30,23 +31,29 @@ const CERTIFICATE_EVERY: Duration = Duration::from_secs(5);
 ///
 /// # Errors
 /// If the agent or the server cannot be started.
-pub async fn serve(client: Client, options: Options, node: NodeOptions) -> Result<ExitStatus, ServeError> {
-    let signals = StopSignals::listen()?;
-    let home = Home::of(&options.command);
-    let node = Node::open(node, home.dir(), home.certificate().is_some())?;
-    let agent = Agent {
-        takeovers: Takeovers::load(node.clone()),
-        offsets: RefCell::default(),
-        client,
-        home,
-        options,
-        node,
-    };
-    let work = Box::pin(agent.takeovers.save_during(Box::pin(supervise(&agent, signals))));
-    tokio::select! {
-        outcome = agent.node.serve(work) => outcome,
-        never = status::measure(&agent) => match never {},
-    }
+pub fn serve(
+    client: Client,
+    options: Options,
+    node: NodeOptions,
+) -> LocalBoxFuture<'static, Result<ExitStatus, ServeError>> {
+    Box::pin(async move {
+        let signals = StopSignals::listen()?;
+        let home = Home::of(&options.command);
+        let node = Node::open(node, home.dir(), home.certificate().is_some())?;
+        let agent = Agent {
+            takeovers: Takeovers::load(node.clone()),
+            offsets: RefCell::default(),
+            client,
+            home,
+            options,
+            node,
+        };
+        let work = Box::pin(agent.takeovers.save_during(Box::pin(supervise(&agent, signals))));
+        tokio::select! {
+            outcome = agent.node.serve(work) => outcome,
+            never = status::measure(&agent) => match never {},
+        }
+    })
 }
 
 async fn supervise(agent: &Agent, mut signals: StopSignals) -> Result<ExitStatus, ServeError> {

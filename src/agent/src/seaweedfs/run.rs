@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use futures_util::future::try_join_all;
 use quorate_model::agent::ProcessState;
 use quorate_model::seaweedfs::AgentReport;
@@ -47,14 +48,20 @@ pub struct Options {
 ///
 /// # Errors
 /// If the agent or the server cannot be started.
-pub async fn serve(client: Client, options: Options, node: NodeOptions) -> Result<ExitStatus, ServeError> {
-    let has_data = CommandLine(&options.command).runs(&["master", "volume", "server"]);
-    let home = named_home(&options.command).filter(|_| has_data);
-    if let Some(home) = &home {
-        quorate_dns::persist(Path::new(home).join(quorate_dns::CACHE_FILE));
-    }
-    let node = Node::open(node, Path::new(home.as_deref().unwrap_or(".")), client.has_tls())?;
-    node.serve(Box::pin(run(client, &options, &node))).await
+pub fn serve(
+    client: Client,
+    options: Options,
+    node: NodeOptions,
+) -> LocalBoxFuture<'static, Result<ExitStatus, ServeError>> {
+    Box::pin(async move {
+        let has_data = CommandLine(&options.command).runs(&["master", "volume", "server"]);
+        let home = named_home(&options.command).filter(|_| has_data);
+        if let Some(home) = &home {
+            quorate_dns::persist(Path::new(home).join(quorate_dns::CACHE_FILE));
+        }
+        let node = Node::open(node, Path::new(home.as_deref().unwrap_or(".")), client.has_tls())?;
+        node.serve(Box::pin(run(client, &options, &node))).await
+    })
 }
 
 async fn run(client: Client, options: &Options, node: &Node<AgentReport>) -> Result<ExitStatus, ServeError> {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use axum::routing::get;
 use axum::{Router, extract};
+use futures_util::future::LocalBoxFuture;
 use http::StatusCode;
 use tokio::net::TcpListener;
 use tokio::sync::{Mutex, watch};
@@ -24,38 +25,40 @@ use crate::{Error, ErrorCode, Result};
 ///
 /// # Errors
 /// If the directory, the token file or the listener cannot be opened. Triton and the registry may start later.
-pub async fn run(config: Config, stop: CancellationToken) -> Result<()> {
-    let listen = config.listen;
-    let cannot_listen = |error: io::Error| {
-        Error::new(
-            ErrorCode::Io,
-            format!("the syncer cannot listen on {listen}: {error}"),
-            "set `listen` to a free port",
-        )
-    };
-    let context = open(config)?;
-    let listener = TcpListener::bind(listen).await.map_err(cannot_listen)?;
-    let probes = Router::new()
-        .route("/healthz", get(|| async { "ok\n" }))
-        .route("/readyz", get(readiness))
-        .with_state(context.state.subscribe());
-    info!(pool = %context.config.pool, pod = %context.pod, %listen, "syncer started");
-    let loops = Box::pin(async {
-        // Without this first poll, a restarted syncer would report a healthy Triton as down.
-        let _logged_by_the_observer = observer::poll(&context).await;
-        tokio::join!(
-            observer::run(&context),
-            Box::pin(reporter::run(&context)),
-            Box::pin(downloader::run(&context)),
-            Box::pin(loader::run(&context)),
-        );
-    });
-    tokio::select! {
-        result = axum::serve(listener, probes).into_future() => result.map_err(cannot_listen)?,
-        () = loops => {}
-        () = stop.cancelled() => {}
-    }
-    Ok(())
+pub fn run(config: Config, stop: CancellationToken) -> LocalBoxFuture<'static, Result<()>> {
+    Box::pin(async move {
+        let listen = config.listen;
+        let cannot_listen = |error: io::Error| {
+            Error::new(
+                ErrorCode::Io,
+                format!("the syncer cannot listen on {listen}: {error}"),
+                "set `listen` to a free port",
+            )
+        };
+        let context = open(config)?;
+        let listener = TcpListener::bind(listen).await.map_err(cannot_listen)?;
+        let probes = Router::new()
+            .route("/healthz", get(|| async { "ok\n" }))
+            .route("/readyz", get(readiness))
+            .with_state(context.state.subscribe());
+        info!(pool = %context.config.pool, pod = %context.pod, %listen, "syncer started");
+        let loops = Box::pin(async {
+            // Without this first poll, a restarted syncer would report a healthy Triton as down.
+            let _logged_by_the_observer = observer::poll(&context).await;
+            tokio::join!(
+                observer::run(&context),
+                Box::pin(reporter::run(&context)),
+                Box::pin(downloader::run(&context)),
+                Box::pin(loader::run(&context)),
+            );
+        });
+        tokio::select! {
+            result = axum::serve(listener, probes).into_future() => result.map_err(cannot_listen)?,
+            () = loops => {}
+            () = stop.cancelled() => {}
+        }
+        Ok(())
+    })
 }
 
 fn open(config: Config) -> Result<Context> {
