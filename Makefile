@@ -16,7 +16,7 @@ endif
 CARGO_TARGET_DIR ?= $(CURDIR)/target
 export CARGO_TARGET_DIR
 
-DEMO := $(CARGO_TARGET_DIR)/demo/quorate
+DEMO := $(CARGO_TARGET_DIR)/debug/quorate
 DEMO_MODELS := $(CARGO_TARGET_DIR)/demo/models
 # The program with the features that its dependencies have in the tests, so that none is compiled twice.
 AS_TESTED := --workspace --bin quorate --examples
@@ -50,7 +50,7 @@ setup: ## Install what is missing: compiler, MariaDB, Redis and SeaweedFS
 
 demo: setup ## Start all three engines, kill a server of each under load, and count lost writes (ONCE=1: tear down at the end)
 	@[ -x "$(DEMO)" ] || echo "demo: first build, up to ten minutes on two cores; later runs take seconds"
-	@$(CARGO) build --locked --profile demo --package quorate
+	@$(CARGO) build --locked $(AS_TESTED)
 	@"$(DEMO)" lab demo $(if $(ONCE),--once)
 
 demo-platform: ## Push and roll out a pretrained model on two Tritons, and fail over MariaDB, under inference load (MODEL=folder ONCE=1)
@@ -58,7 +58,7 @@ demo-platform: ## Push and roll out a pretrained model on two Tritons, and fail 
 	@scripts/install-triton.sh --onnx
 	@"$(HOME)/.cache/quorate-triton/bin/python" -B scripts/demo-model/prepare.py "$(DEMO_MODELS)" $(if $(MODEL),"$$MODEL")
 	@[ -x "$(DEMO)" ] || echo "demo: first build, up to ten minutes on two cores; later runs take seconds"
-	@$(CARGO) build --locked --profile demo --package quorate
+	@$(CARGO) build --locked $(AS_TESTED)
 	@"$(DEMO)" lab demo --model "$(DEMO_MODELS)/first" --model "$(DEMO_MODELS)/second" \
 		--broken-model "$(DEMO_MODELS)/broken" $(if $(ONCE),--once)
 

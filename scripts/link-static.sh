@@ -1,5 +1,5 @@
 #!/bin/sh
-# Cargo's RUSTC_WRAPPER for `cargo xtask bundle --profile tested`: links the program statically, and leaves all other crates as they are.
+# Cargo's RUSTC_WRAPPER for `cargo xtask bundle`: links the program statically, and leaves all other crates as they are.
 case " $* " in
   *" --crate-name quorate "*) exec "$@" -C target-feature=+crt-static ;;
   *) exec "$@" ;;

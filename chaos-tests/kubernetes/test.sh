@@ -4,7 +4,7 @@
 #   test.sh [SUITE...]     tier (the default), engines, gitops, restore, platform, scheduling: the modules of proof/
 #   ONLY=cut,drain         only the scenarios with one of these in their names
 #   SEED=7 ROUNDS=20       for the random faults
-#   PROFILE=release        Cargo profile; `quick` unless set. `tested`: the program of `make test`, which is slow and needs no second build
+#   PROFILE=verify         the build; `release` unless set. `tested`: the program of `make test`, which is slow and needs no second build
 #   BUNDLE=FILE            a bundle that is there, instead of building one
 #   KEEP=1                 leaves the last cluster running: lab/cluster.sh k get pods -A
 #   FROM=destroyed         resumes `restore` or `platform` on that cluster, at the first scenario with this in its name; new pods get the new image
@@ -20,7 +20,7 @@ fi
 if [ -z "${BUNDLE:-}" ]; then
   BUNDLE=$OUT/bundle.tar.gz
   # Nobody installs its Debian package, which would take minutes to pack tightly.
-  (cd "$proof/../.." && DPKG_DEB_COMPRESSOR_LEVEL=0 "${CARGO:-cargo}" xtask bundle --profile "${PROFILE:-quick}" --output "$BUNDLE")
+  (cd "$proof/../.." && DPKG_DEB_COMPRESSOR_LEVEL=0 "${CARGO:-cargo}" xtask bundle --profile "${PROFILE:-release}" --output "$BUNDLE")
 fi
 [ -n "${KEEP:-}${FROM:-}" ] || trap '"$here/cluster.sh" destroy' EXIT
 status=0

@@ -19,6 +19,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, bail};
 
+use crate::build::{self, Linkage, Profile};
 use crate::context::{Context, describe};
 use crate::image;
 
@@ -43,9 +44,9 @@ pub(crate) struct BundleOptions {
     /// Where to write the archive [default: quorate-VERSION-ARCH.tar.gz in the target directory]
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
-    /// Cargo profile; `quick` builds in half the time; `tested` and `verify` only relink the program of `make test` or `make verify`
+    /// Which build of the program to link and pack
     #[arg(long, default_value = "release")]
-    profile: String,
+    profile: Profile,
     /// Also fetch an overlay's third-party images, and list their digests in images/DIGESTS; needs a way to their registries
     #[arg(long, value_name = "OVERLAY", num_args = 0..=1, default_missing_value = OVERLAYS[0], value_parser = OVERLAYS)]
     with_images: Option<String>,
@@ -54,7 +55,7 @@ pub(crate) struct BundleOptions {
 /// Builds the program and writes the bundle.
 pub(crate) fn bundle(context: &Context, options: &BundleOptions) -> anyhow::Result<()> {
     let target = context.target();
-    let program = image::build(context, &options.profile, &target)?;
+    let program = build::program(context, options.profile, Linkage::Static)?;
     let program = fs::read(program).context("reading the program")?;
     let work = tempfile::tempdir().context("making a folder for the bundle")?;
     let name = format!("quorate-{VERSION}");

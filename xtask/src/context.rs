@@ -87,16 +87,6 @@ impl Context {
         self.target().join("test-results")
     }
 
-    /// Builds `quorate` with the profile `verify`, and returns its path.
-    pub(crate) fn optimised_program(&self) -> anyhow::Result<PathBuf> {
-        let build = self.cargo(&["build", "--locked", "--package", "quorate", "--profile", "verify"]);
-        anyhow::ensure!(
-            self.run(build)?.success(),
-            "the optimised program does not build; see above"
-        );
-        Ok(self.target().join("verify/quorate"))
-    }
-
     pub(crate) fn root(&self) -> &Path {
         &self.root
     }

@@ -5,19 +5,15 @@
 
 use std::fs;
 use std::io::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use anyhow::{Context as _, bail};
+use anyhow::Context as _;
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 use tar::{Builder, EntryType, Header};
 
+use crate::build::{self, Linkage, Profile};
 use crate::context::Context;
-
-/// Statically linked, so that it also runs in images with another C library, or none.
-const STATIC: &str = "-C target-feature=+crt-static";
-/// Stands in the place of a profile for the program that the tests run.
-const TESTED: &str = "tested";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ImageOptions {
@@ -27,16 +23,16 @@ pub(crate) struct ImageOptions {
     /// Where to write the archive [default: quorate-VERSION.tar in the target directory]
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
-    /// Cargo profile; `quick` builds in half the time; `tested` and `verify` only relink the program of `make test` or `make verify`
+    /// Which build of the program to link and pack
     #[arg(long, default_value = "release")]
-    profile: String,
+    profile: Profile,
 }
 
 /// Builds the program and writes the image.
 pub(crate) fn image(context: &Context, options: &ImageOptions) -> anyhow::Result<()> {
     let version = env!("CARGO_PKG_VERSION");
     let target = context.target();
-    let program = build(context, &options.profile, &target)?;
+    let program = build::program(context, options.profile, Linkage::Static)?;
     let tag = options.tag.clone();
     let tag = tag.unwrap_or_else(|| format!("localhost/quorate:{version}"));
     let output = options.output.clone();
@@ -50,55 +46,6 @@ pub(crate) fn image(context: &Context, options: &ImageOptions) -> anyhow::Result
         hex(&bytes),
         output.display()
     )?;
-    Ok(())
-}
-
-/// Builds the static program and tells where it is.
-pub(crate) fn build(context: &Context, profile: &str, target: &Path) -> anyhow::Result<PathBuf> {
-    if profile == TESTED {
-        relink(
-            context,
-            "dev",
-            &["--workspace", "--bin", "quorate", "--examples"],
-            target,
-        )?;
-        return Ok(target.join("debug/quorate"));
-    }
-    if profile == "verify" {
-        relink(context, profile, &["--package", "quorate"], target)?;
-        return Ok(target.join("verify/quorate"));
-    }
-    let triple = format!("{}-unknown-linux-gnu", std::env::consts::ARCH);
-    let status = context
-        .cargo(&["build", "--locked", "--package", "quorate", "--target", &triple])
-        .args(["--profile", profile])
-        .env("RUSTFLAGS", STATIC)
-        .env("CARGO_TARGET_DIR", target)
-        .status()
-        .context("running cargo")?;
-    if !status.success() {
-        bail!("the program does not build");
-    }
-    let folder = if profile == "dev" { "debug" } else { profile };
-    Ok(target.join(triple).join(folder).join("quorate"))
-}
-
-/// Cargo has no flags for one crate of a workspace, and with flags for all it compiles everything again. So a wrapper adds the flag. Cargo
-/// does not notice a wrapper; `strip` makes it keep this program apart from the one of the tests.
-fn relink(context: &Context, profile: &str, selection: &[&str], target: &Path) -> anyhow::Result<()> {
-    let strip = if profile == "dev" { "symbols" } else { "debuginfo" };
-    let mut cargo = context.cargo(&["build", "--locked", "--profile", profile]);
-    cargo
-        .args(selection)
-        .args([
-            "--config",
-            &format!("profile.{profile}.package.quorate.strip='{strip}'"),
-        ])
-        .env("RUSTC_WRAPPER", context.root().join("scripts/link-static.sh"))
-        .env("CARGO_TARGET_DIR", target);
-    if !context.run(cargo)?.success() {
-        bail!("the program does not build");
-    }
     Ok(())
 }
 

@@ -9,6 +9,7 @@
 //! No stage changes the tree. A new step is a file under `steps/` and a line in [`steps::ALL`]; a new suite is a section of
 //! `chaos-tests/suites.txt`. `image` writes the container image, and `bundle` the archive for a site without internet access.
 
+mod build;
 mod bundle;
 mod comments;
 mod context;

@@ -13,6 +13,8 @@ use std::fs;
 
 use anyhow::Context as _;
 
+use crate::build::{self, Linkage, Profile};
+
 pub(crate) use catalog::Catalog;
 pub(crate) use events::{Ending, TestResult};
 pub(crate) use table::{Suite, Table};
@@ -30,7 +32,10 @@ pub(crate) fn run(context: &Context, catalog: &Catalog, suite: &Suite, filter: &
     let mut environment = context.test_environment();
     environment.push(("QUORATE_FLAKY_FILE", flaky.clone().into()));
     if context.level() == Level::Verify && chosen.iter().any(|test| catalog.binary(test).starts_quorate()) {
-        environment.push(("QUORATE_BINARY", context.optimised_program()?.into()));
+        environment.push((
+            "QUORATE_BINARY",
+            build::program(context, Profile::Verify, Linkage::Dynamic)?.into(),
+        ));
     }
 
     let mut events = events::Events::default();
