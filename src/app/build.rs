@@ -1,7 +1,10 @@
 //! Passes the git commit to `main.rs` as `QUORATE_COMMIT`. It is empty if the source tree does not record one.
+//!
+//! Also chooses the linker options of a release build.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::{env, fs};
 
 /// The repository's root. Build scripts run in their package's directory.
 const ROOT: &str = "../..";
@@ -9,6 +12,8 @@ const ROOT: &str = "../..";
 const ARCHIVED: &str = "$Format:%H$";
 /// Hexadecimal digits that are shown.
 const DIGITS: usize = 8;
+/// Fold identical functions, which needs LLD, and compress relocations, which needs glibc 2.36.
+const SHRINKING: [&str; 2] = ["-Wl,--icf=all", "-Wl,-z,pack-relative-relocs"];
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
@@ -16,6 +21,28 @@ fn main() {
     let short = commit.get(..DIGITS);
     let short = short.filter(|short| short.bytes().all(|byte| byte.is_ascii_hexdigit()));
     println!("cargo::rustc-env=QUORATE_COMMIT={}", short.unwrap_or_default());
+    if env::var("PROFILE").is_ok_and(|profile| profile == "release") && env::var("TARGET") == env::var("HOST") {
+        for option in SHRINKING.into_iter().filter(|option| works(option) == Some(true)) {
+            println!("cargo::rustc-link-arg-bins={option}");
+        }
+    }
+}
+
+/// Whether a program that is linked with this option runs here.
+fn works(option: &str) -> Option<bool> {
+    let program = Path::new(&env::var_os("OUT_DIR")?).join("probe");
+    let source = program.with_extension("rs");
+    fs::write(&source, "fn main() {}").ok()?;
+    let mut rustc = Command::new(env::var_os("RUSTC")?);
+    let flags = env::var("CARGO_ENCODED_RUSTFLAGS").unwrap_or_default();
+    rustc
+        .args(flags.split_terminator('\x1f'))
+        .args(env::var("RUSTC_LINKER").map(|linker| format!("-Clinker={linker}")));
+    rustc
+        .arg(format!("-Clink-arg={option}"))
+        .arg("-o")
+        .args([&program, &source]);
+    Some(rustc.output().ok()?.status.success() && Command::new(program).status().ok()?.success())
 }
 
 /// The commit of the work tree. Also tells cargo which files change with it.
