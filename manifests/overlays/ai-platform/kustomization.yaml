@@ -53,4 +53,4 @@ transformers:
     name: tier
     namespace: quorate
   unsetOnly: true
-# From the answers 87dd1f48.
+# From the answers 7d8d5c50.

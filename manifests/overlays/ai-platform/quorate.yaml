@@ -7,6 +7,7 @@ istio_annotation: true
 sidecar: classic
 # `apps` is the namespace of the examples.
 applications: [ai-platform/*, apps/*]
+# Redis replicates asynchronously here, so a failover or power cut can lose its last writes. docs/redis.md has the lossless recipe.
 redis:
   image: redis:7.0
 seaweedfs: {}

@@ -216,7 +216,7 @@ spec:
       - args:
         - copy-to
         - /opt/quorate
-        image: localhost/quorate:0.2.0
+        image: localhost/quorate:0.3.0
         name: program
         resources:
           limits:
@@ -289,7 +289,7 @@ metadata:
   labels:
     app.kubernetes.io/name: redis-create
     app.kubernetes.io/part-of: quorate
-  name: redis-create-19e3bf77
+  name: redis-create-8d98fcfa
 spec:
   backoffLimit: 100
   template:
@@ -319,7 +319,7 @@ spec:
         - redis-3.redis-nodes.quorate.svc.cluster.local:6379
         - redis-4.redis-nodes.quorate.svc.cluster.local:6379
         - redis-5.redis-nodes.quorate.svc.cluster.local:6379
-        image: localhost/quorate:0.2.0
+        image: localhost/quorate:0.3.0
         name: create
         resources:
           limits:

@@ -224,7 +224,7 @@ spec:
       - args:
         - copy-to
         - /opt/quorate
-        image: localhost/quorate:0.2.0
+        image: localhost/quorate:0.3.0
         name: program
         resources:
           limits:
@@ -424,7 +424,7 @@ spec:
       - args:
         - copy-to
         - /opt/quorate
-        image: localhost/quorate:0.2.0
+        image: localhost/quorate:0.3.0
         name: program
         resources:
           limits:
@@ -519,7 +519,7 @@ spec:
         - /etc/quorate/router.yaml
         - --log-format
         - json
-        image: localhost/quorate:0.2.0
+        image: localhost/quorate:0.3.0
         lifecycle:
           postStart:
             exec:
@@ -795,7 +795,7 @@ spec:
       - args:
         - copy-to
         - /opt/quorate
-        image: localhost/quorate:0.2.0
+        image: localhost/quorate:0.3.0
         name: program
         resources:
           limits:

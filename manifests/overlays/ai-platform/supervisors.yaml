@@ -229,7 +229,7 @@ spec:
           value: http://quorate-jaeger.quorate.svc:4318
         - name: OTEL_SERVICE_NAME
           value: quorate-supervisor
-        image: localhost/quorate:0.2.0
+        image: localhost/quorate:0.3.0
         livenessProbe:
           failureThreshold: 6
           httpGet:
@@ -442,7 +442,7 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-secrets
     app.kubernetes.io/part-of: quorate
-  name: quorate-secrets-bd66184c
+  name: quorate-secrets-b4e11c19
 spec:
   backoffLimit: 100
   template:
@@ -457,8 +457,8 @@ spec:
         - /etc/quorate
         env:
         - name: ANSWERS
-          value: sha256-87dd1f48
-        image: localhost/quorate:0.2.0
+          value: sha256-7d8d5c50
+        image: localhost/quorate:0.3.0
         name: secrets
         resources:
           limits:
@@ -525,8 +525,8 @@ spec:
             - /etc/quorate
             env:
             - name: ANSWERS
-              value: sha256-87dd1f48
-            image: localhost/quorate:0.2.0
+              value: sha256-7d8d5c50
+            image: localhost/quorate:0.3.0
             name: secrets
             resources:
               limits:

@@ -217,7 +217,7 @@ spec:
       - args:
         - copy-to
         - /opt/quorate
-        image: localhost/quorate:0.2.0
+        image: localhost/quorate:0.3.0
         name: program
         resources:
           limits:
@@ -290,7 +290,7 @@ metadata:
   labels:
     app.kubernetes.io/name: triton-cache-create
     app.kubernetes.io/part-of: quorate
-  name: triton-cache-create-d0d49d7c
+  name: triton-cache-create-a536ba48
 spec:
   backoffLimit: 100
   template:
@@ -320,7 +320,7 @@ spec:
         - triton-cache-3.triton-cache-nodes.quorate.svc.cluster.local:6379
         - triton-cache-4.triton-cache-nodes.quorate.svc.cluster.local:6379
         - triton-cache-5.triton-cache-nodes.quorate.svc.cluster.local:6379
-        image: localhost/quorate:0.2.0
+        image: localhost/quorate:0.3.0
         name: create
         resources:
           limits:

@@ -214,7 +214,7 @@ spec:
           value: /etc/quorate/secrets/ca.crt
         - name: QUORATE_TOKEN_FILE
           value: /etc/quorate/secrets/token
-        image: localhost/quorate:0.2.0
+        image: localhost/quorate:0.3.0
         livenessProbe:
           failureThreshold: 6
           httpGet:
@@ -377,7 +377,7 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-secrets
     app.kubernetes.io/part-of: quorate
-  name: quorate-secrets-21634407
+  name: quorate-secrets-4fffc8fe
 spec:
   backoffLimit: 100
   template:
@@ -392,8 +392,8 @@ spec:
         - /etc/quorate
         env:
         - name: ANSWERS
-          value: sha256-ebe7fedb
-        image: localhost/quorate:0.2.0
+          value: sha256-97a7837f
+        image: localhost/quorate:0.3.0
         name: secrets
         resources:
           limits:
@@ -460,8 +460,8 @@ spec:
             - /etc/quorate
             env:
             - name: ANSWERS
-              value: sha256-ebe7fedb
-            image: localhost/quorate:0.2.0
+              value: sha256-97a7837f
+            image: localhost/quorate:0.3.0
             name: secrets
             resources:
               limits:

@@ -171,7 +171,7 @@ spec:
         - /etc/quorate/router.yaml
         - --log-format
         - json
-        image: localhost/quorate:0.2.0
+        image: localhost/quorate:0.3.0
         lifecycle:
           postStart:
             exec:
@@ -320,7 +320,7 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.name
-        image: localhost/quorate:0.2.0
+        image: localhost/quorate:0.3.0
         livenessProbe:
           failureThreshold: 6
           httpGet:
