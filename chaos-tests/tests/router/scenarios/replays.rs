@@ -12,6 +12,7 @@ pub(super) const CASES: &[Case] = &[
         "s67_what_was_read_stays_true_or_the_transaction_fails",
         s67_not_repeatable,
     ),
+    ("a_lost_write_through_a_view_is_not_acknowledged", write_through_view),
     ("s67_rows_keep_the_ids_that_were_seen", s67_ids),
     ("s67_an_id_that_the_client_gave_is_no_triggers", s67_named),
     ("s67_triggers_and_functions_take_ids_of_their_own", s67_trigger),
@@ -355,4 +356,47 @@ fn s67_context(world: &World) -> Result<()> {
     let kept = session.value("SELECT CONCAT(DATABASE(), (SELECT v FROM compat.s67x), (SELECT v FROM s67x))")?;
     ensure!(kept == "s67_other51other", "{kept}");
     Ok(())
+}
+
+/// Scenario: Transactions select from views, and the primary is lost during their commits. The client whose view has written
+/// through a function learns that the outcome is unknown. Clients that have only read get OK.
+fn write_through_view(world: &World) -> Result<()> {
+    world.lab.wait_healthy(RECOVERY)?;
+    world.make(&[
+        "CREATE OR REPLACE TABLE visits (n INT)",
+        "CREATE OR REPLACE TABLE doors (n INT PRIMARY KEY)",
+        "CREATE OR REPLACE FUNCTION visit() RETURNS INT DETERMINISTIC BEGIN INSERT INTO visits VALUES (1); RETURN 1; END",
+        "CREATE OR REPLACE VIEW visiting AS SELECT visit() AS n",
+        "CREATE OR REPLACE VIEW counting AS SELECT COUNT(*) AS n FROM visits",
+    ])?;
+    let mut sessions = Vec::new();
+    for (select, commit, writes) in [
+        ("SELECT n FROM visiting", "COMMIT", true),
+        ("SELECT n FROM visiting", "BEGIN", true),
+        ("SELECT n, 'é' FROM counting", "COMMIT", false),
+        ("SELECT COUNT(*) FROM doors for update", "COMMIT", false),
+    ] {
+        let mut session = world.session()?;
+        session.run("BEGIN")?;
+        session.run(select)?;
+        sessions.push((session, commit, writes));
+    }
+    let epoch = world.lab.status()?.epoch;
+    quorate_chaos::nemesis::freeze_server(&world.lab, &world.primary()?)?;
+    let commits = sessions.into_iter().map(|(mut session, commit, writes)| {
+        std::thread::spawn(move || {
+            if !writes {
+                return session.run(commit).map(drop);
+            }
+            let error = session.refused(commit)?;
+            ensure!(error.code == 1180, "{error}");
+            Ok(())
+        })
+    });
+    for commit in Vec::from_iter(commits) {
+        commit.join().ok().context("a client panicked")??;
+    }
+    world.open_after(epoch)?;
+    ensure!(world.session()?.value("SELECT n FROM counting")? == "0");
+    world.lab.wait_healthy(RECOVERY).map(drop)
 }

@@ -175,6 +175,11 @@ impl TransactionLog {
         }
     }
 
+    /// A statement that was logged as a read may have written, without a marker.
+    pub(crate) const fn may_have_written(&mut self) {
+        self.wrote_unmarked = true;
+    }
+
     /// Whether anything in it may have written.
     pub(crate) const fn wrote(&self) -> bool {
         self.wrote_marked || self.wrote_unmarked

@@ -81,6 +81,11 @@ pub(crate) fn target(state: &SessionState, command: &ClientCommand<'_>) -> Targe
     Target::of(command.text())
 }
 
+/// Whether the command commits an open transaction, explicitly or implicitly.
+pub(crate) fn commits(command: &ClientCommand<'_>) -> bool {
+    command.request.needs.effect == Effect::Ddl || matches!(in_flight(command), InFlight::Commit | InFlight::Ends)
+}
+
 fn in_flight(command: &ClientCommand<'_>) -> InFlight {
     let request = command.request;
     let (needs, whole) = (&request.needs, request.whole);

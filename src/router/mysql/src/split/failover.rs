@@ -87,6 +87,9 @@ impl Session {
             interrupted::while_idle(&mut self.state);
             return Ok(Retry::Yes);
         }
+        if side == Side::Primary && interrupted::commits(&self.state.command(request, &self.client.inbound)) {
+            Box::pin(self.reveal_hidden_writes()).await;
+        }
         let command = self.state.command(request, &self.client.inbound);
         let found_rows = self.identity.capabilities().has(Capabilities::FOUND_ROWS);
         let action = match side {

@@ -15,6 +15,7 @@ mod dispatch;
 mod explain;
 mod failover;
 mod follow_up;
+mod hidden_writes;
 mod kill;
 mod local;
 mod login;

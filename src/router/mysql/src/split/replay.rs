@@ -86,7 +86,7 @@ impl<S: Stream> Replay<'_, S> {
         self.queue(&[&format!("SET last_insert_id={last_id}")]);
         for (index, logged) in statements.iter().enumerate() {
             let id = logged.last_insert_id;
-            let checksum = if id != 0 && id != last_id && inserts(self.text(&logged.command)) {
+            let checksum = if id != 0 && id != last_id && inserts(logged_text(self.state, &logged.command)) {
                 // Without BEGIN there is no savepoint before the first statement.
                 let undo = if index == 0 { "ROLLBACK" } else { UNDO_INSERT };
                 let (checksum, is_generated) = self.insert(logged, last_id, undo).await?;
@@ -97,7 +97,10 @@ impl<S: Stream> Replay<'_, S> {
             };
             log.verify(index, checksum).map_err(ReplayError::Failed)?;
         }
-        if statements.iter().any(|it| names_tracking(self.text(&it.command))) {
+        if statements
+            .iter()
+            .any(|it| names_tracking(logged_text(self.state, &it.command)))
+        {
             self.queue(&[TRACKING]);
         }
         Ok(())
@@ -137,7 +140,7 @@ impl<S: Stream> Replay<'_, S> {
 
     /// Considers the insert triggers of the statement's table that the account can see.
     async fn has_only_after_triggers(&mut self, command: &[u8]) -> Result<bool, ConnectionLost> {
-        let Some(table) = table_of(self.text(command)) else {
+        let Some(table) = table_of(logged_text(self.state, command)) else {
             return Ok(false);
         };
         let digits: String = table.iter().map(|byte| format!("{byte:02x}")).collect();
@@ -156,14 +159,6 @@ impl<S: Stream> Replay<'_, S> {
     async fn number(&mut self, sql: &str) -> Result<u64, ConnectionLost> {
         let outcome = self.connection.query(sql.as_bytes()).await?.ok();
         Ok(outcome.and_then(|it| it.first?.unsigned()).unwrap_or_default())
-    }
-
-    /// The SQL text of a logged command.
-    fn text<'a>(&'a self, payload: &'a [u8]) -> &'a [u8] {
-        let executes = matches!(command_of(payload), Command::StmtExecute | Command::StmtBulkExecute);
-        let prepared = statement_id(payload).ok().filter(|_| executes);
-        let statement = prepared.and_then(|id| self.state.statements.get(id));
-        statement.map_or_else(|| payload.get(1..).unwrap_or_default(), |statement| &statement.text)
     }
 
     fn queue(&mut self, statements: &[&str]) {
@@ -210,4 +205,12 @@ impl<S: Stream> Replay<'_, S> {
 
 fn command_of(payload: &[u8]) -> Command {
     Command::from_byte(payload.first().copied().unwrap_or_default())
+}
+
+/// The SQL text of a logged command.
+pub(super) fn logged_text<'a>(state: &'a SessionState, payload: &'a [u8]) -> &'a [u8] {
+    let executes = matches!(command_of(payload), Command::StmtExecute | Command::StmtBulkExecute);
+    let prepared = statement_id(payload).ok().filter(|_| executes);
+    let statement = prepared.and_then(|id| state.statements.get(id));
+    statement.map_or_else(|| payload.get(1..).unwrap_or_default(), |statement| &statement.text)
 }
