@@ -90,7 +90,11 @@ impl State {
         let came = self.take_up()?;
         let flushed = self.flush().and_then(|()| {
             // The server flushes its index, but not the entry of the file itself.
-            if came { sync_dir(&self.datadir) } else { Ok(()) }
+            if came {
+                sync_master_info(&self.datadir).and_then(|()| sync_dir(&self.datadir))
+            } else {
+                Ok(())
+            }
         });
         if let Err(error) = &flushed {
             tracing::error!(
@@ -139,6 +143,14 @@ impl State {
             }
         }
         Ok(())
+    }
+}
+
+/// `CHANGE MASTER` starts a new relay log, and writes this file without syncing it. A server that has lost it cannot apply its relay logs.
+fn sync_master_info(datadir: &Path) -> io::Result<()> {
+    match File::open(datadir.join("master.info")) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        file => file?.sync_data(),
     }
 }
 

@@ -43,6 +43,8 @@ pub(super) fn spawn(launch: &Launch, options: &[&str]) -> Result<Spawned, Proces
         program: program.clone(),
         source,
     };
+    // After a power cut it can be empty or name a purged relay log, and the server would refuse to replicate. Positions are GTIDs.
+    let _absent_on_a_primary = std::fs::remove_file(launch.layout.datadir().join("relay-log.info"));
     let mut command = command(launch).map_err(failed)?;
     command.args(options);
     let (started_tx, started_rx) = mpsc::sync_channel(1);

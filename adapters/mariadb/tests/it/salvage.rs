@@ -284,3 +284,31 @@ async fn relay_logs_count_without_a_master_info() {
     let salvaged = salvage(replica.session(), LIMIT).await;
     assert!(salvaged.is_err() || replica.rows().await == [1], "{salvaged:?}");
 }
+
+/// Scenario: After a power cut, a replica's `relay-log.info` names a purged relay log. It still applies what it has acknowledged.
+#[tokio::test(flavor = "multi_thread")]
+async fn relay_logs_are_salvaged_despite_a_stale_relay_log_info() {
+    let mut cluster = Cluster::of(2).await;
+    cluster.nodes[1]
+        .admin()
+        .await
+        .query_drop("STOP SLAVE SQL_THREAD")
+        .await
+        .unwrap();
+    cluster.nodes[0]
+        .app()
+        .await
+        .query_drop("INSERT INTO app.t VALUES (1)")
+        .await
+        .unwrap();
+    let replica = &mut cluster.nodes[1];
+    replica.kill().await;
+    std::fs::write(
+        replica.layout.datadir().join("relay-log.info"),
+        "5\n./relay.000000\n4\n\n0\n0\n",
+    )
+    .unwrap();
+    replica.start().await;
+    salvage(replica.session(), LIMIT).await.unwrap();
+    assert_eq!(replica.rows().await, [1]);
+}
