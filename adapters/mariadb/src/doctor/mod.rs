@@ -8,6 +8,7 @@ mod data;
 pub(crate) mod definers;
 mod events;
 mod privileges;
+mod sequences;
 mod tables;
 mod traps;
 mod variables;

@@ -34,12 +34,14 @@ pub(super) async fn check(session: &mut Session, deadline: Deadline) -> Result<V
         operation: OPERATION,
         detail: error.to_string(),
     };
+    let sequences = super::sequences::check(session, datadir.clone(), deadline).await?;
     let tables = tokio::task::spawn_blocking(move || Tables::find(&datadir))
         .await
         .map_err(|error| failed(io::Error::other(error)))?
         .map_err(failed)?;
     let mut findings = tables.findings();
     findings.extend(keyless(session, deadline).await?);
+    findings.extend(sequences);
     Ok(findings)
 }
 

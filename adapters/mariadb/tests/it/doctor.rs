@@ -161,7 +161,22 @@ async fn tables_that_a_crash_or_a_restart_harms_are_found() {
             app.query_drop(sql).await.unwrap();
         }
     }
+    for sql in [
+        "CREATE SEQUENCE app.s",
+        "CREATE TABLE app.parent (id INT PRIMARY KEY DEFAULT NEXT VALUE FOR app.s)",
+        "CREATE TABLE app.child (id INT PRIMARY KEY DEFAULT NEXTVAL(app.s), p INT REFERENCES app.parent (id))",
+        "CREATE TABLE app.audited (id INT PRIMARY KEY DEFAULT NEXTVAL(app.s))",
+        "CREATE TRIGGER app.audit AFTER INSERT ON app.audited FOR EACH ROW DELETE FROM app.child",
+    ] {
+        app.query_drop(sql).await.unwrap();
+    }
     let findings = examine(node.session(), Role::Replica, &secrets(), LIMIT).await.unwrap();
+    let unlogged = findings.iter().find(|it| it.code == "table.unlogged_sequence");
+    let tables = unlogged.map(|it| it.problem.rsplit_once(": ").unwrap().1);
+    assert_eq!(
+        tables,
+        (app.server_version().0 == 10).then_some("app.audited, app.parent")
+    );
     for (code, tables) in [
         ("table.no_key", ": app.nokey"),
         ("table.non_transactional", ": app.a, app.m"),
