@@ -8,6 +8,7 @@
 //! nodes, and [`Step::Finish`](quorate_model::redis::Step::Finish) goes on with it.
 
 mod capacity;
+mod durability;
 mod rollback;
 
 use std::collections::BTreeSet;
@@ -168,15 +169,15 @@ impl Mover<'_> {
         // A client may have begun another one since the last slots. These get no new keys here any more.
         let databases = self.source.databases().await?;
         self.databases.extend(databases);
-        let mut keys = 0;
-        for slot in slots {
-            keys += self.keys(*slot, winner).await?;
-        }
+        self.target.sync_slots().await?;
+        self.source.sync_slots().await?;
+        let keys = self.keys_durably(slots, winner).await?;
         // While the slots are open, a replica that lacks their keys is not promoted.
         if self.uncopied > 0 {
             self.await_copy().await?;
         }
         self.target.set_slots(slots, "NODE", self.to).await?;
+        self.target.sync_slots().await?;
         let rest = std::iter::once(&mut self.source).chain(&mut self.others);
         for told in join_all(rest.map(|line| line.set_slots(slots, "NODE", self.to))).await {
             match told {
@@ -190,9 +191,32 @@ impl Mover<'_> {
 
     /// Moves the keys of a slot; the slot stays.
     pub(crate) async fn keys(&mut self, slot: u16, winner: Winner) -> Result<usize, StepError> {
+        self.keys_durably(&[slot], winner).await
+    }
+
+    /// If the migration is killed or loses a server, the target keeps the safer setting until it restarts.
+    async fn keys_durably(&mut self, slots: &[u16], winner: Winner) -> Result<usize, StepError> {
+        let former = self.target.sync_always().await?;
+        let moved = Box::pin(self.all_keys(slots, winner)).await;
+        let has_replied = match &moved {
+            Err(StepError::Refused { source, .. }) => source.code().is_some_and(|code| code != "IOERR"),
+            _ => true,
+        };
+        match former.filter(|_| has_replied) {
+            Some(former) => {
+                let restored = self.target.set_appendfsync(&former).await;
+                moved.and_then(|moved| restored.map(|()| moved))
+            }
+            None => moved,
+        }
+    }
+
+    async fn all_keys(&mut self, slots: &[u16], winner: Winner) -> Result<usize, StepError> {
         let mut moved = 0;
-        for database in self.databases.clone() {
-            moved += self.keys_of(slot, database, winner).await?;
+        for slot in slots {
+            for database in self.databases.clone() {
+                moved += self.keys_of(*slot, database, winner).await?;
+            }
         }
         Ok(moved)
     }

@@ -212,3 +212,21 @@ fn s19_keys_that_are_lost_with_their_receiver_can_be_restored() -> Result<()> {
     }
     Ok(())
 }
+
+/// The source deletes what the target confirms, so the target must have it on disk by then.
+#[test]
+fn the_target_syncs_its_aof_while_it_receives_keys() -> Result<()> {
+    let cluster = up(&Layout::of(6))?;
+    write_many(&cluster)?;
+    let (target, to) = (&cluster.servers[1], cluster.servers[1].address());
+    target.ask("CONFIG SET slowlog-log-slower-than 0 slowlog-max-len 100000")?;
+    cluster
+        .control
+        .says(&format!("redis reshard --range {SLOT} --to {to} {to}"))?;
+    // Newest first.
+    let log = target.ask("SLOWLOG GET -1")?;
+    let (after, rest) = log.split_once("SET appendfsync everysec").context("not restored")?;
+    let (during, before) = rest.split_once("SET appendfsync always").context("not set")?;
+    ensure!([before, during, after].map(|part| part.matches("RESTORE").count()) == [0, 1000, 0]);
+    Ok(())
+}
