@@ -1,5 +1,7 @@
-//! Atomic replacement of files: [`replace()`] is the only write-and-rename in the workspace.
+//! Crash-safe changes to files. [`replace()`] is the only write-and-rename in the workspace, and [`cut_tail`] repairs a torn append.
 
 mod replace;
+mod tail;
 
 pub use replace::{Options, replace};
+pub use tail::{cut_tail, length_without_zeros};

@@ -5,6 +5,7 @@ mod content;
 mod damage;
 mod log;
 mod quarantine;
+mod tail;
 mod users;
 
 use std::path::{Path, PathBuf};

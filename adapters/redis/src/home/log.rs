@@ -54,6 +54,13 @@ impl Home {
         text.lines().filter_map(file).collect()
     }
 
+    /// The incremental files, oldest first.
+    pub(super) fn increments(&self) -> impl DoubleEndedIterator<Item = PathBuf> {
+        self.log_files()
+            .into_iter()
+            .filter_map(|file| file.increment.map(|_| file.path))
+    }
+
     /// Where its log ends now; none without one.
     #[must_use]
     pub fn log_end(&self) -> Option<LogEnd> {
@@ -71,11 +78,13 @@ impl Home {
         self.log_files().into_iter().filter_map(end)
     }
 
-    /// Notes an end for the next start. It should be some seconds old: every power cut takes what was not yet synced.
+    /// Notes an end for the next start. The AOF is synced first, so that no power cut leaves it shorter than the note.
     ///
     /// # Errors
     /// The note cannot be written.
     pub fn note_log_end(&self, end: LogEnd) -> io::Result<()> {
+        self.increments()
+            .try_for_each(|path| fs::File::open(path)?.sync_data())?;
         self.replace(NOTE, &format!("{} {}\n", end.sequence, end.bytes))
     }
 

@@ -28,6 +28,21 @@ pub(super) fn restore_state(home: &Home) {
     }
 }
 
+/// Before the start, and before any decision that depends on the length of the AOF.
+pub(super) fn cut_torn_tail(home: &Home) {
+    match home.cut_torn_tail() {
+        Ok(copies) => {
+            for copy in copies {
+                tracing::warn!(
+                    "the AOF ended in an interrupted write, which was moved to {}",
+                    copy.display()
+                );
+            }
+        }
+        Err(error) => tracing::warn!("cannot check the end of the AOF: {error}"),
+    }
+}
+
 /// Before the start: the server would delete its keys if its slots went to other shards, or to a replica that lacked some of them.
 /// `is_ahead` says that its replicas did when it ended.
 pub(super) async fn quarantine_unique_data(client: &Client, home: &Home, is_ahead: bool) -> Result<(), ServeError> {

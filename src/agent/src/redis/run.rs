@@ -58,6 +58,7 @@ pub fn serve(
 
 async fn supervise(agent: &Agent, mut signals: StopSignals) -> Result<ExitStatus, ServeError> {
     let mut is_restart = false;
+    integrity::cut_torn_tail(&agent.home);
     if !agent.options.start_empty {
         startup::prepare(agent).await?;
         is_restart = tokio::select! {
