@@ -5,6 +5,7 @@
 
 mod codec;
 mod config;
+pub(crate) mod fence;
 mod file;
 mod folder;
 mod key;

@@ -89,6 +89,7 @@ impl Lineage {
     ) -> Result<StoredFile> {
         let write = async {
             let path = format!("{stem}{}", self.extension());
+            self.confirm_claim().await?;
             let mut writer = self.store().create(&self.path(&path)).await?;
             let file = self
                 .encode(&[], &mut reader, Destination::Store(&mut writer, threads), progress)

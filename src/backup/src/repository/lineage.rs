@@ -27,6 +27,8 @@ pub struct Lineage {
     repository: Repository,
     directory: Arc<str>,
     origin: Arc<Origin>,
+    /// Set in the backup worker.
+    pub(super) claim: Option<super::fence::Claim>,
 }
 
 impl Lineage {
@@ -35,6 +37,7 @@ impl Lineage {
             repository: repository.clone(),
             directory: directory.into(),
             origin: Arc::new(origin),
+            claim: None,
         }
     }
 
@@ -83,6 +86,7 @@ impl Lineage {
     }
 
     pub(crate) async fn put_json<T: Serialize + Sync>(&self, path: &str, value: &T) -> Result<()> {
+        self.confirm_claim().await?;
         self.store().put(&self.path(path), to_json(value)?).await
     }
 
@@ -95,6 +99,7 @@ impl Lineage {
     }
 
     pub(crate) async fn remove(&self, path: &str) -> Result<()> {
+        self.confirm_claim().await?;
         self.store().remove(&self.path(path)).await
     }
 
@@ -119,6 +124,7 @@ impl Lineage {
         let Store::S3 { client, bucket, prefix } = self.store() else {
             return Ok(());
         };
+        self.confirm_claim().await?;
         Box::pin(client.abort_uploads(bucket, &format!("{prefix}{}/", self.path(directory)), before)).await
     }
 }

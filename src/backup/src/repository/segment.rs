@@ -101,6 +101,7 @@ impl Lineage {
             Segment::stem(range, &file),
             self.extension()
         );
+        self.confirm_claim().await?;
         let mut writer = self.store().create(&self.path(&file.path)).await?;
         spool.rewind().context("cannot read a temporary file")?;
         while let Some(chunk) = read_chunk(&mut spool).context("cannot read a temporary file")? {

@@ -12,6 +12,7 @@ use tokio::time::timeout;
 
 use super::coverage::Catalog;
 use crate::mariadb::archive::{Archiver, Target, Topology};
+use crate::repository::fence::Claim;
 use crate::repository::{Kind, Lineage, Repository};
 use crate::{Config, Context as _, Error, ErrorKind, Result};
 
@@ -106,7 +107,15 @@ impl Tier {
         // An outage of SeaweedFS must not stop the binlog archive. Every backup repeats the check.
         match self.refuse_own_store(&repository).await {
             Err(error) if error.kind() == ErrorKind::Invalid => Err(error),
-            _ => repository.begin_lineage(&order.lineage, &config.tier).await,
+            _ => {
+                let lineage = repository.begin_lineage(&order.lineage, &config.tier).await?;
+                lineage
+                    .claimed(Claim {
+                        index: order.index,
+                        instance: order.instance,
+                    })
+                    .await
+            }
         }
     }
 

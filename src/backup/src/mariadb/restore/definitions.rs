@@ -219,6 +219,27 @@ pub(super) async fn of_database(
     Ok(definitions)
 }
 
+/// Leaves out of a copy the triggers, routines and events that name the original schema, and so could change its rows.
+pub(super) fn omit_references(definitions: &mut Vec<Definition>, schema: &str, outcome: &mut Outcome) {
+    for definition in definitions.extract_if(.., |it| !it.optional && has_qualifier(&it.sql, schema)) {
+        outcome.note(format!(
+            "{} is omitted from the copy, because it names {}",
+            definition.label,
+            identifier(schema)
+        ));
+    }
+}
+
+/// Whether `schema.` occurs in any quoting or case. Strings count too, because a routine can execute them.
+fn has_qualifier(sql: &[u8], schema: &str) -> bool {
+    let plain = |text: &str| text.to_lowercase().replace("``", "`").replace(['`', '"'], " ");
+    let (sql, schema) = (plain(&String::from_utf8_lossy(sql)), plain(schema));
+    sql.match_indices(&schema).any(|(at, _)| {
+        let continues_word = sql[..at].ends_with(|it: char| it.is_alphanumeric() || "_$".contains(it));
+        !continues_word && sql[at + schema.len()..].trim_start().starts_with('.')
+    })
+}
+
 /// Creates the objects in the session's default schema. Views can depend on each other, so they are retried while any succeeds.
 pub(super) async fn create(session: &mut Session, mut pending: Vec<Definition>, outcome: &mut Outcome) -> Result<()> {
     loop {
@@ -251,6 +272,18 @@ pub(super) async fn create(session: &mut Session, mut pending: Vec<Definition>, 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn references_to_the_original_schema_are_found_in_any_spelling() {
+        for sql in [
+            "DELETE FROM shop.t",
+            "DELETE FROM`Shop` . t",
+            "EXECUTE IMMEDIATE 'DROP TABLE \"shop\".t'",
+        ] {
+            assert!(has_qualifier(sql.as_bytes(), "shop"), "{sql}");
+        }
+        assert!(!has_qualifier(b"UPDATE workshop.t SET shop = shop2.n", "shop"));
+    }
 
     #[test]
     fn a_trigger_body_is_found_behind_quotes_and_comments() {

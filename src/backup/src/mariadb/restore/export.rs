@@ -50,9 +50,8 @@ impl Export {
         if from.table.is_none() {
             definitions.extend(definitions::of_database(session, selection, outcome).await?);
             if selection.is_copy() && !definitions.is_empty() {
-                outcome.note(format!(
-                    "views, triggers and routines that name {from} explicitly may still refer to it"
-                ));
+                definitions::omit_references(&mut definitions, &from.schema, outcome);
+                outcome.note(format!("views that name {from} explicitly may still refer to it"));
             }
         }
         if selection.is_copy() {
