@@ -13,6 +13,8 @@ pub(crate) const CASES: &[Case] = &[
     ("a_self_copy_is_refused_in_versioned_buckets", self_copy),
     ("a_key_that_is_a_directory_is_refused_without_a_long_wait", directory),
     ("an_object_never_becomes_a_directory", below_object),
+    ("a_key_never_changes_the_object_of_another_key", aliases),
+    ("a_wrong_checksum_leaves_the_old_object", checksums),
     ("doctor_names_the_releases_that_fix_known_bugs", doctor),
 ];
 
@@ -139,4 +141,47 @@ fn doctor(world: &World) -> Result<()> {
             .iter()
             .all(|text| report.contains(text)))
     }))
+}
+
+fn aliases(world: &World) -> Result<()> {
+    let client = world.plain()?;
+    world.run(async {
+        client.put("alias/y", b"kept".to_vec()).await?;
+        for key in ["alias//y", "alias\\y"] {
+            refused(client.upload(key, b"other".to_vec()), "another object").await?;
+            refused(client.request(Method::DELETE, key), "another object").await?;
+        }
+        for bytes in [1, 5000] {
+            refused(client.upload("alias/d/", vec![1; bytes]), "ends in a slash").await?;
+        }
+        refused(client.copy("alias/y", "alias/d/"), "ends in a slash").await?;
+        client.put("alias/d/", Vec::new()).await?;
+        client.put("alias/..y./.z", vec![1]).await?;
+        ensure!(client.get("alias/y").await? == b"kept");
+        Ok(())
+    })
+}
+
+fn checksums(world: &World) -> Result<()> {
+    let client = world.plain()?;
+    // The published check values of each algorithm.
+    let (digits, million) = (b"123456789".to_vec(), vec![b'a'; 1_000_000]);
+    let cases = [
+        ("crc32", &digits, "y/Q5Jg=="),
+        ("crc32c", &digits, "4waSgw=="),
+        ("crc64nvme", &digits, "rosUhgp5mIg="),
+        ("sha1", &million, "NKqXPNTE2qT2Husr260nMWU0AW8="),
+        ("sha256", &million, "zcduXJkU+5KBocfihNc+Z/GAmkiklyAOBG05zMcRLNA="),
+    ];
+    world.run(async {
+        for (algorithm, body, value) in cases {
+            let name = format!("x-amz-checksum-{algorithm}");
+            let upload = |body| client.upload_signing(&name, body, (&name, value));
+            accepted(upload(body.clone())).await?;
+            let reply = upload(vec![b'b'; body.len()]).send().await?.text().await?;
+            ensure!(reply.contains("BadDigest"), "{algorithm}: {reply}");
+            ensure!(client.get(&name).await? == *body);
+        }
+        Ok(())
+    })
 }

@@ -3,7 +3,8 @@
 //! If the object was written and the gateway did not learn of it, the list of parts stays. A gateway that is asked again, or told to abort,
 //! deletes these parts with their data, which is the object's by then. So that list is removed first, without the data.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use http::Method;
@@ -24,6 +25,18 @@ pub(super) struct Completion {
     bucket: String,
     object: String,
     id: String,
+}
+
+/// One lock for each multipart upload that is being completed or aborted.
+#[derive(Debug, Default)]
+pub(super) struct Turns(Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<()>>>>);
+
+impl Turns {
+    pub(super) fn of(&self, completion: Completion) -> Arc<tokio::sync::Mutex<()>> {
+        let mut locks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        locks.retain(|_, lock| Arc::strong_count(lock) > 1);
+        locks.entry(completion.id).or_default().clone()
+    }
 }
 
 impl Completion {

@@ -16,6 +16,7 @@ mod absence;
 mod backoff;
 mod cache;
 mod cached_read;
+mod checksum;
 mod clock;
 mod completion;
 mod connections;
@@ -24,6 +25,7 @@ mod drain;
 mod filers;
 mod gateways;
 mod hazard;
+mod keys;
 mod late;
 pub mod metrics;
 mod payload;
@@ -70,7 +72,7 @@ use race::{End, Race};
 use reading::{Reading, once, passed_on};
 use request::{Ask, Kind};
 use sink::Sink;
-use upload::{Spool, Upload};
+use upload::{BadBody, Spool, Upload};
 
 /// For the head of a client's request.
 const HEAD_MAX: Duration = Duration::from_secs(60);
@@ -82,6 +84,7 @@ const TOLD_EVERY: Duration = Duration::from_secs(10);
 pub struct S3 {
     gateways: Arc<Gateways>,
     parents: directory::Parents,
+    completions: completion::Turns,
     spool: Arc<Spool>,
     cache: Option<Arc<Cache>>,
     metrics: Arc<S3Metrics>,
@@ -123,6 +126,7 @@ impl S3 {
         Arc::new(Self {
             gateways,
             parents: directory::Parents::default(),
+            completions: completion::Turns::default(),
             spool: Arc::new(Spool {
                 dir: side.spool_dir.clone().unwrap_or_else(env::temp_dir),
                 max: side.spool_max(),
@@ -190,7 +194,10 @@ impl S3 {
         let (head, body) = request.into_parts();
         let ask = Arc::new(Ask::new(head));
         let closes = ask.expects_in_vain();
-        let mut answer = self.clone().carry_out(ask.clone(), body).await;
+        let mut answer = match completion::Completion::of(&ask) {
+            Some(completion) => Box::pin(self.complete_in_turn(completion, &ask, body)).await,
+            None => self.clone().carry_out(ask.clone(), body).await,
+        };
         let (status, headers) = (answer.status(), answer.headers());
         if status == StatusCode::OK && directory::is_read_as_object(&self.gateways.filers, &ask, headers).await {
             answer = error(
@@ -208,6 +215,28 @@ impl S3 {
         answer
     }
 
+    /// A client that times out closes its connection and retries, while the gateway continues. So the first attempt is followed to
+    /// its end in a task of its own, and the retry waits for it.
+    async fn complete_in_turn(
+        self: &Arc<Self>,
+        completion: completion::Completion,
+        ask: &Arc<Ask>,
+        body: Incoming,
+    ) -> Response<Payload> {
+        let Ok(turn) = tokio::time::timeout(self.wait, self.completions.of(completion).lock_owned()).await else {
+            return self.unavailable(ask);
+        };
+        let request = self
+            .stopped
+            .clone()
+            .run_until_cancelled_owned(self.clone().carry_out(ask.clone(), body));
+        let task = self.tasks.spawn(async move {
+            let _turn = turn;
+            Box::pin(request).await
+        });
+        task.await.ok().flatten().unwrap_or_else(|| self.unavailable(ask))
+    }
+
     async fn carry_out(self: Arc<Self>, ask: Arc<Ask>, body: Incoming) -> Response<Payload> {
         if let Some(ticket) = self.cache.as_ref().and_then(|cache| cache.ticket(&ask)) {
             return Box::pin(self.read_cached(ticket, &ask)).await;
@@ -219,9 +248,10 @@ impl S3 {
         let upload = match ask.kind {
             Kind::Read | Kind::HeadBucket => None,
             Kind::Put | Kind::Copy | Kind::Part | Kind::Change => {
-                match Upload::receive(body, ask.length(), &self.spool).await {
+                match Upload::receive(body, ask.length(), checksum::Checksum::of(&ask), &self.spool).await {
                     Ok(upload) => Some(upload),
-                    Err(_) => {
+                    Err(BadBody::Corrupt) => return bad_digest(),
+                    Err(BadBody::Truncated) => {
                         return error(
                             StatusCode::BAD_REQUEST,
                             "IncompleteBody",
@@ -232,11 +262,16 @@ impl S3 {
             }
         };
         if !self.allow_unsafe_requests
-            && let Some(refusal) = self.refusal(&ask).await
+            && let Some(refusal) = self
+                .refusal(&ask, upload.as_ref().and_then(Upload::small).map(AsRef::as_ref))
+                .await
         {
             return refusal;
         }
         let ended = self.race(&ask, upload.as_ref(), &[], self.wait).run_confirming().await;
+        if upload.as_ref().is_some_and(Upload::is_corrupt) {
+            return bad_digest();
+        }
         if let End::Answer(answer) = &ended {
             if ask.kind == Kind::Change && answer.status().is_success() {
                 Box::pin(settings::spread(&self.gateways, &ask, upload.as_ref())).await;
@@ -319,6 +354,14 @@ impl S3 {
         }
         answer
     }
+}
+
+fn bad_digest() -> Response<Payload> {
+    error(
+        StatusCode::BAD_REQUEST,
+        "BadDigest",
+        "the body does not match its x-amz-checksum header, and was not stored",
+    )
 }
 
 /// An answer of the router's own. Clients read the code.

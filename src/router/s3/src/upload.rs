@@ -20,6 +20,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
 use super::payload::{Payload, empty, full, of_file};
+use crate::checksum::Checksum;
 
 /// Up to this length a body is kept in memory, in bytes.
 const SMALL_MAX: u64 = 256 * 1024;
@@ -58,6 +59,15 @@ enum Receiving {
     },
     /// The client is gone.
     Broken,
+    /// The checksum is wrong, and no gateway has the whole body.
+    Corrupt,
+}
+
+/// Why a small body is not forwarded.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum BadBody {
+    Truncated,
+    Corrupt,
 }
 
 /// One body.
@@ -91,10 +101,24 @@ impl Upload {
     /// Begins to receive. A small body is whole when this returns.
     ///
     /// # Errors
-    /// The client is gone.
-    pub(super) async fn receive(body: Incoming, length: Option<u64>, spool: &Arc<Spool>) -> Result<Self, hyper::Error> {
+    /// The client is gone, or a small body does not match its checksum.
+    pub(super) async fn receive(
+        body: Incoming,
+        length: Option<u64>,
+        checksum: Option<Checksum>,
+        spool: &Arc<Spool>,
+    ) -> Result<Self, BadBody> {
         if length.is_some_and(|length| length <= SMALL_MAX) {
-            return Ok(Self::Small(body.collect().await?.to_bytes()));
+            let bytes = body.collect().await.map_err(|_| BadBody::Truncated)?.to_bytes();
+            let is_intact = checksum.is_none_or(|mut checksum| {
+                checksum.update(&bytes);
+                checksum.matches()
+            });
+            return if is_intact {
+                Ok(Self::Small(bytes))
+            } else {
+                Err(BadBody::Corrupt)
+            };
         }
         let file = match length {
             Some(length) if length > spool.max => None,
@@ -105,6 +129,7 @@ impl Upload {
         let wanted = CancellationToken::new();
         let pump = Pump {
             body,
+            checksum,
             live: Some(to_gateway),
             file: file.clone(),
             tell,
@@ -120,6 +145,11 @@ impl Upload {
             tasks: spool.tasks.clone(),
             _wanted: wanted.drop_guard(),
         }))
+    }
+
+    /// Whether a large body has turned out not to match its checksum.
+    pub(super) fn is_corrupt(&self) -> bool {
+        matches!(self, Self::Large(large) if *large.receiving.borrow() == Receiving::Corrupt)
     }
 
     /// All of it, if it is small.
@@ -218,6 +248,7 @@ impl Drop for Spooled {
 
 /// Takes a body from the client and gives each piece to the gateway and to the file.
 struct Pump {
+    checksum: Option<Checksum>,
     body: Incoming,
     live: Option<mpsc::Sender<Option<Bytes>>>,
     file: Option<Arc<Spooled>>,
@@ -234,6 +265,8 @@ impl Pump {
             }
             None => (None, None),
         };
+        // A gateway stores the object once it has the last byte, so the last piece waits for the checksum.
+        let mut withheld = None;
         while let Some(frame) = self.body.frame().await {
             let Ok(frame) = frame else {
                 self.tell.send_replace(Receiving::Broken);
@@ -245,10 +278,27 @@ impl Pump {
             {
                 to_file = None;
             }
-            self.pass(Some(piece), to_file.is_some()).await;
+            let due = match &mut self.checksum {
+                Some(checksum) => {
+                    checksum.update(&piece);
+                    withheld.replace(piece)
+                }
+                None => Some(piece),
+            };
+            if due.is_some() {
+                self.pass(due, to_file.is_some()).await;
+            }
             if self.live.is_none() && to_file.is_none() {
+                self.checksum = None;
                 break;
             }
+        }
+        if self.checksum.take().is_some_and(|checksum| !checksum.matches()) {
+            self.tell.send_replace(Receiving::Corrupt);
+            return;
+        }
+        if withheld.is_some() {
+            self.pass(withheld, to_file.is_some()).await;
         }
         self.pass(None, to_file.is_some()).await;
         let kept = to_file.take().is_some();
