@@ -36,3 +36,41 @@ pub fn settings(schema: &str, host: &str, port: u16, password: &str) -> String {
          `directory` TEXT NOT NULL, `meta` LONGBLOB, PRIMARY KEY (`dirhash`, `name`)) DEFAULT CHARSET=utf8mb4 COLLATE={COLLATION}\"\"\"\n"
     )
 }
+
+/// Go's `os.ModeDir`, with the permissions that a filer gives to the parent of an S3 object.
+const DIRECTORY_MODE: u32 = 1 << 31 | 0o771;
+
+#[derive(prost::Message)]
+struct StoredEntry {
+    #[prost(bool, tag = "2")]
+    is_directory: bool,
+    #[prost(message, optional, tag = "4")]
+    attributes: Option<StoredAttributes>,
+}
+
+#[derive(prost::Message)]
+struct StoredAttributes {
+    #[prost(uint64, tag = "2")]
+    modified: u64,
+    #[prost(uint32, tag = "3")]
+    mode: u32,
+    #[prost(uint64, tag = "6")]
+    created: u64,
+}
+
+/// How the `meta` column of every directory begins.
+pub const DIRECTORY_PREFIX: [u8; 2] = [0x10, 1];
+
+/// The `meta` column of an implicit directory.
+#[must_use]
+pub fn directory_meta(unix_seconds: u64) -> Vec<u8> {
+    let attributes = StoredAttributes {
+        modified: unix_seconds,
+        mode: DIRECTORY_MODE,
+        created: unix_seconds,
+    };
+    prost::Message::encode_to_vec(&StoredEntry {
+        is_directory: true,
+        attributes: Some(attributes),
+    })
+}

@@ -24,6 +24,7 @@ mod absence;
 #[path = "../shared/cases.rs"]
 mod cases;
 mod completion;
+mod directories;
 mod during;
 mod failover;
 mod hazards;
@@ -63,6 +64,7 @@ fn main() -> ExitCode {
             requests::CASES,
             hazards::CASES,
             metadata::QUIET,
+            directories::QUIET,
             old_filers::CASES,
             pacing::CASES,
             libraries::CASES,
@@ -70,6 +72,7 @@ fn main() -> ExitCode {
         faults: &[
             integrity::CASES,
             metadata::FAULTS,
+            directories::FAULTS,
             outage::CASES,
             kept::CASES,
             completion::CASES,

@@ -8,20 +8,27 @@
 mod blocklist;
 mod command_line;
 pub mod decision;
+mod directory;
+mod directory_deletes;
 mod drain;
+mod durability;
 pub mod filer_config;
 pub mod filer_schema;
 mod fsync;
 mod gateway;
 mod masters;
 mod members;
+mod orphans;
 mod relay;
 mod restarts;
 mod run;
 mod sockets;
 mod status;
 mod store_proxy;
+mod store_wire;
+mod synchronous;
 mod table_drops;
 mod timeouts;
+mod torn;
 
 pub use run::{Options, serve};

@@ -1,15 +1,12 @@
-//! Brings a volume server's files to the disk. SeaweedFS leaves uploads over S3 to the kernel, which takes half a minute (docs/decisions/seaweedfs-repair.md).
+//! Syncs a volume server's files periodically, where they are not [synchronous](super::synchronous).
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::fs::{self, File};
-use std::future::pending;
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use futures_util::future::join_all;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
@@ -26,15 +23,8 @@ struct Version {
     modified: SystemTime,
 }
 
-/// Syncs what has changed in `folders`, with a pause of `interval`; never if that is zero. A disk that hangs holds up only its own folder.
-pub(super) async fn run(folders: Vec<String>, interval: Duration) -> Infallible {
-    if !interval.is_zero() {
-        join_all(folders.iter().map(|folder| keep_synced(folder, interval))).await;
-    }
-    pending().await
-}
-
-async fn keep_synced(folder: &str, interval: Duration) {
+/// Syncs what has changed, with a pause of `interval`.
+pub(super) async fn keep_synced(folder: &Path, interval: Duration) {
     let (mut synced, mut has_failed) = (Synced::new(), false);
     loop {
         sleep(interval).await;
@@ -44,7 +34,8 @@ async fn keep_synced(folder: &str, interval: Duration) {
         (result, synced) = round.await.unwrap_or_else(|error| (Err(error.into()), Synced::new()));
         if let (Err(error), false) = (&result, has_failed) {
             tracing::warn!(
-                "cannot sync `{folder}`, so a power failure may lose more objects: {error}. Check that disk"
+                "cannot sync `{}`, so a power failure may lose more objects: {error}. Check that disk",
+                folder.display()
             );
         }
         has_failed = result.is_err();

@@ -18,10 +18,11 @@ use tracing::{info, warn};
 
 use super::blocklist::{Blocker, Blocklist};
 use super::command_line::CommandLine;
+use super::durability::{self, Durability};
 use super::relay::{Relay, front};
 use super::restarts::{self, WatchedFiles};
 use super::store_proxy::StoreProxy;
-use super::{drain, fsync, gateway, masters, members, status, timeouts};
+use super::{drain, gateway, masters, members, status, timeouts};
 use crate::host::error::ServeError;
 use crate::host::node::Node;
 use crate::host::options::NodeOptions;
@@ -34,8 +35,8 @@ pub struct Options {
     pub command: Vec<String>,
     /// Connections to a peer that acknowledges nothing for this long are closed; zero closes none.
     pub peer_timeout: Duration,
-    /// Between syncs of a volume server's changed files; zero syncs none.
-    pub fsync_interval: Duration,
+    /// Between syncs of a volume server's changed files; zero syncs none. Without it, every write is synchronous.
+    pub fsync_interval: Option<Duration>,
     /// Addresses at which the agent accepts connections for a server that has the same ports on loopback.
     pub fronts: Vec<SocketAddr>,
     /// Files whose change restarts the server.
@@ -77,8 +78,9 @@ async fn run(client: Client, options: &Options, node: &Node<AgentReport>) -> Res
         limit,
         is_master: command.runs(&["master", "server"]),
     };
-    let mut folders = named_folders(&options.command);
+    let mut folders = Vec::from_iter(named_folders(&options.command).into_iter().map(PathBuf::from));
     folders.retain(|_| command.runs(&["volume", "server"]));
+    let durability = Durability::prepare(&folders, options.fsync_interval, node);
     let store = StoreProxy::bind(&options.command).await.map_err(ServeError::Proxy)?;
     let mut environment: Vec<_> = store.iter().flat_map(StoreProxy::environment).collect();
     let relay = relay(limit).await?;
@@ -90,12 +92,17 @@ async fn run(client: Client, options: &Options, node: &Node<AgentReport>) -> Res
     tokio::select! {
         Err(error) = masters::monitor(&options.command, limit, Blocker::new(&block)) => Err(ServeError::Masters(Box::new(error))),
         never = Box::pin(members.run(&listed, Blocker::new(&block))) => match never {},
-        never = fsync::run(folders, options.fsync_interval) => match never {},
+        never = durability.run(node) => match never {},
         never = status::measure(node, &options.command) => match never {},
         Some(never) = async { Some(Box::pin(store?.serve(limit)).await) } => match never {},
         Some(never) = async { Some(relay?.serve(limit, &blocklist).await) } => match never {},
         Err(error) = try_join_all(fronts) => Err(ServeError::Front(error)),
-        status = supervise(options, node, &environment, &blocklist, &gateway) => status,
+        status = supervise(options, node, &environment, &blocklist, &gateway) => {
+            if status.as_ref().is_ok_and(ExitStatus::success) {
+                durability::stopped(&folders);
+            }
+            status
+        }
     }
 }
 

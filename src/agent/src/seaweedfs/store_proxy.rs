@@ -1,4 +1,4 @@
-//! A loopback proxy between a filer and its `mysql2` store, which applies [`TableDrops`].
+//! A loopback proxy between a filer and its `mysql2` store, which applies [`TableDrops`] and [`DirectoryDeletes`].
 //!
 //! The filer authenticates end to end. That store uses neither TLS nor compression, and sends one command at a time.
 
@@ -13,27 +13,24 @@ use std::time::Duration;
 use quorate_api::clock::Clock;
 use quorate_api::log_limit::LogLimit;
 use quorate_dns::Freshness;
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader, copy_buf};
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
+use super::directory::Directory;
+use super::directory_deletes::{DirectoryDeletes, Guard};
 use super::filer_config::{StoreConfig, StoreConfigError, locate};
-use super::filer_schema;
 use super::relay::accept;
+use super::store_wire::{Packet, Stream, execute, has_row, read_columns, send_query};
 use super::table_drops::{Action, TableDrops};
 use super::timeouts::set_timeout;
+use super::{filer_schema, orphans};
 
-/// A packet starts with its length in three bytes, and a sequence number that is 0 for a command.
-const HEADER_BYTES: usize = 4;
-const COM_QUERY: u8 = 3;
-const OK_PACKET: u8 = 0;
-/// The rest of a longer packet is streamed. The statements of interest are far shorter.
-const INSPECTED_BYTES: u32 = 4096;
+/// Replaces a skipped statement, so that the database sends the OK.
+const NOTHING: &str = "DO 0";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
-
-type Stream = BufReader<TcpStream>;
 
 pub(super) struct StoreProxy {
     listener: TcpListener,
@@ -46,6 +43,7 @@ pub(super) struct StoreProxy {
 struct Upstream {
     config: StoreConfig,
     drops: Mutex<TableDrops>,
+    deletes: Mutex<DirectoryDeletes>,
     peer_timeout: Duration,
     failures: LogLimit<()>,
 }
@@ -94,11 +92,17 @@ impl StoreProxy {
         let upstream = Arc::new(Upstream {
             config,
             drops: Mutex::default(),
+            deletes: Mutex::default(),
             peer_timeout,
             failures: LogLimit::new(LOG_INTERVAL),
         });
         let serving = accept(&self.listener, |filer| upstream.clone().relay(filer));
-        tokio::join!(serving, filer_schema::remind(&upstream.config)).0
+        tokio::join!(
+            serving,
+            filer_schema::remind(&upstream.config),
+            Box::pin(orphans::run(&upstream.config))
+        )
+        .0
     }
 }
 
@@ -147,48 +151,88 @@ impl Upstream {
         }
     }
 
-    /// Handles one packet from the filer.
+    /// Handles one packet from the filer. The caller relays whatever remains of the reply.
     async fn forward(&self, filer: &mut Stream, database: &mut Stream) -> io::Result<()> {
-        let (packet, unread) = read_packet(filer).await?;
-        let sql = match packet.as_slice() {
-            [_, _, _, 0, COM_QUERY, sql @ ..] if unread == 0 => std::str::from_utf8(sql).unwrap_or_default(),
-            _ => "",
-        };
-        let action = self.drops.lock().await.decide(sql, Clock.now());
+        let packet = Packet::read(filer).await?;
+        let guard = self.deletes.lock().await.decide(packet.sql(), Clock.now());
+        if let Some(guard) = guard {
+            return self.guard(guard, &packet, filer, database).await;
+        }
+        let action = self.drops.lock().await.decide(packet.sql(), Clock.now());
         match action {
             Action::Forward => {}
-            Action::Skip => return send_query(database, "DO 0").await,
+            Action::Skip => return send_query(database, NOTHING).await,
             Action::DropFirst(table) => {
-                send_query(database, &format!("DROP TABLE IF EXISTS `{table}`")).await?;
-                let (reply, _) = tokio::select! {
-                    reply = read_packet(database) => reply?,
-                    _ = filer.fill_buf() => return Err(io::ErrorKind::ConnectionAborted.into()),
-                };
-                if reply.get(HEADER_BYTES) != Some(&OK_PACKET) {
-                    return filer.write_all(&reply).await;
+                let reply =
+                    while_connected(filer, execute(database, &format!("DROP TABLE IF EXISTS `{table}`"))).await?;
+                if !reply.is_ok() {
+                    return reply.forward(database, filer).await;
                 }
                 self.drops.lock().await.dropped(table);
             }
         }
-        database.write_all(&packet).await?;
-        copy_buf(&mut filer.take(unread.into()), database).await.map(drop)
+        packet.forward(filer, database).await
+    }
+
+    async fn guard(&self, guard: Guard, packet: &Packet, filer: &mut Stream, database: &mut Stream) -> io::Result<()> {
+        match guard {
+            Guard::Skip => send_query(database, NOTHING).await,
+            Guard::WatchListing(directory) => {
+                packet.forward(filer, database).await?;
+                let (columns, first) = while_connected(filer, read_columns(database)).await?;
+                // A rename lists with the same limit, in a transaction.
+                if first.is_autocommit_eof() {
+                    self.deletes.lock().await.listed_empty(directory, Clock.now());
+                }
+                filer.write_all(&columns).await?;
+                first.forward(database, filer).await
+            }
+            Guard::DeleteIfEmpty(directory) => {
+                while_connected(
+                    filer,
+                    execute(database, "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ"),
+                )
+                .await?;
+                send_query(database, &directory.delete_if_empty()).await
+            }
+            Guard::KeepListed(directory) => {
+                packet.forward(filer, database).await?;
+                let reply = while_connected(filer, finish_insert(database, &directory)).await?;
+                reply.forward(database, filer).await
+            }
+            Guard::RequireDirectory(directory) => {
+                if while_connected(filer, has_row(database, &directory.select())).await? {
+                    return packet.forward(filer, database).await;
+                }
+                self.deletes.lock().await.refused(directory, Clock.now());
+                send_query(
+                    database,
+                    "SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'quorate: the path is no longer a directory'",
+                )
+                .await
+            }
+        }
     }
 }
 
-/// Returns the start of a packet, with its header, and the number of bytes that remain unread.
-async fn read_packet(stream: &mut Stream) -> io::Result<(Vec<u8>, u32)> {
-    let header = stream.read_u32_le().await?;
-    let length = header & 0x00ff_ffff;
-    let inspected = length.min(INSPECTED_BYTES);
-    let mut packet = header.to_le_bytes().to_vec();
-    packet.resize(HEADER_BYTES + inspected as usize, 0);
-    stream.read_exact(&mut packet[HEADER_BYTES..]).await?;
-    Ok((packet, length - inspected))
+/// Returns the reply to an `INSERT` once listings can reach the new entry.
+async fn finish_insert(database: &mut Stream, directory: &Directory) -> io::Result<Packet> {
+    let (inserted, path) = (Packet::read(database).await?, directory.with_ancestors());
+    if inserted.is_ok() && !has_row(database, &Directory::select_all(&path)).await? {
+        for directory in path {
+            let restored = execute(database, &directory.restore(Clock.unix())).await?;
+            if !restored.is_ok() {
+                return Ok(restored);
+            }
+        }
+    }
+    Ok(inserted)
 }
 
-async fn send_query(database: &mut Stream, sql: &str) -> io::Result<()> {
-    let header = u32::try_from(sql.len() + 1).map_err(io::Error::other)?.to_le_bytes();
-    database
-        .write_all(&[&header[..], &[COM_QUERY], sql.as_bytes()].concat())
-        .await
+/// Waits for the database only as long as the filer does.
+async fn while_connected<T>(filer: &mut Stream, work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    tokio::select! {
+        result = work => result,
+        _ = filer.fill_buf() => Err(io::ErrorKind::ConnectionAborted.into()),
+    }
 }

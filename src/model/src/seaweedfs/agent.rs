@@ -24,6 +24,12 @@ pub struct AgentReport {
     pub server: ProcessState,
     /// One entry for each data directory.
     pub disks: Vec<DataDisk>,
+    /// A directory in which writes should be synchronous and are not, with the reason.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unsynced: Option<String>,
+    /// When the agent started, if acknowledged writes may not have reached the disk before that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unclean_start: Option<UnixMillis>,
     /// The index of the order that the agent has on disk.
     pub order_index: Option<u64>,
 }

@@ -180,7 +180,7 @@ impl<F: Fn(String)> Direct<F> {
             return findings.clone();
         }
         let version = self.client.oldest_gateway_version().await.ok().flatten();
-        let mut findings = Vec::from_iter(version.and_then(versions::outdated));
+        let mut findings = Vec::from_iter(version.and_then(versions::finding));
         if self.options.scrub {
             let rate = u64::from(self.options.rate_mib) << 20;
             findings.extend(search_broken(&self.client, topology, rate, &self.progress).await);

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_model::Moment;
 use quorate_model::seaweedfs::{Damage, VolumeId};
+use quorate_model::{Moment, UnixMillis};
 use quorate_planner::seaweedfs::{Check, Depth, Memory, Scrub};
 
 use super::effects::{Effects, Purpose};
@@ -20,6 +20,8 @@ const QUEUE_MAX: usize = 1024;
 const SEARCH_EVERY: Duration = Duration::from_hours(7 * 24);
 /// A search waits this long after a change of leader or a failed search.
 const SEARCH_DELAY: Duration = Duration::from_hours(1);
+/// After an unclean start it waits only for the other servers to return.
+const RESTART_DELAY: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
 pub(super) struct Scrubber {
@@ -29,6 +31,8 @@ pub(super) struct Scrubber {
     tails: Vec<Check>,
     objects: Vec<Check>,
     search_not_before: Option<Moment>,
+    /// The latest unclean start of a volume server that has brought the search forward.
+    unclean_start: Option<UnixMillis>,
 }
 
 fn rate(cx: &Context<'_>) -> u64 {
@@ -97,11 +101,17 @@ impl Scrubber {
     fn plan_search(&mut self, cx: &Context<'_>, view: &ClusterView, effects: &mut Effects) {
         let later = cx.now.after(SEARCH_DELAY);
         let not_before = self.search_not_before.get_or_insert(later);
-        let is_due = cx
-            .record
-            .state
-            .searched_at
-            .is_none_or(|at| age(at, cx.unix) >= SEARCH_EVERY);
+        let unclean_start = cx.agents.values().filter_map(|agent| agent.report.unclean_start).max();
+        let is_unchecked = unclean_start > cx.record.state.searched_at;
+        if is_unchecked && unclean_start > self.unclean_start {
+            (self.unclean_start, *not_before) = (unclean_start, cx.now.after(RESTART_DELAY));
+        }
+        let is_due = is_unchecked
+            || cx
+                .record
+                .state
+                .searched_at
+                .is_none_or(|at| age(at, cx.unix) >= SEARCH_EVERY);
         if cx.record.paused.is_some() || rate(cx) == 0 {
             effects.cancel(Purpose::FindBroken);
         } else if effects.is_running(Purpose::FindBroken) {

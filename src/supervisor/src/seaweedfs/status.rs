@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_api::rest::{HeldBackView, SeaweedfsStatus, ServerView, SeverityView, TroubleView, VolumeServerView};
+use quorate_model::Finding;
 use quorate_model::seaweedfs::{Roster, Step, Trouble};
 use quorate_model::{Moment, Severity};
 use quorate_planner::seaweedfs::{Wait, compliance, policy_gaps};
@@ -105,7 +106,8 @@ impl StatusCache {
             .config()
             .into_iter()
             .flat_map(|config| policy_gaps(&view.policies, config))
-            .chain(frontends.gateway_version.and_then(versions::outdated));
+            .chain(frontends.gateway_version.and_then(versions::finding))
+            .chain(unsynced(cx));
         let (notices, gaps): (Vec<Trouble>, Vec<Trouble>) =
             gaps.map(Trouble::from).partition(|it| it.severity == Severity::Notice);
         let mut troubles: Vec<&Trouble> = plan.found.troubles.iter().chain(&view.findings).chain(&gaps).collect();
@@ -280,4 +282,21 @@ fn shown(trouble: &Trouble) -> TroubleView {
 
 fn small(count: usize) -> u32 {
     u32::try_from(count).unwrap_or(u32::MAX)
+}
+
+fn unsynced(cx: &Context<'_>) -> Option<Finding> {
+    let (node, reason) = cx
+        .agents
+        .iter()
+        .find_map(|(node, agent)| Some((node, agent.report.unsynced.as_ref()?)))?;
+    let problem = format!(
+        "{node} cannot make writes synchronous in {reason}. A power cut of all copies loses the last second of uploads"
+    );
+    let remedy = "use ext4 or XFS, or mount the directory with `sync`, and restart the agent. `--fsync-interval 1` accepts the risk";
+    Some(Finding::new(
+        "servers.unsynced",
+        Severity::Critical,
+        problem,
+        remedy.to_owned(),
+    ))
 }

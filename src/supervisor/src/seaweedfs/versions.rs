@@ -31,8 +31,26 @@ fn name((major, minor): (u32, u32)) -> String {
     format!("{major}.{minor:02}")
 }
 
+/// A finding for a release that should not be used.
+pub(super) fn finding(version: (u32, u32)) -> Option<Finding> {
+    if !((4, 21)..=(4, 37)).contains(&version) {
+        return outdated(version);
+    }
+    let problem = format!(
+        "gateways of version {} cannot read a volume after repairs have moved all its copies",
+        name(version)
+    );
+    let remedy = "restart the gateways after such a repair, and avoid 4.21 to 4.37; see docs/seaweedfs.md#versions";
+    Some(Finding::new(
+        "version.unsafe",
+        Severity::Warning,
+        problem,
+        remedy.to_owned(),
+    ))
+}
+
 /// A notice for a release older than the tested one.
-pub(super) fn outdated(version: (u32, u32)) -> Option<Finding> {
+fn outdated(version: (u32, u32)) -> Option<Finding> {
     (version < Client::TESTED_VERSION).then(|| {
         let tested = name(Client::TESTED_VERSION);
         let mut problem = vec![format!("version {} is older than the tested {tested}", name(version))];
@@ -67,6 +85,14 @@ pub(super) fn advisory(version: (u32, u32)) -> Option<TroubleView> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn releases_with_stale_volume_locations_are_flagged() {
+        assert_eq!(
+            [18, 20, 21, 37, 38].map(|minor| finding((4, minor)).is_some()),
+            [false, false, true, true, false]
+        );
+    }
 
     #[test]
     fn an_old_release_is_reported_with_its_limits() {

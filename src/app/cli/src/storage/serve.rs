@@ -18,9 +18,9 @@ pub(super) struct ServeOptions {
     /// Close connections to a machine that acknowledges nothing for this long; 0: never
     #[arg(long, value_name = "SECONDS", default_value_t = 2)]
     peer_timeout: u32,
-    /// Interval between syncs of a volume server's changed files, which bounds the loss if all replicas lose power; 0: never
-    #[arg(long, value_name = "SECONDS", default_value_t = 1)]
-    fsync_interval: u32,
+    /// Sync a volume server's files at this interval (0: never) instead of at every write. A power cut then loses the latest uploads
+    #[arg(long, value_name = "SECONDS", env = "QUORATE_FSYNC_INTERVAL", hide_env_values = true)]
+    fsync_interval: Option<u32>,
     /// In a container: accept connections at this address for a master with `-ip.bind=localhost`, so that it notices lost machines too
     #[arg(long, value_name = "IP", requires = "ports")]
     front: Option<IpAddr>,
@@ -55,7 +55,9 @@ pub(super) async fn serve(mut arguments: ServeOptions, build: BuildInfo) -> anyh
     let options = Options {
         command,
         peer_timeout: Duration::from_secs(arguments.peer_timeout.into()),
-        fsync_interval: Duration::from_secs(arguments.fsync_interval.into()),
+        fsync_interval: arguments
+            .fsync_interval
+            .map(|seconds| Duration::from_secs(seconds.into())),
         fronts: fronts.collect(),
         restart_for: arguments.restart_for,
         restart_within: Duration::from_secs(arguments.restart_within.into()),
