@@ -15,3 +15,4 @@ pub mod manifests;
 mod platform;
 pub mod redis_cluster;
 pub mod restore;
+mod server_settings;

@@ -77,14 +77,25 @@ pub async fn join(
         }
         tokio::time::sleep(START_PAUSE).await;
     }
-    let (found, whole) = repair(&mut Session::new(client, nodes, host), Policy::Store)
-        .await
-        .map_err(problem)?;
-    if whole {
-        Ok(found)
-    } else {
-        Err(problem(not_converging()))
+    // A repair gives each master one replica. The remaining servers are attached one at a time.
+    for _ in nodes {
+        let (found, whole) = repair(&mut Session::new(client, nodes, host), Policy::Store)
+            .await
+            .map_err(problem)?;
+        if !whole {
+            break;
+        }
+        let sights = client.look(nodes).await;
+        let Some(step) = quorate_planner::redis::further_replica(&sights) else {
+            return Ok(found);
+        };
+        host.note(step.to_string());
+        client
+            .carry_out(&step, &sights)
+            .await
+            .with_context(|| step.to_string())?;
     }
+    Err(problem(not_converging()))
 }
 
 /// A node learns a master's slots some time after its address, and answers `CLUSTERDOWN` for them until then.

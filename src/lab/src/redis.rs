@@ -73,9 +73,10 @@ pub(super) fn configure(dir: &LabDir, spec: &LabSpec) -> anyhow::Result<()> {
             format!("port {port}")
         };
         let eviction = if is_cache(spec, &server.cluster) { EVICTION } else { "" };
+        let fsync = spec.engines.redis_fsync.as_deref().unwrap_or("everysec");
         // Coverage: one shard that is away does not take the others' clients with it.
         let text = format!(
-            "{listen}\ncluster-port {bus}\nbind 127.0.0.1\ndir \"{data}\"\nsave \"\"\nappendonly yes\n\
+            "{listen}\ncluster-port {bus}\nbind 127.0.0.1\ndir \"{data}\"\nsave \"\"\nappendonly yes\nappendfsync {fsync}\n\
              cluster-enabled yes\ncluster-require-full-coverage no\ncluster-node-timeout 5000\nrepl-diskless-sync-delay 0\n\
              enable-debug-command local\n{eviction}\
              proc-title-template \"{{title}} {{config-file}} {{listen-addr}} {{server-mode}}\"\n"

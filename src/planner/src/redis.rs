@@ -52,7 +52,7 @@ pub use gate::{
     Gate, Standstill, believe, deserted, gate, is_expendable, is_given_away, is_replaced, standstill, successor,
     successor_of,
 };
-pub use joining::{dismiss, emptied, follow, invite, outsider, replaced_by};
+pub use joining::{dismiss, emptied, follow, further_replica, invite, outsider, replaced_by};
 pub use layout::{Wanted, find, rebalance, reshard, resume, resume_rebalance, vacate};
 pub use maintenance::{respect_maintenance, switchover_target};
 pub use map::is_still_there;

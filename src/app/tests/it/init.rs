@@ -134,3 +134,25 @@ fn settings_that_cannot_work_are_refused_with_the_field() {
         assert!(!dir.path().join("hosts").exists(), "{bad}");
     }
 }
+
+#[test]
+fn the_lossless_redis_recipe_reaches_servers_and_routers() {
+    let dir = tempfile::tempdir().unwrap();
+    let with = |keys: &str| init(dir.path(), &ALL.replace("redis: {", &format!("redis: {{{keys}, ")));
+    assert!(with("replicas: 3").unwrap_err().contains("redis.replicas"));
+    assert!(
+        with("settings: {dir: /x}")
+            .unwrap_err()
+            .contains("hosts.yaml: redis.settings.dir")
+    );
+    with("replicas: 2, durability: replicated, settings: {appendfsync: always}").unwrap();
+    let count = |folder, text| {
+        files(&dir.path().join(folder))
+            .values()
+            .filter(|it| it.contains(text))
+            .count()
+    };
+    assert_eq!(count("hosts", "\nappendfsync always\n"), 9);
+    assert_eq!(count("hosts", "--masters=3"), 1);
+    assert_eq!(count("hosts/web", "durability: replicated"), 1);
+}

@@ -8,16 +8,22 @@ use super::roles::{Host, tls_flags};
 use super::secrets::REDIS;
 use super::settings::{Redis, Settings};
 use crate::credentials::redis_login;
+use crate::server_settings;
 
 /// The cluster's name at the supervisors.
 pub(super) const CLUSTER: &str = "redis";
 /// The name, client port and metrics port of each server. Routers have the standard port.
-const SERVERS: [(&str, u16, u16); 2] = [("redis-a", 7379, 9106), ("redis-b", 7380, 9107)];
+const SERVERS: [(&str, u16, u16); 3] = [
+    ("redis-a", 7379, 9106),
+    ("redis-b", 7380, 9107),
+    ("redis-c", 7381, 9112),
+];
 
-/// All servers. `redis create` makes masters of the first half, which is one per host.
+/// All servers. `redis create` makes masters of the first ones, which are one per host.
 pub(super) fn nodes(settings: &Settings, redis: &Redis) -> Vec<String> {
     SERVERS
         .iter()
+        .take(redis.replicas + 1)
         .flat_map(|(_, port, _)| settings.endpoints(&redis.hosts, *port))
         .collect()
 }
@@ -25,7 +31,7 @@ pub(super) fn nodes(settings: &Settings, redis: &Redis) -> Vec<String> {
 pub(super) fn servers(host: &Host<'_>, redis: &Redis) -> anyhow::Result<Vec<Component>> {
     let (password, nodes) = (host.secrets.read(REDIS)?, nodes(host.settings, redis));
     let mut components = Vec::new();
-    for (name, port, metrics) in SERVERS {
+    for (name, port, metrics) in SERVERS.into_iter().take(redis.replicas + 1) {
         let mut own = Component::new(name, "redis", &["redis-server"]);
         host.certify(&mut own, Role::Redis, name)?;
         let login = format!("--password-file={}", own.file("password", password.as_str()));
@@ -42,7 +48,8 @@ pub(super) fn servers(host: &Host<'_>, redis: &Redis) -> anyhow::Result<Vec<Comp
         own.server(name, None, &arguments);
         if nodes.first() == Some(&host.settings.endpoint(host.name, port)) {
             let command = format!(
-                "/usr/bin/quorate redis create --wait {login} {} --tls-name={} {}",
+                "/usr/bin/quorate redis create --wait --masters={} {login} {} --tls-name={} {}",
+                redis.hosts.len(),
                 tls_flags(&own, ""),
                 Role::Redis.dns_suffix(),
                 nodes.join(" ")
@@ -62,11 +69,17 @@ fn config(host: &Host<'_>, redis: &Redis, etc: &str, data: &str, port: u16) -> S
         RedisPolicy::Store => "noeviction",
         RedisPolicy::Cache => "allkeys-lru",
     };
+    let further = String::from_iter(
+        redis
+            .settings
+            .iter()
+            .map(|(name, value)| server_settings::redis_directive(name, value)),
+    );
     format!(
         "{NOTE}port 0\ntls-port {port}\ntls-cluster yes\ntls-replication yes\n\
          tls-ca-cert-file {etc}/ca.crt\ntls-cert-file {etc}/tls.crt\ntls-key-file {etc}/tls.key\n\
          dir {data}\nappendonly yes\ntcp-backlog 4096\n\
          cluster-enabled yes\ncluster-require-full-coverage no\ncluster-node-timeout 5000\ncluster-announce-hostname {name}\n\
-         repl-diskless-sync-delay 0\nrepl-backlog-size {backlog}mb\nmaxmemory {memory}mb\nmaxmemory-policy {eviction}\n"
+         repl-diskless-sync-delay 0\nrepl-backlog-size {backlog}mb\nmaxmemory {memory}mb\nmaxmemory-policy {eviction}\n{further}"
     )
 }

@@ -181,6 +181,7 @@ pub(super) fn router(host: &Host<'_>) -> anyhow::Result<Component> {
         config["redis"] = json!({
             "nodes": redis::nodes(settings, cluster),
             "listen": ROUTER_REDIS,
+            "durability": cluster.durability,
             "cache": "127.0.0.1:6380",
             "password_file": own.file(REDIS, host.secrets.read(REDIS)?),
             "tls": client_tls(&own, Role::Redis),

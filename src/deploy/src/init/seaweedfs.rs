@@ -30,6 +30,11 @@ pub(super) fn servers(host: &Host<'_>, cluster: &Seaweedfs) -> anyhow::Result<Co
             id(kind, host.name),
             data(kind)
         )];
+        arguments.extend(
+            cluster
+                .fsync_interval_s
+                .map(|seconds| format!("--fsync-interval={seconds}")),
+        );
         arguments.extend(host.agent_flags(&own, Role::Seaweedfs, CLUSTER, metrics));
         arguments.push(format!(
             "-- weed -logtostderr=true {kind} -ip={} -ip.bind=0.0.0.0",

@@ -38,7 +38,7 @@ pub(super) struct Mariadb {
     pub(super) include: Option<String>,
 }
 
-/// A Redis Cluster with two servers per host.
+/// A Redis Cluster with one master per host.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Redis {
@@ -47,6 +47,14 @@ pub(super) struct Redis {
     pub(super) maxmemory_mib: u32,
     #[serde(default)]
     pub(super) policy: RedisPolicy,
+    /// Replicas per master of a new cluster.
+    #[serde(default = "one")]
+    pub(super) replicas: usize,
+    #[serde(default)]
+    pub(super) durability: quorate_router::Durability,
+    /// Directives of `redis.conf`.
+    #[serde(default)]
+    pub(super) settings: BTreeMap<String, String>,
 }
 
 /// A SeaweedFS cluster with one volume server per host.
@@ -56,6 +64,8 @@ pub(super) struct Seaweedfs {
     pub(super) hosts: Vec<String>,
     #[serde(default = "one_gib")]
     pub(super) volume_mib: u32,
+    /// Sync volumes at this interval instead of at every write. Uploads are faster, and a power cut loses the latest ones.
+    pub(super) fsync_interval_s: Option<u32>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -73,6 +83,10 @@ pub(super) struct Backup {
 
 fn default_name() -> String {
     "main".to_owned()
+}
+
+const fn one() -> usize {
+    1
 }
 
 const fn one_gib() -> u32 {

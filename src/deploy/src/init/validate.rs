@@ -10,6 +10,7 @@ use quorate_output::Problem;
 
 use super::settings::{Backup, FILE, Settings, server_id};
 use super::{backup, redis, seaweedfs};
+use crate::server_settings::{check_settings, refuse_redis};
 
 /// With its role, a name must fit into the 64 characters of a certificate's common name.
 const NAME_MAX: usize = 32;
@@ -83,6 +84,13 @@ fn engines(settings: &Settings) -> Result<(), Problem> {
     if let Some(redis) = &settings.redis {
         host_list(settings, "redis.hosts", &redis.hosts, 3..=45)?;
         size("redis.maxmemory_mib", redis.maxmemory_mib, 16..=16 << 20)?;
+        if !(1..=2).contains(&redis.replicas) {
+            return Err(Problem::usage(
+                format!("{FILE}: redis.replicas is {}", redis.replicas),
+                "use 1 or 2",
+            ));
+        }
+        check_settings(FILE, "redis.settings", &redis.settings, refuse_redis)?;
     }
     if let Some(store) = &settings.seaweedfs {
         host_list(settings, "seaweedfs.hosts", &store.hosts, 3..=100)?;

@@ -82,13 +82,7 @@ pub(super) fn settings(redis: &Redis) -> String {
         redis.maxmemory_policy
     );
     for (name, value) in &redis.settings {
-        let value = match value.to_ascii_lowercase().as_str() {
-            "" => "\"\"",
-            "true" => "yes",
-            "false" => "no",
-            _ => value.as_str(),
-        };
-        text += &format!("{name} {value}\n");
+        text += &crate::server_settings::redis_directive(name, value);
     }
     text
 }
@@ -127,7 +121,7 @@ fn spread(pod: &mut Value, redis: &Redis) {
         {"weight": 100, "podAffinityTerm": {"topologyKey": key, "labelSelector": peers}},
     ]}});
     pod["topologySpreadConstraints"] = json!([{
-        "maxSkew": redis.nodes / 2, "minDomains": UNREACHABLE_DOMAINS, "whenUnsatisfiable": "DoNotSchedule",
+        "maxSkew": redis.nodes / redis.shard_size(), "minDomains": UNREACHABLE_DOMAINS, "whenUnsatisfiable": "DoNotSchedule",
         "topologyKey": key, "labelSelector": peers,
     }]);
 }
@@ -225,6 +219,11 @@ fn pod(answers: &Answers, redis: &Redis) -> Value {
 /// Makes one cluster of the servers, once. Repeated it finds that there is one.
 fn create(answers: &Answers, redis: &Redis) -> Value {
     let mut command = vec!["redis".to_owned(), "create".to_owned(), "--wait".to_owned()];
+    command.extend(
+        redis
+            .replicas
+            .map(|_| format!("--masters={}", redis.nodes / redis.shard_size())),
+    );
     command.extend(certificates(&format!("{}-0", redis.name)));
     let password = format!("/etc/quorate/secrets/{PASSWORD}");
     command.extend(["--tls-name", Role::Redis.dns_suffix(), "--password-file", &password].map(str::to_owned));

@@ -259,6 +259,12 @@ fn slowly(mut masters: Value) -> Value {
 fn command(answers: &Answers, config: &Seaweedfs, kind: Kind, further: Vec<String>) -> Vec<String> {
     let serve = format!("{PROGRAM}/quorate");
     let mut command = [&serve, "storage", "serve"].map(str::to_owned).to_vec();
+    command.extend(
+        config
+            .fsync_interval_s
+            .filter(|_| kind == VOLUME)
+            .map(|seconds| format!("--fsync-interval={seconds}")),
+    );
     // A master must miss a lost filer at once, or the other one asks it for locks for 80 s.
     let bind = if kind == MASTER {
         command.extend([

@@ -18,6 +18,9 @@ pub(crate) struct EngineOptions {
     /// Add a listener with `durability: replicated` for each Redis Cluster
     #[arg(long, requires = "redis")]
     pub(crate) redis_replicated: bool,
+    /// The Redis servers' `appendfsync`; `always` keeps acknowledged writes in a power cut [default: everysec]
+    #[arg(long, value_name = "WHEN", requires = "redis", value_parser = ["everysec", "always"])]
+    pub(crate) redis_fsync: Option<String>,
     /// A SeaweedFS cluster with --seaweedfs volume servers; repeat it for several
     #[arg(long = "seaweedfs-cluster", value_name = "NAME", requires = "seaweedfs")]
     pub(crate) seaweedfs_clusters: Vec<String>,

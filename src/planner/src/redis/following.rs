@@ -11,7 +11,11 @@ pub(super) fn attach(picture: &Picture<'_>, node: &NodeId, master: Option<&NodeI
     let best = shards.into_iter().min_by_key(|shard| {
         let replicas = shard.replicas.iter().filter(|(id, _)| id != node).count();
         let beside = picture.share_a_machine(node, &shard.master);
-        (replicas, beside, std::cmp::Reverse(shard.slots.len()))
+        let doubled = shard
+            .replicas
+            .iter()
+            .any(|(id, _)| id != node && picture.share_a_machine(node, id));
+        (replicas, beside, doubled, std::cmp::Reverse(shard.slots.len()))
     });
     let best = best.ok_or_else(|| match master {
         Some(master) => format!("{master} is not a master with slots"),

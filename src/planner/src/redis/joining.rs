@@ -120,3 +120,12 @@ pub fn dismiss(sights: &Sights, node: &NodeId) -> Result<Vec<Step>, String> {
     steps.extend(knowing);
     Ok(steps)
 }
+
+/// Makes a replica of one server of a new cluster that has no role yet. None unless every master can get equally many.
+#[must_use]
+pub fn further_replica(sights: &Sights) -> Option<Step> {
+    let picture = Picture::new(sights);
+    let node = *super::members::idle_masters(&picture).first()?;
+    let is_even = picture.views.len().is_multiple_of(picture.shards().len());
+    attach(&picture, node, None).ok().filter(|_| is_even)
+}

@@ -137,7 +137,9 @@ fn wait_for_data(picture: &Picture<'_>, master: &NodeId, why: &str) -> Repair {
                 "a different node answers at the address of {name}, as after a disk loss. If its data still exists, start it with that data (see any `node.stray` finding)"
             )
         }
-        _ => format!("restart {name} with its data (if `quorate redis serve` delays the start, see its log)"),
+        _ => format!(
+            "restart {name} with its data (if `quorate redis serve` delays the start or the server exits, see its log: a damaged AOF can be repaired, see runbooks/redis-shard-lost.md)"
+        ),
     };
     let remedy = format!(
         "{first}: no other node is known to have all of it ({why}). If that data is gone, `quorate redis fix --policy cache` serves the slots \

@@ -79,10 +79,14 @@ impl Answers {
             }
         }
         for (path, redis) in self.redis.with_paths("redis") {
-            if !(6..=90).contains(&redis.nodes) || !redis.nodes.is_multiple_of(2) {
+            let size = redis.shard_size();
+            if !(2..=3).contains(&size) {
+                return wrong(format!("{path}.replicas is {}", size - 1), "use 1 or 2");
+            }
+            if !(3 * size..=90).contains(&redis.nodes) || !redis.nodes.is_multiple_of(size) {
                 return wrong(
                     format!("{path}.nodes is {}", redis.nodes),
-                    "use an even number from 6 to 90: at least three masters, each with a replica",
+                    "use an even number from 6 to 90: at least three masters, each with a replica. With `replicas: 2`, use a multiple of three from 9",
                 );
             }
             if !EVICTION_POLICIES.contains(&redis.maxmemory_policy.as_str()) {

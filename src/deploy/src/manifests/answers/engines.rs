@@ -26,8 +26,11 @@ pub(crate) struct Redis {
     pub(crate) repair: RepairConfig,
     /// Redis's official image, or Valkey's, or one with the same programs.
     pub(crate) image: String,
-    /// Pods: half of them masters, the others their replicas.
+    /// Pods: the masters and their replicas.
     pub(crate) nodes: u16,
+    /// Replicas per master of a new cluster: 1 unless set, or 2, with which `replicated` writes continue while a node is down.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) replicas: Option<u16>,
     /// Memory of a pod in MiB; 60 % of it is for keys.
     pub(crate) memory_mib: u32,
     /// What happens when a master and all its replicas are lost: `store` waits for their data, `cache` gives it up.
@@ -80,6 +83,9 @@ pub(crate) struct Seaweedfs {
     pub(crate) tls: bool,
     /// The same for the content of objects; needs `tls`, and the same restart. With it SeaweedFS cannot read ranges of objects that have server-side encryption.
     pub(crate) encrypt_content: bool,
+    /// Sync volumes at this interval instead of at every write. Uploads are faster, and a power cut loses the latest ones.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) fsync_interval_s: Option<u32>,
     /// The disk of each volume server.
     pub(crate) disk: Disk,
     /// Node selector, tolerations and resources of the pods.
@@ -106,6 +112,7 @@ impl Default for Redis {
             image: "redis:7.2".to_owned(),
             policy: RedisPolicy::Store,
             nodes: 6,
+            replicas: None,
             modules: true,
             pod: Placement::default(),
             settings: BTreeMap::new(),
@@ -138,6 +145,7 @@ impl Default for Seaweedfs {
             cached_buckets: Vec::new(),
             tls: true,
             encrypt_content: false,
+            fsync_interval_s: None,
             memory_mib: 1024,
             disk: Disk {
                 size: "500Gi".to_owned(),
@@ -221,5 +229,12 @@ fn secret_file(name: &str, default: &str, file: &str) -> String {
         format!("secrets/{file}")
     } else {
         format!("secrets/{name}/{file}")
+    }
+}
+
+impl Redis {
+    /// A master and its replicas.
+    pub(crate) fn shard_size(&self) -> u16 {
+        self.replicas.unwrap_or(1).saturating_add(1)
     }
 }

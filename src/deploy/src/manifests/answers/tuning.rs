@@ -1,7 +1,5 @@
 //! Validates each component's `pod` and `settings`.
 
-use std::collections::BTreeMap;
-
 use quorate_mariadb::config::{Include, ServerConfig, Tuning};
 use quorate_mariadb::{Layout, contract};
 use quorate_output::Problem;
@@ -9,40 +7,10 @@ use quorate_output::Problem;
 use super::Answers;
 use super::check::wrong;
 use crate::platform::placement::Placement;
+use crate::server_settings::{self, MANAGED, check_settings};
 
-const MANAGED: &str = "remove it: failover, routing or security depends on Quorate's value";
 const FROM_MEMORY: &str = "set `memory_mib` instead";
-/// Redis directives that cannot be set, besides those that begin with `cluster-announce-`.
-const REDIS_MANAGED: [&str; 27] = [
-    "appendonly",
-    "bind",
-    "cluster-config-file",
-    "cluster-enabled",
-    "cluster-port",
-    "cluster-require-full-coverage",
-    "daemonize",
-    "dir",
-    "include",
-    "masterauth",
-    "masteruser",
-    "min-replicas-max-lag",
-    "min-replicas-to-write",
-    "min-slaves-to-write",
-    "port",
-    "primaryauth",
-    "rename-command",
-    "replicaof",
-    "requirepass",
-    "slaveof",
-    "tls-auth-clients",
-    "tls-ca-cert-file",
-    "tls-cert-file",
-    "tls-cluster",
-    "tls-key-file",
-    "tls-port",
-    "tls-replication",
-];
-/// The same for flags of `weed`.
+/// Flags of `weed` that cannot be set.
 const SEAWEEDFS_MANAGED: [&str; 20] = [
     "defaultReplication",
     "dir",
@@ -78,11 +46,16 @@ impl Answers {
         }
         for (name, it) in &self.clusters {
             check_pod(&format!("clusters.{name}.pod"), &it.pod, it.memory_mib)?;
-            check_settings(&format!("clusters.{name}.settings"), &it.settings, refuse_mariadb)?;
+            check_settings(
+                super::FILE,
+                &format!("clusters.{name}.settings"),
+                &it.settings,
+                refuse_mariadb,
+            )?;
         }
         for (path, it) in self.redis.with_paths("redis") {
             check_pod(&format!("{path}.pod"), &it.pod, it.memory_mib)?;
-            check_settings(&format!("{path}.settings"), &it.settings, refuse_redis)?;
+            check_settings(super::FILE, &format!("{path}.settings"), &it.settings, refuse_redis)?;
         }
         for (path, it) in self.seaweedfs.with_paths("seaweedfs") {
             for (key, pod) in [
@@ -99,7 +72,12 @@ impl Answers {
                         "put flags under master, volume or filer",
                     );
                 }
-                check_settings(&format!("{path}.settings.{server}"), flags, refuse_seaweedfs)?;
+                check_settings(
+                    super::FILE,
+                    &format!("{path}.settings.{server}"),
+                    flags,
+                    refuse_seaweedfs,
+                )?;
             }
         }
         Ok(())
@@ -123,33 +101,6 @@ fn check_pod(path: &str, pod: &Placement, memory_mib: u32) -> Result<(), Problem
     }
 }
 
-/// `refuse` returns the remedy for a name that cannot be set.
-fn check_settings(
-    path: &str,
-    settings: &BTreeMap<String, String>,
-    refuse: fn(&str) -> Option<&'static str>,
-) -> Result<(), Problem> {
-    for (name, value) in settings {
-        let is_word = name.chars().all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it));
-        if !is_word || !name.starts_with(|it: char| it.is_ascii_alphabetic()) {
-            return wrong(
-                format!("{path} has the invalid name {name:?}"),
-                "write `name: value`, without leading dashes",
-            );
-        }
-        if value.contains(char::is_control) {
-            return wrong(
-                format!("{path}.{name} contains a line break or control character"),
-                "write the value on one line",
-            );
-        }
-        if let Some(remedy) = refuse(name) {
-            return wrong(format!("{path}.{name} cannot be set"), remedy);
-        }
-    }
-    Ok(())
-}
-
 fn refuse_mariadb(name: &str) -> Option<&'static str> {
     let option = Include::parse(&format!("\n--{name}"));
     if option.get("innodb_buffer_pool_size").is_some() {
@@ -171,18 +122,17 @@ fn refuse_mariadb(name: &str) -> Option<&'static str> {
     option.last_of(&managed).map(|_| MANAGED)
 }
 
-fn refuse_redis(name: &str) -> Option<&'static str> {
-    match name.to_ascii_lowercase().as_str() {
-        "maxmemory" => Some(FROM_MEMORY),
-        "maxmemory-policy" => Some("set `maxmemory_policy` beside `settings` instead"),
-        name if name.contains('_') && !name.contains('.') => Some("Redis directives have hyphens, not underscores"),
-        name => (REDIS_MANAGED.contains(&name) || name.starts_with("cluster-announce-")).then_some(MANAGED),
-    }
-}
-
 fn refuse_seaweedfs(name: &str) -> Option<&'static str> {
     match name {
         "volumeSizeLimitMB" => Some("set `volume_mib` instead"),
         name => SEAWEEDFS_MANAGED.contains(&name).then_some(MANAGED),
+    }
+}
+
+fn refuse_redis(name: &str) -> Option<&'static str> {
+    match name.to_ascii_lowercase().as_str() {
+        "maxmemory" => Some(FROM_MEMORY),
+        "maxmemory-policy" => Some("set `maxmemory_policy` beside `settings` instead"),
+        _ => server_settings::refuse_redis(name),
     }
 }
