@@ -129,7 +129,8 @@ bench-s3: ## Measure the S3 router beside HAProxy, nginx and nothing, and lose v
 	@$(CARGO) build --locked --release --package quorate
 	@$(CARGO) run --locked --release --package quorate-chaos --features bench --bin bench-s3 -- $(ARGS)
 
-chaos: setup ## Break a lab in random ways and look whether it heals and loses nothing (ROUNDS=200 SEED=7 ONLY=crash,freeze ARGS=...)
+chaos: setup ## Break a lab in random ways and look whether it heals and loses nothing (ROUNDS=200 SEED=7 ONLY=crash,freeze ARGS=--power-cuts)
+	@$(if $(findstring --power-cuts,$(ARGS)),scripts/setup.sh --dev)
 	@$(CARGO) build --locked --release --package quorate
 	@$(CARGO) run --locked --release --package quorate-chaos --bin chaos -- \
 		--rounds $(ROUNDS) $(if $(SEED),--seed $(SEED)) $(if $(ONLY),--only $(ONLY)) $(ARGS)

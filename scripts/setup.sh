@@ -72,6 +72,9 @@ missing_packages() { # missing_packages [--dev|--bench|--compat]
     have go || [ -x /usr/local/go/bin/go ] || printf 'golang-go\n'
     { have java && have javac; } || printf 'default-jdk-headless\n'
     have mvn || printf 'maven\n'
+    # For power cuts.
+    have xfs_io || printf 'xfsprogs\n'
+    have mkfs.ext4 || printf 'e2fsprogs\n'
     have strace || printf 'strace\n'
     have curl || printf 'curl\n'
     # Backups must be readable with the stock tools.

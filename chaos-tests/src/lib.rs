@@ -16,6 +16,7 @@
 //!   setup         one retry of a set-up that timed out
 //!   s3            an S3 client
 //!   clients       client libraries of other languages
+//!   power         power cuts that lose the page cache
 //!   bench         the figures: gaps, overheads, idle costs
 //! ```
 
@@ -30,6 +31,7 @@ pub mod differ;
 pub mod group;
 pub mod lab;
 pub mod nemesis;
+pub mod power;
 mod process;
 pub mod redis;
 pub mod s3;

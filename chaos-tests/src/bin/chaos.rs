@@ -29,6 +29,9 @@ struct Arguments {
     /// Instead of random faults, benchmark backup and restore of this many MiB.
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u32).range(10..), conflicts_with_all = ["against", "targets", "only", "without"])]
     bench_backup: Option<u32>,
+    /// Instead of other faults, cut the power of one host or of all, with the loss of unsynced data. Needs root.
+    #[arg(long, conflicts_with_all = ["against", "bench_backup", "targets", "only", "without"])]
+    power_cuts: bool,
     /// Seed of the first round; the next has the next number [default: of the time of day]
     #[arg(long)]
     seed: Option<u64>,
@@ -49,6 +52,18 @@ struct Arguments {
 }
 
 impl Arguments {
+    fn output(&self) -> Result<PathBuf> {
+        let default = binary()?
+            .parent()
+            .context("this program has no folder")?
+            .join("../chaos");
+        Ok(self.output.clone().unwrap_or(default))
+    }
+
+    fn seed(&self) -> u64 {
+        self.seed.unwrap_or_else(|| Clock.unix().0 / 1000 % 1_000_000)
+    }
+
     fn kinds(&self) -> Vec<Kind> {
         let asked = |kind: &Kind| self.only.contains(kind);
         let later = |kind: &Kind| LATER.iter().any(|(later, _)| later == kind);
@@ -66,6 +81,19 @@ fn main() -> Result<ExitCode> {
     if let Some(lab) = &arguments.ledger {
         chaos::serve(&binary()?, lab)?;
         return Ok(ExitCode::SUCCESS);
+    }
+    if arguments.power_cuts {
+        quorate_testkit::enter_mount_namespace()?;
+        let first = arguments.seed();
+        let options = quorate_chaos::power::Options {
+            seeds: first..first + arguments.rounds.unwrap_or(20),
+            heal: Duration::from_secs(arguments.heal),
+            evidence: arguments.output()?.join("power"),
+        };
+        return arguments.program.run("power.json", async |binary, _| {
+            let stop = interrupted("finishing this round, then checking the ledgers …")?;
+            outside_runtime(|| quorate_chaos::power::run(binary, &options, &stop)).map(|()| true)
+        });
     }
     if let Some(mib) = arguments.bench_backup {
         return arguments.program.run("backup.json", async |binary, report| {
@@ -95,16 +123,14 @@ fn outside_runtime<T: Send>(work: impl FnOnce() -> Result<T> + Send) -> Result<T
 fn measure(arguments: &Arguments, binary: &Path, report: &mut Report) -> Result<bool> {
     let kinds = arguments.kinds();
     ensure!(!kinds.is_empty(), "no kind of fault is left");
-    let built = quorate_chaos::lab::binary()?;
-    let default = built.parent().context("this program has no folder")?.join("../chaos");
-    let output = arguments.output.clone().unwrap_or(default);
+    let output = arguments.output()?;
     let mut targets = Target::value_variants().to_vec();
     targets.retain(|target| arguments.targets.is_empty() || arguments.targets.contains(target));
     let options = Options {
         rounds: arguments.rounds.unwrap_or(20),
         targets,
         timeline: output.join("timeline.html"),
-        seed: arguments.seed.unwrap_or_else(|| Clock.unix().0 / 1000 % 1_000_000),
+        seed: arguments.seed(),
         kinds,
         heal: Duration::from_secs(arguments.heal),
         evidence: output,

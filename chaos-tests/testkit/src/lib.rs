@@ -4,6 +4,7 @@
 //!   ports          TCP ports that no other test gets
 //!   scratch        temporary directories, on tmpfs where possible
 //!   template       directories that are built once and cached between runs
+//!   disk           a file system that can lose power
 //!   mariadb        a plain `mariadbd` that ends with its test
 //!   rng            seeded random numbers that are the same in every build
 //!   prerequisite   failures that name a missing program or privilege
@@ -11,6 +12,7 @@
 //!
 //! The kit depends on no product crate, so the tests of every crate can use it.
 
+mod disk;
 mod mariadb;
 mod ports;
 mod prerequisite;
@@ -19,6 +21,7 @@ mod router;
 mod scratch;
 mod template;
 
+pub use disk::{Disk, FileSystem, enter_mount_namespace};
 pub use mariadb::{Mariadb, mariadb_template};
 pub use ports::{free_address, free_port, free_port_at, free_port_block};
 pub use prerequisite::{program, require_root};

@@ -31,14 +31,34 @@ fn cancelled_commits_lose_no_acknowledged_write() {
     chaos(&["--rounds", "1", "--only", "cancel", "--targets", "mariadb"]);
 }
 
+/// Scenario: All hosts lose power and their page caches, under SQL, Redis and S3 writes. The tier returns by itself with every
+/// acknowledged write.
+#[test]
+fn a_power_cut_of_all_hosts_loses_nothing() {
+    chaos_from("0", &["--power-cuts", "--rounds", "1"]);
+}
+
+/// Scenario: One host or all lose power during a reshard, a volume repair, a vacuum, a rebuild, a backup and a model push.
+#[test]
+fn power_cuts_during_operations_lose_nothing() {
+    chaos(&["--power-cuts", "--rounds", "7"]);
+}
+
 fn chaos(arguments: &[&str]) {
+    chaos_from(
+        &std::env::var("QUORATE_SEED").unwrap_or_else(|_| "41".to_owned()),
+        arguments,
+    );
+}
+
+fn chaos_from(seed: &str, arguments: &[&str]) {
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let json = tempfile::NamedTempFile::new().unwrap();
     // Its exit code says whether something was lost or a node needs a person. Times are printed and not judged.
     let status = Command::new(env!("CARGO_BIN_EXE_chaos"))
         .args(arguments)
         .arg("--seed")
-        .arg(std::env::var("QUORATE_SEED").unwrap_or_else(|_| "41".to_owned()))
+        .arg(seed)
         .arg("--binary")
         .arg(binary().unwrap())
         .arg("--json")
