@@ -100,15 +100,15 @@ impl Hazard {
 impl S3 {
     /// The error to return instead of forwarding the request, if it could destroy data.
     pub(super) async fn refusal(&self, ask: &Ask, body: Option<&[u8]>) -> Option<Response<Payload>> {
-        if let Some(objection) = crate::keys::objection(ask, body) {
-            return Some(error(StatusCode::NOT_IMPLEMENTED, "NotImplemented", objection));
-        }
         if self.parents.is_below_object(&self.gateways.filers, ask).await {
             return Some(error(
                 StatusCode::CONFLICT,
                 "ExistingObjectIsFile",
                 directory::BELOW_OBJECT,
             ));
+        }
+        if let Some(objection) = crate::keys::objection(ask, body) {
+            return Some(error(StatusCode::NOT_IMPLEMENTED, "NotImplemented", objection));
         }
         let hazard = Hazard::of(ask).filter(|it| !self.gateways.are_at_least(it.fixed_in()))?;
         let lookup = async {
