@@ -120,7 +120,12 @@ fn host_settings_still_generate_hosts() {
         fs::write(dir.path().join("hosts.yaml"), read(commit, "conf/hosts.yaml")).unwrap();
         let output = quorate(dir.path(), &["init", "."]);
         assert!(output.status.success(), "{output:?}");
-        assert_eq!(fs::read_dir(dir.path().join("hosts")).unwrap().count(), 3);
+        for host in ["db1", "db2", "db3", "app1"] {
+            assert!(
+                dir.path().join("hosts").join(host).join("install.sh").exists(),
+                "{host}"
+            );
+        }
     }
 }
 

@@ -170,11 +170,12 @@ async fn log_format_2_opens_whole() {
 async fn log_format_3_opens_whole() {
     let tier = opens_whole("a4689aa4", 3).await;
     assert_redis_map(&tier, "a4689aa4");
-    let records = serde_json::to_string(&tier.seaweedfs_records.values().next().unwrap().state).unwrap();
-    assert!(
-        records.contains("photos") && records.contains("/data/logs"),
-        "{records}"
-    );
+    let state = json!(tier.seaweedfs_records.values().next().unwrap().state);
+    let expected = json!({
+        "_data_logs": {"copies": 2, "minimum": 1, "apart": "servers"},
+        "photos": {"copies": 3, "minimum": 2, "apart": "racks", "grace_s": 120, "rate_mib": 16},
+    });
+    assert_eq!(state["policies"]["buckets"], expected);
 }
 
 fn assert_redis_map(tier: &Tier, commit: &str) {
