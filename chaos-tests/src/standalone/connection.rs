@@ -53,7 +53,7 @@ impl Connection {
                 let mut value = vec![0; length + 2];
                 self.0.read_exact(&mut value)?;
                 value.truncate(length);
-                String::from_utf8(value)?
+                String::from_utf8_lossy(&value).into_owned()
             }
             ("*", count) => {
                 let elements: Result<Vec<String>> = (0..count.parse::<usize>()?).map(|_| self.reply()).collect();

@@ -239,3 +239,31 @@ fn s40_a_master_with_a_corrupt_log_is_rebuilt_as_a_replica() -> Result<()> {
     until("a replica", || cluster.servers[0].follows(&cluster.servers[3]))?;
     cluster.heals()
 }
+
+/// Scenario: A whole Redis shard loses power, and its AOFs end in half a command and zeros. It returns by itself with all its keys.
+#[test]
+fn a_shard_with_zero_filled_aofs_returns_by_itself() -> Result<()> {
+    let mut cluster = with_parents()?;
+    let count = write_many(&cluster)?;
+    Cluster::replicated(&cluster.servers[0])?;
+    cluster.servers.iter().try_for_each(|it| persisted(&it.address()))?;
+    for nth in [3, 0] {
+        cluster.servers[nth].kill()?;
+        for entry in fs::read_dir(cluster.servers[nth].folder.join("appendonlydir"))? {
+            let path = entry?.path();
+            if path.to_string_lossy().ends_with(".incr.aof") {
+                fs::write(
+                    &path,
+                    [&fs::read(&path)?[..], b"*3\r\n$3\r\nSET\r\n", &[0; 3000]].concat(),
+                )?;
+            }
+        }
+    }
+    for nth in [3, 0] {
+        cluster.servers[nth].start()?;
+    }
+    cluster.heals()?;
+    ensure!(cluster.ask(&count)? == "1000");
+    ensure!(fs::read_dir(cluster.servers[0].folder.join("torn"))?.count() == 1);
+    Ok(())
+}

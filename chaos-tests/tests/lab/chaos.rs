@@ -35,7 +35,7 @@ fn cancelled_commits_lose_no_acknowledged_write() {
 /// acknowledged write.
 #[test]
 fn a_power_cut_of_all_hosts_loses_nothing() {
-    chaos_from("0", &["--power-cuts", "--rounds", "1"]);
+    chaos_from("0", &["--power-cuts", "--rounds", "1", "--heal", "180"]);
 }
 
 /// Scenario: One host or all lose power during a reshard, a volume repair, a vacuum, a rebuild, a backup and a model push.

@@ -25,7 +25,12 @@ pub(crate) const CASES: &[Case] = &[
 ///
 /// Scenario: A gateway has made an object of its parts and has not learned of it; the request is repeated: the object stays whole.
 fn completed_twice(world: &World) -> Result<()> {
-    let upload = Unfinished::make(world, "plain", r"twice\object")?;
+    // The key differs from its path at the filers, which a router accepts only with this setting.
+    let filers = world.servers()?.filers.into_iter().map(|it| it.address).collect();
+    let (_router, client) = world.own_router("plain", |side| {
+        (side.filers, side.allow_unsafe_requests) = (filers, true)
+    })?;
+    let upload = Unfinished::make_with(world, client, "plain", r"twice\object")?;
     world.run(upload.client.end_parts(upload.key, &upload.id, &upload.tags))?;
     upload.stays_whole(world, "/buckets/plain/twice/object")
 }
@@ -73,7 +78,11 @@ struct Unfinished {
 
 impl Unfinished {
     fn make(world: &World, bucket: &str, key: &'static str) -> Result<Self> {
-        let (client, dir) = (world.through_router(bucket)?, tempfile::tempdir()?);
+        Self::make_with(world, world.through_router(bucket)?, bucket, key)
+    }
+
+    fn make_with(world: &World, client: Client, bucket: &str, key: &'static str) -> Result<Self> {
+        let dir = tempfile::tempdir()?;
         let id = world.run(client.begin_parts(key))?;
         let tags = [world.run(client.put_part(key, &id, 1, vec![7; PART]))?];
         let shell = |command: &str| shell(&world.masters()?, dir.path(), command);
