@@ -246,7 +246,8 @@ async fn upgrade_and_rollback_lose_no_acknowledged_write() {
     let dir = tier.alone.lab.dir();
     let (old_cli, new_cli) = (Lab::join(&release, dir), Lab::join(&current, dir));
     let policy = ["storage", "policy", BUCKET, "--copies", "3", "--grace", "300"];
-    old_cli.must(&policy).unwrap();
+    // The supervisors accept a policy only once they have read the existing ones from a filer.
+    until("a policy", || old_cli.must(&policy).map(|_| true)).unwrap();
 
     tier.roll_supervisors(&current).await;
     tier.roll_router(&current).await;

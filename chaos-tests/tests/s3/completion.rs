@@ -28,7 +28,7 @@ fn completed_twice(world: &World) -> Result<()> {
     // The key differs from its path at the filers, which a router accepts only with this setting.
     let filers = world.servers()?.filers.into_iter().map(|it| it.address).collect();
     let (_router, client) = world.own_router("plain", |side| {
-        (side.filers, side.allow_unsafe_requests) = (filers, true)
+        (side.filers, side.allow_unsafe_requests) = (filers, true);
     })?;
     let upload = Unfinished::make_with(world, client, "plain", r"twice\object")?;
     world.run(upload.client.end_parts(upload.key, &upload.id, &upload.tags))?;
