@@ -161,6 +161,8 @@ async fn tables_that_a_crash_or_a_restart_harms_are_found() {
             app.query_drop(sql).await.unwrap();
         }
     }
+    let allow_triggers = "SET GLOBAL log_bin_trust_function_creators = 1";
+    node.admin().await.query_drop(allow_triggers).await.unwrap();
     for sql in [
         "CREATE SEQUENCE app.s",
         "CREATE TABLE app.parent (id INT PRIMARY KEY DEFAULT NEXT VALUE FOR app.s)",

@@ -361,7 +361,7 @@ fn s67_context(world: &World) -> Result<()> {
 /// Scenario: Transactions select from views, and the primary is lost during their commits. The client whose view has written
 /// through a function learns that the outcome is unknown. Clients that have only read get OK.
 fn write_through_view(world: &World) -> Result<()> {
-    world.lab.wait_healthy(RECOVERY)?;
+    allow_programs(world)?;
     world.make(&[
         "CREATE OR REPLACE TABLE visits (n INT)",
         "CREATE OR REPLACE TABLE doors (n INT PRIMARY KEY)",
