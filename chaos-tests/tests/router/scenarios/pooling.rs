@@ -13,7 +13,7 @@ use crate::world::{PASSWORD, World};
 pub(super) const CASES: &[Case] = &[
     ("a_lock_taken_by_stored_code_lasts_as_long_as_its_session", hidden_locks),
     ("a_lock_that_cannot_be_kept_ends_its_session", lost_lock),
-    ("a_lock_taken_on_a_replica_ends_its_session", replica_lock),
+    ("a_statement_that_takes_a_lock_on_a_replica_fails", replica_lock),
     (
         "a_client_that_disconnects_during_a_statement_loses_its_locks",
         disconnect,
@@ -147,6 +147,7 @@ fn lost_lock(world: &World) -> Result<()> {
 fn replica_lock(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE FUNCTION take_if(wanted INT) RETURNS INT NO SQL RETURN IF(wanted, GET_LOCK('replica', 0), 0)",
+        "CREATE OR REPLACE PROCEDURE take_and_report() SELECT GET_LOCK('replica', 0)",
     ])?;
     let mut session = world.session()?;
     // A function that takes no lock leaves the session alone.
@@ -159,12 +160,23 @@ fn replica_lock(world: &World) -> Result<()> {
         }
         Ok(is_ready)
     })?;
+    ensure!(session.value("SELECT REPEAT('x', 3000000 + take_if(0))")? == "x".repeat(3_000_000));
+    session.run("SELECT SQL_CALC_FOUND_ROWS take_if(0), 1 / 0 FROM seq_1_to_7 LIMIT 1")?;
+    let diagnostics = session.value("SELECT CONCAT_WS(' ', FOUND_ROWS(), ROW_COUNT(), @@warning_count)")?;
+    ensure!(diagnostics == "7 -1 1", "{diagnostics}");
     session.run("COMMIT")?;
-    session.run("/* quorate route to replica */ START TRANSACTION READ ONLY")?;
-    ensure!(session.value("SELECT take_if(1)")? == "1");
-    session.run("COMMIT")?;
-    let error = session.refused("SELECT 1")?;
-    ensure!(error.code == 1927 && error.text.contains("on a replica"), "{error}");
+    let replica = &world.replicas()?[0];
+    for statement in ["SELECT take_if(1)", "DO take_if(1)", "CALL take_and_report()"] {
+        let mut session = world.session()?;
+        session.run(&format!(
+            "/* quorate route to node {replica} */ START TRANSACTION READ ONLY"
+        ))?;
+        let error = session.refused(statement)?;
+        ensure!(
+            error.code == 1927 && error.text.contains("on a replica"),
+            "{statement}: {error}"
+        );
+    }
     for node in world.replicas()? {
         let sql = format!("/* quorate route to node {node} */ SELECT IS_FREE_LOCK('replica')");
         ensure!(world.session()?.value(&sql)? == "1", "{node}");

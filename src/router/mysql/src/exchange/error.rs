@@ -6,6 +6,7 @@ use thiserror::Error;
 
 use crate::backend::connection::ConnectionLost;
 use crate::recover::plan::Answered;
+use crate::wire::reply::Reply;
 
 /// Why a session ends.
 #[derive(Debug, Error)]
@@ -57,4 +58,21 @@ impl Delivered {
         answered: Answered::Nothing,
         next: 1,
     };
+    /// The client can read no further packet.
+    pub(crate) const TORN: Self = Self {
+        answered: Answered::TornPacket,
+        next: 0,
+    };
+
+    /// Once everything that `reply` has forwarded so far is sent.
+    pub(crate) fn of(reply: &Reply) -> Self {
+        Self {
+            answered: if reply.is_between_packets() {
+                Answered::Packets
+            } else {
+                Answered::TornPacket
+            },
+            next: reply.next_sequence(),
+        }
+    }
 }

@@ -9,6 +9,7 @@ pub(crate) mod client;
 pub(crate) mod encode;
 pub(crate) mod error;
 pub(crate) mod relay;
+mod replica_locks;
 
 #[cfg(test)]
 mod tests;

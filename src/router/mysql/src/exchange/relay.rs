@@ -13,7 +13,6 @@ use crate::backend::connection::{Connection, ConnectionLost, Stream};
 use crate::backend::internal::Preamble;
 use crate::fleet::positions::Fleet;
 use crate::fleet::silence::Silence;
-use crate::recover::plan::Answered;
 use crate::session::request::Request;
 use crate::session::route::Side;
 use crate::wire::checksum::Checksum;
@@ -29,7 +28,7 @@ const READ_ONLY_SERVER: u16 = 1290;
 /// A database, column, table, routine, trigger or view that a replica may not have yet.
 const MISSING_OBJECT: [u16; 6] = [1049, 1054, 1146, 1305, 1360, 1356];
 
-/// What became of a command. The client has received something only with `Delivered`.
+/// What became of a command. The client has received something only with `Delivered` and `Locked`.
 #[expect(clippy::large_enum_variant, reason = "a box would be an allocation for each command")]
 #[derive(Debug)]
 pub(crate) enum Response {
@@ -49,6 +48,8 @@ pub(crate) enum Response {
     ReadOnly,
     /// The replica has returned an error that the primary may not. A view can call a function that `writes`.
     Declined { writes: bool },
+    /// Stored code took a user lock on a replica. The lock is released, and the end of the reply is withheld.
+    Locked(Delivered),
     /// The server refused part of the session's state.
     StateRefused(String),
 }
@@ -80,14 +81,20 @@ impl<C: Stream, S: Stream> Exchange<'_, C, S> {
             ControlFlow::Break(response) => return Ok(response),
         };
         let mut delivered = Delivered::NOTHING;
-        match self.deliver(reply, &mut delivered).await {
-            Ok((outcome, checksum)) => Ok(Response::Delivered {
+        let is_replica = self.connection.state.side == Side::Replica;
+        let response = if is_replica && self.request.executes() && self.request.needs.may_run_stored_code() {
+            Box::pin(self.deliver_unless_locked(reply, started, &mut delivered)).await
+        } else {
+            let result = self.deliver(reply, &mut delivered).await;
+            result.map(|(outcome, checksum)| Response::Delivered {
                 outcome,
                 checksum,
                 started,
-            }),
+            })
+        };
+        match response {
             Err(ExchangeError::Server(lost, _)) => Err(ExchangeError::Server(lost, delivered)),
-            Err(error) => Err(error),
+            other => other,
         }
     }
 
@@ -125,7 +132,7 @@ impl<C: Stream, S: Stream> Exchange<'_, C, S> {
     }
 
     /// Waits for the server. It notices a disconnected client, and frees its locks, only if the caller then closes the connection.
-    async fn receive(&mut self) -> Result<(), ExchangeError> {
+    pub(super) async fn receive(&mut self) -> Result<(), ExchangeError> {
         let buffered = self.buffered();
         tokio::select! {
             biased;
@@ -167,12 +174,7 @@ impl<C: Stream, S: Stream> Exchange<'_, C, S> {
                 self.fleet.acknowledged(gtid.sequence);
             }
             if !self.client.forward.is_empty() {
-                delivered.next = reply.next_sequence();
-                delivered.answered = if reply.is_between_packets() {
-                    Answered::Packets
-                } else {
-                    Answered::TornPacket
-                };
+                *delivered = Delivered::of(&reply);
                 self.write().await?;
             }
             self.connection.consume(advance.consumed);

@@ -44,8 +44,6 @@ pub(crate) struct BackendState {
     /// The session's prepared statements, by the router's id.
     pub(crate) statements: BTreeMap<u32, OnServer>,
     pub(crate) role: Role,
-    /// On a replica: stored code has run in the read-only transaction, and may have taken user locks.
-    pub(crate) ran_stored_code: bool,
     setup: Setup,
     /// Commands that have not been sent.
     pub(crate) outbound: BytesMut,
@@ -93,7 +91,6 @@ impl BackendState {
             database: None,
             statements: BTreeMap::new(),
             role: Role::No,
-            ran_stored_code: false,
             setup: Setup::New,
             outbound: BytesMut::new(),
             internal: VecDeque::new(),

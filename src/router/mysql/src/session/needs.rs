@@ -125,6 +125,11 @@ pub(crate) struct Needs {
 }
 
 impl Needs {
+    /// Whether its text calls a routine, or could not be read.
+    pub(crate) fn may_run_stored_code(&self) -> bool {
+        self.hold == Hold::Opaque || self.facts.has(Facts::CALLS_ROUTINE)
+    }
+
     /// A statement of which nothing is known.
     pub(crate) const UNKNOWN: Self = Self {
         place: Place::Primary,

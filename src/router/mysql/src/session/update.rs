@@ -63,8 +63,6 @@ impl Update<'_> {
         if side == Side::Primary {
             self.connection_state(outcome);
             transaction_log::record(self.state, self.command, outcome, checksum.as_deref(), id_before);
-        } else if self.backend.in_transaction() {
-            self.backend.ran_stored_code |= needs.hold == Hold::Opaque || needs.facts.has(Facts::CALLS_ROUTINE);
         }
         self.state.checksum = checksum.or_else(|| self.state.checksum.take());
     }

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use super::failover::{ATTEMPTS_MAX, Retry};
 use super::follow_up;
-use super::release::release_replica_locks;
 use super::session::Session;
 use crate::backend::connection::ConnectionLost;
 use crate::exchange::encode::{EncodeError, encode};
-use crate::exchange::error::{ExchangeError, SessionEnd};
+use crate::exchange::error::{Delivered, ExchangeError, SessionEnd};
 use crate::exchange::relay::{Exchange, Response};
 use crate::fleet::registry::Kill;
 use crate::recover::failure::Failure;
+use crate::recover::plan::Answered;
 use crate::session::follow_up::required;
 use crate::session::read_only::{Admission, admit};
 use crate::session::request::Request;
@@ -83,6 +83,7 @@ impl Session {
                 }
                 Ok(Response::Killed) => return self.send_killed(Kill::Query).await.map(|()| None),
                 Ok(Response::ReadOnly) => return Box::pin(self.refuse_write()).await.map(|()| None),
+                Ok(Response::Locked(delivered)) => return Err(Box::pin(self.refuse_lock(delivered)).await),
                 Ok(Response::StateRefused(why)) if side == Side::Primary || only_primary => {
                     let failure = Failure::StateLost { why };
                     self.send_failure(&failure).await?;
@@ -146,7 +147,7 @@ impl Session {
             (Response::Delivered { .. } | Response::Declined { .. }, Some(sequence)) => backend.server.raise(sequence),
             // A `START TRANSACTION` behind the wait has run, and would keep the session's reads on this replica.
             (Response::Behind, _) if !backend.connection.state.in_transaction() => {}
-            (Response::Behind | Response::Killed | Response::StateRefused(_), _) => {
+            (Response::Behind | Response::Killed | Response::Locked(_) | Response::StateRefused(_), _) => {
                 self.backends.close(side, &mut self.state);
             }
             _ => {}
@@ -175,10 +176,6 @@ impl Session {
         self.publish();
         if let Some(follow_up) = follow_up {
             Box::pin(follow_up::run(self, follow_up, request, side, outcome)).await;
-        }
-        let replica = self.backends.get(Side::Replica).map(|it| &it.connection.state);
-        if replica.is_some_and(|it| it.ran_stored_code && !it.in_transaction()) {
-            Box::pin(release_replica_locks(&mut self.state, &mut self.backends)).await;
         }
         // A connection cannot return to having no default database.
         let replica = self.backends.get(Side::Replica).map(|it| &it.connection.state);
@@ -241,6 +238,17 @@ impl Session {
             }
         }
         Ok(true)
+    }
+
+    /// The statement fails, and the session ends, because its stored code may have changed session state too.
+    async fn refuse_lock(&mut self, delivered: Delivered) -> SessionEnd {
+        let failure = Failure::LocksOnReplica;
+        if delivered.answered == Answered::TornPacket {
+            return SessionEnd::Truncated(failure.to_string());
+        }
+        self.client.sequence = delivered.next;
+        let sent = self.send_failure(&failure).await;
+        sent.err().unwrap_or_else(|| SessionEnd::Reported(failure.to_string()))
     }
 
     /// Sends the error that a single server returns for a write in a read-only transaction.

@@ -138,24 +138,6 @@ impl Release<'_> {
     }
 }
 
-/// After a read-only transaction that ran stored code. A lock on a replica excludes no other session, so its holder must not go on.
-pub(super) async fn release_replica_locks(state: &mut SessionState, backends: &mut Backends) {
-    let Ok(connection) = backends.connection(Side::Replica) else {
-        return;
-    };
-    connection.state.ran_stored_code = false;
-    match connection.query(RELEASE_LOCKS).await {
-        Ok(Ok(outcome)) if outcome.first.and_then(|first| first.number()) == Some(0) => {}
-        Ok(Ok(_)) => {
-            state.deferred = Some(DeferredError {
-                failure: Failure::LocksOnReplica,
-                ends_session: true,
-            });
-        }
-        Ok(Err(_)) | Err(_) => backends.close(Side::Replica, state),
-    }
-}
-
 async fn save_diagnostics<S: Stream>(
     connection: &mut Connection<S>,
     has_conditions: bool,
