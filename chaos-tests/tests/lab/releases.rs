@@ -268,6 +268,8 @@ async fn upgrade_and_rollback_lose_no_acknowledged_write() {
     tier.roll_supervisors(&release).await;
     tier.fail_over_every_engine().await;
 
+    // A new leader of 0.2.0 lists no policies until it has read a filer.
+    until("a list of policies", || Ok(policies(&old_cli) != json!([]))).unwrap();
     assert_eq!(policies(&old_cli), json!([[BUCKET, 3, 2, 300], ["videos", 2, 1, null]]));
     // The new CLI works with the supervisors of the release.
     for command in REPORTS {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_api::rest::{HeldBackView, SeaweedfsStatus, ServerView, SeverityView, TroubleView, VolumeServerView};
 use quorate_model::Finding;
-use quorate_model::seaweedfs::{Roster, Step, Trouble};
+use quorate_model::seaweedfs::{FilerConfig, Roster, Step, Trouble};
 use quorate_model::{Moment, Severity};
 use quorate_planner::seaweedfs::{Wait, compliance, policy_gaps};
 
@@ -112,10 +112,10 @@ impl StatusCache {
             gaps.map(Trouble::from).partition(|it| it.severity == Severity::Notice);
         let mut troubles: Vec<&Trouble> = plan.found.troubles.iter().chain(&view.findings).chain(&gaps).collect();
         troubles.sort_by_key(|trouble| Reverse(trouble.severity));
-        let policies = sync
-            .config()
-            .into_iter()
-            .flat_map(|config| compliance(&view.living, &view.policies, config));
+        // A new leader knows the buckets' policies before it has read a filer, but neither their rules nor the default policy's target.
+        let unread = FilerConfig::default();
+        let policies = compliance(&view.living, &view.policies, sync.config().unwrap_or(&unread));
+        let is_complete = cx.record.state.is_imported && sync.config().is_some();
         let first_pending = cx.record.state.pending.values().map(|(index, _)| *index).min();
         let applied = first_pending.map_or(cx.record.index, |index| index.saturating_sub(1));
         let status = SeaweedfsStatus {
@@ -133,8 +133,8 @@ impl StatusCache {
                 .into_iter()
                 .chain(queued(cx, view, repairs))
                 .collect(),
-            policies: policies.map(|it| policy_view(&it)).collect(),
-            policy_index: if cx.record.state.is_imported { applied } else { 0 },
+            policies: policies.iter().map(policy_view).collect(),
+            policy_index: if is_complete { applied } else { 0 },
             members,
             ..SeaweedfsStatus::default()
         };

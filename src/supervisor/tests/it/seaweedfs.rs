@@ -166,6 +166,18 @@ fn committed_and_foreign_edits_are_merged_and_a_deleted_file_is_restored() {
 }
 
 #[test]
+fn a_new_leader_lists_policies_before_it_has_read_a_filer() {
+    let mut it = automatic();
+    it.request(&Request::Policy(edit("models", 3)));
+    it.run(3);
+    it.cluster.is_filer_silent = true;
+    it.replace_leader();
+    it.run(2);
+    let status = it.controller.status(&it.quorum.context()).unwrap();
+    assert_eq!((status.policies[0].bucket.as_str(), status.policy_index), ("models", 0));
+}
+
+#[test]
 fn a_pause_stops_all_repairs_and_maintenance_those_of_one_server() {
     let mut it = automatic();
     let maintenance = |on| RecordChange::Maintenance {

@@ -21,6 +21,7 @@ use quorate_supervisor::seaweedfs::{
 pub(super) struct Cluster {
     pub(super) topology: Topology,
     pub(super) filer: FilerConfig,
+    pub(super) is_filer_silent: bool,
     pub(super) frontends: Frontends,
     pub(super) corrupt: BTreeSet<(VolumeId, String)>,
     pub(super) broken: BrokenObjects,
@@ -266,7 +267,9 @@ impl Harness {
                     is_warming_up: false,
                 })),
             ] {
-                self.handle(Input::Observed(observation));
+                if !(self.cluster.is_filer_silent && matches!(observation, Observation::Filer(..))) {
+                    self.handle(Input::Observed(observation));
+                }
             }
             while !self.quorum.is_stalled && !self.quorum.pending.is_empty() {
                 let change = self.quorum.pending.remove(0);
