@@ -18,7 +18,7 @@ const TESTS: [&str; 8] = [
     "--workspace",
     "--lib",
     "--",
-    "redis::wire::fuzz::",
+    "wire::fuzz::",
     "parse::fuzz::",
 ];
 
