@@ -65,6 +65,15 @@ pub(crate) fn check_settings(
                 "write the value on one line",
             );
         }
+        let is_policy = ["always", "everysec", "no", "false"]
+            .iter()
+            .any(|it| value.trim_matches(['"', '\'', ' ']).eq_ignore_ascii_case(it));
+        if name.eq_ignore_ascii_case("appendfsync") && !is_policy {
+            return wrong(
+                format!("{path}.{name} is {value:?}, with which Redis does not start"),
+                "use always, everysec or no",
+            );
+        }
         if let Some(remedy) = refuse(name) {
             return wrong(format!("{path}.{name} cannot be set"), remedy);
         }

@@ -145,6 +145,11 @@ fn the_lossless_redis_recipe_reaches_servers_and_routers() {
             .unwrap_err()
             .contains("hosts.yaml: redis.settings.dir")
     );
+    assert!(
+        with("settings: {appendfsync: alwys}")
+            .unwrap_err()
+            .contains("redis.settings.appendfsync")
+    );
     with("replicas: 2, durability: replicated, settings: {appendfsync: always}").unwrap();
     let count = |folder, text| {
         files(&dir.path().join(folder))
