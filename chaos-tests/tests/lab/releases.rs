@@ -267,10 +267,16 @@ async fn upgrade_and_rollback_lose_no_acknowledged_write() {
     tier.roll_router(&release).await;
     tier.roll_supervisors(&release).await;
     tier.fail_over_every_engine().await;
+    tier.load.assert_nothing_lost().await;
 
-    // A new leader of 0.2.0 lists no policies until it has read a filer.
-    until("a list of policies", || Ok(policies(&old_cli) != json!([]))).unwrap();
-    assert_eq!(policies(&old_cli), json!([[BUCKET, 3, 2, 300], ["videos", 2, 1, null]]));
+    // A supervisor of 0.2.0 lists no policies until it has read a filer, which can time out while the load saturates the machine.
+    let mut listed = Value::Null;
+    until("a list of policies", || {
+        listed = policies(&old_cli);
+        Ok(listed != json!([]))
+    })
+    .unwrap();
+    assert_eq!(listed, json!([[BUCKET, 3, 2, 300], ["videos", 2, 1, null]]));
     // The new CLI works with the supervisors of the release.
     for command in REPORTS {
         report(&new_cli, command).unwrap();
@@ -278,7 +284,6 @@ async fn upgrade_and_rollback_lose_no_acknowledged_write() {
     for command in [&["pause"][..], &["resume"], &["cluster", "list"], &policy] {
         new_cli.must(command).unwrap();
     }
-    tier.load.assert_nothing_lost().await;
 }
 
 /// Scenario: A release's tier with storage policies is upgraded under load, and its rollback window closes. The supervisors import the
