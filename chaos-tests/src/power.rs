@@ -104,7 +104,7 @@ fn round(site: &Site, seed: u64, ledgers: &[Ledger], models: &mut Models, heal: 
     activity.verify(&site.lab, seed)?;
     let hosts = host.map_or_else(|| "all hosts".to_owned(), |host| format!("host {}", host + 1));
     say(&format!(
-        "seed {seed}: {hosts}, {delay:?} into {activity:?}; writes resumed after {waits:.1?}"
+        "seed {seed}: {hosts}, {delay:?} into {activity:?}; longest write gaps {waits:.1?}"
     ));
     Ok(())
 }

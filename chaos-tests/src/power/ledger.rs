@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use quorate_api::clock::Clock;
+use quorate_model::Moment;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::clients::{Client, Engine};
@@ -30,6 +31,9 @@ struct State {
     keys: BTreeMap<String, (Option<u64>, u64)>,
     acknowledged: usize,
     streaks: [usize; WRITERS],
+    /// When each writer's last write was acknowledged, and the longest that any has waited for its next.
+    acknowledged_at: [Moment; WRITERS],
+    longest_gap: Duration,
     last_error: String,
 }
 
@@ -82,6 +86,8 @@ impl Ledger {
                 state.keys.insert(key.clone(), (Some(version), version));
                 state.acknowledged += 1;
                 state.streaks[writer] += 1;
+                let previous = std::mem::replace(&mut state.acknowledged_at[writer], Clock.now());
+                state.longest_gap = state.longest_gap.max(Clock.now().since(previous));
             }
         }
         Ok(())
@@ -106,16 +112,18 @@ impl Ledger {
     }
 }
 
-/// Returns how long each engine took until all its writers completed a streak.
+/// Waits until all writers have completed a streak. Returns each engine's longest time without an acknowledgement for a writer.
 pub(super) fn await_writes(ledgers: &[Ledger], limit: Duration) -> Result<BTreeMap<Engine, Duration>> {
     let (begun, mut waits) = (Clock.now(), BTreeMap::new());
-    ledgers.iter().for_each(|ledger| ledger.state().streaks.fill(0));
+    for mut state in ledgers.iter().map(Ledger::state) {
+        (state.streaks, state.acknowledged_at, state.longest_gap) = ([0; WRITERS], [begun; WRITERS], Duration::ZERO);
+    }
     while waits.len() < ledgers.len() {
         sleep(PACE);
         for ledger in ledgers {
             let (state, engine, waited) = (ledger.state(), ledger.engine, Clock.now().since(begun));
             if state.streaks.iter().all(|streak| *streak >= STREAK) {
-                waits.entry(engine).or_insert(waited);
+                waits.entry(engine).or_insert(state.longest_gap);
             }
             ensure!(
                 waited < limit || waits.contains_key(&engine),
