@@ -79,6 +79,17 @@ impl CommandLine<'_> {
         ports.collect()
     }
 
+    /// Defaults that differ from those of recent releases. `weed` reads each flag from the environment too, and ignores variables that it
+    /// does not know; a flag takes precedence.
+    pub(super) fn defaults(self) -> Vec<(&'static str, &'static str)> {
+        let mut variables = vec![("TELEMETRY", "false"), ("MASTER_TELEMETRY", "false")];
+        // A gateway without the Iceberg catalog gets no Lance catalog either.
+        for (flag, variable) in [("port.iceberg", "PORT_LANCE"), ("s3.port.iceberg", "S3_PORT_LANCE")] {
+            variables.extend((self.value(flag).as_deref() == Some("0")).then_some((variable, "0")));
+        }
+        variables
+    }
+
     /// The data directories.
     pub(super) fn directories(self) -> Vec<String> {
         [self.values("dir"), self.values("mdir")].concat()
@@ -149,6 +160,12 @@ mod tests {
                 "{line}"
             );
         }
+    }
+
+    #[test]
+    fn the_lance_catalog_is_disabled_with_the_iceberg_catalog() {
+        let is_disabled = |line| CommandLine(&words(line)).defaults().contains(&("S3_PORT_LANCE", "0"));
+        assert!(is_disabled("weed filer -s3 -s3.port.iceberg=0") && !is_disabled("weed filer -s3"));
     }
 
     #[test]

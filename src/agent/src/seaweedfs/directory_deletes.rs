@@ -76,7 +76,10 @@ impl DirectoryDeletes {
         let (path, rest) = next_string(rest.strip_prefix("`name` > '' AND `directory` = ")?)?;
         let directory = Directory::new(table, &path)?;
         let is_retry = |(known, at): &(Directory, Moment)| *known == directory && now.since(*at) < RETRY_WITHIN;
-        match rest.strip_prefix(" AND `name` LIKE '%' ORDER BY `name` ASC LIMIT ")? {
+        let rest = rest
+            .strip_prefix(" AND `name` LIKE '%'")?
+            .trim_start_matches(" ESCAPE '!'");
+        match rest.strip_prefix(" ORDER BY `name` ASC LIMIT ")? {
             DELETION_LIMIT => Some(Guard::WatchListing(directory)),
             CLEANER_LIMIT if !self.refused.iter().any(is_retry) => Some(Guard::RequireDirectory(directory)),
             _ => None,
@@ -98,8 +101,12 @@ impl DirectoryDeletes {
             return Some(Guard::Skip);
         }
         let path = format!("{}/{first}", next_string(rest)?.0.trim_end_matches('/'));
-        let directory = self.take(&Directory::new(table, &path)?, Step::KeptChildren, now)?;
-        Some(Guard::DeleteIfEmpty(directory))
+        let directory = Directory::new(table, &path)?;
+        // From 4.42 on, a filer deletes no children after an empty listing.
+        let mut steps = [Step::KeptChildren, Step::ListedEmpty].into_iter();
+        steps
+            .find_map(|step| self.take(&directory, step, now))
+            .map(Guard::DeleteIfEmpty)
     }
 
     fn take(&mut self, directory: &Directory, step: Step, now: Moment) -> Option<Directory> {
@@ -171,6 +178,17 @@ mod tests {
             }
             assert_eq!([CHILDREN, ROW].map(|sql| deletes.decide(sql, now)), [None, None]);
         }
+    }
+
+    #[test]
+    fn a_deletion_by_seaweedfs_4_53_is_guarded() {
+        let (mut deletes, now) = (DirectoryDeletes::default(), Moment::ZERO);
+        let listing = "SELECT `name`, `meta` FROM `b` WHERE `dirhash` = -7 AND `name` > '' AND `directory` = '/a/it''s' \
+                       AND `name` LIKE '%' ESCAPE '!' ORDER BY `name` ASC LIMIT 1026";
+        assert_eq!(deletes.decide(listing, now), Some(Guard::WatchListing(directory())));
+        deletes.listed_empty(directory(), now);
+        assert_eq!(deletes.decide(ROW, now), Some(Guard::DeleteIfEmpty(directory())));
+        assert_eq!(deletes.decide(ROW, now), None);
     }
 
     #[test]

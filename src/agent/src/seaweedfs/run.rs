@@ -83,6 +83,11 @@ async fn run(client: Client, options: &Options, node: &Node<AgentReport>) -> Res
     let durability = Durability::prepare(&folders, options.fsync_interval, node);
     let store = StoreProxy::bind(&options.command).await.map_err(ServeError::Proxy)?;
     let mut environment: Vec<_> = store.iter().flat_map(StoreProxy::environment).collect();
+    let defaults = command
+        .defaults()
+        .into_iter()
+        .filter(|(name, _)| std::env::var_os(name).is_none());
+    environment.extend(defaults.map(|(name, value)| (name, value.to_owned())));
     let relay = relay(limit).await?;
     if let Some(relay) = &relay {
         environment.push((Relay::VARIABLE, relay.url().map_err(ServeError::Proxy)?));
