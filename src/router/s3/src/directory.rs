@@ -21,6 +21,8 @@ use super::filers::{Filers, attribute};
 use super::hazard::{OBJECT_LOCK, VERSIONING};
 use super::request::Ask;
 
+/// From this version on, the key of an object can also be the prefix of other keys.
+pub(super) const PREFIX_OBJECTS: (u32, u32) = (4, 53);
 /// Go's `os.ModeDir`.
 const MODE_DIRECTORY: u64 = 1 << 31;
 /// After this time a request proceeds unchecked.

@@ -100,7 +100,9 @@ impl Hazard {
 impl S3 {
     /// The error to return instead of forwarding the request, if it could destroy data.
     pub(super) async fn refusal(&self, ask: &Ask, body: Option<&[u8]>) -> Option<Response<Payload>> {
-        if self.parents.is_below_object(&self.gateways.filers, ask).await {
+        if !self.gateways.are_at_least(directory::PREFIX_OBJECTS)
+            && self.parents.is_below_object(&self.gateways.filers, ask).await
+        {
             return Some(error(
                 StatusCode::CONFLICT,
                 "ExistingObjectIsFile",
