@@ -40,7 +40,7 @@ RELEASE_TESTS = releases::upgrade_and_rollback $(if $(filter 419b4bb8,$(RELEASE)
 SELECT = $(if $(ONLY),--only $(ONLY)) $(if $(TEST),--test $(TEST)) $(if $(SEED),--seed $(SEED)) $(if $(FRESH),--fresh) $(ARGS)
 IGNORED_LAB_TESTS = QUORATE_LAB_RAFT_PROFILE=tolerant $(CARGO) test --locked --workspace --no-fail-fast --test lab --test backup --test platform -- --ignored
 
-.PHONY: help setup demo demo-platform check debian13 test test-upgrade test-valkey test-kubernetes soak bundle verify bench bench-router bench-redis bench-s3 bench-backup chaos compat compat-redis fuzz fix clean
+.PHONY: help setup demo demo-platform check debian13 test test-upgrade test-valkey test-seaweedfs test-kubernetes soak bundle verify bench bench-router bench-redis bench-s3 bench-backup chaos compat compat-redis fuzz fix clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -90,6 +90,16 @@ test-valkey: ## The Redis tests on Valkey 9.1 (ONLY=s55)
 	@$(CARGO) build --locked $(AS_TESTED)
 	@PATH="$(HOME)/.cache/quorate-valkey/bin:$$PATH" $(CARGO) test --locked --workspace --no-fail-fast --test redis --test healing -- $(ONLY)
 
+# As in 4.18, the tests delete buckets with their objects, and expect an emptied prefix to go within a minute.
+test-seaweedfs: export ALLOWDELETEBUCKETNOTEMPTY = true
+test-seaweedfs: export WEED_FILER_OPTIONS_S3_EMPTY_FOLDER_CLEANUP_DELAY = 5s
+test-seaweedfs: ## The S3 and volume tests on SeaweedFS 4.53, and the upgrade to it under load (ONLY=upgrade)
+	@scripts/setup.sh --dev
+	@$(CARGO) build --locked $(AS_TESTED)
+	@set -e; old=$$(command -v weed); current=$$(scripts/build-weed.sh); \
+		QUORATE_OLD_WEED="$$old" QUORATE_LAB_RAFT_PROFILE=tolerant PATH="$$current:$$PATH" \
+		$(CARGO) test --locked --workspace --no-fail-fast --test s3 --test volumes -- $(ONLY)
+
 verify: ## Everything, optimised, with fresh seeds; skips what passed on this tree (ONLY=redis TEST=name SEED=7 FRESH=1)
 	@scripts/setup.sh --dev
 	@$(CARGO) xtask verify $(SELECT)
@@ -98,7 +108,7 @@ test-kubernetes: ## Install the bundle on a real three-node Kubernetes on this m
 	@CARGO="$(CARGO)" chaos-tests/kubernetes/test.sh $(SUITES)
 
 soak: ## `make verify` and the runs that take hours: other server versions, compatibility suites, random faults, fuzzing
-	@OUTAGE_S=4000 $(MAKE) --keep-going verify test-valkey debian13 compat compat-redis chaos fuzz ROUNDS=$(ROUNDS) SEED=$(or $(SEED),$$RANDOM); \
+	@OUTAGE_S=4000 $(MAKE) --keep-going verify test-valkey test-seaweedfs debian13 compat compat-redis chaos fuzz ROUNDS=$(ROUNDS) SEED=$(or $(SEED),$$RANDOM); \
 		status=$$?; $(MAKE) bench-redis ARGS="--only stalls" || status=$$?; \
 		$(MAKE) bench-s3 ARGS="--only elections --only triton" || status=$$?; exit $$status
 

@@ -10,5 +10,5 @@ mod server;
 mod store;
 
 pub use objects::content;
-pub use server::{Server, version_is};
+pub use server::{Server, version_is, weed};
 pub use store::{Layout, Store, shell};

@@ -27,7 +27,8 @@ pub struct Server {
     process: Option<Process>,
 }
 
-pub(super) fn weed() -> Result<PathBuf> {
+/// The program on `PATH`.
+pub fn weed() -> Result<PathBuf> {
     find("weed").context("`weed` is not installed: run scripts/setup.sh --dev")
 }
 

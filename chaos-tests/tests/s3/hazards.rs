@@ -2,6 +2,7 @@
 
 use anyhow::{Result, ensure};
 use quorate_chaos::s3::Client;
+use quorate_chaos::seaweedfs::version_is;
 use reqwest::{Method, RequestBuilder, StatusCode};
 
 use crate::Case;
@@ -28,6 +29,33 @@ async fn refused(request: RequestBuilder, text: &str) -> Result<()> {
     Ok(())
 }
 
+/// For a request that is harmless in 4.53.
+async fn refused_by_4_18(request: RequestBuilder, text: &str) -> Result<()> {
+    if version_is("4.18")? {
+        refused(request, text).await
+    } else {
+        accepted(request).await
+    }
+}
+
+/// Both keys are stored and listed, and deleting the first keeps the second.
+async fn coexist(client: &Client, prefix: &str, keys: [&str; 2]) -> Result<()> {
+    for key in keys {
+        client.put(key, key.into()).await?;
+    }
+    let (_, list) = client.query("", ("prefix", prefix)).await?;
+    for key in keys {
+        ensure!(
+            client.get(key).await? == key.as_bytes() && list.contains(&format!("<Key>{key}</Key>")),
+            "{key}: {list}"
+        );
+    }
+    accepted(client.request(Method::DELETE, keys[0])).await?;
+    ensure!(client.ask(Method::GET, keys[0]).await?.status() == StatusCode::NOT_FOUND);
+    ensure!(client.get(keys[1]).await? == keys[1].as_bytes());
+    Ok(())
+}
+
 async fn accepted(request: RequestBuilder) -> Result<()> {
     Ok(request.send().await?.error_for_status().map(drop)?)
 }
@@ -42,7 +70,7 @@ fn acl(world: &World) -> Result<()> {
     let set = |client: &Client, key| client.call(Method::PUT, key, &[("acl", "")], &[("x-amz-acl", "private")]);
     world.run(async {
         tokio::try_join!(put_both(&plain), put_both(&versioned))?;
-        let refusal = refused(set(&plain, "m/config")?, "4.40").await;
+        let refusal = refused_by_4_18(set(&plain, "m/config")?, "4.40").await;
         accepted(set(&plain, "config")?).await?;
         accepted(set(&versioned, "m/config")?).await?;
         for client in [&plain, &versioned] {
@@ -53,6 +81,9 @@ fn acl(world: &World) -> Result<()> {
 }
 
 fn directory(world: &World) -> Result<()> {
+    if !version_is("4.18")? {
+        return world.run(coexist(&world.plain()?, "folder", ["folder/file", "folder"]));
+    }
     let (plain, versioned) = (world.plain()?, world.through_router(VERSIONED)?);
     world.run(async {
         for client in [&plain, &versioned] {
@@ -70,6 +101,9 @@ fn directory(world: &World) -> Result<()> {
 }
 
 fn below_object(world: &World) -> Result<()> {
+    if !version_is("4.18")? {
+        return world.run(coexist(&world.plain()?, "leaf", ["leaf", "leaf/q"]));
+    }
     let (plain, versioned) = (world.plain()?, world.through_router(VERSIONED)?);
     world.run(async {
         plain.put("leaf", b"content".to_vec()).await?;
@@ -107,12 +141,12 @@ fn tags(world: &World) -> Result<()> {
         put_both(&client).await?;
         accepted(call(Method::PUT, "")?.body(TAGS)).await?;
         client.keep_versions().await?;
-        let refusal = refused(call(Method::PUT, "")?.body(TAGS), "4.40").await;
+        let refusal = refused_by_4_18(call(Method::PUT, "")?.body(TAGS), "4.40").await;
         client.put("m/config", b"newer".to_vec()).await?;
         accepted(call(Method::PUT, "")?.body(TAGS)).await?;
         ensure!(client.get("config").await? == b"root", "`config` was overwritten");
         refusal?;
-        refused(call(Method::DELETE, "null")?, "4.40").await?;
+        refused_by_4_18(call(Method::DELETE, "null")?, "4.40").await?;
         accepted(client.call(Method::DELETE, "", &[], &[])?).await
     })
 }
@@ -124,12 +158,15 @@ fn self_copy(world: &World) -> Result<()> {
         client.call(Method::PUT, key, &[], &headers)
     };
     world.run(async {
-        refused(copy(&versioned, "/versioned/first", "first")?, "4.41").await?;
+        refused_by_4_18(copy(&versioned, "/versioned/first", "first")?, "4.41").await?;
         accepted(copy(&versioned, "/versioned/first", "second")?).await?;
         accepted(copy(&plain, "plain/first", "first")?).await
     })?;
     let (_router, without_filers) = world.own_router("plain", |_| {})?;
-    world.run(refused(copy(&without_filers, "plain/first", "first")?, "s3.filers"))?;
+    world.run(refused_by_4_18(
+        copy(&without_filers, "plain/first", "first")?,
+        "s3.filers",
+    ))?;
     let (_router, permissive) = world.own_router("plain", |side| side.allow_unsafe_requests = true)?;
     world.run(accepted(copy(&permissive, "plain/first", "first")?))
 }
@@ -137,9 +174,11 @@ fn self_copy(world: &World) -> Result<()> {
 fn doctor(world: &World) -> Result<()> {
     world.run(until("the finding", async || {
         let report = world.output(&["--json", "doctor"])?;
-        Ok(["gateways.version", "fixed in 4.40", "fixed in 4.41"]
-            .iter()
-            .all(|text| report.contains(text)))
+        let has_bugs = version_is("4.18")?;
+        Ok(!report.is_empty()
+            && ["gateways.version", "fixed in 4.40", "fixed in 4.41"]
+                .iter()
+                .all(|text| report.contains(text) == has_bugs))
     }))
 }
 

@@ -16,6 +16,7 @@
 //!   integrity  corrupt copies and the cache
 //!   hazards    requests with which SeaweedFS destroys objects are refused
 //!   metadata   reused bucket names, and keys with trailing spaces
+//!   upgrade    from one release of SeaweedFS to another
 //!   pacing     the router against one gateway, with varied sizes and pacing
 //! ```
 //! One lab serves most tests, one after the other. Nothing here asserts a time.
@@ -44,6 +45,7 @@ mod requests;
 mod restarts;
 mod slow;
 mod strangers;
+mod upgrade;
 mod world;
 
 use std::process::ExitCode;
@@ -88,6 +90,7 @@ fn main() -> ExitCode {
             failover::ALONE,
             restarts::ALONE,
             strangers::ALONE,
+            upgrade::cases(),
         ],
     };
     cases::run(&cases, World::up)

@@ -65,14 +65,16 @@ async fn write(client: &Client, written: &AtomicU64) -> Result<()> {
 }
 
 /// Stops the agent as systemd or the kubelet does, and waits until the lab has started a server that answers.
-async fn restart(world: &World, server: &Server) -> Result<()> {
+pub(crate) async fn restart(world: &World, server: &Server) -> Result<()> {
     let Some(agent) = server.agent_pid.and_then(Pid::from_raw) else {
         bail!("{} has no agent", server.id)
     };
     send_signal(agent, Signal::TERM)?;
     until("its return", async || {
         let now = world.servers()?;
-        let mut all = now.gateways.iter().chain(&now.filers);
+        let mut all = [now.masters, now.volumes, now.filers, now.gateways]
+            .into_iter()
+            .flatten();
         let is_new = all.any(|it| it.id == server.id && it.pid.is_some() && it.pid != server.pid);
         Ok(is_new && reqwest::get(format!("http://{}/healthz", server.address)).await.is_ok())
     })

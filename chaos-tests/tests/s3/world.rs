@@ -56,8 +56,13 @@ impl World {
 
     /// With further options of `lab up`.
     pub(crate) fn up_with(further: &[&str]) -> Result<Self> {
+        Self::up_where(further, &[])
+    }
+
+    /// The same, with these environment variables.
+    pub(crate) fn up_where(further: &[&str], environment: &[(&str, &str)]) -> Result<Self> {
         let options = [&["--seaweedfs", "4", "--restart-delay", "1s"], further].concat();
-        let lab = Lab::up_with(&binary()?, &options)?;
+        let lab = Lab::up_where(&binary()?, &options, environment)?;
         let world = Self {
             lab,
             runtime: Runtime::new()?,
