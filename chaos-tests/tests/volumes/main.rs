@@ -20,6 +20,7 @@ mod chunks;
 mod copying;
 mod damage;
 mod default_policy;
+mod durability;
 mod layout;
 mod leftovers;
 mod masters;
