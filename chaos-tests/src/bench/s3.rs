@@ -9,6 +9,7 @@
 //! Every path does the same work in the same round, one after the other, and the order turns each round.
 
 mod clients;
+mod durability;
 mod elections;
 mod load;
 mod outage;
@@ -18,6 +19,7 @@ mod restarts;
 mod triton;
 
 pub use clients::{clients, memory};
+pub use durability::durability;
 pub use elections::elections;
 pub use load::{large, small};
 pub use outage::{Fault, outages};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use clap::{Parser, ValueEnum};
 use quorate_chaos::bench::s3::{
-    Fault, Stage, clients, elections, large, memory, outages, repairs, restarts, small, triton,
+    Fault, Stage, clients, durability, elections, large, memory, outages, repairs, restarts, small, triton,
 };
 use quorate_chaos::bench::{Program, say};
 use quorate_chaos::lab::Lab;
@@ -43,6 +43,8 @@ struct Arguments {
 enum Part {
     /// Latency of small objects, CPU for large ones.
     Load,
+    /// Uploads with and without synchronous volume files.
+    Durability,
     /// Volume servers that are killed and frozen under load.
     Outage,
     /// Planned restarts of a gateway, a filer and the leading master under load.
@@ -71,9 +73,16 @@ fn main() -> Result<ExitCode> {
                 .figures
                 .extend(apart(|| elections(binary, Duration::from_mins(arguments.minutes)))?);
         }
-        if ![Part::Load, Part::Outage, Part::Restarts, Part::Triton, Part::Clients]
-            .into_iter()
-            .any(wants)
+        if ![
+            Part::Load,
+            Part::Durability,
+            Part::Outage,
+            Part::Restarts,
+            Part::Triton,
+            Part::Clients,
+        ]
+        .into_iter()
+        .any(wants)
         {
             return Ok(true);
         }
@@ -84,6 +93,9 @@ fn main() -> Result<ExitCode> {
         if wants(Part::Load) {
             report.figures.extend(small(&stage, arguments.rounds, say).await?);
             report.figures.extend(large(&stage, arguments.rounds, say).await?);
+        }
+        if wants(Part::Durability) {
+            report.figures.extend(durability(&lab, &stage, arguments.rounds).await?);
         }
         if wants(Part::Outage) {
             let hang = Fault::Hang(Duration::from_secs(arguments.silent_seconds));
