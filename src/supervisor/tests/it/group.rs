@@ -174,7 +174,8 @@ impl Group {
         let mut last = String::new();
         while begin.elapsed() < PATIENCE {
             match client.status().await {
-                Ok(status) if status.from_leader && wanted(&status) => return status,
+                // The first leader has no quorum, and refuses requests, until it has committed the log format.
+                Ok(status) if status.from_leader && status.has_quorum() && wanted(&status) => return status,
                 Ok(status) => last = format!("{status:#?}"),
                 Err(error) => last = error.to_string(),
             }
