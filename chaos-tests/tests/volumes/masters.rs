@@ -55,6 +55,33 @@ fn s31_masters_that_resume_their_state_keep_their_ids() -> Result<()> {
     })
 }
 
+/// Scenario: A bucket has no writable volume. A master under an agent creates one, or as many as `master.toml` asks for.
+#[test]
+fn a_bucket_grows_by_one_volume_unless_configured() -> Result<()> {
+    let mut store = up(&Layout::of(&[1, 2, 3]))?;
+    store.masters[0].kill();
+    fs::write(
+        store.masters[0].dir.join("master.toml"),
+        "[master.volume_growth]\ncopy_3 = 2\n",
+    )?;
+    let program = binary()?.display().to_string();
+    store.masters[0].wrapper = [&program, "storage", "serve", "--"].map(str::to_owned).into();
+    store.masters[0].start()?;
+    store.heard()?;
+    // The master creates volumes for one request after the other, so an assignment shows that the one before is complete.
+    for (bucket, replication) in [("two", "010"), ("three", "020"), ("last", "010")] {
+        let path = format!("/dir/assign?collection={bucket}&replication={replication}");
+        until("an assignment", || Ok(store.ask(&path)?["fid"].is_string()))?;
+    }
+    let topology = store.topology()?;
+    let counts = ["two", "three"].map(|bucket| {
+        let volumes = topology.volumes().into_iter().filter_map(|id| topology.volume(id));
+        volumes.filter(|volume| volume.collection == bucket).count()
+    });
+    ensure!(counts == [1, 2], "the buckets have {counts:?} volumes");
+    Ok(())
+}
+
 /// Scenario: SeaweedFS's masters have maintenance scripts that repair and balance too: they are named.
 #[test]
 fn competing_scripts_are_found() -> Result<()> {

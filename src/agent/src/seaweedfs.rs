@@ -16,6 +16,7 @@ pub mod filer_config;
 pub mod filer_schema;
 mod fsync;
 mod gateway;
+mod growth;
 mod masters;
 mod members;
 mod orphans;

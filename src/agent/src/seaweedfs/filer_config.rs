@@ -134,6 +134,11 @@ impl StoreConfig {
 /// The file that `weed` loads when it is started with `command`.
 #[must_use]
 pub fn locate(command: &[String]) -> Option<PathBuf> {
+    locate_named(command, FILE_NAME)
+}
+
+/// The same for any of its configuration files.
+pub(super) fn locate_named(command: &[String], name: &str) -> Option<PathBuf> {
     let home = env::home_dir();
     let chosen = config_dir(command).map(|dir| match (Path::new(dir).strip_prefix("~"), &home) {
         (Ok(rest), Some(home)) => home.join(rest),
@@ -146,7 +151,7 @@ pub fn locate(command: &[String]) -> Option<PathBuf> {
         Some("/usr/local/etc/seaweedfs".into()),
         Some("/etc/seaweedfs".into()),
     ];
-    let mut files = dirs.into_iter().flatten().map(|dir| dir.join(FILE_NAME));
+    let mut files = dirs.into_iter().flatten().map(|dir| dir.join(name));
     files.find(|file| file.is_file())
 }
 

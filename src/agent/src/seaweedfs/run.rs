@@ -86,6 +86,7 @@ async fn run(client: Client, options: &Options, node: &Node<AgentReport>) -> Res
     let defaults = command
         .defaults()
         .into_iter()
+        .chain(super::growth::defaults(&options.command))
         .filter(|(name, _)| std::env::var_os(name).is_none());
     environment.extend(defaults.map(|(name, value)| (name, value.to_owned())));
     let relay = relay(limit).await?;
