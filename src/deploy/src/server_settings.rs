@@ -65,17 +65,24 @@ pub(crate) fn check_settings(
                 "write the value on one line",
             );
         }
+        if let Some(remedy) = refuse(name) {
+            return wrong(format!("{path}.{name} cannot be set"), remedy);
+        }
+    }
+    Ok(())
+}
+
+/// Checks the value of `appendfsync` among Redis settings.
+pub(crate) fn check_appendfsync(file: &str, path: &str, settings: &BTreeMap<String, String>) -> Result<(), Problem> {
+    for (name, value) in settings {
         let is_policy = ["always", "everysec", "no", "false"]
             .iter()
             .any(|it| value.trim_matches(['"', '\'', ' ']).eq_ignore_ascii_case(it));
         if name.eq_ignore_ascii_case("appendfsync") && !is_policy {
-            return wrong(
-                format!("{path}.{name} is {value:?}, with which Redis does not start"),
+            return Err(Problem::usage(
+                format!("{file}: {path}.{name} is {value:?}, with which Redis does not start"),
                 "use always, everysec or no",
-            );
-        }
-        if let Some(remedy) = refuse(name) {
-            return wrong(format!("{path}.{name} cannot be set"), remedy);
+            ));
         }
     }
     Ok(())

@@ -10,7 +10,7 @@ use quorate_output::Problem;
 
 use super::settings::{Backup, FILE, Settings, server_id};
 use super::{backup, redis, seaweedfs};
-use crate::server_settings::{check_settings, refuse_redis};
+use crate::server_settings::{check_appendfsync, check_settings, refuse_redis};
 
 /// With its role, a name must fit into the 64 characters of a certificate's common name.
 const NAME_MAX: usize = 32;
@@ -91,6 +91,7 @@ fn engines(settings: &Settings) -> Result<(), Problem> {
             ));
         }
         check_settings(FILE, "redis.settings", &redis.settings, refuse_redis)?;
+        check_appendfsync(FILE, "redis.settings", &redis.settings)?;
     }
     if let Some(store) = &settings.seaweedfs {
         host_list(settings, "seaweedfs.hosts", &store.hosts, 3..=100)?;

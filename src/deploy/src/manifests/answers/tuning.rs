@@ -56,6 +56,7 @@ impl Answers {
         for (path, it) in self.redis.with_paths("redis") {
             check_pod(&format!("{path}.pod"), &it.pod, it.memory_mib)?;
             check_settings(super::FILE, &format!("{path}.settings"), &it.settings, refuse_redis)?;
+            server_settings::check_appendfsync(super::FILE, &format!("{path}.settings"), &it.settings)?;
         }
         for (path, it) in self.seaweedfs.with_paths("seaweedfs") {
             for (key, pod) in [
