@@ -175,7 +175,7 @@ fn doctor(world: &World) -> Result<()> {
     world.run(until("the finding", async || {
         let report = world.output(&["--json", "doctor"])?;
         let has_bugs = version_is("4.18")?;
-        Ok(!report.is_empty()
+        Ok(serde_json::from_str::<quorate_api::rest::DoctorView>(&report).is_ok()
             && ["gateways.version", "fixed in 4.40", "fixed in 4.41"]
                 .iter()
                 .all(|text| report.contains(text) == has_bugs))

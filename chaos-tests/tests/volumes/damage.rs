@@ -318,7 +318,7 @@ fn s25_a_copy_that_an_operator_has_marked_is_left_alone() -> Result<()> {
     Ok(())
 }
 
-/// Scenario: Objects are written to a volume server. Its parent syncs data and index again each time, and leaves files alone that have not changed.
+/// Scenario: Objects are written to a volume server with `--fsync-interval`. Its agent syncs data and index each time, and no unchanged file.
 #[test]
 fn a_parent_syncs_what_its_volume_server_has_written() -> Result<()> {
     let (mut store, volume, [a, b]) = with_a_volume()?;
@@ -338,7 +338,9 @@ fn a_parent_syncs_what_its_volume_server_has_written() -> Result<()> {
         "-o",
         &file,
     ];
-    let wrapper = strace.into_iter().chain([&parent, "storage", "serve", "--"]);
+    let wrapper = strace
+        .into_iter()
+        .chain([&parent, "storage", "serve", "--fsync-interval=1", "--"]);
     store.servers[a].wrapper = wrapper.map(str::to_owned).collect();
     store.start(a)?;
     let syncs = |extension: &str| {
