@@ -142,7 +142,10 @@ impl Race<'_> {
                         return End::Nobody(past.last);
                     }
                     // During an outage every write fails, and the lookup must not delay its retry.
-                    if past.errors >= ALONE_MAX && running.is_empty() && !self.gateways.are_at_least(directory::PREFIX_OBJECTS) {
+                    if past.errors >= ALONE_MAX
+                        && running.is_empty()
+                        && !self.gateways.are_at_least(directory::PREFIX_OBJECTS)
+                    {
                         let conflicts = Box::pin(directory::conflicts(&self.gateways.filers, self.ask));
                         if timeout(DIRECTORY_TIMEOUT, conflicts).await == Ok(true) {
                             self.outlast_conditions(&past).await;
