@@ -70,7 +70,7 @@ impl Memory {
         servers
     }
 
-    /// Notes what is there, and says what is not. Whatever vanishes from a server that lives was deleted.
+    /// Notes what is there, and says what is not. A volume that vanishes while all its servers are up was deleted.
     pub fn note(&mut self, topology: &Topology, now: Moment) -> Option<Trouble> {
         // After an election the masters hear of the servers one after the other.
         if topology.servers.is_empty() {
@@ -84,7 +84,7 @@ impl Memory {
             if topology.volume(*id).is_some() {
                 return true;
             }
-            let away = last.holders.iter().all(|holder| !topology.servers.contains_key(holder));
+            let away = last.holders.iter().any(|holder| !topology.servers.contains_key(holder));
             let since = before.get(id).copied().unwrap_or(now);
             let is_lost = (last.is_lost || away) && now.since(since) < TOLD;
             self.lost.extend(is_lost.then_some((*id, since)));
@@ -92,6 +92,13 @@ impl Memory {
         });
         for id in self.lost.keys() {
             if let Some(last) = self.last.get_mut(id) {
+                // A server that is up has dropped its copy, or lost its disk, since the last observation.
+                let is_up = |holder: &String| topology.servers.contains_key(holder);
+                if !last.is_lost && last.holders.iter().any(is_up) {
+                    last.is_dwindling = true;
+                    last.absent.extend(last.holders.iter().filter(|it| is_up(it)).cloned());
+                    last.holders.retain(|it| !is_up(it));
+                }
                 last.is_lost = true;
             }
         }

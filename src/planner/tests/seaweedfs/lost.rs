@@ -64,3 +64,15 @@ fn a_bucket_may_have_been_deleted_if_living_servers_dropped_all_other_copies() {
         [true, false, false]
     );
 }
+
+#[test]
+fn an_empty_disk_and_a_dead_server_in_one_observation_are_a_loss() {
+    let (mut memory, mut topology) = (Memory::default(), servers(&[1, 2, 3], 5));
+    put(&mut topology, 1, 10, &["1", "2"]);
+    memory.note(&topology, Moment::from_micros(1));
+    topology.servers.get_mut("1").unwrap().volumes.clear();
+    topology.servers.remove("2");
+    let told = memory.note(&topology, Moment::from_micros(2)).unwrap();
+    assert!(told.remedy.starts_with("restart 2 with its data"), "{}", told.remedy);
+    assert!(memory.maybe_deleted().contains("b"));
+}
