@@ -1,5 +1,6 @@
 //! After the storm: the tier must come back by itself, with everything that was promised.
 
+use quorate_model::Epoch;
 use quorate_model::mariadb::{IoThread, Phase};
 use quorate_supervisor::mariadb::machine::Request;
 
@@ -48,13 +49,19 @@ impl World {
         }
     }
 
-    /// Transactions that the primary does not know: this node needs a rebuild.
+    /// Whether this node needs a rebuild.
     fn diverged(&self, at: usize, primary: usize) -> bool {
+        self.errant_epochs(at, primary).next().is_some()
+    }
+
+    /// The epoch of each transaction that the primary does not know.
+    fn errant_epochs(&self, at: usize, primary: usize) -> impl Iterator<Item = Epoch> {
         let ours = &self.nodes[at].disk;
         let theirs = &self.nodes[primary].disk;
         ours.everything()
             .take_while(|txn| txn.seq <= theirs.end())
-            .any(|txn| theirs.find(txn.seq).map(|other| other.uid) != Some(txn.uid))
+            .filter(|txn| theirs.find(txn.seq).map(|other| other.uid) != Some(txn.uid))
+            .map(|txn| Epoch::of_seq(txn.seq))
     }
 
     fn unfinished(&mut self) -> Option<String> {
@@ -75,7 +82,9 @@ impl World {
                 if !gated {
                     return Some(self.words(&format!("m{} is not restarted yet", at + 1)));
                 }
-                if !self.nodes[at].disk.bystander {
+                // An epoch that never opened has only its epoch row, so the next election need not wait for its ack set.
+                let has_opened = |epoch| self.truth.openings.iter().any(|opening| opening.epoch == epoch);
+                if !self.nodes[at].disk.bystander && self.errant_epochs(at, primary).any(has_opened) {
                     self.breach(
                         "rejoin",
                         format!("m{} diverged, though it was never fed outside the ack set", at + 1),
