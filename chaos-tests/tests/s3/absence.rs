@@ -13,6 +13,7 @@ use rustix::process::Signal;
 use tokio::time::sleep;
 
 use crate::Case;
+use crate::cases::Alone;
 use crate::world::{Hanging, VERSIONED, World, hang_parent, is_made, signal, until, whole};
 
 pub(crate) const CASES: &[Case] = &[
@@ -22,8 +23,9 @@ pub(crate) const CASES: &[Case] = &[
         taken_back,
     ),
     ("no_gateway_forgets_that_a_bucket_keeps_versions", versions_stay),
-    ("the_last_filer_and_the_last_gateway_are_reported", last_ones),
 ];
+
+pub(crate) const ALONE: &[Alone] = &[("the_last_filer_and_the_last_gateway_are_reported", last_ones)];
 
 /// The router has heard the gateways' first answers by then.
 const OUTAGE: Duration = Duration::from_secs(3);
@@ -175,7 +177,10 @@ async fn version(client: &Client, key: &str) -> Result<String> {
 /// The masters forget those that die, and `doctor` found nothing.
 ///
 /// Scenario: One of two filers dies, and one of two S3 gateways: the operator is told which, and that the next loss ends S3. It is still in the events afterwards.
-fn last_ones(world: &World) -> Result<()> {
+fn last_ones() -> Result<()> {
+    let world = &World::up()?;
+    whole(world)?;
+    world.run(until("no trouble", async || Ok(world.troubles()?.is_empty())))?;
     let servers = world.servers()?;
     world.run(async {
         for (code, all) in [("gateways.one", servers.gateways), ("filers.one", servers.filers)] {

@@ -84,6 +84,7 @@ fn main() -> ExitCode {
             absence::CASES,
         ],
         alone: &[
+            absence::ALONE,
             during::ALONE,
             hung::ALONE,
             lost::ALONE,
