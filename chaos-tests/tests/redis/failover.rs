@@ -201,16 +201,17 @@ fn memory(world: &World) -> Result<()> {
     world.until("an event", || Ok(world.says("events")?.contains(&lost.address)))?;
     let (add, other) = (["redis", "add", "--delete-its-data", &lost.address], successor()?);
     let alias = lost.address.replace("127.0.0.1", "localhost");
+    // For the supervisors, its own address names the cluster that it was part of. Without them, it would join itself.
     for wrong in [
-        &[&*lost.address][..],
-        &[&alias],
+        &[&*lost.address, "--direct"][..],
+        &[&alias, "--direct"],
         &[&other.address, "--replica-of", "nobody"],
     ] {
         let added = world.must(&[&add, wrong].concat());
         let keys = Wire::open(&lost.address)?.ask("DBSIZE")?;
         ensure!(
             added.is_err() && keys != Value::Int(0),
-            "emptied for nothing: {wrong:?}"
+            "emptied for nothing: {wrong:?} gave {added:?}"
         );
     }
     world.must(&[&add[..], &[&other.address]].concat())?;
