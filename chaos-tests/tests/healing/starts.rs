@@ -24,7 +24,8 @@ fn waits_for_its_replica(damage: fn(&Path) -> Result<()>, why: &str) -> Result<(
     until("a note of the log's end", || {
         Ok(fs::read_to_string(&note)?.contains(&format!(" {bytes}\n")))
     })?;
-    cluster.servers[0].ask("SAVE")?;
+    // Refused until the child process of the last full sync has ended.
+    until("a snapshot", || cluster.servers[0].ask("SAVE").map(|_| true))?;
     cluster.servers[3].kill()?;
     cluster.servers[0].kill()?;
     damage(&folder)?;

@@ -81,7 +81,8 @@ fn s37_a_master_that_has_saved_nothing_lets_its_replica_lead() -> Result<()> {
     until("the handover", || cluster.servers[3].has_ended())?;
     cluster.servers[3].start()?;
     cluster.heals()?;
-    cluster.servers[0].ask("SAVE")?;
+    // Refused until the child process of the last full sync has ended.
+    until("a snapshot", || cluster.servers[0].ask("SAVE").map(|_| true))?;
     let count = write_many(&cluster)?;
     Cluster::replicated(&cluster.servers[0])?;
     fs::File::open(cluster.servers[0].folder.join("dump.rdb"))?.set_modified(UNIX_EPOCH)?;
