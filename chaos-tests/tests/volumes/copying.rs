@@ -3,6 +3,7 @@
 use std::process::Stdio;
 
 use anyhow::Context as _;
+use quorate_chaos::seaweedfs::version_is;
 use quorate_chaos::signals::send_signal;
 use quorate_model::seaweedfs::Step;
 use quorate_seaweedfs::Error;
@@ -19,12 +20,14 @@ pub(super) fn large(store: &Store, volume: u32, count: u64, at: &[usize]) -> Res
 
 /// Waits until a copy is under way; which server gets it.
 pub(super) fn receiver(store: &Store, volume: u32) -> Result<usize> {
+    // 4.18 marks an unfinished copy with a note, and 4.53 keeps it in a subdirectory.
+    let staged = format!("copying/b_{volume}.dat.copying");
     let mut found = None;
     until("a copy under way", || {
         found = store
             .servers
             .iter()
-            .position(|it| it.runs() && it.file(volume, "note").exists());
+            .position(|it| it.runs() && (it.file(volume, "note").exists() || it.dir.join(&staged).exists()));
         Ok(found.is_some())
     })?;
     found.context("no copy")
@@ -121,15 +124,15 @@ fn s16_the_leading_supervisor_dies_during_a_copy() -> Result<()> {
     let (leader, _) = store.group()?.status()?;
     store.kill(a)?;
     receiver(&store, volume)?;
-    // A second copy would write this very file again. 4.48 ends the first one with its caller, and the next one has a new file.
-    let note = std::fs::File::open(store.servers[c].file(volume, "note"))?;
-    let begun = note.metadata()?.modified()?;
+    // A second copy would write this very file again. 4.53 has no such file, and itself allows only one copy at a time.
+    let note = (!version_is("4.53")?)
+        .then(|| std::fs::File::open(store.servers[c].file(volume, "note")))
+        .transpose()?;
+    let modified = || note.as_ref().map(|note| note.metadata()?.modified()).transpose();
+    let begun = modified()?;
     store.group()?.signal(leader, Signal::KILL)?;
     until("the copy", || Ok(store.holders(volume)?.contains(&c)))?;
-    ensure!(
-        note.metadata()?.modified()? == begun,
-        "a second copy was begun beside the first"
-    );
+    ensure!(modified()? == begun, "a second copy was begun beside the first");
     // Its server has deleted the files of that one, since nobody took the answer. It counted as a copy all the same.
     store.settles(volume, &[b, c])?;
     ensure!(store.has(volume, &objects, &[c])?);
