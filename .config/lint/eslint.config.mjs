@@ -6,7 +6,7 @@ const require = createRequire(realpathSync(process.argv[1]));
 const { configs } = require("@eslint/js");
 const globals = require("globals");
 
-const browser = ["src/supervisor/src/rest/page/**", "src/registry/src/server/page/**"];
+const browser = ["src/api/src/page/**", "src/supervisor/src/rest/page/**", "src/registry/src/server/page/**"];
 
 export default [
   // Scripts that have a shebang and no extension.

@@ -34,6 +34,23 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the requests for model {{ $labels.model }} fail"
           runbook_url: docs/runbooks/inference-failing.md
+      - alert: QuorateInferenceErrorBudget
+        # At 14.4 times the error rate of 99.99 %, an hour uses 2 % of a month's budget; at 6 times, six hours use 5 %.
+        # The short windows end the alert soon after the errors.
+        expr: |
+          sum by (model) (rate(quorate_router_inference_errors_total[1h]))
+            / sum by (model) (rate(quorate_router_inference_requests_total[1h])) > 14.4 * 0.0001
+          and sum by (model) (rate(quorate_router_inference_errors_total[5m]))
+            / sum by (model) (rate(quorate_router_inference_requests_total[5m])) > 14.4 * 0.0001
+          or
+          sum by (model) (rate(quorate_router_inference_errors_total[6h]))
+            / sum by (model) (rate(quorate_router_inference_requests_total[6h])) > 6 * 0.0001
+          and sum by (model) (rate(quorate_router_inference_errors_total[30m]))
+            / sum by (model) (rate(quorate_router_inference_requests_total[30m])) > 6 * 0.0001
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the calls for model {{ $labels.model }} fail; the budget is 0.01 %"
+          runbook_url: docs/runbooks/inference-failing.md
       - alert: QuorateRolloutFailed
         expr: max by (pool, model) (quorate_registry_rollout_failed) == 1
         labels: { severity: warning }

@@ -81,3 +81,17 @@ tests:
           - { labels: '{alertname="QuorateRolloutFailed", pool="blue"}', value: 1 }
           - { labels: '{alertname="QuorateRolloutStuck", pool="green"}', value: 1 }
           - { labels: '{alertname="QuorateRegistryUnavailable"}', value: 1 }
+
+  - name: the error budget alerts while it burns fast
+    interval: 1m
+    input_series:
+      - { series: 'quorate_router_inference_requests_total{model="within"}', values: 0+10000x60 }
+      - { series: 'quorate_router_inference_errors_total{model="within"}', values: 0+1x60 }
+      - { series: 'quorate_router_inference_requests_total{model="burning"}', values: 0+10000x60 }
+      - { series: 'quorate_router_inference_errors_total{model="burning"}', values: 0+20x60 }
+      - { series: 'quorate_router_inference_requests_total{model="recovered"}', values: 0+10000x60 }
+      - { series: 'quorate_router_inference_errors_total{model="recovered"}', values: 0x10 5000x49 }
+    promql_expr_test:
+      - expr: count by (model) (ALERTS{alertname="QuorateInferenceErrorBudget"})
+        eval_time: 60m
+        exp_samples: [{ labels: '{model="burning"}', value: 1 }]

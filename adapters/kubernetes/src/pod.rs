@@ -36,6 +36,8 @@ pub struct PodView {
     pub labels: BTreeMap<String, String>,
     /// Whether Services lead to it.
     pub ready: bool,
+    /// Whether it is being deleted.
+    pub deleted: bool,
 }
 
 impl Kubernetes {
@@ -96,6 +98,7 @@ fn view(pod: Pod) -> PodView {
         machine: pod.spec.and_then(|spec| spec.node_name),
         labels: pod.metadata.labels.unwrap_or_default(),
         ready,
+        deleted: pod.metadata.deletion_timestamp.is_some(),
     }
 }
 

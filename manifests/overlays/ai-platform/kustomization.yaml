@@ -53,4 +53,4 @@ transformers:
     name: tier
     namespace: quorate
   unsetOnly: true
-# From the answers 7d8d5c50.
+# From the answers 4420d54d.

@@ -16,6 +16,7 @@ backup:
   key_secret: backup-key
 platform:
   namespace: ai-platform
+  route: true
   pools:
     default:
       image: nvcr.io/nvidia/tritonserver:24.10-py3

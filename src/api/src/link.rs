@@ -136,6 +136,8 @@ pub enum ToSupervisor {
     SeaweedfsAgent(Box<seaweedfs::AgentReport>),
     /// From the backup worker.
     Backup(Box<backup::Report>),
+    /// From a router, about the Triton servers.
+    Inference(crate::inference::Report),
 }
 
 /// The Redis and SeaweedFS clusters in one supervisor's configuration.

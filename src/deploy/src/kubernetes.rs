@@ -2,6 +2,7 @@
 
 pub mod connect;
 mod kubectl;
+pub mod membership;
 pub mod platform;
 pub mod replace;
 pub mod upgrade;

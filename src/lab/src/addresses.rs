@@ -91,6 +91,8 @@ pub(crate) struct RouterPorts {
     pub(crate) admin: String,
     /// For clients of Redis and S3.
     pub(crate) listeners: Vec<Listener>,
+    /// The inference route's HTTP and gRPC addresses, in a lab with Triton.
+    pub(crate) inference: Option<(String, String)>,
 }
 
 impl RouterPorts {

@@ -190,6 +190,7 @@ impl<'a> Configs<'a> {
             enrolment: None,
             redis: self.redis_sides(own)?,
             s3: self.s3_sides(own)?,
+            inference: crate::platform::route(self.spec, own)?,
         })
     }
 

@@ -203,6 +203,12 @@ pub struct RouterEntry {
     /// Address for Redis clients with `durability: replicated`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) replicated: Option<String>,
+    /// Address of the inference route for HTTP.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) inference_http: Option<String>,
+    /// The same for gRPC.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) inference_grpc: Option<String>,
     /// The listeners of all Redis and SeaweedFS clusters; the fields above have those of the first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) listeners: Vec<Listener>,

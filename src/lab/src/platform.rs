@@ -7,15 +7,16 @@ use std::{env, fs};
 use anyhow::Context as _;
 use quorate_deploy::credentials::replace_private;
 use quorate_output::{Problem, Progress};
+use quorate_router::{InferenceServer, InferenceSide};
 use serde_json::{Value, json};
 use tokio::process::Command;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
-use super::accounts;
-use super::addresses::loopback;
+use super::addresses::{RouterPorts, loopback};
 use super::dir::{LabDir, TOKENS};
-use super::inventory::PlatformEntry;
+use super::inventory::{Inventory, PlatformEntry};
 use super::spec::{LabSpec, ListenerKind, REGISTRY};
+use super::{accounts, show};
 
 /// Each Triton holds its own copy of every model in memory.
 pub(super) const TRITONS_MAX: u16 = 4;
@@ -68,6 +69,7 @@ pub(super) fn configure_registry(dir: &LabDir, spec: &LabSpec) -> anyhow::Result
         "mariadb": {"address": router.rw, "user": user, "password_file": dir.secret(user)},
         "s3": {"endpoint": format!("http://{s3}"), "secret_key_file": dir.secret(accounts::APP)},
         "tokens": [{"name": "syncer", "role": "syncer", "token_file": dir.secret(SYNCER_TOKEN)}],
+        "status_url": spec.supervisor_ports().first().map(|it| format!("https://{}/", it.api)),
         "tokens_file": dir.secret(TOKENS),
     }))
 }
@@ -87,6 +89,26 @@ pub(super) fn syncer_config(dir: &LabDir, spec: &LabSpec, id: &str) -> anyhow::R
         "triton": loopback(triton.grpc),
         "listen": loopback(triton.syncer),
         "watch_s": 1,
+    }))
+}
+
+/// The `inference` section of a router.
+pub(super) fn route(spec: &LabSpec, router: &RouterPorts) -> anyhow::Result<Option<InferenceSide>> {
+    let Some((http, grpc)) = &router.inference else {
+        return Ok(None);
+    };
+    let servers = spec.triton_ports().into_iter().map(|it| InferenceServer {
+        host: "127.0.0.1".to_owned(),
+        http: it.http,
+        grpc: it.grpc,
+        metrics: it.metrics,
+        syncer: Some(it.syncer),
+    });
+    Ok(Some(InferenceSide {
+        servers: servers.collect(),
+        http: http.parse()?,
+        grpc: grpc.parse()?,
+        ..InferenceSide::default()
     }))
 }
 
@@ -190,7 +212,21 @@ pub(super) async fn open(dir: &LabDir, spec: &LabSpec, limit: Duration, progress
             "warning: {id} is not ready after {seconds} s; see `quorate model status`"
         ));
     }
+    if spec.triton > 0 {
+        let _status_shows_the_cause = timeout(PROBE_TIMEOUT, reported_healthy(&Inventory::require(dir)?)).await;
+    }
     Ok(())
+}
+
+/// The supervisors learn of the platform only from the routers' next report.
+async fn reported_healthy(inventory: &Inventory) {
+    loop {
+        let inference = show::status(inventory).await.ok().and_then(|status| status.inference);
+        if inference.is_some_and(|it| it.findings.is_empty()) {
+            return;
+        }
+        sleep(POLL).await;
+    }
 }
 
 async fn probe_until(client: &reqwest::Client, url: &str, deadline: Instant) -> reqwest::Result<()> {

@@ -74,8 +74,12 @@ pub(crate) fn print_addresses(console: Console, dir: &LabDir, inventory: &Invent
             registry.url
         ));
     }
-    for triton in inventory.platform.iter().filter(|it| it.is_triton()) {
-        console.line(format_args!("infer:   {}/v2/models/NAME/infer", triton.url));
+    if let Some(router) = inventory.routers.first()
+        && let (Some(http), Some(grpc)) = (&router.inference_http, &router.inference_grpc)
+    {
+        console.line(format_args!(
+            "infer:   http://{http}/v2/models/NAME/infer, or gRPC at {grpc}"
+        ));
     }
     console.line(format_args!("status:  quorate --lab {} status", dir.path().display()));
     let nodes = inventory.mariadb.iter().map(|it| &it.id);
@@ -187,5 +191,11 @@ fn router_addresses(router: &RouterEntry) -> String {
             },
         );
     }
+    all.extend(
+        router
+            .inference_http
+            .as_ref()
+            .map(|address| format!("inference {address}")),
+    );
     all.join("  ")
 }

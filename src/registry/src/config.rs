@@ -28,6 +28,9 @@ pub struct Config {
     /// Further tokens, as records of `quorate token new`. Those restricted to clusters are not accepted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tokens_file: Option<PathBuf>,
+    /// The address of the supervisors' status page, which the registry's page links to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub status_url: Option<String>,
     /// Serves HTTPS instead of HTTP.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsConfig>,

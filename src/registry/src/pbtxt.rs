@@ -52,6 +52,16 @@ pub fn values<'a>(text: &'a str, path: &[&str]) -> Vec<&'a str> {
     found
 }
 
+/// The model of each step of an ensemble, with its version unless the step takes the latest.
+pub(crate) fn steps(config: &str) -> impl Iterator<Item = (&str, Option<u64>)> {
+    values(config, &["ensemble_scheduling", "step"])
+        .into_iter()
+        .filter_map(|step| {
+            let version = values(step, &["model_version"]).pop().and_then(|it| it.parse().ok());
+            Some((values(step, &["model_name"]).pop()?, version))
+        })
+}
+
 /// The inside of a scalar, of a message, or of each message in a list.
 fn contents(text: &str) -> Vec<&str> {
     if !text.starts_with(['[', '{', '<']) {

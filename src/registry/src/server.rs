@@ -39,6 +39,7 @@ struct Registry {
     keyring: watch::Sender<Keyring>,
     transfers: Arc<Semaphore>,
     telemetry: Telemetry,
+    status_url: Option<String>,
     /// Set once the tables exist. A later outage affects all replicas alike, so it is reported in responses instead.
     ready: AtomicBool,
 }
@@ -68,6 +69,7 @@ pub fn run(config: Config, shutdown: CancellationToken) -> LocalBoxFuture<'stati
             keyring: watch::Sender::new(Keyring::load(&config)),
             transfers: Arc::new(Semaphore::new(TRANSFERS_MAX)),
             telemetry: Telemetry::new(),
+            status_url: config.status_url.clone(),
             ready: AtomicBool::new(false),
         });
         let socket = TcpListener::bind(config.listen).await.map_err(|error| {

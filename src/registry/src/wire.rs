@@ -1,11 +1,12 @@
 //! The JSON documents of the REST API. Those between syncer and registry are in [`crate::rollout`].
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use crate::manifest::Manifest;
-use crate::rollout::{Event, Report};
+use crate::rollout::{Event, Report, Strategy, Versions};
 
 /// The server abandons a request after this long.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(90);
@@ -67,13 +68,23 @@ pub struct Filter {
 }
 
 /// A change to a deployment.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "action")]
 pub enum Action {
     /// Roll out a version.
     Deploy {
         /// The version's number.
         version: u64,
+    },
+    /// The same with options. It is an action of its own, because an earlier release would ignore them.
+    DeployWith {
+        /// The version's number.
+        version: u64,
+        /// Other models, which form one rollout and one rollback with this one.
+        #[serde(default)]
+        with: Versions,
+        /// By default, each model keeps its strategy.
+        strategy: Option<Strategy>,
     },
     /// Cancel the running rollout, or else roll out the previous version.
     Rollback,
@@ -92,10 +103,16 @@ pub struct Change {
 }
 
 /// The response to a [`Change`].
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Accepted {
     /// The version that the pool serves if the change succeeds.
     pub target: Option<u64>,
+    /// The other models that are rolled out with it.
+    #[serde(default, skip_serializing_if = "Versions::is_empty")]
+    pub with: Versions,
+    /// The models whose new version has no sample requests.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub without_samples: Vec<String>,
 }
 
 /// The response of `GET /v1/status`.
@@ -107,6 +124,9 @@ pub struct Status {
     pub pods: Vec<PodView>,
     /// Recent history, newest first.
     pub events: Vec<EventView>,
+    /// The address of the supervisors' status page, if it is configured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub status_url: Option<String>,
 }
 
 /// One model in one pool.
@@ -130,6 +150,15 @@ pub struct DeploymentView {
     pub failed: Option<crate::rollout::FailedRollout>,
     /// Whether there is no rollout and every running Triton serves the stable version.
     pub settled: bool,
+    /// The versions that were rolled back, and not deployed since.
+    #[serde(default)]
+    pub rejected: BTreeSet<u64>,
+    /// The models that were deployed together with the stable version.
+    #[serde(default)]
+    pub group: Versions,
+    /// How pods replace a version.
+    #[serde(default)]
+    pub strategy: Strategy,
 }
 
 /// The state of a deployment.

@@ -11,6 +11,7 @@ use quorate_api::clock::Clock;
 use quorate_api::dials::Dials;
 use quorate_api::open_port::OpenPort;
 use quorate_api::tls::Tls;
+use quorate_router_core::Error;
 use quorate_router_core::metrics::Metrics;
 use quorate_router_core::route::{Route, why_not_passed, why_refused};
 use quorate_router_mysql::auth::accounts::Accounts;
@@ -25,6 +26,7 @@ pub(crate) struct Admin {
     pub(crate) serves_mariadb: bool,
     pub(crate) routes: watch::Receiver<Route>,
     pub(crate) metrics: Arc<Metrics>,
+    pub(crate) inference: Option<Arc<quorate_router_inference::Route>>,
     pub(crate) dials: Arc<Dials>,
     pub(crate) refusals: Arc<Dials>,
     pub(crate) closed: Arc<Dials>,
@@ -104,6 +106,14 @@ async fn ready(State(admin): State<Admin>) -> impl IntoResponse {
 async fn metrics(State(admin): State<Admin>) -> impl IntoResponse {
     (
         [(header::CONTENT_TYPE, "text/plain; version=0.0.4")],
-        admin.metrics.render(),
+        admin.metrics.render() + &admin.inference.map(|route| route.render_metrics()).unwrap_or_default(),
     )
+}
+
+/// A router's metrics.
+pub(crate) fn new_metrics() -> Result<Metrics, Error> {
+    Metrics::new().map_err(|error| Error::Config {
+        field: "listen.admin".to_owned(),
+        problem: format!("metrics cannot be set up: {error}"),
+    })
 }

@@ -10,21 +10,23 @@
 //!   application ──TCP──► core: listener ─► mysql: tunnel ─► door ═══mTLS═══► agent
 //! ```
 //!
-//! This crate composes the others: [`quorate_router_core`], and one crate each for MySQL, Redis and S3. Start with [`machine`], which
+//! This crate composes the others: [`quorate_router_core`], and one crate each for MySQL, Redis, S3 and inference. Start with [`machine`], which
 //! decides everything, then `tunnel.rs` in [`quorate_router_mysql`].
 
 mod admin;
 mod certificates;
+mod inference;
 mod parts;
 mod reload;
 mod run;
 mod sockets;
 
+pub use self::inference::route_inference;
 pub use self::run::Router;
 pub use quorate_router_core::Error;
 pub use quorate_router_core::config::{
-    CausalLevel, ClientTls, Config, Durability, Limits, Listen, OneOrMany, Pooling, ProxyProtocol, ReadPrimary, Reads,
-    RedisSide, ReplicaReads, S3Cache, S3Side, S3Verify, ServerSide, ServiceAccount,
+    CausalLevel, ClientTls, Config, Durability, InferenceServer, InferenceSide, Limits, Listen, OneOrMany, Pooling,
+    ProxyProtocol, ReadPrimary, Reads, RedisSide, ReplicaReads, S3Cache, S3Side, S3Verify, ServerSide, ServiceAccount,
 };
 pub use quorate_router_core::machine;
 pub use quorate_router_redis::durability::rule as durability;

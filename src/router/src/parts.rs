@@ -85,6 +85,7 @@ pub(crate) struct Parts {
     config: Live,
     /// One for each entry of `redis`.
     redis: Vec<LiveRedis>,
+    inference: Option<Arc<quorate_router_inference::Route>>,
     /// Once clients log in here.
     accounts: OnceLock<Accounts>,
     login_fault: watch::Sender<Option<String>>,
@@ -110,6 +111,7 @@ impl Parts {
         tls: &Arc<Tls>,
         metrics: Metrics,
         plane: Plane,
+        inference: Option<Arc<quorate_router_inference::Route>>,
     ) -> (Self, Routes, mpsc::Receiver<RouteTable>) {
         let (stop, stopping) = (CancellationToken::new(), CancellationToken::new());
         let (tables, for_driver) = mpsc::channel(TABLES_MAX);
@@ -149,6 +151,7 @@ impl Parts {
             fleet: Fleet::new(),
             registry: Registry::new(rand::rng().random_range(SESSION_IDS)),
             config: live,
+            inference,
             redis: config
                 .redis_entries()
                 .map(|side| Arc::new(ArcSwap::from_pointee(side)))
@@ -206,6 +209,10 @@ impl Parts {
             tables: self.tables.clone(),
             redis_maps: self.redis_maps.clone(),
             reports: latest_report,
+            inference: self
+                .inference
+                .as_ref()
+                .map_or_else(|| watch::channel(Vec::new()).1, |route| route.reports()),
             dials: self.visitor.dials.clone(),
             metrics: self.metrics.clone(),
             identity: self.identity.clone(),
@@ -245,6 +252,7 @@ impl Parts {
             closed: self.visitor.closed.clone(),
             accounts: self.accounts.get().cloned(),
             tls,
+            inference: self.inference.clone(),
             routes: self.route.clone(),
             metrics: self.metrics.clone(),
             clock: self.clock,

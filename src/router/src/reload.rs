@@ -73,6 +73,7 @@ fn merged(present: &Config, wanted: Config) -> (Config, Vec<&'static str>) {
         local_infile,
         redis,
         s3,
+        inference,
     } = wanted;
     let listeners = |side: &RedisSide| (side.listen, side.cache);
     let fixed = [
@@ -99,6 +100,7 @@ fn merged(present: &Config, wanted: Config) -> (Config, Vec<&'static str>) {
                     .any(|new| present.redis.iter().all(|old| listeners(old) != listeners(new))),
         ),
         ("s3", s3 != present.s3),
+        ("inference", inference != present.inference),
     ];
     let next = Config {
         redis: merged_redis(&present.redis, &redis),

@@ -13,14 +13,14 @@ use quorate_router_core::listener::Port;
 use quorate_router_core::metrics::Metrics;
 use quorate_router_core::plane::Plane;
 use quorate_router_core::state_file::StateFile;
+use quorate_router_inference::Route;
 use quorate_router_mysql::split::start::ClientFiles;
 use quorate_router_redis as redis;
-use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::parts::{Parts, Start};
-use crate::sockets::Sockets;
+use crate::sockets::{Sockets, raise_file_limit};
 use crate::{Config, Error};
 
 /// A router whose addresses are taken, but which serves nobody yet.
@@ -30,6 +30,7 @@ pub struct Router {
     tls: Arc<Tls>,
     files: ClientFiles,
     redis: Vec<redis::Files>,
+    inference: Option<Arc<Route>>,
     file: StateFile,
     table: Option<RouteTable>,
     metrics: Metrics,
@@ -83,10 +84,8 @@ impl Router {
             .collect::<Result<_, _>>()?;
         let tls = Tls::load(&config.tls).map_err(Error::Tls)?;
         check_name(&config, &tls)?;
-        let metrics = Metrics::new().map_err(|error| Error::Config {
-            field: "listen.admin".to_owned(),
-            problem: format!("metrics cannot be set up: {error}"),
-        })?;
+        let metrics = crate::admin::new_metrics()?;
+        let inference = config.inference.as_ref().map(Route::new).transpose()?;
         metrics.describe(redis::metrics::describe);
         metrics.describe(quorate_router_s3::metrics::describe);
         let (file, table) = StateFile::open(&config.state_file, &config.cluster)?;
@@ -97,6 +96,7 @@ impl Router {
             tls,
             files,
             redis,
+            inference,
             file,
             table,
             metrics,
@@ -161,6 +161,7 @@ impl Router {
                 tls,
                 files,
                 redis,
+                inference,
                 file,
                 table,
                 metrics,
@@ -171,7 +172,7 @@ impl Router {
                 build,
             } = self;
             let offer = open_offer(&config, &sockets);
-            let (parts, routes, tables) = Parts::new(&config, &tls, metrics, plane);
+            let (parts, routes, tables) = Parts::new(&config, &tls, metrics, plane, inference);
             parts.start_core(Start {
                 routes,
                 tables,
@@ -187,6 +188,7 @@ impl Router {
             }
             parts.start_redis(redis, sockets.redis);
             parts.start_s3(sockets.s3);
+            parts.start_inference(sockets.inference);
             parts.start_reload(changes);
             if let Some(socket) = sockets.admin {
                 parts.start_admin(socket, tls.clone());
@@ -243,16 +245,5 @@ async fn taken(offer: Option<Offer>) -> Successor {
     match offer {
         Some(offer) => offer.taken().await,
         None => pending().await,
-    }
-}
-
-/// Two files per client, while many systems start processes with a soft limit of 1024.
-fn raise_file_limit() {
-    let mut limit = getrlimit(Resource::Nofile);
-    if limit.current < limit.maximum {
-        limit.current = limit.maximum;
-        if let Err(error) = setrlimit(Resource::Nofile, limit) {
-            tracing::warn!(%error, "cannot raise the limit of open files");
-        }
     }
 }

@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 
 use quorate_router_core::handover::{Claimed, Offer};
 use quorate_router_core::listener::Port;
+use quorate_router_inference::Protocol;
+use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::net::TcpListener;
 
 use crate::{Config, Error};
@@ -17,6 +19,7 @@ pub(crate) struct Sockets {
     /// In the order of the configuration's entries.
     pub(crate) redis: Vec<RedisSockets>,
     pub(crate) s3: Vec<TcpListener>,
+    pub(crate) inference: Vec<(Protocol, TcpListener)>,
 }
 
 /// Those of one `redis` entry.
@@ -62,6 +65,16 @@ impl Sockets {
         for side in config.s3.iter() {
             sockets.s3.push(one("s3", "s3.listen", side.listen).await?);
         }
+        let listeners = config.inference.iter().flat_map(|side| side.listeners());
+        for ((setting, address), protocol) in
+            Vec::from_iter(listeners.zip([Protocol::Http, Protocol::Grpc, Protocol::Metrics]))
+        {
+            if let Some(address) = address {
+                sockets
+                    .inference
+                    .push((protocol, one("inference", setting, address).await?));
+            }
+        }
         Ok(sockets)
     }
 
@@ -76,7 +89,8 @@ impl Sockets {
                     .iter()
                     .filter_map(|entry| Some(("cache", entry.cache.as_ref()?))),
             )
-            .chain(self.s3.iter().map(|socket| ("s3", socket)));
+            .chain(self.s3.iter().map(|socket| ("s3", socket)))
+            .chain(self.inference.iter().map(|(_, socket)| ("inference", socket)));
         all.try_for_each(|(name, socket)| offer.add(name, socket.local_addr()?, socket))
     }
 
@@ -84,5 +98,16 @@ impl Sockets {
     pub(crate) fn mysql_address(&self, wanted: Port) -> io::Result<SocketAddr> {
         let found = self.mysql.iter().find(|(port, _)| *port == wanted);
         found.ok_or(io::ErrorKind::NotFound)?.1.local_addr()
+    }
+}
+
+/// Two files per client, while many systems start processes with a soft limit of 1024.
+pub(crate) fn raise_file_limit() {
+    let mut limit = getrlimit(Resource::Nofile);
+    if limit.current < limit.maximum {
+        limit.current = limit.maximum;
+        if let Err(error) = setrlimit(Resource::Nofile, limit) {
+            tracing::warn!(%error, "cannot raise the limit of open files");
+        }
     }
 }

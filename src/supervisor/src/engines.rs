@@ -128,7 +128,11 @@ impl Engines {
                 }
                 return Some(ToSupervisor::Declarations(theirs));
             }
-            ToSupervisor::Agent(_) | ToSupervisor::Router(_) | ToSupervisor::Voter(_) | ToSupervisor::Tier(_) => {
+            ToSupervisor::Agent(_)
+            | ToSupervisor::Router(_)
+            | ToSupervisor::Voter(_)
+            | ToSupervisor::Tier(_)
+            | ToSupervisor::Inference(_) => {
                 return Some(frame);
             }
         }

@@ -24,6 +24,7 @@ mod certificates;
 mod engines;
 mod error;
 mod group;
+mod inference;
 mod kubernetes;
 mod link;
 mod metric;

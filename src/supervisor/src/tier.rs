@@ -9,6 +9,7 @@ use quorate_model::cluster::{EngineKind, RECORD_FORMAT, RecordChange};
 use quorate_model::mariadb::{PLANNER, RouterReport, Seen, VoterView};
 use quorate_model::{Change, ClusterId, Finding, Moment, RouterId, Severity, SupervisorId, Tier, backup};
 
+use crate::inference::{self, Inference};
 use crate::mariadb::machine::{Done, Effect, Event};
 use crate::runner::{
     Authority, Completion, Denied, Draft, FormatNegotiation, Health, Proposals, RequestId, Settings, Voter, differs,
@@ -45,6 +46,7 @@ pub(crate) struct TierMachine {
     /// The Redis and SeaweedFS clusters in each supervisor's file, including this one's.
     declared: BTreeMap<SupervisorId, BTreeSet<(EngineKind, String)>>,
     routers: BTreeMap<RouterId, Seen<RouterReport>>,
+    pub(crate) inference: Inference,
     negotiation: FormatNegotiation,
     rollback_window: Duration,
     /// When this supervisor became the leader of an empty tier. Such a tier has no earlier version to roll back to.
@@ -84,6 +86,7 @@ impl TierMachine {
             declared: BTreeMap::new(),
             routers: BTreeMap::new(),
             negotiation: FormatNegotiation::default(),
+            inference: Inference::default(),
             rollback_window,
             founded: None,
             view_due: now,
@@ -138,6 +141,7 @@ impl TierMachine {
             effects.push(Effect::View(self.own_view(now)));
         }
         effects.extend(self.negotiate(now));
+        effects.extend(self.announce_inference(now));
         effects
     }
 
@@ -308,6 +312,24 @@ impl TierMachine {
                 index,
             }),
         })
+    }
+
+    fn announce_inference(&mut self, now: Moment) -> Option<Effect> {
+        if !self.proposals.is_ready(now) {
+            return None;
+        }
+        // Followers keep track too, so that a new leader reports the end of an outage.
+        let (what, why) = self
+            .inference
+            .next_event(now)
+            .filter(|_| self.may_act(now) && !self.tier.is_empty())?;
+        let draft = Draft {
+            key: None,
+            cluster: ClusterId::default(),
+            by: inference::AUTHOR.to_owned(),
+            change: Change::Noted { what, why },
+        };
+        Some(Effect::Propose(self.proposals.start(now, draft, None)))
     }
 
     fn negotiate(&mut self, now: Moment) -> Option<Effect> {

@@ -25,6 +25,7 @@ pub(super) fn run(context: &Context) -> anyhow::Result<Outcome> {
         "src/router/core/src",
         "src/router/redis/src",
         "src/router/s3/src",
+        "src/router/inference/src",
         "src/registry/src",
     ] {
         let files = source::files(&context.root().join(component), ".rs")?;
@@ -32,7 +33,11 @@ pub(super) fn run(context: &Context) -> anyhow::Result<Outcome> {
     }
     for file in ["platform.rules.yaml", "platform.dashboard.json"] {
         let text = std::fs::read_to_string(folder.join(file))?;
-        let names = metrics(&text).map(|name| name.trim_end_matches("_sum").trim_end_matches("_count"));
+        let names = metrics(&text).map(|name| {
+            name.trim_end_matches("_sum")
+                .trim_end_matches("_count")
+                .trim_end_matches("_bucket")
+        });
         let unknown = names.filter(|name| !exporters.contains(&format!("\"{name}\"")));
         findings.extend(unknown.map(|name| format!("{FOLDER}/{file}: no component has a metric `{name}`")));
     }

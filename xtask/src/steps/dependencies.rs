@@ -14,7 +14,7 @@ use crate::context::Context;
 use crate::outcome::Outcome;
 
 /// A crate of the workspace and the crates of the workspace it may depend on.
-const ARROWS: [(&str, &[&str]); 25] = [
+const ARROWS: [(&str, &[&str]); 26] = [
     (TEST_KIT, &[]),
     ("quorate-model", &[]),
     ("quorate-fs", &[]),
@@ -52,6 +52,10 @@ const ARROWS: [(&str, &[&str]); 25] = [
         ],
     ),
     (
+        "quorate-router-inference",
+        &["quorate-api", "quorate-dns", "quorate-model", "quorate-router-core"],
+    ),
+    (
         "quorate-router-s3",
         &[
             "quorate-api",
@@ -70,6 +74,7 @@ const ARROWS: [(&str, &[&str]); 25] = [
             "quorate-router-mysql",
             "quorate-router-redis",
             "quorate-router-s3",
+            "quorate-router-inference",
         ],
     ),
     ("quorate-output", &["quorate-api", "quorate-backup", "quorate-model"]),

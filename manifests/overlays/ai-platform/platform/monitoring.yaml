@@ -120,6 +120,23 @@ data:
             annotations:
               summary: "{{ $value | humanizePercentage }} of the requests for model {{ $labels.model }} fail"
               runbook_url: docs/runbooks/inference-failing.md
+          - alert: QuorateInferenceErrorBudget
+            # At 14.4 times the error rate of 99.99 %, an hour uses 2 % of a month's budget; at 6 times, six hours use 5 %.
+            # The short windows end the alert soon after the errors.
+            expr: |
+              sum by (model) (rate(quorate_router_inference_errors_total[1h]))
+                / sum by (model) (rate(quorate_router_inference_requests_total[1h])) > 14.4 * 0.0001
+              and sum by (model) (rate(quorate_router_inference_errors_total[5m]))
+                / sum by (model) (rate(quorate_router_inference_requests_total[5m])) > 14.4 * 0.0001
+              or
+              sum by (model) (rate(quorate_router_inference_errors_total[6h]))
+                / sum by (model) (rate(quorate_router_inference_requests_total[6h])) > 6 * 0.0001
+              and sum by (model) (rate(quorate_router_inference_errors_total[30m]))
+                / sum by (model) (rate(quorate_router_inference_requests_total[30m])) > 6 * 0.0001
+            labels: { severity: critical }
+            annotations:
+              summary: "{{ $value | humanizePercentage }} of the calls for model {{ $labels.model }} fail; the budget is 0.01 %"
+              runbook_url: docs/runbooks/inference-failing.md
           - alert: QuorateRolloutFailed
             expr: max by (pool, model) (quorate_registry_rollout_failed) == 1
             labels: { severity: warning }
@@ -551,7 +568,7 @@ spec:
   template:
     metadata:
       annotations:
-        quorate.io/settings: fnv-a926efae7dccb268
+        quorate.io/settings: fnv-2a105a0e8b9be48d
       labels:
         app.kubernetes.io/name: quorate-prometheus
         app.kubernetes.io/part-of: quorate
@@ -902,17 +919,59 @@ data:
       "templating": {"list": [{"name": "datasource", "type": "datasource", "query": "prometheus", "label": "Prometheus"}]},
       "panels": [
         {
+          "id": 29,
+          "title": "Inference route",
+          "type": "row",
+          "gridPos": {"x": 0, "y": 0, "w": 24, "h": 1}
+        },
+        {
+          "id": 30,
+          "title": "Calls",
+          "type": "timeseries",
+          "datasource": {"type": "prometheus", "uid": "${datasource}"},
+          "gridPos": {"x": 0, "y": 1, "w": 6, "h": 7},
+          "fieldConfig": {"defaults": {"unit": "reqps"}, "overrides": []},
+          "targets": [{"refId": "A", "expr": "sum by (model, pod) (rate(quorate_router_inference_requests_total[5m]))", "legendFormat": "{{model}} {{pod}}"}]
+        },
+        {
+          "id": 31,
+          "title": "Errors",
+          "type": "timeseries",
+          "datasource": {"type": "prometheus", "uid": "${datasource}"},
+          "gridPos": {"x": 6, "y": 1, "w": 6, "h": 7},
+          "fieldConfig": {"defaults": {"unit": "reqps"}, "overrides": []},
+          "targets": [{"refId": "A", "expr": "sum by (model, pod) (rate(quorate_router_inference_errors_total[5m]))", "legendFormat": "{{model}} {{pod}}"}]
+        },
+        {
+          "id": 32,
+          "title": "Retries",
+          "type": "timeseries",
+          "datasource": {"type": "prometheus", "uid": "${datasource}"},
+          "gridPos": {"x": 12, "y": 1, "w": 6, "h": 7},
+          "fieldConfig": {"defaults": {"unit": "reqps"}, "overrides": []},
+          "targets": [{"refId": "A", "expr": "sum by (model, pod) (rate(quorate_router_inference_retries_total[5m]))", "legendFormat": "{{model}} {{pod}}"}]
+        },
+        {
+          "id": 33,
+          "title": "Latency, 99th percentile",
+          "type": "timeseries",
+          "datasource": {"type": "prometheus", "uid": "${datasource}"},
+          "gridPos": {"x": 18, "y": 1, "w": 6, "h": 7},
+          "fieldConfig": {"defaults": {"unit": "s"}, "overrides": []},
+          "targets": [{"refId": "A", "expr": "histogram_quantile(0.99, sum by (model, pod, le) (rate(quorate_router_inference_seconds_bucket[5m])))", "legendFormat": "{{model}} {{pod}}"}]
+        },
+        {
           "id": 1,
           "title": "Triton",
           "type": "row",
-          "gridPos": {"x": 0, "y": 0, "w": 24, "h": 1}
+          "gridPos": {"x": 0, "y": 8, "w": 24, "h": 1}
         },
         {
           "id": 2,
           "title": "Pods up",
           "type": "timeseries",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
-          "gridPos": {"x": 0, "y": 1, "w": 8, "h": 7},
+          "gridPos": {"x": 0, "y": 9, "w": 8, "h": 7},
           "fieldConfig": {"defaults": {"unit": "short"}, "overrides": []},
           "targets": [{"refId": "A", "expr": "sum by (pool) (up{job=\"triton\"})", "legendFormat": "{{pool}}"}]
         },
@@ -921,7 +980,7 @@ data:
           "title": "Requests by version",
           "type": "timeseries",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
-          "gridPos": {"x": 8, "y": 1, "w": 8, "h": 7},
+          "gridPos": {"x": 8, "y": 9, "w": 8, "h": 7},
           "fieldConfig": {"defaults": {"unit": "reqps"}, "overrides": []},
           "targets": [{"refId": "A", "expr": "sum by (pool, model, version) (rate(nv_inference_request_success{model!~\"_.*\"}[5m]))", "legendFormat": "{{pool}} {{model}} v{{version}}"}]
         },
@@ -930,7 +989,7 @@ data:
           "title": "Failed requests",
           "type": "timeseries",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
-          "gridPos": {"x": 16, "y": 1, "w": 8, "h": 7},
+          "gridPos": {"x": 16, "y": 9, "w": 8, "h": 7},
           "fieldConfig": {"defaults": {"unit": "reqps"}, "overrides": []},
           "targets": [{"refId": "A", "expr": "sum by (pool, model) (rate(nv_inference_request_failure{model!~\"_.*\"}[5m]))", "legendFormat": "{{pool}} {{model}}"}]
         },
@@ -939,7 +998,7 @@ data:
           "title": "Mean latency",
           "type": "timeseries",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
-          "gridPos": {"x": 0, "y": 8, "w": 8, "h": 7},
+          "gridPos": {"x": 0, "y": 16, "w": 8, "h": 7},
           "fieldConfig": {"defaults": {"unit": "µs"}, "overrides": []},
           "targets": [{"refId": "A", "expr": "sum by (pool, model) (rate(nv_inference_request_duration_us{model!~\"_.*\"}[5m])) / sum by (pool, model) (rate(nv_inference_request_success{model!~\"_.*\"}[5m]))", "legendFormat": "{{pool}} {{model}}"}]
         },
@@ -948,7 +1007,7 @@ data:
           "title": "Mean queue time",
           "type": "timeseries",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
-          "gridPos": {"x": 8, "y": 8, "w": 8, "h": 7},
+          "gridPos": {"x": 8, "y": 16, "w": 8, "h": 7},
           "fieldConfig": {"defaults": {"unit": "µs"}, "overrides": []},
           "targets": [{"refId": "A", "expr": "sum by (pool, model) (rate(nv_inference_queue_duration_us{model!~\"_.*\"}[5m])) / sum by (pool, model) (rate(nv_inference_request_success{model!~\"_.*\"}[5m]))", "legendFormat": "{{pool}} {{model}}"}]
         },
@@ -957,7 +1016,7 @@ data:
           "title": "Mean batch size",
           "type": "timeseries",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
-          "gridPos": {"x": 16, "y": 8, "w": 8, "h": 7},
+          "gridPos": {"x": 16, "y": 16, "w": 8, "h": 7},
           "fieldConfig": {"defaults": {"unit": "short"}, "overrides": []},
           "targets": [{"refId": "A", "expr": "sum by (pool, model) (rate(nv_inference_count{model!~\"_.*\"}[5m])) / sum by (pool, model) (rate(nv_inference_exec_count{model!~\"_.*\"}[5m]))", "legendFormat": "{{pool}} {{model}}"}]
         },
@@ -966,7 +1025,7 @@ data:
           "title": "Response cache hits",
           "type": "timeseries",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
-          "gridPos": {"x": 0, "y": 15, "w": 8, "h": 7},
+          "gridPos": {"x": 0, "y": 23, "w": 8, "h": 7},
           "fieldConfig": {"defaults": {"unit": "percentunit"}, "overrides": []},
           "targets": [{"refId": "A", "expr": "sum by (pool, model) (rate(nv_cache_num_hits_per_model{model!~\"_.*\"}[5m])) / sum by (pool, model) (rate(nv_inference_request_success{model!~\"_.*\"}[5m]))", "legendFormat": "{{pool}} {{model}}"}]
         },
@@ -975,7 +1034,7 @@ data:
           "title": "GPU utilization",
           "type": "timeseries",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
-          "gridPos": {"x": 8, "y": 15, "w": 8, "h": 7},
+          "gridPos": {"x": 8, "y": 23, "w": 8, "h": 7},
           "fieldConfig": {"defaults": {"unit": "percentunit"}, "overrides": []},
           "targets": [{"refId": "A", "expr": "max by (instance) (nv_gpu_utilization)", "legendFormat": "{{instance}}"}]
         },
@@ -984,7 +1043,7 @@ data:
           "title": "GPU memory",
           "type": "timeseries",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
-          "gridPos": {"x": 16, "y": 15, "w": 8, "h": 7},
+          "gridPos": {"x": 16, "y": 23, "w": 8, "h": 7},
           "fieldConfig": {"defaults": {"unit": "bytes"}, "overrides": []},
           "targets": [{"refId": "A", "expr": "sum by (instance) (nv_gpu_memory_used_bytes)", "legendFormat": "{{instance}}"}]
         },
@@ -992,14 +1051,14 @@ data:
           "id": 11,
           "title": "Model registry",
           "type": "row",
-          "gridPos": {"x": 0, "y": 22, "w": 24, "h": 1}
+          "gridPos": {"x": 0, "y": 30, "w": 24, "h": 1}
         },
         {
           "id": 12,
           "title": "Deployed version",
           "type": "timeseries",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
-          "gridPos": {"x": 0, "y": 23, "w": 8, "h": 7},
+          "gridPos": {"x": 0, "y": 31, "w": 8, "h": 7},
           "fieldConfig": {"defaults": {"unit": "none"}, "overrides": []},
           "targets": [{"refId": "A", "expr": "max by (pool, model) (quorate_registry_deployed_version)", "legendFormat": "{{pool}} {{model}}"}]
         },
@@ -1008,7 +1067,7 @@ data:
           "title": "Rollout in progress",
           "type": "timeseries",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
-          "gridPos": {"x": 8, "y": 23, "w": 8, "h": 7},
+          "gridPos": {"x": 8, "y": 31, "w": 8, "h": 7},
           "fieldConfig": {"defaults": {"unit": "none"}, "overrides": []},
           "targets": [{"refId": "A", "expr": "max by (pool, model) (quorate_registry_rollout_in_progress)", "legendFormat": "{{pool}} {{model}}"}]
         },
@@ -1017,7 +1076,7 @@ data:
           "title": "Last rollout failed",
           "type": "timeseries",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
-          "gridPos": {"x": 16, "y": 23, "w": 8, "h": 7},
+          "gridPos": {"x": 16, "y": 31, "w": 8, "h": 7},
           "fieldConfig": {"defaults": {"unit": "none"}, "overrides": []},
           "targets": [{"refId": "A", "expr": "max by (pool, model) (quorate_registry_rollout_failed)", "legendFormat": "{{pool}} {{model}}"}]
         },
@@ -1026,7 +1085,7 @@ data:
           "title": "Ready pods",
           "type": "timeseries",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
-          "gridPos": {"x": 0, "y": 30, "w": 8, "h": 7},
+          "gridPos": {"x": 0, "y": 38, "w": 8, "h": 7},
           "fieldConfig": {"defaults": {"unit": "short"}, "overrides": []},
           "targets": [{"refId": "A", "expr": "max by (pool) (quorate_registry_pods_ready)", "legendFormat": "{{pool}}"}]
         },
@@ -1035,7 +1094,7 @@ data:
           "title": "Requests by status",
           "type": "timeseries",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
-          "gridPos": {"x": 8, "y": 30, "w": 8, "h": 7},
+          "gridPos": {"x": 8, "y": 38, "w": 8, "h": 7},
           "fieldConfig": {"defaults": {"unit": "reqps"}, "overrides": []},
           "targets": [{"refId": "A", "expr": "sum by (code) (rate(quorate_registry_requests_total[5m]))", "legendFormat": "{{code}}"}]
         },
@@ -1044,7 +1103,7 @@ data:
           "title": "Database reachable",
           "type": "timeseries",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
-          "gridPos": {"x": 16, "y": 30, "w": 8, "h": 7},
+          "gridPos": {"x": 16, "y": 38, "w": 8, "h": 7},
           "fieldConfig": {"defaults": {"unit": "none"}, "overrides": []},
           "targets": [{"refId": "A", "expr": "quorate_registry_database_up", "legendFormat": "{{instance}}"}]
         },
@@ -1052,14 +1111,14 @@ data:
           "id": 18,
           "title": "Routers",
           "type": "row",
-          "gridPos": {"x": 0, "y": 37, "w": 24, "h": 1}
+          "gridPos": {"x": 0, "y": 45, "w": 24, "h": 1}
         },
         {
           "id": 19,
           "title": "MySQL clients waiting for a primary",
           "type": "timeseries",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
-          "gridPos": {"x": 0, "y": 38, "w": 8, "h": 7},
+          "gridPos": {"x": 0, "y": 46, "w": 8, "h": 7},
           "fieldConfig": {"defaults": {"unit": "short"}, "overrides": []},
           "targets": [{"refId": "A", "expr": "quorate_router_held_connections", "legendFormat": "{{instance}}"}]
         },
@@ -1068,7 +1127,7 @@ data:
           "title": "Redis clients",
           "type": "timeseries",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
-          "gridPos": {"x": 8, "y": 38, "w": 8, "h": 7},
+          "gridPos": {"x": 8, "y": 46, "w": 8, "h": 7},
           "fieldConfig": {"defaults": {"unit": "short"}, "overrides": []},
           "targets": [{"refId": "A", "expr": "sum by (instance) (quorate_router_redis_clients)", "legendFormat": "{{instance}}"}]
         },
@@ -1077,7 +1136,7 @@ data:
           "title": "S3 requests",
           "type": "timeseries",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
-          "gridPos": {"x": 16, "y": 38, "w": 8, "h": 7},
+          "gridPos": {"x": 16, "y": 46, "w": 8, "h": 7},
           "fieldConfig": {"defaults": {"unit": "reqps"}, "overrides": []},
           "targets": [{"refId": "A", "expr": "sum by (instance) (rate(quorate_router_s3_requests_total[5m]))", "legendFormat": "{{instance}}"}]
         },
@@ -1085,14 +1144,14 @@ data:
           "id": 22,
           "title": "Anomalies and forecasts",
           "type": "row",
-          "gridPos": {"x": 0, "y": 45, "w": 24, "h": 1}
+          "gridPos": {"x": 0, "y": 53, "w": 24, "h": 1}
         },
         {
           "id": 23,
           "title": "Latency, relative to the anomaly threshold",
           "type": "timeseries",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
-          "gridPos": {"x": 0, "y": 46, "w": 8, "h": 7},
+          "gridPos": {"x": 0, "y": 54, "w": 8, "h": 7},
           "fieldConfig": {"defaults": {"unit": "percentunit"}, "overrides": []},
           "targets": [{"refId": "A", "expr": "quorate:signal{kind=\"latency\"} / quorate:signal:threshold", "legendFormat": "{{signal}} {{cluster}} {{pool}} {{model}}"}]
         },
@@ -1101,7 +1160,7 @@ data:
           "title": "Lag, relative to the anomaly threshold",
           "type": "timeseries",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
-          "gridPos": {"x": 8, "y": 46, "w": 8, "h": 7},
+          "gridPos": {"x": 8, "y": 54, "w": 8, "h": 7},
           "fieldConfig": {"defaults": {"unit": "percentunit"}, "overrides": []},
           "targets": [{"refId": "A", "expr": "quorate:signal{kind=\"lag\"} / quorate:signal:threshold", "legendFormat": "{{signal}} {{cluster}} {{pool}} {{model}}"}]
         },
@@ -1110,7 +1169,7 @@ data:
           "title": "Error rate, relative to the anomaly threshold",
           "type": "timeseries",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
-          "gridPos": {"x": 16, "y": 46, "w": 8, "h": 7},
+          "gridPos": {"x": 16, "y": 54, "w": 8, "h": 7},
           "fieldConfig": {"defaults": {"unit": "percentunit"}, "overrides": []},
           "targets": [{"refId": "A", "expr": "quorate:signal{kind=\"errors\"} / quorate:signal:threshold", "legendFormat": "{{signal}} {{cluster}} {{pool}} {{model}}"}]
         },
@@ -1119,7 +1178,7 @@ data:
           "title": "Free disk space",
           "type": "timeseries",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
-          "gridPos": {"x": 0, "y": 53, "w": 8, "h": 7},
+          "gridPos": {"x": 0, "y": 61, "w": 8, "h": 7},
           "fieldConfig": {"defaults": {"unit": "percentunit"}, "overrides": []},
           "targets": [{"refId": "A", "expr": "quorate:disk_free:ratio", "legendFormat": "{{instance}} {{dir}}"}]
         },
@@ -1128,7 +1187,7 @@ data:
           "title": "Free disk space in 24 hours",
           "type": "timeseries",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
-          "gridPos": {"x": 8, "y": 53, "w": 8, "h": 7},
+          "gridPos": {"x": 8, "y": 61, "w": 8, "h": 7},
           "fieldConfig": {"defaults": {"unit": "percentunit"}, "overrides": []},
           "targets": [{"refId": "A", "expr": "clamp(quorate:disk_free:ratio_in_1d, 0, 1)", "legendFormat": "{{instance}} {{dir}}"}]
         },
@@ -1137,7 +1196,7 @@ data:
           "title": "Targets down",
           "type": "timeseries",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
-          "gridPos": {"x": 16, "y": 53, "w": 8, "h": 7},
+          "gridPos": {"x": 16, "y": 61, "w": 8, "h": 7},
           "fieldConfig": {"defaults": {"unit": "short"}, "overrides": []},
           "targets": [{"refId": "A", "expr": "sum by (job) (1 - up{job=~\"quorate-.+|triton\"})", "legendFormat": "{{job}}"}]
         }
@@ -1774,7 +1833,7 @@ spec:
   template:
     metadata:
       annotations:
-        quorate.io/settings: fnv-52d193e913b7f278
+        quorate.io/settings: fnv-11d842b22b1dc4fb
       labels:
         app.kubernetes.io/name: quorate-grafana
         app.kubernetes.io/part-of: quorate

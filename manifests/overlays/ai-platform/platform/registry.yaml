@@ -78,6 +78,7 @@ data:
         "endpoint": "http://127.0.0.1:8333",
         "secret_key_file": "/etc/quorate/secrets/s3"
       },
+      "status_url": "https://supervisor-0.supervisors.quorate.svc.cluster.local:7003",
       "tokens": [
         {
           "name": "operator",
@@ -125,7 +126,7 @@ spec:
     metadata:
       annotations:
         kubectl.kubernetes.io/default-container: registry
-        quorate.io/settings: 6a8f60ff
+        quorate.io/settings: 6d9873d8
         traffic.sidecar.istio.io/excludeOutboundPorts: 3306,6379,7002,7003,8334,8888
       labels:
         app.kubernetes.io/component: model-registry

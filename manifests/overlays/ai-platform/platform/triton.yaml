@@ -13,6 +13,8 @@ metadata:
 apiVersion: v1
 kind: Service
 metadata:
+  annotations:
+    traefik.ingress.kubernetes.io/service.nativelb: "true"
   labels:
     app.kubernetes.io/name: triton
     app.kubernetes.io/part-of: quorate
@@ -20,6 +22,7 @@ metadata:
   name: triton
   namespace: ai-platform
 spec:
+  internalTrafficPolicy: Local
   ports:
   - name: http
     port: 8000
@@ -27,6 +30,31 @@ spec:
     port: 8001
   - name: metrics
     port: 8002
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: inference-route
+    app.kubernetes.io/part-of: quorate
+    quorate.io/serving: "true"
+---
+apiVersion: v1
+kind: Service
+metadata:
+  labels:
+    app.kubernetes.io/name: inference-pods
+    app.kubernetes.io/part-of: quorate
+    quorate.io/platform: triton
+  name: inference-pods
+  namespace: ai-platform
+spec:
+  clusterIP: None
+  ports:
+  - name: http
+    port: 8000
+  - name: grpc
+    port: 8001
+  - name: metrics
+    port: 8002
+  publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: triton-default
     app.kubernetes.io/part-of: quorate
@@ -36,9 +64,11 @@ kind: Ingress
 metadata:
   annotations:
     nginx.ingress.kubernetes.io/proxy-body-size: 64m
+    nginx.ingress.kubernetes.io/service-upstream: "true"
     nginx.ingress.kubernetes.io/use-regex: "true"
     nginx.org/client-max-body-size: 64m
     nginx.org/path-regex: case_sensitive
+    nginx.org/use-cluster-ip: "true"
     traefik.ingress.kubernetes.io/router.pathmatcher: PathRegexp
   labels:
     app.kubernetes.io/name: triton
@@ -130,6 +160,7 @@ metadata:
   name: triton-default
   namespace: ai-platform
 spec:
+  minReadySeconds: 3
   progressDeadlineSeconds: 3600
   replicas: 2
   selector:
@@ -407,3 +438,236 @@ spec:
       - emptyDir:
           sizeLimit: 2Gi
         name: quorate-spool
+---
+apiVersion: v1
+automountServiceAccountToken: false
+kind: ServiceAccount
+metadata:
+  labels:
+    app.kubernetes.io/name: inference-route
+    app.kubernetes.io/part-of: quorate
+    quorate.io/platform: triton
+  name: inference-route
+  namespace: ai-platform
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  labels:
+    app.kubernetes.io/name: inference-route
+    app.kubernetes.io/part-of: quorate
+    quorate.io/platform: triton
+  name: inference-route
+  namespace: ai-platform
+rules:
+- apiGroups:
+  - ""
+  resources:
+  - pods
+  verbs:
+  - list
+  - patch
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  labels:
+    app.kubernetes.io/name: inference-route
+    app.kubernetes.io/part-of: quorate
+    quorate.io/platform: triton
+  name: inference-route
+  namespace: ai-platform
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: inference-route
+subjects:
+- kind: ServiceAccount
+  name: inference-route
+  namespace: ai-platform
+---
+apiVersion: v1
+data:
+  config.yaml: |
+    {
+      "cluster": "mariadb",
+      "enrolment": {
+        "api": [
+          "https://supervisor-0.supervisors.quorate.svc.cluster.local:7003",
+          "https://supervisor-1.supervisors.quorate.svc.cluster.local:7003",
+          "https://supervisor-2.supervisors.quorate.svc.cluster.local:7003"
+        ],
+        "token_file": "/var/run/secrets/quorate/token"
+      },
+      "inference": {
+        "buffer_mib": 64,
+        "grpc": "0.0.0.0:8001",
+        "http": "0.0.0.0:8000",
+        "metrics": "0.0.0.0:8002",
+        "servers": [
+          {
+            "grpc": 8001,
+            "host": "inference-pods.ai-platform.svc.cluster.local.",
+            "http": 8000,
+            "metrics": 8002,
+            "syncer": 8003
+          }
+        ],
+        "wait_ms": 30000
+      },
+      "limits": {
+        "drain_ms": 60000
+      },
+      "listen": {
+        "admin": "0.0.0.0:9105"
+      },
+      "mariadb": false,
+      "state_file": "/run/quorate/routes.json",
+      "supervisors": {
+        "supervisor-0": "supervisor-0.supervisors.quorate.svc.cluster.local:7002",
+        "supervisor-1": "supervisor-1.supervisors.quorate.svc.cluster.local:7002",
+        "supervisor-2": "supervisor-2.supervisors.quorate.svc.cluster.local:7002"
+      },
+      "tls": {
+        "ca": "/etc/quorate/ca.crt",
+        "cert": "/run/quorate/router.crt",
+        "key": "/run/quorate/router.key"
+      }
+    }
+kind: ConfigMap
+metadata:
+  labels:
+    app.kubernetes.io/name: inference-route
+    app.kubernetes.io/part-of: quorate
+    quorate.io/platform: triton
+  name: inference-route
+  namespace: ai-platform
+---
+apiVersion: apps/v1
+kind: DaemonSet
+metadata:
+  labels:
+    app.kubernetes.io/name: inference-route
+    app.kubernetes.io/part-of: quorate
+    quorate.io/platform: triton
+  name: inference-route
+  namespace: ai-platform
+spec:
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: inference-route
+      app.kubernetes.io/part-of: quorate
+  template:
+    metadata:
+      annotations:
+        quorate.io/settings: 81e3b02a
+      labels:
+        app.kubernetes.io/name: inference-route
+        app.kubernetes.io/part-of: quorate
+        sidecar.istio.io/inject: "false"
+    spec:
+      automountServiceAccountToken: true
+      containers:
+      - args:
+        - route
+        - --config
+        - /etc/quorate/config.yaml
+        - --log-format
+        - json
+        env:
+        - name: QUORATE_POD
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.name
+        - name: QUORATE_POD_NAMESPACE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.namespace
+        - name: QUORATE_SERVING
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['quorate.io/serving']
+        image: localhost/quorate:0.3.0
+        lifecycle:
+          postStart:
+            exec:
+              command:
+              - /quorate
+              - sidecar
+              - join-service
+          preStop:
+            exec:
+              command:
+              - /quorate
+              - sidecar
+              - leave-service
+        livenessProbe:
+          failureThreshold: 3
+          httpGet:
+            path: /healthz
+            port: quorate-admin
+          periodSeconds: 5
+          terminationGracePeriodSeconds: 1
+          timeoutSeconds: 5
+        name: quorate
+        ports:
+        - containerPort: 9105
+          name: quorate-admin
+        resources:
+          limits:
+            memory: 512Mi
+          requests:
+            cpu: 100m
+            memory: 64Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        volumeMounts:
+        - mountPath: /etc/quorate
+          name: config
+        - mountPath: /var/run/secrets/quorate
+          name: token
+        - mountPath: /run/quorate
+          name: state
+      enableServiceLinks: false
+      priorityClassName: system-node-critical
+      securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: inference-route
+      terminationGracePeriodSeconds: 105
+      tolerations:
+      - operator: Exists
+      volumes:
+      - name: config
+        projected:
+          sources:
+          - configMap:
+              name: inference-route
+          - secret:
+              items:
+              - key: ca.crt
+                path: ca.crt
+              name: quorate-sidecar-mariadb
+      - name: token
+        projected:
+          sources:
+          - serviceAccountToken:
+              audience: quorate
+              expirationSeconds: 3600
+              path: token
+      - emptyDir: {}
+        name: state
+  updateStrategy:
+    rollingUpdate:
+      maxSurge: 1
+      maxUnavailable: 0
+    type: RollingUpdate

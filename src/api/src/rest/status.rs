@@ -4,7 +4,7 @@ use quorate_model::mariadb::Pause;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::{BackupStatus, Overview, RedisStatus, SeaweedfsStatus};
+use super::{BackupStatus, InferenceStatus, Overview, RedisStatus, SeaweedfsStatus};
 use crate::BuildInfo;
 
 /// Which cluster.
@@ -38,6 +38,9 @@ pub struct StatusView {
     /// The backups, if they are configured and the token is valid for all clusters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupStatus>,
+    /// Inference, if a router serves it and the token is valid for all clusters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inference: Option<InferenceStatus>,
     /// Routers that serve no MariaDB cluster; at most 100.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub routers: Vec<RouterStatus>,

@@ -71,6 +71,17 @@ impl Overview {
             clusters,
         }
     }
+
+    /// Adds a cause that belongs to no cluster.
+    pub fn add_cause(&mut self, state: Health, cause: &str) {
+        self.summary = match (self.state, state) {
+            (_, Health::Healthy) => return,
+            (Health::Healthy, _) => cause.to_owned(),
+            (before, _) if state > before => format!("{cause}; {}", self.summary),
+            _ => format!("{}; {cause}", self.summary),
+        };
+        self.state = self.state.max(state);
+    }
 }
 
 impl ClusterSummary {

@@ -62,10 +62,10 @@ enum Request {
     Deploy {
         #[command(flatten)]
         options: deploy::DeployOptions,
-        /// The version's number
-        version: u64,
+        #[command(flatten)]
+        versions: deploy::Candidates,
     },
-    /// Cancel a model's rollout, or else return to its previous version
+    /// Cancel a model's rollout, or else return to its previous version, with the models that were deployed together
     Rollback(deploy::DeployOptions),
     /// Unload a model from all pods of a pool; its versions stay stored
     Undeploy(deploy::DeployOptions),
@@ -101,8 +101,8 @@ async fn send(console: Console, client: &Client, request: Request) -> anyhow::Re
         Request::Push(options) => transfer::push(console, client, &options).await,
         Request::Pull(options) => transfer::pull(console, client, &options).await,
         Request::List { name } => versions::list(console, client, name).await,
-        Request::Deploy { options, version } => {
-            deploy::run(console, client, &options, Action::Deploy { version }).await
+        Request::Deploy { options, versions } => {
+            deploy::run(console, client, &options, versions.action(&options)?).await
         }
         Request::Rollback(options) => deploy::run(console, client, &options, Action::Rollback).await,
         Request::Undeploy(options) => deploy::run(console, client, &options, Action::Undeploy).await,

@@ -11,7 +11,7 @@ use quorate_api::BuildInfo;
 use quorate_deploy::config;
 use quorate_model::RouterId;
 use quorate_output::{Console, Exit};
-use quorate_router::{Config, Error, Router};
+use quorate_router::{Config, Error, Router, route_inference};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -60,6 +60,13 @@ async fn run(
     // Before enrolment, which dials the supervisors. Routers may share a directory, but not a state file.
     quorate_dns::persist(config.state_file.with_added_extension(quorate_dns::CACHE_FILE));
     quorate_dns::prefetch(config.redis.iter().flat_map(|redis| &redis.nodes));
+    if config.enrolment.is_some() && !config.serves_data() {
+        let serving = route_inference(config.clone(), build, Box::pin(enrolled(config.clone())), shutdown);
+        return tokio::select! {
+            result = Box::pin(serving) => result,
+            never = Box::pin(keep_enrolled(config)) => match never {},
+        };
+    }
     let config = tokio::select! {
         config = enrolled(config) => config,
         () = shutdown.cancelled() => return Ok(()),

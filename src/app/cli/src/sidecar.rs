@@ -9,6 +9,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use quorate_deploy::kubernetes::membership::Member;
 use quorate_deploy::manifests::ADMIN;
 use quorate_output::Exit;
 use tokio::net::TcpStream;
@@ -35,6 +36,10 @@ pub(super) enum Hook {
     /// Wait until Services send no new connections here
     #[command(name = "await-service")]
     Service,
+    /// Add this pod of the inference route to the Service `triton`, once it listens
+    JoinService(Member),
+    /// Take this pod out of that Service, if it is being deleted
+    LeaveService(Member),
     /// Run the backup worker's scratch Redis server
     RedisServer {
         #[command(flatten)]
@@ -47,16 +52,12 @@ pub(super) enum Hook {
 
 pub(super) async fn run(hook: Hook) -> anyhow::Result<Exit> {
     match hook {
-        Hook::Router => {
-            let listens = async {
-                while TcpStream::connect((Ipv4Addr::LOCALHOST, ADMIN)).await.is_err() {
-                    sleep(LOOK_EVERY).await;
-                }
-            };
-            timeout(START_MAX, listens)
-                .await
-                .context("the router does not start; its log shows why")?;
+        Hook::Router => router_listens().await?,
+        Hook::JoinService(member) => {
+            router_listens().await?;
+            Box::pin(member.join()).await?;
         }
+        Hook::LeaveService(member) => Box::pin(member.leave()).await?,
         Hook::Application => {
             let (mut seen, mut before) = (Instant::now(), BTreeSet::new());
             while seen.elapsed() < QUIET {
@@ -79,6 +80,17 @@ pub(super) async fn run(hook: Hook) -> anyhow::Result<Exit> {
         }
     }
     Ok(Exit::Ok)
+}
+
+async fn router_listens() -> anyhow::Result<()> {
+    let listens = async {
+        while TcpStream::connect((Ipv4Addr::LOCALHOST, ADMIN)).await.is_err() {
+            sleep(LOOK_EVERY).await;
+        }
+    };
+    timeout(START_MAX, listens)
+        .await
+        .context("the router does not start; its log shows why")
 }
 
 /// Inodes of the TCP sockets in this network namespace that some process holds (`proc_net(5)`).

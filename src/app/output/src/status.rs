@@ -11,6 +11,7 @@ use crate::{Console, Tone, table};
 
 mod backup;
 mod engines;
+mod inference;
 
 /// What was seen longer ago than this may have changed since.
 const OLD_MS: u64 = 2_000;
@@ -40,6 +41,7 @@ pub fn print(console: Console, view: &StatusView) {
     view.seaweedfs
         .iter()
         .for_each(|it| engines::print_seaweedfs(console, it));
+    view.inference.iter().for_each(|it| inference::print(console, it));
     if let Some(status) = &view.backup {
         backup::print(console, status);
     }

@@ -162,14 +162,27 @@ fn the_registry_page_lists_versions_and_starts_and_cancels_a_rollout() {
 
     let browser = Browser::open();
     browser.visit(inventory["platform"][0]["url"].as_str().unwrap());
-    for (token, shown) in [("wrong", "The token is not valid."), (token.trim(), "pipeline")] {
+    for (token, shown) in [("wrong", "This token is not known here."), (token.trim(), "pipeline")] {
         browser.fill("#token", token);
-        browser.click("Sign in");
+        browser.click("Log in");
         browser.until(shown);
     }
-    browser.run("window.confirm = () => true", "");
+    browser.run("document.querySelector('summary').click()", "");
+    browser.click("Files");
+    browser.until("config.pbtxt");
+    browser.click("Close");
     browser.click("Deploy");
+    browser.until("this version has no samples");
+    browser.click("Confirm");
     browser.until("rolling out");
     browser.click("Cancel");
-    browser.until("pipeline version 1: rolled back");
+    browser.until("stop the rollout");
+    browser.click("Confirm");
+    let page = browser.until("pipeline version 1: rolled back");
+    assert!(
+        page.contains("rejected in default") && page.contains("Status page"),
+        "{page}"
+    );
+    browser.fill("#search", "no such model");
+    browser.until("No model matches.");
 }

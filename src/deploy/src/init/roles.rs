@@ -196,6 +196,9 @@ pub(super) fn router(host: &Host<'_>) -> anyhow::Result<Component> {
             "listen": ROUTER_S3,
         });
     }
+    if let Some(inference) = &settings.inference {
+        config["inference"] = json!(inference);
+    }
     own.role::<quorate_router::Config>(
         &config,
         include_str!("../../../../manifests/systemd/quorate-router.service"),

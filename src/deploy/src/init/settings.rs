@@ -26,6 +26,9 @@ pub(super) struct Settings {
     pub(super) redis: Option<Redis>,
     pub(super) seaweedfs: Option<Seaweedfs>,
     pub(super) backup: Option<Backup>,
+    /// The routers' `inference` section. Triton itself is not installed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) inference: Option<quorate_router::InferenceSide>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

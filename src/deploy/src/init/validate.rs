@@ -45,6 +45,13 @@ pub(super) fn validate(settings: &Settings) -> Result<(), Problem> {
             ));
         }
     }
+    if let Some((field, problem)) = settings
+        .inference
+        .as_ref()
+        .and_then(quorate_router::InferenceSide::mistake)
+    {
+        return Err(invalid(format!("{field} {problem}"), "see docs/inference-router.md"));
+    }
     host_list(settings, "supervisors", &settings.supervisors, 3..=3)?;
     host_list(settings, "routers", &settings.routers, 1..=1000)?;
     engines(settings)?;

@@ -19,6 +19,7 @@ use super::kubectl::Kubectl;
 use crate::manifests::{self, Answers, Backup};
 use crate::platform::COMPONENT;
 use crate::platform::inspect::Readiness;
+use crate::platform::workloads::route;
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
@@ -81,6 +82,20 @@ pub(super) fn routes_inference(object: &Value) -> bool {
         && matches!(object["kind"].as_str(), Some("Service" | "Ingress"))
 }
 
+/// Creates the route's headless Service early, so that new routers know the pods before traffic moves to them.
+pub(super) async fn prepare_route(kubectl: &Kubectl, traffic: &[Value]) -> anyhow::Result<()> {
+    let headless = Vec::from_iter(
+        traffic
+            .iter()
+            .filter(|it| it["metadata"]["name"] == route::PODS)
+            .cloned(),
+    );
+    if !headless.is_empty() && kubectl.live(&headless).await?.is_empty() {
+        kubectl.apply(&headless).await?;
+    }
+    Ok(())
+}
+
 /// Applies changed manifests, one component at a time.
 pub fn run(console: Console, options: UpgradeOptions) -> LocalBoxFuture<'static, anyhow::Result<Exit>> {
     Box::pin(async move {
@@ -93,9 +108,12 @@ pub fn run(console: Console, options: UpgradeOptions) -> LocalBoxFuture<'static,
         let mut objects = kubectl.render(&options.dir).await?;
         preflight::prepare(&kubectl, &answers, &mut objects).await?;
         let secrets = preflight::secrets(&kubectl, &options.dir, &answers).await?;
-        let (mut sets, others): (Vec<Value>, Vec<Value>) = objects
-            .into_iter()
-            .partition(|object| matches!(object["kind"].as_str(), Some("StatefulSet" | "Deployment")));
+        let (mut sets, others): (Vec<Value>, Vec<Value>) = objects.into_iter().partition(|object| {
+            matches!(
+                object["kind"].as_str(),
+                Some("StatefulSet" | "Deployment" | "DaemonSet")
+            )
+        });
         sets.sort_by_key(|set| turn(&answers, set));
         let mut parts = Vec::new();
         for object in sets {
@@ -112,6 +130,7 @@ pub fn run(console: Console, options: UpgradeOptions) -> LocalBoxFuture<'static,
             }
             let (traffic, others): (Vec<Value>, Vec<Value>) = others.into_iter().partition(routes_inference);
             kubectl.apply(&others).await?;
+            prepare_route(&kubectl, &traffic).await?;
             roll(console, &kubectl, &parts, Duration::from_secs(options.patience * 60)).await?;
             kubectl.apply(&traffic).await?;
         }
@@ -187,6 +206,8 @@ pub(super) async fn part(kubectl: &Kubectl, answers: &Answers, object: Value) ->
     let count = object["spec"]["replicas"].as_u64().unwrap_or(1);
     let pods = if kind == "statefulset" {
         (0..count).rev().map(|nth| format!("{name}-{nth}")).collect()
+    } else if kind == "daemonset" {
+        vec!["one pod on each node".to_owned()]
     } else {
         vec![format!("{count} pods")]
     };
@@ -282,11 +303,13 @@ async fn until_new(kubectl: &Kubectl, part: &Part, patience: Duration, progress:
             return Ok(());
         }
         let new = if is_seen(&set) {
-            count(&set, "updatedReplicas")
+            count(&set, "updatedReplicas") + count(&set, "updatedNumberScheduled")
         } else {
             0
         };
-        let (ready, all) = (count(&set, "readyReplicas"), replicas(&set));
+        let Readiness {
+            ready, desired: all, ..
+        } = Readiness::of(&set);
         let stage = format!("{}: {new} of {all} pods are new, {ready} are ready", part.name);
         if begun.elapsed() > patience {
             let hint = format!(

@@ -325,6 +325,9 @@ fn read(dir: &Path) -> anyhow::Result<(Answers, Vec<String>)> {
             "{FILE}: `{key}:` without a value installs it with the defaults. Write `{key}: {{}}` to confirm, or remove the line"
         ));
     }
+    if let Some(platform) = &mut answers.platform {
+        platform.route.get_or_insert_with(|| !super::platform::was_direct(dir));
+    }
     super::platform::settings::resolve(&mut answers)?;
     answers.check()?;
     Ok((answers, warnings))

@@ -243,5 +243,6 @@ pub(super) fn router(answers: &Answers, cluster: &str, beside: bool) -> quorate_
         local_infile: true,
         redis: redis.collect(),
         s3: s3.collect(),
+        inference: None,
     }
 }

@@ -1,8 +1,11 @@
 //! The inference platform's part of the folder: the objects of [`crate::platform`], connected to the data tier.
 
 mod bootstrap;
+mod route;
 pub(super) mod secrets;
 pub(super) mod settings;
+
+use std::path::Path;
 
 use serde_json::{Value, json};
 
@@ -27,6 +30,7 @@ pub(super) fn files(answers: &Answers) -> Vec<(String, Vec<Value>)> {
         cluster_domain: &answers.cluster_domain,
         s3_port: settings::store(answers, platform).map_or(Seaweedfs::PORT, |store| store.port),
         cache_port: answers.response_cache().map(Redis::cache_port),
+        status_url: super::supervisors::apis(answers).into_iter().next(),
         otlp_endpoint: otlp_endpoint(answers),
     };
     let group = settings::router_group(answers, platform);
@@ -47,6 +51,9 @@ pub(super) fn files(answers: &Answers) -> Vec<(String, Vec<Value>)> {
         }
         pools.extend(objects(workload));
     }
+    if platform.has_route() {
+        pools.extend(objects(route::workload(answers, platform, group)));
+    }
     stages.extend([("triton", pools), ("monitoring", monitoring(answers, platform))]);
     stages.retain(|(_, objects)| !objects.is_empty());
     let label = |(stage, mut objects): (&str, Vec<Value>)| {
@@ -56,6 +63,13 @@ pub(super) fn files(answers: &Answers) -> Vec<(String, Vec<Value>)> {
         (format!("{DIR}/{stage}"), objects)
     };
     stages.into_iter().map(label).collect()
+}
+
+/// Whether `dir` was last written with Triton, but without the inference route.
+pub(super) fn was_direct(dir: &Path) -> bool {
+    let text = std::fs::read_to_string(dir.join(DIR).join("triton.yaml")).unwrap_or_default();
+    let objects = super::kubectl_yaml::parse(&text).unwrap_or_default();
+    !text.is_empty() && objects.iter().all(|object| object["kind"] != "DaemonSet")
 }
 
 /// Where the tier and the platform send traces.

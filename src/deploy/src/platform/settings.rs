@@ -29,6 +29,9 @@ pub struct Platform {
     pub pools: BTreeMap<String, TritonPool>,
     /// The pool behind the Service `triton` and the Ingress; required if there are several.
     pub active: Option<String>,
+    /// Whether the Service `triton` leads to a router on the client's node, which fails over between the pods. Unless set, it is on for a
+    /// new platform, and an existing directory keeps what it has.
+    pub route: Option<bool>,
     /// An Ingress for Triton's inference paths; none unless set.
     pub ingress: Option<IngressSettings>,
     /// Cluster add-ons.
@@ -63,6 +66,8 @@ pub struct IngressSettings {
     pub tls_secret: Option<String>,
     /// Exposes only these models, by exact paths. Otherwise a regular expression matches all models, which needs NGINX or Traefik.
     pub models: Vec<String>,
+    /// Also exposes the inference, health and metadata methods of gRPC.
+    pub grpc: bool,
     /// Further annotations, for example for authentication.
     pub annotations: BTreeMap<String, String>,
 }
@@ -76,6 +81,7 @@ impl Default for Platform {
             registry: RegistrySettings::default(),
             pools: BTreeMap::from([("default".to_owned(), TritonPool::default())]),
             active: None,
+            route: None,
             ingress: None,
             addons: Addons::default(),
             monitoring: None,
@@ -99,6 +105,10 @@ impl Platform {
     #[must_use]
     pub(crate) fn has_registry(&self) -> bool {
         self.pools.values().any(|pool| pool.repository.is_none())
+    }
+
+    pub(crate) fn has_route(&self) -> bool {
+        self.route == Some(true) && !self.pools.is_empty()
     }
 
     /// The pool that receives the traffic of the Service `triton`.

@@ -1,10 +1,11 @@
-//! The Kubernetes objects of the model registry, the Triton pools and their Ingress.
+//! The Kubernetes objects of the model registry, the Triton pools, their route and their Ingress.
 //!
 //! The caller adds the router sidecars and the Secrets.
 
 mod ingress;
 mod pod;
 pub(crate) mod registry;
+pub(crate) mod route;
 mod syncer;
 pub(crate) mod triton;
 
@@ -34,14 +35,16 @@ pub(crate) struct Tier<'a> {
     pub s3_port: u16,
     /// The sidecar's port for the response cache, if the tier has one.
     pub cache_port: Option<u16>,
+    /// The address of the status page.
+    pub status_url: Option<String>,
     /// Where to send traces.
     pub otlp_endpoint: Option<String>,
 }
 
-/// A Deployment and the objects that belong to it.
+/// A Deployment or DaemonSet, and the objects that belong to it.
 #[derive(Debug)]
 pub(crate) struct Workload {
-    /// The Deployment, without a router.
+    /// The Deployment or DaemonSet, without a sidecar.
     pub deployment: Value,
     /// Its ConfigMap, which pods read only at start.
     pub config: Option<Value>,

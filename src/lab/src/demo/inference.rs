@@ -1,4 +1,4 @@
-//! Inference load on one Triton. Requests are never retried, so every failure is counted.
+//! Inference load on one Triton, or on the route. Requests are never retried, so every failure is counted.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +10,6 @@ use serde::Serialize;
 use serde_json::Value;
 use tokio_util::sync::CancellationToken;
 
-use crate::inventory::PlatformEntry;
 use crate::platform::http_client;
 
 /// Concurrent requests, which the dynamic batcher can combine.
@@ -34,17 +33,15 @@ pub(super) struct Inferences {
 impl Inferences {
     /// Sends `request` until `stop` is cancelled.
     pub(super) async fn run(
-        triton: &PlatformEntry,
+        triton: &str,
+        base_url: &str,
         model: &str,
         request: &Value,
         stop: &CancellationToken,
     ) -> anyhow::Result<Self> {
-        let (client, url) = (
-            http_client(REQUEST_TIMEOUT)?,
-            format!("{}/v2/models/{model}", triton.url),
-        );
+        let (client, url) = (http_client(REQUEST_TIMEOUT)?, format!("{base_url}/v2/models/{model}"));
         let mut seen = Self {
-            triton: triton.id.clone(),
+            triton: triton.to_owned(),
             ..Self::default()
         };
         while !stop.is_cancelled() {

@@ -1,27 +1,32 @@
-//! `lab demo --model`: pushes, rollouts and a MariaDB failover under inference load.
+//! `lab demo --model`: pushes, rollouts, a MariaDB failover and the loss of a Triton under inference load.
 //!
 //! It runs the `quorate model` commands that a user would type, and prints each of them.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
+use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use futures_util::future::try_join_all;
 use quorate_output::{Console, Exit, Problem};
 use quorate_registry::manifest::SAMPLES_FILE;
 use quorate_supervisor::config::RaftProfile;
+use rustix::process::Signal;
 use serde_json::{Value, json};
 use tokio::process::Command;
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::account::Account;
 use super::inference::{CLIENTS, Inferences};
 use super::{DemoOptions, lab_options, ready, show_failover, stay};
 use crate::up::{self, Until};
-use crate::{Inventory, LabDir, UpOptions};
+use crate::{Inventory, LabDir, UpOptions, process};
 
 const MODEL: &str = "demo";
 const TRITONS: u16 = 2;
+/// Load before a Triton is killed, and again afterwards.
+const AROUND_KILL: Duration = Duration::from_secs(3);
 
 /// Runs the demo, with `first` as the initial version.
 pub(super) async fn perform(
@@ -97,32 +102,37 @@ impl Demo<'_> {
             "{CLIENTS} clients now send inference requests to each Triton, without retries"
         ));
         let tritons = inventory.platform.iter().filter(|it| it.is_triton());
-        let load = try_join_all(tritons.map(|triton| Inferences::run(triton, MODEL, request, &stop)));
+        let load = try_join_all(tritons.map(|triton| Inferences::run(&triton.id, &triton.url, MODEL, request, &stop)));
         let changes = Box::pin(async {
             let outcome = self.change().await;
             stop.cancel();
             outcome
         });
         let (inferences, (account, broken)) = tokio::try_join!(load, changes)?;
+        let routed = self.kill_triton(&inventory, request).await?;
         if self.console.json {
             let cluster = ready(&inventory).await?.clusters.into_iter().next();
             let epoch = cluster.as_ref().map(|it| it.epoch);
             let mariadb = account.document(cluster.and_then(|it| it.primary), epoch, None, None);
-            self.console
-                .document(&json!({"mariadb": mariadb, "inferences": inferences, "rolled_back": broken}))?;
+            self.console.document(
+                &json!({"mariadb": mariadb, "inferences": inferences, "route": routed, "rolled_back": broken}),
+            )?;
         } else {
             self.command(&["status"]).status().await?;
             self.console.line("");
             account.print(self.console);
-            inferences.iter().for_each(|it| it.print(self.console));
+            inferences.iter().chain([&routed]).for_each(|it| it.print(self.console));
         }
         let is_clean =
             |it: &Inferences| it.failed == 0 && broken.is_none_or(|version| !it.served.contains_key(&version));
-        Ok(if account.lost.is_empty() && inferences.iter().all(is_clean) {
-            Exit::Ok
-        } else {
-            Exit::Failure
-        })
+        let has_failed_over = routed.failed <= CLIENTS as u64;
+        Ok(
+            if has_failed_over && account.lost.is_empty() && inferences.iter().all(is_clean) {
+                Exit::Ok
+            } else {
+                Exit::Failure
+            },
+        )
     }
 
     /// The failover and the rollouts. Also returns the number of the broken version.
@@ -137,6 +147,44 @@ impl Demo<'_> {
         self.console
             .remark("the next version is broken, so its rollout is expected to fail");
         Ok((account, Some(self.release(model, Exit::Failure).await?)))
+    }
+
+    async fn kill_triton(&self, inventory: &Inventory, request: &Value) -> anyhow::Result<Inferences> {
+        let route = inventory
+            .routers
+            .iter()
+            .find_map(|it| it.inference_http.as_ref())
+            .context("the lab has no inference route")?;
+        let victim = inventory
+            .platform
+            .iter()
+            .find(|it| it.is_triton())
+            .context("the lab has no Triton")?;
+        let (url, label, stop) = (
+            format!("http://{route}"),
+            format!("the route, while {} was killed", victim.id),
+            CancellationToken::new(),
+        );
+        let kill = async {
+            sleep(AROUND_KILL).await;
+            self.console.remark("");
+            self.console.remark(format_args!(
+                "the clients now use the route; killing Triton {} with SIGKILL",
+                victim.id
+            ));
+            self.console.remark("only calls that it is running may fail: they are not repeated, because one might have caused the crash");
+            ensure!(
+                victim
+                    .pid
+                    .is_some_and(|pid| process::signal(pid, self.dir, Signal::KILL)),
+                "cannot kill {}",
+                victim.id
+            );
+            sleep(AROUND_KILL).await;
+            stop.cancel();
+            Ok(())
+        };
+        Ok(tokio::try_join!(Inferences::run(&label, &url, MODEL, request, &stop), kill)?.0)
     }
 
     /// Pushes and deploys a directory, and returns its version.

@@ -154,6 +154,7 @@ impl Registry {
 fn router(spec: &LabSpec, ports: &RouterPorts) -> RouterEntry {
     let mysql = |address: &str| if spec.mariadb > 0 { address } else { "" }.to_owned();
     let first = |kind| ports.listener(kind, None).map(str::to_owned);
+    let (inference_http, inference_grpc) = ports.inference.clone().unzip();
     RouterEntry {
         id: ports.id.clone(),
         cluster: (spec.clusters().len() > 1).then(|| ports.cluster.name.clone()),
@@ -166,6 +167,8 @@ fn router(spec: &LabSpec, ports: &RouterPorts) -> RouterEntry {
         cache: first(ListenerKind::Cache),
         replicated: first(ListenerKind::Replicated),
         s3: first(ListenerKind::S3),
+        inference_http,
+        inference_grpc,
         listeners: ports.listeners.clone(),
     }
 }

@@ -68,6 +68,7 @@ impl Layout {
             tunnel: next.address(),
             admin: next.address(),
             listeners: Vec::new(),
+            inference: None,
         }));
         let supervisors = Vec::from_iter((1..=SUPERVISORS).map(|number| SupervisorPorts {
             id: format!("s{number}"),
@@ -98,7 +99,6 @@ impl Layout {
             next.add_listeners(&mut routers, &redis_names, &[ListenerKind::Replicated]);
         }
         Self {
-            routers,
             supervisors,
             nodes,
             redis,
@@ -112,6 +112,10 @@ impl Layout {
                 grpc: next.port(),
                 metrics: next.port(),
                 syncer: next.port(),
+            })),
+            routers: Vec::from_iter(routers.into_iter().map(|router| RouterPorts {
+                inference: (spec.triton > 0).then(|| (next.address(), next.address())),
+                ..router
             })),
             port_count: next.0.wrapping_sub(spec.base_port),
         }

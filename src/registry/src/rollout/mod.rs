@@ -4,6 +4,7 @@
 //! transaction, and the syncer receives its [`Orders`]. A new version can crash Triton, so at most one pod of a pool
 //! has a [`Trial`] at any time, whatever the model.
 
+mod changes;
 mod pool;
 mod progress;
 mod protocol;
@@ -14,4 +15,4 @@ mod tests;
 
 pub use pool::{Deployment, Event, EventKind, FailedRollout, Pod, Pool, Rollout, RolloutError};
 pub use progress::Waiting;
-pub use protocol::{Cause, Failure, HighestVersions, Orders, Outcome, Report, Trial, TrialResult};
+pub use protocol::{Cause, Failure, HighestVersions, Orders, Outcome, Report, Strategy, Trial, TrialResult, Versions};

@@ -1,4 +1,4 @@
-//! The stored state of a pool, and the changes that operators make to it.
+//! The stored state of a pool.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -6,7 +6,10 @@ use std::fmt;
 use quorate_model::UnixMillis;
 use serde::{Deserialize, Serialize};
 
-use super::{Cause, Failure, HighestVersions, Orders, Report, Trial};
+use super::{Failure, HighestVersions, Orders, Report, Strategy, Trial, Versions};
+
+/// Bounds the pool's row.
+const REJECTED_MAX: usize = 64;
 
 /// A set of Triton pods that serve the same models.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,12 +39,20 @@ pub struct Deployment {
     pub rollout: Option<Rollout>,
     /// Present if the last rollout was rolled back or cancelled.
     pub failed: Option<FailedRollout>,
+    /// The versions that were rolled back, and not deployed since.
+    pub rejected: BTreeSet<u64>,
+    /// The other models of the last completed rollout.
+    pub group: Versions,
+    /// Applies until a request names another.
+    pub strategy: Strategy,
+    /// Whether the last requested rollout needed drained pods. So does a pod that catches up with it, or returns from it.
+    pub(crate) is_exclusive: bool,
 }
 
 /// A rollout in progress.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rollout {
-    /// Rollouts of a pool run in the order of their ids.
+    /// Rollouts of a pool run in the order of their requests, rollbacks first. The models of a group share one id.
     pub id: u64,
     /// The candidate version.
     pub version: u64,
@@ -49,6 +60,12 @@ pub struct Rollout {
     pub started: UnixMillis,
     /// The pods that passed their trial.
     pub passed: BTreeSet<String>,
+    /// A rollback waits neither for a second pod nor for other rollouts.
+    #[serde(default)]
+    pub is_rollback: bool,
+    /// The pod whose Triton went down during a rollback. It loads the stable version afterwards.
+    #[serde(default)]
+    pub skipped: Option<String>,
 }
 
 /// A rollout that did not complete.
@@ -73,7 +90,7 @@ pub struct Pod {
     pub(super) silent_ms: u64,
 }
 
-/// The pool's one trial. It outlives a cancelled rollout, because a load cannot be interrupted.
+/// The pool's one trial. It outlives a cancelled rollout until the pod confirms that it has stopped.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Turn {
     pub(super) pod: String,
@@ -131,83 +148,20 @@ pub enum RolloutError {
     /// There is nothing to roll back to.
     #[error("`{0}` has no previous version in this pool; choose one with `quorate model deploy {0} VERSION`")]
     NoPrevious(String),
+    /// A rollback would separate a group.
+    #[error(
+        "`{0}` was deployed together with `{1}`, which has changed since; name the versions that fit with `quorate model deploy`"
+    )]
+    GroupChanged(String, String),
+    /// A pod's syncer would ignore a group or a strategy.
+    #[error("the syncer of pod {0} is too old to drain it; upgrade the pool first")]
+    CannotDrain(String),
     /// The pool has reached its size limit.
     #[error("the pool already has the maximum of {0} pods; use another pool")]
     TooManyPods(usize),
 }
 
 impl Pool {
-    /// Queues a rollout, unless `version` is already stable or being rolled out.
-    ///
-    /// # Errors
-    /// If another version of the model is being rolled out.
-    pub fn deploy(&mut self, model: &str, version: u64, now: UnixMillis) -> Result<Vec<Event>, RolloutError> {
-        let deployment = self.models.entry(model.to_owned()).or_default();
-        if let Some(rollout) = &deployment.rollout
-            && rollout.version != version
-        {
-            return Err(RolloutError::InProgress {
-                model: model.to_owned(),
-                version: rollout.version,
-            });
-        }
-        deployment.failed = None;
-        if deployment.rollout.is_some() || deployment.stable == Some(version) {
-            return Ok(Vec::new());
-        }
-        self.highest.raise(model, version);
-        // Pods remember results by id. A plain counter would repeat ids after a database restore.
-        self.last_rollout = now.0.max(self.last_rollout + 1);
-        let rollout = Rollout {
-            id: self.last_rollout,
-            version,
-            started: now,
-            passed: BTreeSet::new(),
-        };
-        let event = rollout.event(EventKind::Started, model, None);
-        deployment.generation += 1;
-        deployment.rollout = Some(rollout);
-        Ok(vec![event])
-    }
-
-    /// Cancels the model's rollout if there is one, and otherwise deploys the previous version. Not idempotent.
-    ///
-    /// # Errors
-    /// If there is neither a rollout nor a previous version.
-    pub fn rollback(&mut self, model: &str, now: UnixMillis) -> Result<Vec<Event>, RolloutError> {
-        if let Some(event) = self.cancel(model) {
-            return Ok(vec![event]);
-        }
-        let previous = self.models.get(model).and_then(|deployment| deployment.previous);
-        self.deploy(
-            model,
-            previous.ok_or_else(|| RolloutError::NoPrevious(model.to_owned()))?,
-            now,
-        )
-    }
-
-    /// Unloads the model from all pods. A rollback deploys it again.
-    pub fn undeploy(&mut self, model: &str, now: UnixMillis) -> Vec<Event> {
-        let mut events = Vec::from_iter(self.cancel(model));
-        let Some(deployment) = self.models.get_mut(model) else {
-            return events;
-        };
-        deployment.failed = None;
-        if let Some(version) = deployment.stable.take() {
-            deployment.generation += 1;
-            deployment.previous = Some(version);
-            events.push(Event {
-                kind: EventKind::Undeployed,
-                model: model.to_owned(),
-                version,
-                started: now,
-                pod: None,
-                failure: None,
-            });
-        }
-        events
-    }
-
     /// What `pod` should serve now.
     #[must_use]
     pub fn orders(&self, pod: &str) -> Orders {
@@ -224,6 +178,12 @@ impl Pool {
         Orders {
             models: models.collect(),
             trial: turn.map(|turn| turn.trial.clone()),
+            exclusive: self
+                .models
+                .iter()
+                .filter(|(_, it)| it.is_exclusive)
+                .map(|(model, _)| model.clone())
+                .collect(),
             highest: self.highest.clone(),
         }
     }
@@ -252,32 +212,49 @@ impl Pool {
             .fold(self.highest.of(model), u64::max)
     }
 
-    fn cancel(&mut self, model: &str) -> Option<Event> {
-        let event = self.abort(
-            model,
-            None,
-            Failure::new(Cause::Cancelled, "an operator ended the rollout"),
-        )?;
-        self.models.get_mut(model)?.generation += 1;
-        Some(event)
+    /// The models of a rollout.
+    pub(super) fn members(&mut self, id: u64) -> impl Iterator<Item = (&String, &mut Deployment)> {
+        self.models
+            .iter_mut()
+            .filter(move |(_, it)| it.rollout.as_ref().is_some_and(|rollout| rollout.id == id))
     }
 
-    /// Ends the model's rollout, which orders every pod back to the stable version.
-    pub(super) fn abort(&mut self, model: &str, pod: Option<&str>, failure: Failure) -> Option<Event> {
-        let deployment = self.models.get_mut(model)?;
-        let rollout = deployment.rollout.take()?;
+    /// Pods remember results by id. A plain counter would repeat ids after a database restore.
+    pub(super) fn next_id(&mut self, now: UnixMillis) -> u64 {
+        self.last_rollout = now.0.max(self.last_rollout + 1);
+        self.last_rollout
+    }
+
+    /// Ends a rollout, which orders every pod back to the stable versions.
+    pub(super) fn abort(&mut self, id: u64, pod: Option<&str>, failure: &Failure) -> Vec<Event> {
         if let Some(turn) = &mut self.turn {
-            turn.trial.cancelled |= turn.trial.rollout == rollout.id;
+            turn.trial.cancelled |= turn.trial.rollout == id;
         }
-        deployment.failed = Some(FailedRollout {
-            version: rollout.version,
-            pod: pod.map(str::to_owned),
-            failure: failure.clone(),
+        let events = self.members(id).filter_map(|(model, deployment)| {
+            let rollout = deployment.rollout.take()?;
+            if !rollout.is_rollback {
+                deployment.reject(rollout.version);
+            }
+            deployment.failed = Some(FailedRollout {
+                version: rollout.version,
+                pod: pod.map(str::to_owned),
+                failure: failure.clone(),
+            });
+            Some(Event {
+                failure: Some(failure.clone()),
+                ..rollout.event(EventKind::RolledBack, model, pod)
+            })
         });
-        Some(Event {
-            failure: Some(failure),
-            ..rollout.event(EventKind::RolledBack, model, pod)
-        })
+        events.collect()
+    }
+}
+
+impl Deployment {
+    pub(super) fn reject(&mut self, version: u64) {
+        if self.rejected.len() >= REJECTED_MAX {
+            self.rejected.pop_first();
+        }
+        self.rejected.insert(version);
     }
 }
 

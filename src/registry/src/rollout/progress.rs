@@ -6,7 +6,10 @@ use quorate_model::UnixMillis;
 use serde::{Deserialize, Serialize};
 
 use super::pool::Turn;
-use super::{Cause, Event, EventKind, Failure, Outcome, Pod, Pool, Report, Rollout, RolloutError, Trial, TrialResult};
+use super::{
+    Cause, Event, EventKind, Failure, Outcome, Pod, Pool, Report, Rollout, RolloutError, Strategy, Trial, TrialResult,
+    Versions,
+};
 
 /// An idle pool stores an unchanged report only this often, to keep the binary log small.
 const HEARTBEAT_MS: u64 = 5_000;
@@ -72,10 +75,14 @@ impl Pool {
             },
         );
 
-        let mut events = Vec::from_iter(result.and_then(|result| self.finish_trial(pod, result)));
+        let skipped = self.skip_if_down(pod);
+        let mut events = result
+            .filter(|result| Some(result.rollout) != skipped)
+            .map(|result| self.finish_trial(pod, result, now))
+            .unwrap_or_default();
         events.extend(self.expire_pods());
-        events.extend(self.complete());
-        events.extend(self.start_trial(pod, now));
+        events.extend(self.complete().unwrap_or_default());
+        events.extend(self.start_trial(pod, now).unwrap_or_default());
         Ok(events)
     }
 
@@ -92,16 +99,18 @@ impl Pool {
     /// What the rollout of `model` is waiting for, if there is one.
     #[must_use]
     pub fn waiting(&self, model: &str, now: UnixMillis) -> Option<Waiting> {
-        self.models.get(model)?.rollout.as_ref()?;
+        let own = self.models.get(model)?.rollout.as_ref()?;
         let (running, rollout) = self.running()?;
-        if running != model {
+        if rollout.id != own.id {
             return Some(Waiting::Queued(running.to_owned()));
         }
         let next = self.remaining(rollout).next();
         Some(match (&self.turn, next) {
             _ if self.live_pods(now).next().is_none() => Waiting::NoPods,
             (Some(turn), _) => Waiting::Trial(turn.pod.clone()),
-            (None, Some(pod)) if self.can_lose(pod, |other| other.is_live(now)) => Waiting::Report(pod.to_owned()),
+            (None, Some(pod)) if rollout.is_rollback || self.can_lose(pod, |other| other.is_live(now)) => {
+                Waiting::Report(pod.to_owned())
+            }
             (None, Some(pod)) => Waiting::OnlyReadyPod(pod.to_owned()),
             (None, None) => Waiting::NoPods,
         })
@@ -111,13 +120,23 @@ impl Pool {
         self.pods.values().filter(move |pod| pod.is_live(now))
     }
 
-    /// The oldest rollout, with its model. The others are queued.
-    fn running(&self) -> Option<(&str, &Rollout)> {
-        let rollouts = self
-            .models
+    fn rollouts(&self) -> impl Iterator<Item = (&str, &Rollout)> {
+        self.models
             .iter()
-            .filter_map(|(model, deployment)| Some((model.as_str(), deployment.rollout.as_ref()?)));
-        rollouts.min_by_key(|(_, rollout)| rollout.id)
+            .filter_map(|(model, deployment)| Some((model.as_str(), deployment.rollout.as_ref()?)))
+    }
+
+    /// The oldest rollback or else the oldest rollout, with one of its models. The others are queued.
+    fn running(&self) -> Option<(&str, &Rollout)> {
+        self.rollouts()
+            .min_by_key(|(_, rollout)| (!rollout.is_rollback, rollout.started, rollout.id))
+    }
+
+    fn candidates(&self, id: u64) -> Versions {
+        self.rollouts()
+            .filter(|(_, it)| it.id == id)
+            .map(|(model, it)| (model.to_owned(), it.version))
+            .collect()
     }
 
     /// The pods that still need a trial. A Triton that is down loads the stable version when it returns.
@@ -127,6 +146,7 @@ impl Pool {
             .iter()
             .filter(|(name, pod)| pod.report.triton_up && !rollout.passed.contains(*name));
         pods.map(|(name, _)| name.as_str())
+            .filter(|name| rollout.skipped.as_deref() != Some(name))
     }
 
     /// Whether a crash of `name` is acceptable: it takes no traffic, another pod can take it, or there is no other pod.
@@ -139,72 +159,143 @@ impl Pool {
                 .any(|(other, pod)| other != name && pod.report.ready && is_current(pod))
     }
 
-    fn finish_trial(&mut self, pod: &str, result: TrialResult) -> Option<Event> {
-        self.turn
+    /// A rollback goes on without one pod whose Triton went down, because its version has worked before. Returns that rollback's id.
+    fn skip_if_down(&mut self, pod: &str) -> Option<u64> {
+        let (_, rollout) = self.running().filter(|(_, it)| it.is_rollback)?;
+        let (id, report) = (rollout.id, &self.pods.get(pod)?.report);
+        let is_own = |turn: &Turn| turn.pod == pod && turn.trial.rollout == id;
+        let has_crashed = report.trial.as_ref().is_some_and(|it| {
+            it.rollout == id && matches!(&it.outcome, Outcome::Failed(failure) if failure.cause == Cause::Crash)
+        });
+        let is_down = has_crashed || (!report.triton_up && self.turn.as_ref().is_some_and(is_own));
+        let has_others = self.pods.iter().any(|(name, it)| name != pod && it.report.triton_up);
+        if !has_others || !rollout.skipped.as_ref().map_or(is_down, |skipped| skipped == pod) {
+            return None;
+        }
+        self.turn.take_if(|turn| is_own(turn));
+        for rollout in self.members(id).filter_map(|(_, it)| it.rollout.as_mut()) {
+            rollout.passed.remove(pod);
+            rollout.skipped = Some(pod.to_owned());
+        }
+        Some(id)
+    }
+
+    fn finish_trial(&mut self, pod: &str, result: TrialResult, now: UnixMillis) -> Vec<Event> {
+        let turn = self
+            .turn
             .take_if(|turn| turn.pod == pod && turn.trial.rollout == result.rollout);
-        let model = self
-            .running()
-            .filter(|(_, rollout)| rollout.id == result.rollout)?
-            .0
-            .to_owned();
+        let was_interrupted = turn.is_some_and(|turn| turn.trial.cancelled);
         match result.outcome {
-            Outcome::Failed(failure) => self.abort(&model, Some(pod), failure),
+            // A rollback took the turn. Under a new id, the pod runs the trial again.
+            Outcome::Passed
+            | Outcome::Failed(Failure {
+                cause: Cause::Cancelled,
+                ..
+            }) if was_interrupted => {
+                let id = self.next_id(now);
+                self.members(result.rollout)
+                    .filter_map(|(_, it)| it.rollout.as_mut())
+                    .for_each(|rollout| rollout.id = id);
+                Vec::new()
+            }
+            Outcome::Failed(failure) => self.abort(result.rollout, Some(pod), &failure),
             Outcome::Passed => {
-                let rollout = self.models.get_mut(&model)?.rollout.as_mut()?;
-                let is_new = rollout.passed.insert(pod.to_owned());
-                is_new.then(|| rollout.event(EventKind::PodPassed, &model, Some(pod)))
+                let events = self.members(result.rollout).filter_map(|(model, deployment)| {
+                    let rollout = deployment.rollout.as_mut()?;
+                    rollout
+                        .passed
+                        .insert(pod.to_owned())
+                        .then(|| rollout.event(EventKind::PodPassed, model, Some(pod)))
+                });
+                events.collect()
             }
         }
     }
 
-    /// Removes silent pods. If one had loaded the candidate, the candidate may have killed it, so no other pod gets it.
-    fn expire_pods(&mut self) -> Option<Event> {
+    /// Removes silent pods. If one had loaded a new version, that may have killed it, so no other pod gets it.
+    fn expire_pods(&mut self) -> Vec<Event> {
         self.pods.retain(|_, pod| pod.silent_ms < EXPIRY_MS);
         let turn = self.turn.take_if(|turn| !self.pods.contains_key(&turn.pod));
-        let (model, rollout) = self.running()?;
-        let in_trial = turn
-            .filter(|turn| turn.trial.rollout == rollout.id)
-            .map(|turn| turn.pod);
-        let lost = in_trial.or_else(|| rollout.passed.iter().find(|pod| !self.pods.contains_key(*pod)).cloned())?;
-        let model = model.to_owned();
+        let lost = Vec::from_iter(
+            self.rollouts()
+                .filter(|(_, it)| !it.is_rollback)
+                .filter_map(|(_, rollout)| {
+                    let in_trial = turn
+                        .iter()
+                        .filter(|turn| turn.trial.rollout == rollout.id)
+                        .map(|turn| &turn.pod);
+                    Some((
+                        rollout.id,
+                        in_trial
+                            .chain(&rollout.passed)
+                            .find(|pod| !self.pods.contains_key(*pod))?
+                            .clone(),
+                    ))
+                }),
+        );
         let detail = format!("no report for {} s; check the pod, then deploy again", EXPIRY_MS / 1000);
-        self.abort(&model, Some(&lost), Failure::new(Cause::PodLost, detail))
+        lost.iter()
+            .flat_map(|(id, pod)| self.abort(*id, Some(pod), &Failure::new(Cause::PodLost, &detail)))
+            .collect()
     }
 
-    fn complete(&mut self) -> Option<Event> {
-        let (model, rollout) = self.running()?;
+    fn complete(&mut self) -> Option<Vec<Event>> {
+        let (_, rollout) = self.running()?;
         if self.turn.is_some() || rollout.passed.is_empty() || self.remaining(rollout).next().is_some() {
             return None;
         }
-        let event = rollout.event(EventKind::Completed, model, None);
-        let deployment = self.models.get_mut(&event.model)?;
-        deployment.rollout = None;
-        let replaced = deployment.stable.replace(event.version);
-        deployment.previous = replaced
-            .or(deployment.previous)
-            .filter(|version| *version != event.version);
-        Some(event)
+        let (id, versions) = (rollout.id, self.candidates(rollout.id));
+        let events = self.members(id).filter_map(|(model, deployment)| {
+            let rollout = deployment.rollout.take()?;
+            let replaced = deployment.stable.replace(rollout.version);
+            deployment.previous = replaced
+                .or(deployment.previous)
+                .filter(|version| *version != rollout.version);
+            deployment.group.clone_from(&versions);
+            deployment.group.remove(model);
+            deployment.rejected.remove(&rollout.version);
+            if let Some(abandoned) = replaced.filter(|replaced| rollout.is_rollback || *replaced > rollout.version) {
+                deployment.reject(abandoned);
+            }
+            Some(rollout.event(EventKind::Completed, model, None))
+        });
+        Some(events.collect())
     }
 
     /// Only the reporting pod can get the turn, so a pod that is already gone never holds it.
-    fn start_trial(&mut self, pod: &str, now: UnixMillis) -> Option<Event> {
-        let (model, rollout) = self.running()?;
+    fn start_trial(&mut self, pod: &str, now: UnixMillis) -> Option<Vec<Event>> {
+        let (_, rollout) = self.running()?;
         let is_current = |other: &Pod| other.seen >= rollout.started && other.age_ms(now) < HEARTBEAT_MS;
-        if self.turn.is_some() || !self.remaining(rollout).any(|name| name == pod) || !self.can_lose(pod, is_current) {
+        if self.turn.is_some()
+            || !self.remaining(rollout).any(|name| name == pod)
+            || !(rollout.is_rollback || self.can_lose(pod, is_current))
+        {
             return None;
         }
-        let event = rollout.event(EventKind::PodStarted, model, Some(pod));
-        let trial = Trial {
-            rollout: rollout.id,
-            model: model.to_owned(),
-            version: rollout.version,
-            cancelled: false,
-        };
+        let (id, mut with) = (rollout.id, self.candidates(rollout.id));
+        let (model, version) = with.pop_first()?;
+        let strategy = self
+            .members(id)
+            .map(|(_, it)| it.strategy)
+            .find(|it| *it == Strategy::Recreate)
+            .unwrap_or_default();
         self.turn = Some(Turn {
             pod: pod.to_owned(),
-            trial,
+            trial: Trial {
+                rollout: id,
+                model,
+                version,
+                cancelled: false,
+                with,
+                strategy,
+            },
         });
-        Some(event)
+        let members = self.rollouts().filter(|(_, it)| it.id == id);
+        Some(
+            members
+                .map(|(model, it)| it.event(EventKind::PodStarted, model, Some(pod)))
+                .collect(),
+        )
     }
 }
 

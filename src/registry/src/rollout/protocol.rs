@@ -1,12 +1,26 @@
 //! The messages between a syncer and the registry. Both carry complete state, so either can be lost or repeated.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
 /// Triton's errors can include a whole stack trace, and reports are stored in the pool's row.
 const DETAIL_CHARS_MAX: usize = 600;
+
+/// A version of each of some models.
+pub type Versions = BTreeMap<String, u64>;
+
+/// How a pod replaces a version.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Strategy {
+    /// Load the new version beside the old one.
+    #[default]
+    Overlap,
+    /// Drain the pod and unload the old version first.
+    Recreate,
+}
 
 /// What a pod currently serves.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,6 +38,8 @@ pub struct Report {
     pub trial: Option<TrialResult>,
     /// The highest numbers in any orders that the pod has received.
     pub highest: HighestVersions,
+    /// Whether the syncer supports groups and [`Strategy::Recreate`].
+    pub can_drain: bool,
 }
 
 /// What a pod should serve.
@@ -35,6 +51,8 @@ pub struct Orders {
     pub models: BTreeMap<String, Option<u64>>,
     /// Present while it is this pod's turn in a rollout.
     pub trial: Option<Trial>,
+    /// The models whose versions change only together, on a drained pod.
+    pub exclusive: BTreeSet<String>,
     /// For the pod to store and report back.
     pub highest: HighestVersions,
 }
@@ -58,6 +76,12 @@ pub struct Trial {
     pub version: u64,
     /// The pod should stop at the next step and report.
     pub cancelled: bool,
+    /// The other models of a group.
+    #[serde(default)]
+    pub with: Versions,
+    /// How to replace the old versions.
+    #[serde(default)]
+    pub strategy: Strategy,
 }
 
 /// A finished trial.
@@ -100,10 +124,12 @@ pub enum Cause {
     Sample,
     /// Clients' requests failed more often than with the previous version.
     ErrorRate,
-    /// Triton unloaded an ensemble that contains the model.
+    /// Another model stopped working, such as an ensemble or a BLS caller of this one.
     Dependent,
     /// Triton stopped answering.
     Crash,
+    /// The process of a Python model has died.
+    Worker,
     /// The pod stopped reporting.
     PodLost,
     /// An operator ended the rollout.
@@ -111,6 +137,18 @@ pub enum Cause {
     /// A cause that a later release added.
     #[serde(other)]
     Other,
+}
+
+impl Trial {
+    /// All candidates.
+    #[must_use]
+    pub fn versions(&self) -> Versions {
+        self.with
+            .clone()
+            .into_iter()
+            .chain([(self.model.clone(), self.version)])
+            .collect()
+    }
 }
 
 impl HighestVersions {
@@ -148,6 +186,7 @@ impl fmt::Display for Failure {
             Cause::ErrorRate => "error rate rose",
             Cause::Dependent => "dependent model failed",
             Cause::Crash => "Triton went down",
+            Cause::Worker => "worker died",
             Cause::PodLost => "pod lost",
             Cause::Cancelled => "cancelled",
             Cause::Other => "failed",

@@ -13,7 +13,9 @@ use crate::triton::Index;
 const SEEDS: u64 = 40;
 const FAULTY_SECONDS: u64 = 600;
 const CALM_SECONDS: u64 = 400;
-const MODELS: [&str; 2] = ["a", "b"];
+const MODELS: [&str; 4] = ["a", "b", "encoder", "tokenizer"];
+/// These work only at equal versions, and are always deployed together.
+const PAIR: [&str; 2] = ["encoder", "tokenizer"];
 /// Lower versions are good.
 const FAILS_REQUESTS: u64 = 4;
 const CRASHES: u64 = 5;
@@ -76,12 +78,20 @@ impl Member {
     fn act(&mut self, now: Moment) {
         match self.syncer.next_action(now) {
             Some(Action::Load(wanted)) => self.load(&wanted.model, wanted.version),
+            Some(Action::Replace(targets)) => {
+                for (model, version) in targets {
+                    self.triton.as_mut().unwrap().entry(model).or_default().serving = version;
+                }
+            }
             Some(Action::Remove(model)) => {
                 self.triton.as_mut().unwrap().remove(&model);
             }
             Some(Action::RunTrial(trial)) => {
                 self.syncer.start_trial(trial.rollout);
-                self.load(&trial.model, trial.version);
+                trial
+                    .versions()
+                    .iter()
+                    .for_each(|(model, version)| self.load(model, *version));
                 self.trial = Some(trial);
             }
             Some(Action::FailTrial(rollout, failure)) => self.syncer.finish_trial(rollout, Outcome::Failed(failure)),
@@ -115,9 +125,16 @@ impl World {
         let chosen = self.rng.random_range(0..self.members.len());
         let member = &mut self.members[chosen];
         match self.rng.random_range(0..300) {
+            0..20 if PAIR.contains(&model) => {
+                let version = self.rng.random_range(1..=CRASHES);
+                drop(
+                    self.pool
+                        .deploy_together(&PAIR.map(|model| (model.to_owned(), version)).into(), None, now),
+                );
+            }
             0..20 => drop(self.pool.deploy(model, self.rng.random_range(1..=CRASHES), now)),
             20..25 => drop(self.pool.rollback(model, now)),
-            25 => drop(self.pool.undeploy(model, now)),
+            25 if !PAIR.contains(&model) => drop(self.pool.undeploy(model, now)),
             26 => self.outage_end = self.second + self.rng.random_range(1..90_u64),
             27 => *member = Member::new(format!("replacement-{}", self.second)),
             28..32 => member.triton = None,
@@ -159,6 +176,10 @@ impl World {
                 .filter_map(|member| Some((&member.name, member.trial.as_ref()?))),
         );
         assert!(trials.len() <= 1, "{at}: concurrent trials {trials:?}");
+        for triton in self.members.iter().filter_map(|member| member.triton.as_ref()) {
+            let versions = BTreeSet::from_iter(PAIR.iter().filter_map(|model| triton.get(*model)?.serving));
+            assert!(versions.len() <= 1, "{at}: a pod serves a mixture: {triton:?}");
+        }
         for (pod, trial) in trials.into_iter().filter(|(_, trial)| trial.version >= FAILS_REQUESTS) {
             let first = self.exposed.entry(trial.rollout).or_insert_with(|| pod.clone());
             assert_eq!(*first, *pod, "{at}: a bad version reached a second pod");

@@ -14,6 +14,7 @@ fn ready() -> Report {
     Report {
         triton_up: true,
         ready: true,
+        can_drain: true,
         ..Report::default()
     }
 }
@@ -181,4 +182,51 @@ fn an_idle_pool_skips_unchanged_reports_and_is_bounded() {
         Err(RolloutError::TooManyPods(PODS_MAX))
     );
     assert_eq!(pool, before);
+}
+
+#[test]
+fn a_rollback_needs_no_second_pod_and_interrupts_another_rollout_which_then_resumes() {
+    let (mut site, interrupted) = Site::started();
+    let bad = site.pool.models.entry("bad".to_owned()).or_default();
+    (bad.stable, bad.previous) = (Some(2), Some(1));
+    site.send("b", Report::default());
+    site.pool.rollback("bad", site.now).unwrap();
+    assert!(site.send("a", ready()).unwrap().cancelled);
+    let rollback = site.finish("a", &interrupted, failed(Cause::Cancelled)).unwrap();
+    assert_eq!(site.finish("a", &rollback, Outcome::Passed), None);
+    let bad = &site.pool.models["bad"];
+    assert_eq!((bad.stable, &bad.rejected), (Some(1), &[2].into()));
+    assert_eq!(site.send("b", ready()).unwrap().versions(), interrupted.versions());
+}
+
+#[test]
+fn a_group_is_refused_while_a_syncer_of_an_earlier_release_reports() {
+    let (mut site, group) = (Site::new(), [("x".to_owned(), 1), ("y".to_owned(), 1)].into());
+    site.send(
+        "b",
+        Report {
+            can_drain: false,
+            ..ready()
+        },
+    );
+    assert_eq!(
+        site.pool.deploy_together(&group, None, site.now),
+        Err(RolloutError::CannotDrain("b".to_owned()))
+    );
+}
+
+#[test]
+fn a_rollback_survives_one_triton_that_goes_down_but_not_two() {
+    for (second, stable) in [(Outcome::Passed, 1), (failed(Cause::Crash), 2)] {
+        let mut site = Site::new();
+        let model = site.pool.models.get_mut("m").unwrap();
+        (model.stable, model.previous, model.rollout) = (Some(2), Some(1), None);
+        site.pool.rollback("m", site.now).unwrap();
+        let trial = site.send("a", ready()).unwrap();
+        assert_eq!(site.send("a", Report::default()), None);
+        assert_eq!(site.finish("a", &trial, failed(Cause::Crash)), None);
+        assert_eq!(site.send("b", ready()).unwrap(), trial);
+        site.finish("b", &trial, second);
+        assert_eq!(site.ordered(), [stable; 2]);
+    }
 }

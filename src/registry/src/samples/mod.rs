@@ -2,6 +2,7 @@
 
 mod datatype;
 mod sample;
+pub(crate) mod synthetic;
 #[cfg(test)]
 mod tests;
 

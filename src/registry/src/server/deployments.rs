@@ -4,7 +4,9 @@ use quorate_model::UnixMillis;
 
 use super::Registry;
 use crate::catalog::ensembles;
-use crate::rollout::{Event, EventKind, Orders, Pool, Report};
+use crate::error::valid_name;
+use crate::manifest::SAMPLES_FILE;
+use crate::rollout::{Event, EventKind, Orders, Pool, Report, Strategy, Versions};
 use crate::store::events::{self, Origin};
 use crate::store::{self, Locked, pools, versions};
 use crate::wire::{Accepted, Action, Filter};
@@ -12,6 +14,8 @@ use crate::{Error, ErrorCode, Result};
 
 /// Enough for the trials of a full pool.
 const TRACE_EVENTS_MAX: usize = 600;
+/// Each member of a group lists the others in the pool's row.
+const GROUP_MAX: usize = 32;
 
 /// A pool while it is locked.
 struct Update<'a> {
@@ -31,17 +35,33 @@ pub(super) async fn report(registry: &Registry, origin: Origin<'_>, pod: &str, r
 }
 
 pub(super) async fn change(registry: &Registry, origin: Origin<'_>, model: &str, action: Action) -> Result<Accepted> {
-    if action == Action::Undeploy {
-        Box::pin(ensembles::check_unused(&registry.catalog, origin.pool, model)).await?;
-    }
+    let (requested, strategy) = requested(model, &action)?;
+    let check = Box::pin(ensembles::check(
+        &registry.catalog,
+        origin.pool,
+        model,
+        &action,
+        &requested,
+    ))
+    .await;
     let mut update = Update::begin(registry, origin).await?;
     if let Some(event) = events::of_request(&mut update.tx, origin, model).await? {
-        return Ok(accepted(action, Some(&event), &update.pool, model));
+        return Ok(accepted(&action, &[event], &update.pool, model));
     }
+    let mut without_samples = Vec::new();
+    for (model, version) in &requested {
+        if versions::manifest(&mut update.tx, model, *version)
+            .await?
+            .file(SAMPLES_FILE)
+            .is_none()
+        {
+            without_samples.push(model.clone());
+        }
+    }
+    check?;
     let events = match action {
-        Action::Deploy { version } => {
-            versions::manifest(&mut update.tx, model, version).await?;
-            update.pool.deploy(model, version, update.now)?
+        Action::Deploy { .. } | Action::DeployWith { .. } => {
+            update.pool.deploy_together(&requested, strategy, update.now)?
         }
         _ if !update.pool.models.contains_key(model) => {
             let message = format!("model `{model}` was never deployed to pool `{}`", origin.pool);
@@ -54,19 +74,51 @@ pub(super) async fn change(registry: &Registry, origin: Origin<'_>, model: &str,
         Action::Rollback => update.pool.rollback(model, update.now)?,
         Action::Undeploy => update.pool.undeploy(model, update.now),
     };
-    let accepted = accepted(action, events.last(), &update.pool, model);
+    let accepted = accepted(&action, &events, &update.pool, model);
     update.commit(registry, &events).await?;
-    Ok(accepted)
+    Ok(Accepted {
+        without_samples,
+        ..accepted
+    })
 }
 
-fn accepted(action: Action, event: Option<&Event>, pool: &Pool, model: &str) -> Accepted {
-    let target = match (action, event) {
-        (Action::Deploy { version }, _) => Some(version),
-        (Action::Rollback, Some(event)) if event.kind == EventKind::Started => Some(event.version),
-        (Action::Rollback, _) => pool.models.get(model).and_then(|deployment| deployment.stable),
-        (Action::Undeploy, _) => None,
+/// The versions and the strategy that a request names.
+fn requested(model: &str, action: &Action) -> Result<(Versions, Option<Strategy>)> {
+    let (version, mut versions, strategy) = match action {
+        Action::Deploy { version } => (*version, Versions::new(), None),
+        Action::DeployWith {
+            version,
+            with,
+            strategy,
+        } => (*version, with.clone(), *strategy),
+        Action::Rollback | Action::Undeploy => return Ok((Versions::new(), None)),
     };
-    Accepted { target }
+    versions
+        .keys()
+        .try_for_each(|name| valid_name("model", name).map(drop))?;
+    if versions.insert(model.to_owned(), version).is_some() || versions.len() > GROUP_MAX {
+        return Err(Error::invalid(
+            format!("the group of `{model}` is invalid"),
+            format!("name each model once, and at most {GROUP_MAX}"),
+        ));
+    }
+    Ok((versions, strategy))
+}
+
+fn accepted(action: &Action, events: &[Event], pool: &Pool, model: &str) -> Accepted {
+    let started = events.iter().filter(|event| event.kind == EventKind::Started);
+    let mut started = Versions::from_iter(started.map(|event| (event.model.clone(), event.version)));
+    let (target, with) = match (action, started.remove(model)) {
+        (Action::Deploy { version }, _) => (Some(*version), started),
+        (Action::DeployWith { version, with, .. }, _) => (Some(*version), with.clone()),
+        (Action::Rollback, own) => (own.or_else(|| pool.models.get(model)?.stable), started),
+        (Action::Undeploy, _) => (None, started),
+    };
+    Accepted {
+        target,
+        with,
+        without_samples: Vec::new(),
+    }
 }
 
 impl<'a> Update<'a> {

@@ -65,7 +65,11 @@ pub(super) fn router(registry: &Arc<Registry>) -> Router {
 }
 
 async fn get_status(registry: Shared, Query(filter): Query<Filter>) -> Result<Json<Status>> {
-    status::read(&registry.catalog.store, &filter).await.map(Json)
+    let status = status::read(&registry.catalog.store, &filter).await?;
+    Ok(Json(Status {
+        status_url: registry.status_url.clone(),
+        ..status
+    }))
 }
 
 async fn list_versions(registry: Shared, Query(filter): Query<Filter>) -> Result<Json<Vec<VersionView>>> {

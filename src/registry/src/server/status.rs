@@ -46,6 +46,9 @@ pub(super) async fn read(store: &Store, filter: &Filter) -> Result<Status> {
                 previous: deployment.previous,
                 candidate: deployment.rollout.as_ref().map(|rollout| rollout.version),
                 failed: deployment.failed.clone(),
+                rejected: deployment.rejected.clone(),
+                group: deployment.group.clone(),
+                strategy: deployment.strategy,
                 settled: pool.is_settled(model, now),
             });
         }

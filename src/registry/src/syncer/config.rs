@@ -35,7 +35,7 @@ pub struct Config {
     /// Triton's gRPC port, as `host:port`.
     #[serde(default = "triton")]
     pub triton: String,
-    /// The address of `/healthz` and `/readyz`.
+    /// The address of `/healthz`, `/readyz` and the inference route's polls.
     #[serde(default = "listen")]
     pub listen: SocketAddr,
     /// Seconds for which a rollout watches a new version's error rate before the next pod starts.
@@ -47,6 +47,9 @@ pub struct Config {
     /// Seconds allowed for the download of one version, including outages of the registry.
     #[serde(default = "download_timeout_s")]
     pub download_timeout_s: u64,
+    /// Seconds for which a drain waits for open sequences and streams, and then again for calls in flight.
+    #[serde(default = "drain_s")]
+    pub drain_s: u64,
 }
 
 impl Config {
@@ -73,6 +76,7 @@ impl Config {
         }
         for (key, seconds, least) in [
             ("watch_s", self.watch_s, 0),
+            ("drain_s", self.drain_s, 1),
             ("load_timeout_s", self.load_timeout_s, 1),
             ("download_timeout_s", self.download_timeout_s, 1),
         ] {
@@ -98,6 +102,10 @@ fn listen() -> SocketAddr {
 
 const fn watch_s() -> u64 {
     10
+}
+
+const fn drain_s() -> u64 {
+    30
 }
 
 const fn load_timeout_s() -> u64 {

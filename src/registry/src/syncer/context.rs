@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use tokio::sync::{Mutex, watch};
 use tokio::task::spawn_blocking;
+use tokio::time::Instant;
 use tracing::warn;
 
 use super::Config;
@@ -26,6 +27,9 @@ pub(super) struct Context {
     pub(super) polling: Mutex<()>,
     /// Held while versions are downloaded or deleted.
     pub(super) storing: Mutex<()>,
+    /// Held during a drain.
+    pub(super) draining: Mutex<()>,
+    pub(super) started: Instant,
     /// The content of the state file.
     pub(super) written: Mutex<Saved>,
 }

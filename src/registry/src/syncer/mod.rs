@@ -1,6 +1,6 @@
 //! The syncer, which runs beside one Triton and makes it serve what the registry orders.
 //!
-//! `state` makes the decisions, without IO. Four loops act on them, so that a slow step never delays the others:
+//! `state` makes the decisions, without IO. Five loops act on them, so that a slow step never delays the others:
 //!
 //! | module | job |
 //! |---|---|
@@ -8,21 +8,28 @@
 //! | `reporter` | exchanges a report for orders |
 //! | `downloader` | stores the ordered versions on disk |
 //! | `loader` | loads and unloads models, and runs the `trial` of a rollout |
+//! | `watchdog` | finds models whose Python worker has died |
 //!
 //! Orders and files are kept in the `repository`, so a restarted Triton needs neither the registry nor the data tier.
 
+mod checks;
 mod config;
 mod context;
 mod downloader;
+mod drain;
+mod links;
 mod loader;
 mod observer;
 mod reporter;
 mod repository;
+mod routers;
 mod service;
 pub(crate) mod state;
 #[cfg(test)]
 mod state_test;
+mod step;
 mod trial;
+mod watchdog;
 
 pub use config::Config;
 pub use service::run;

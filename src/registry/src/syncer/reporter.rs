@@ -65,11 +65,12 @@ async fn exchange(context: &Context, report: &Report) -> Result<Orders> {
         .report(&context.config.pool, &context.pod, report)
         .await?;
     // The names become paths.
-    for model in orders
-        .models
-        .keys()
-        .chain(orders.trial.iter().map(|trial| &trial.model))
-    {
+    for model in orders.models.keys().chain(
+        orders
+            .trial
+            .iter()
+            .flat_map(|trial| trial.with.keys().chain([&trial.model])),
+    ) {
         check_name("model", model).map_err(|problem| Error::invalid(problem, "check the registry's URL"))?;
     }
     Ok(orders)

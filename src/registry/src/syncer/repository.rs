@@ -5,20 +5,18 @@
 //! .quorate/versions/MODEL/7/files/          a version as it was pushed
 //! .quorate/versions/MODEL/7/manifest.json   written when the download is complete
 //! MODEL/config.pbtxt                        generated; selects one version
-//! MODEL/7, MODEL/labels.txt                 links into files/
+//! MODEL/7, MODEL/labels.txt                 hard links to files/
 //! ```
-//!
-//! Links are relative, so Triton can mount the volume at another path.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use quorate_fs::{Options, replace};
 use tracing::warn;
 
+use super::links::{PYTHON_CACHE, mirror, names, optional, remove};
 use super::state::{ModelVersion, Saved, State};
 use crate::manifest::{CONFIG_FILE, Manifest, SAMPLES_FILE, VERSION_DIR, is_version};
 use crate::pbtxt;
@@ -27,7 +25,6 @@ use crate::samples::{self, Sample};
 const VERSIONS: &str = ".quorate/versions";
 const STATE: &str = ".quorate/state.json";
 const LOCK: &str = ".quorate/lock";
-const NEW_LINK: &str = ".quorate/link.new";
 const FILES: &str = "files";
 const MANIFEST: &str = "manifest.json";
 
@@ -111,40 +108,33 @@ impl Repository {
     /// Makes the next load of `name` load `version`. The directory of the version in service stays in place.
     pub(super) fn stage(&self, name: &str, version: &ModelVersion) -> io::Result<()> {
         let (directory, files) = (self.root.join(name), self.path(version).join(FILES));
-        let config = fs::read_to_string(files.join(CONFIG_FILE))?;
-        let config = pin_config(&config, name, version.version).map_err(io::Error::other)?;
+        let config = pin_config(&self.config(version)?, name, version.version).map_err(io::Error::other)?;
         let entries = names(&files)?;
         fs::create_dir_all(&directory)?;
-        // Python creates `__pycache__` beside the links.
-        for entry in entries
-            .iter()
-            .filter(|entry| ![CONFIG_FILE, "__pycache__"].contains(&entry.as_str()))
-        {
-            let link = if entry == VERSION_DIR {
-                version.version.to_string()
+        mirror(&files.join(VERSION_DIR), &directory.join(version.version.to_string()))?;
+        for entry in entries.union(&names(&directory)?) {
+            if is_version(entry) || [CONFIG_FILE, PYTHON_CACHE].contains(&entry.as_str()) {
+                continue;
+            } else if entries.contains(entry) {
+                mirror(&files.join(entry), &directory.join(entry))?;
             } else {
-                entry.clone()
-            };
-            let (target, new) = (
-                Path::new("..").join(relative(version)).join(FILES).join(entry),
-                self.root.join(NEW_LINK),
-            );
-            optional(fs::remove_file(&new))?;
-            symlink(target, &new)?;
-            fs::rename(new, directory.join(link))?;
-        }
-        for entry in names(&directory)? {
-            let path = directory.join(&entry);
-            let is_needed = path.exists() && (is_version(&entry) || entries.contains(&entry));
-            if path.is_symlink() && !is_needed {
-                fs::remove_file(path)?;
+                remove(&directory.join(entry))?;
             }
         }
-        replace(
-            &directory.join(CONFIG_FILE),
-            config.as_bytes(),
-            Options::DEFAULT.unsynced(),
-        )
+        let path = directory.join(CONFIG_FILE);
+        if fs::read_to_string(&path).is_ok_and(|staged| staged == config) {
+            return Ok(());
+        }
+        replace(&path, config.as_bytes(), Options::DEFAULT.unsynced())
+    }
+
+    /// Makes the next load start the version's instances again. Triton skips a version whose directory has not changed.
+    pub(super) fn touch(&self, version: &ModelVersion) -> io::Result<()> {
+        tempfile::NamedTempFile::new_in(self.root.join(&version.model).join(version.version.to_string()))?.close()
+    }
+
+    pub(super) fn config(&self, version: &ModelVersion) -> io::Result<String> {
+        fs::read_to_string(self.path(version).join(FILES).join(CONFIG_FILE))
     }
 
     pub(super) fn unstage(&self, name: &str) -> io::Result<()> {
@@ -154,9 +144,7 @@ impl Repository {
     /// Deletes all other versions, including partial downloads.
     pub(super) fn prune(&self, kept: &BTreeSet<ModelVersion>) -> io::Result<()> {
         for version in self.versions()?.difference(kept) {
-            optional(fs::remove_file(
-                self.root.join(&version.model).join(version.version.to_string()),
-            ))?;
+            remove(&self.root.join(&version.model).join(version.version.to_string()))?;
             fs::remove_dir_all(self.path(version))?;
         }
         Ok(())
@@ -178,14 +166,11 @@ impl Repository {
     }
 
     fn path(&self, version: &ModelVersion) -> PathBuf {
-        self.root.join(relative(version))
+        self.root
+            .join(VERSIONS)
+            .join(&version.model)
+            .join(version.version.to_string())
     }
-}
-
-fn relative(version: &ModelVersion) -> PathBuf {
-    Path::new(VERSIONS)
-        .join(&version.model)
-        .join(version.version.to_string())
 }
 
 /// Replaces the `name` and `version_policy` of a model configuration.
@@ -199,20 +184,6 @@ fn pin_config(config: &str, name: &str, version: u64) -> Result<String, String> 
     Ok(format!(
         "{rest}\nname: \"{name}\"\nversion_policy {{ specific {{ versions: {version} }} }}\n"
     ))
-}
-
-fn names(directory: &Path) -> io::Result<BTreeSet<String>> {
-    fs::read_dir(directory)?
-        .map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()))
-        .collect()
-}
-
-/// Turns "not found" into `None`.
-fn optional<T>(result: io::Result<T>) -> io::Result<Option<T>> {
-    match result {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        other => other.map(Some),
-    }
 }
 
 #[cfg(test)]
@@ -259,6 +230,25 @@ mod tests {
         repository.unstage("m").unwrap();
         fs::write(root.path().join(STATE), "{").unwrap();
         assert_eq!(repository.restore().unwrap().stored, kept);
+    }
+
+    #[test]
+    fn no_staged_path_leaves_the_models_directory_even_where_an_earlier_release_had_links() {
+        let root = tempfile::tempdir().unwrap();
+        let repository = Repository::open(root.path()).unwrap();
+        let (version, model) = (
+            store(&repository, 7, "1/vocabulary"),
+            root.path().canonicalize().unwrap().join("m"),
+        );
+        fs::create_dir(&model).unwrap();
+        for (target, link) in [("1", "7"), ("labels.txt", "labels.txt")] {
+            std::os::unix::fs::symlink(format!("../.quorate/versions/m/7/files/{target}"), model.join(link)).unwrap();
+        }
+        repository.stage("m", &version).unwrap();
+        for path in ["labels.txt", "7/model.py", "7/vocabulary"].map(|path| model.join(path)) {
+            assert_eq!(path.canonicalize().unwrap(), path);
+            assert_eq!(fs::read_to_string(path).unwrap(), "7");
+        }
     }
 
     #[test]

@@ -4,10 +4,12 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::routing::get;
-use axum::{Router, extract};
+use axum::routing::{get, post};
+use axum::{Json, Router, extract};
 use futures_util::future::LocalBoxFuture;
 use http::StatusCode;
+use quorate_api::clock::Clock;
+use quorate_api::inference::{POLL_PATH, RoutePoll, SyncerStatus};
 use tokio::net::TcpListener;
 use tokio::sync::{Mutex, watch};
 use tokio_util::sync::CancellationToken;
@@ -15,8 +17,7 @@ use tracing::info;
 
 use super::context::Context;
 use super::repository::Repository;
-use super::state::State;
-use super::{Config, downloader, loader, observer, reporter};
+use super::{Config, downloader, loader, observer, reporter, watchdog};
 use crate::manifest::check_name;
 use crate::triton::Triton;
 use crate::{Error, ErrorCode, Result};
@@ -35,12 +36,13 @@ pub fn run(config: Config, stop: CancellationToken) -> LocalBoxFuture<'static, R
                 "set `listen` to a free port",
             )
         };
-        let context = open(config)?;
+        let context = Arc::new(open(config)?);
         let listener = TcpListener::bind(listen).await.map_err(cannot_listen)?;
         let probes = Router::new()
             .route("/healthz", get(|| async { "ok\n" }))
             .route("/readyz", get(readiness))
-            .with_state(context.state.subscribe());
+            .route(POLL_PATH, post(answer_router))
+            .with_state(Arc::clone(&context));
         info!(pool = %context.config.pool, pod = %context.pod, %listen, "syncer started");
         let loops = Box::pin(async {
             // Without this first poll, a restarted syncer would report a healthy Triton as down.
@@ -50,6 +52,7 @@ pub fn run(config: Config, stop: CancellationToken) -> LocalBoxFuture<'static, R
                 Box::pin(reporter::run(&context)),
                 Box::pin(downloader::run(&context)),
                 Box::pin(loader::run(&context)),
+                Box::pin(watchdog::run(&context)),
             );
         });
         tokio::select! {
@@ -88,11 +91,35 @@ fn open(config: Config) -> Result<Context> {
         repository: Arc::new(repository),
         polling: Mutex::default(),
         storing: Mutex::default(),
+        draining: Mutex::default(),
+        started: tokio::time::Instant::now(),
     })
 }
 
-async fn readiness(extract::State(state): extract::State<watch::Receiver<State>>) -> (StatusCode, String) {
-    let readiness = state.borrow().readiness();
+async fn answer_router(context: extract::State<Arc<Context>>, Json(poll): Json<RoutePoll>) -> Json<SyncerStatus> {
+    context.update(|state| {
+        let serving = state.serving();
+        state.routers.receive(poll, &serving, Clock.now());
+    });
+    Json(context.read(|state| {
+        SyncerStatus {
+            pod: context.pod.clone(),
+            pool: context.config.pool.clone(),
+            ready: state.readiness().is_ok(),
+            models: state
+                .ordered()
+                .map(|it| (it.model.clone(), state.version_served(&it.model)))
+                .collect(),
+            broken: state.broken.clone(),
+            drain: state.routers.drain.clone(),
+            registry: context.config.registry.first().cloned().unwrap_or_default(),
+            registry_up: state.is_connected,
+        }
+    }))
+}
+
+async fn readiness(context: extract::State<Arc<Context>>) -> (StatusCode, String) {
+    let readiness = context.state.borrow().readiness();
     match readiness {
         Ok(()) => (StatusCode::OK, "ready\n".to_owned()),
         Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")),

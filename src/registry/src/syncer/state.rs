@@ -1,4 +1,6 @@
-//! What the syncer knows, and what it does next. No IO and no clock.
+//! What the syncer knows. No IO and no clock.
+
+mod next;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -6,13 +8,13 @@ use std::time::Duration;
 use quorate_model::Moment;
 use serde::{Deserialize, Serialize};
 
-use crate::rollout::{Cause, Failure, HighestVersions, Orders, Outcome, Report, Trial, TrialResult};
+pub(crate) use self::next::Action;
+use super::routers::Routers;
+use crate::rollout::{Cause, Failure, HighestVersions, Orders, Outcome, Report, Trial, TrialResult, Versions};
 use crate::triton::Index;
 
 /// Starts the temporary name of a version under test. No model's name starts with an underscore.
 const CANDIDATE_PREFIX: &str = "_candidate_";
-/// A trial that is interrupted this often is probably what kills the pod.
-const TRIAL_STARTS_MAX: u32 = 3;
 /// The current version and the previous one.
 const VERSIONS_KEPT: usize = 2;
 const RETRY_MIN: Duration = Duration::from_secs(1);
@@ -34,6 +36,7 @@ pub(crate) struct Saved {
     models: BTreeMap<String, Option<u64>>,
     /// The versions last served as ordered, latest first.
     recent: BTreeMap<String, Vec<u64>>,
+    exclusive: BTreeSet<String>,
     attempt: Option<Attempt>,
     highest: HighestVersions,
 }
@@ -63,20 +66,14 @@ pub(crate) struct State {
     pub(crate) stored: BTreeSet<ModelVersion>,
     /// The last report was answered. Otherwise the pod's turn may have expired.
     pub(crate) is_connected: bool,
+    /// The loaded models that have a dead worker.
+    pub(crate) broken: BTreeSet<String>,
+    /// The actions that the loader is running.
+    pub(crate) running: Vec<Action>,
+    pub(crate) routers: Routers,
     /// `None` while Triton is down.
     index: Option<Index>,
     retries: BTreeMap<ModelVersion, Retry>,
-}
-
-/// The loader's next step.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Action {
-    Load(ModelVersion),
-    /// Unload this model and delete its directory.
-    Remove(String),
-    RunTrial(Trial),
-    /// End the trial of this rollout without running it.
-    FailTrial(u64, Failure),
 }
 
 impl ModelVersion {
@@ -87,8 +84,8 @@ impl ModelVersion {
         }
     }
 
-    pub(crate) fn of(trial: &Trial) -> Self {
-        Self::new(&trial.model, trial.version)
+    pub(crate) fn all(versions: Versions) -> impl Iterator<Item = Self> {
+        versions.into_iter().map(|(model, version)| Self { model, version })
     }
 }
 
@@ -105,15 +102,19 @@ impl State {
         self.is_connected = true;
         self.saved.has_orders = true;
         self.saved.highest.merge(&orders.highest);
+        self.saved.exclusive.retain(|model| !orders.models.contains_key(model));
+        self.saved.exclusive.extend(orders.exclusive);
         self.saved.models.extend(orders.models);
         let is_ordered = orders.trial.as_ref().is_some_and(|trial| !trial.cancelled);
         if let Some(trial) = orders.trial
             && self.attempt_of(trial.rollout).is_none()
         {
             // A reinstalled registry starts its numbers again, so a stored copy is compared with the registry's first.
-            self.stored.remove(&ModelVersion::of(&trial));
-            self.retries.remove(&ModelVersion::of(&trial));
-            self.saved.models.entry(trial.model.clone()).or_default();
+            for candidate in ModelVersion::all(trial.versions()) {
+                self.stored.remove(&candidate);
+                self.retries.remove(&candidate);
+                self.saved.models.entry(candidate.model).or_default();
+            }
             self.saved.attempt = Some(Attempt {
                 trial,
                 is_ordered,
@@ -128,12 +129,20 @@ impl State {
     }
 
     pub(crate) fn observe(&mut self, index: Option<Index>) {
+        let before = self.serving();
         self.index = index;
         let serving = self.serving();
+        let is_unchanged = |model: &String| serving.contains_key(model) && serving.get(model) == before.get(model);
+        self.broken.retain(is_unchanged);
+        self.routers.calls.retain(|model, _| is_unchanged(model));
         // The registry ignores this once the rollout is over. Until then it keeps the version from further pods.
         if let Some(attempt) = &mut self.saved.attempt
             && attempt.outcome == Some(Outcome::Passed)
-            && serving.get(&attempt.trial.model) != Some(&attempt.trial.version)
+            && attempt
+                .trial
+                .versions()
+                .iter()
+                .any(|(model, version)| serving.get(model) != Some(version))
         {
             let failure = Failure::new(Cause::Crash, "the version had passed its checks; see Triton's log");
             attempt.outcome = Some(Outcome::Failed(failure));
@@ -141,7 +150,7 @@ impl State {
         for (model, ordered) in &self.saved.models {
             let recent = self.saved.recent.entry(model.clone()).or_default();
             match ordered {
-                Some(version) if serving.get(model) == Some(version) => {
+                Some(version) if serving.get(model) == Some(version) && !self.broken.contains(model) => {
                     recent.retain(|other| other != version);
                     recent.insert(0, *version);
                     recent.truncate(VERSIONS_KEPT);
@@ -203,14 +212,6 @@ impl State {
         }
     }
 
-    /// Restoring the ordered versions comes before a trial.
-    pub(crate) fn next_action(&self, now: Moment) -> Option<Action> {
-        self.next_load(now)
-            .map(Action::Load)
-            .or_else(|| self.next_trial())
-            .or_else(|| self.next_removal())
-    }
-
     pub(crate) fn next_download(&self, now: Moment) -> Option<ModelVersion> {
         self.needed()
             .find(|version| !self.stored.contains(version) && self.is_due(version, now))
@@ -220,7 +221,7 @@ impl State {
     pub(crate) fn needed(&self) -> impl Iterator<Item = ModelVersion> {
         let attempt = self.saved.attempt.iter().filter(|attempt| attempt.is_ordered);
         self.ordered()
-            .chain(attempt.map(|attempt| ModelVersion::of(&attempt.trial)))
+            .chain(attempt.flat_map(|attempt| ModelVersion::all(attempt.trial.versions())))
     }
 
     pub(crate) fn versions_to_keep(&self) -> BTreeSet<ModelVersion> {
@@ -240,7 +241,7 @@ impl State {
     pub(crate) fn can_prune(&self) -> bool {
         let mut models = self.index.iter().flatten();
         let is_idle = models.all(|(name, model)| !model.is_changing || name.starts_with(CANDIDATE_PREFIX));
-        self.saved.has_orders && self.index.is_some() && is_idle
+        self.saved.has_orders && self.index.is_some() && is_idle && self.running.is_empty()
     }
 
     pub(crate) fn version_served(&self, model: &str) -> Option<u64> {
@@ -272,20 +273,34 @@ impl State {
         let mut ordered = self.ordered().map(|ordered| ordered.model);
         let lost = ordered.find(|model| before.contains_key(model) && self.version_served(model).is_none());
         lost.map_or(Ok(()), |model| {
-            let detail = format!("Triton unloaded `{model}`; keep the inputs and outputs that this ensemble uses");
+            let detail = format!("Triton unloaded `{model}`; keep the inputs and outputs that this ensemble uses, or deploy both together");
             Err(Failure::new(Cause::Dependent, detail))
         })
     }
 
     pub(crate) fn report(&self) -> Report {
         let errors = self.ordered().filter_map(|ordered| {
-            let retry = self.retries.get(&ordered)?;
-            Some((ordered.model, retry.failure.clone()))
+            let dead = || {
+                self.broken
+                    .contains(&ordered.model)
+                    .then(|| Failure::new(Cause::Worker, "reloading the model"))
+            };
+            let failure = self
+                .retries
+                .get(&ordered)
+                .map(|retry| retry.failure.clone())
+                .or_else(dead)?;
+            Some((ordered.model, failure))
         });
         Report {
             triton_up: self.index.is_some(),
             ready: self.readiness().is_ok(),
-            serving: self.serving(),
+            serving: self
+                .serving()
+                .into_iter()
+                .filter(|(model, _)| !self.broken.contains(model))
+                .collect(),
+            can_drain: true,
             errors: errors.collect(),
             highest: self.saved.highest.clone(),
             trial: self.saved.attempt.as_ref().and_then(|attempt| {
@@ -297,59 +312,26 @@ impl State {
         }
     }
 
-    fn next_load(&self, now: Moment) -> Option<ModelVersion> {
-        self.index.as_ref()?;
-        self.saved.models.keys().find_map(|model| {
-            // While the wanted version is unavailable, the last good one is better than none or a rejected one.
-            let recent = self.saved.recent.get(model).into_iter().flatten().copied();
-            std::iter::once(self.wanted(model)?)
-                .chain(recent.take(1))
-                .take_while(|version| Some(*version) != self.version_served(model))
-                .map(|version| ModelVersion::new(model, version))
-                .find(|version| self.stored.contains(version) && self.is_due(version, now))
-        })
-    }
-
-    fn next_trial(&self) -> Option<Action> {
-        let attempt = self.unfinished()?;
-        let (rollout, candidate) = (attempt.trial.rollout, ModelVersion::of(&attempt.trial));
-        let failure = if let Err(failure) = self.check_trial(rollout) {
-            failure
-        } else if let Some(retry) = self.retries.get(&candidate) {
-            retry.failure.clone()
-        } else if attempt.starts >= TRIAL_STARTS_MAX {
-            let detail =
-                format!("the syncer restarted {TRIAL_STARTS_MAX} times during the checks; check the pod's memory");
-            Failure::new(Cause::PodLost, detail)
-        } else {
-            return (self.is_connected && self.stored.contains(&candidate))
-                .then(|| Action::RunTrial(attempt.trial.clone()));
-        };
-        Some(Action::FailTrial(rollout, failure))
-    }
-
-    fn next_removal(&self) -> Option<Action> {
-        let (name, _) = self.index.as_ref()?.iter().find(|(name, model)| {
-            let is_managed = name.starts_with(CANDIDATE_PREFIX) || self.saved.models.contains_key(*name);
-            is_managed && !model.is_changing && self.wanted(name).is_none()
-        })?;
-        Some(Action::Remove(name.clone()))
-    }
-
     /// The ordered version, or a candidate that has passed while the registry does not know that yet.
-    fn wanted(&self, model: &str) -> Option<u64> {
-        match &self.saved.attempt {
-            Some(Attempt {
-                trial,
-                is_ordered: true,
-                outcome: Some(Outcome::Passed),
-                ..
-            }) if trial.model == model => Some(trial.version),
-            _ => *self.saved.models.get(model)?,
-        }
+    pub(super) fn wanted(&self, model: &str) -> Option<u64> {
+        let passed = self
+            .saved
+            .attempt
+            .as_ref()
+            .filter(|it| it.is_ordered && it.outcome == Some(Outcome::Passed));
+        passed
+            .and_then(|it| it.trial.versions().remove(model))
+            .or_else(|| *self.saved.models.get(model)?)
     }
 
-    fn ordered(&self) -> impl Iterator<Item = ModelVersion> {
+    pub(super) fn is_changing(&self, model: &str) -> bool {
+        self.index
+            .as_ref()
+            .and_then(|index| index.get(model))
+            .is_some_and(|it| it.is_changing)
+    }
+
+    pub(super) fn ordered(&self) -> impl Iterator<Item = ModelVersion> {
         self.saved
             .models
             .iter()

@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_model::{Moment, UnixMillis};
 
 use super::state::{Action, ModelVersion, State};
-use crate::rollout::{Cause, Failure, Orders, Outcome, Pool, Trial};
+use crate::rollout::{Cause, Failure, Orders, Outcome, Pool, Strategy, Trial};
 use crate::triton::{Index, ModelState};
 
 const NOW: Moment = Moment::ZERO;
@@ -36,6 +36,8 @@ fn orders(stable: u64, candidate: Option<u64>) -> Orders {
             model: "m".to_owned(),
             version,
             cancelled: false,
+            with: [].into(),
+            strategy: Strategy::Overlap,
         }),
         ..Orders::default()
     }
@@ -146,4 +148,19 @@ fn a_load_that_displaces_an_ordered_model_fails_the_trial() {
         Ok(()),
         "it was missing already"
     );
+}
+
+#[test]
+fn a_load_that_hangs_does_not_delay_the_repair_of_another_model() {
+    let mut state = serving(None);
+    state.receive(Orders {
+        models: [("hangs".to_owned(), Some(1))].into(),
+        ..Orders::default()
+    });
+    state.stored = state.needed().collect();
+    state.running.push(state.next_action(NOW).unwrap());
+    assert_eq!(state.next_action(NOW), None);
+    state.broken.insert("m".to_owned());
+    assert_eq!(state.next_action(NOW), Some(Action::Load(version(1))));
+    assert!(state.report().serving.is_empty() && state.report().errors["m"].cause == Cause::Worker);
 }

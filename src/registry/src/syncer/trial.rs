@@ -1,32 +1,24 @@
 //! One pod's step of a rollout. After a failure, the loader restores the ordered version as it would at any time.
 
-use std::time::Duration;
+use std::collections::BTreeMap;
 
-use quorate_api::clock::Clock;
-use tokio::time::sleep;
 use tracing::{info, warn};
 
+use super::checks::{self, Baseline};
 use super::context::Context;
-use super::loader::{self, classify};
-use super::observer::{self, POLL_INTERVAL};
+use super::drain::Drained;
+use super::observer;
 use super::state::{ModelVersion, State};
-use crate::rollout::{Cause, Failure, Outcome, Trial};
-use crate::triton::Counts;
-
-/// For the backend's clean-up.
-const UNLOAD_TIMEOUT: Duration = Duration::from_secs(60);
-/// Fewer failed requests never end a rollout.
-const FAILURES_MIN: u64 = 3;
-/// The accepted rise of the error rate.
-const RATE_MARGIN: f64 = 0.01;
-/// Standard deviations allowed for chance. Generous, because the counters are tested after every poll.
-const DEVIATIONS: f64 = 4.0;
+use super::step::{Step, UNLOAD_TIMEOUT, classify};
+use crate::rollout::{Cause, Failure, Outcome, Strategy, Trial};
+use crate::samples::Sample;
 
 pub(super) async fn run(context: &Context, trial: &Trial) {
     info!(model = %trial.model, version = trial.version, "checking a new version");
     context.update(|state| state.start_trial(trial.rollout));
     context.save().await;
-    let result = steps(context, trial).await;
+    let check = |state: &State| state.check_trial(trial.rollout);
+    let result = Box::pin(steps(Step { context, check: &check }, trial)).await;
     // The result ends this pod's turn, so the same report must say whether Triton survived.
     let index = observer::poll(context)
         .await
@@ -44,103 +36,86 @@ pub(super) async fn run(context: &Context, trial: &Trial) {
     context.update(|state| state.finish_trial(trial.rollout, outcome));
 }
 
-async fn steps(context: &Context, trial: &Trial) -> Result<(), Failure> {
-    check_samples(context, trial).await?;
-    context.read(|state| state.check_trial(trial.rollout))?;
-    // A model that is new to the pool has no counters.
-    let baseline = context.triton.counts(&trial.model).await.unwrap_or_default();
-    let before = context.read(State::serving);
-    loader::serve(context, &ModelVersion::of(trial)).await?;
-    context.read(|state| state.check_still_served(&before))?;
-    watch(context, trial, baseline).await
+async fn steps(step: Step<'_>, trial: &Trial) -> Result<(), Failure> {
+    let (context, candidates) = (step.context, Vec::from_iter(ModelVersion::all(trial.versions())));
+    let mut baseline = step.wait(Baseline::take(context, trial.versions())).await?;
+    if let ([only], Strategy::Overlap) = (candidates.as_slice(), trial.strategy) {
+        rehearse(step, trial, only, &checks::samples(context, only).await?).await?;
+        baseline.update(context).await;
+        step.serve(only).await?;
+        step.wait(baseline.check_others(context)).await??;
+        return step.wait(baseline.watch(context)).await?;
+    }
+    for candidate in &candidates {
+        step.verify(candidate).await?;
+        if trial.strategy == Strategy::Overlap {
+            rehearse(step, trial, candidate, &[]).await?;
+        }
+    }
+    let drained = step.wait(Drained::pod(context)).await?;
+    baseline.update(context).await;
+    if let Err(failure) = Box::pin(replace(step, trial, &candidates, &baseline)).await {
+        // Still drained, so that no call reaches the rejected versions.
+        let ordered = context
+            .read(|state| BTreeMap::from_iter(candidates.iter().map(|it| (it.model.clone(), state.wanted(&it.model)))));
+        Box::pin(Step::to_the_end(context).restore(&ordered)).await;
+        return Err(failure);
+    }
+    drop(drained);
+    step.wait(baseline.watch(context)).await?
 }
 
-/// Runs the samples under a temporary name, where no client's request reaches the version.
-async fn check_samples(context: &Context, trial: &Trial) -> Result<(), Failure> {
-    let version = ModelVersion::of(trial);
-    let samples = context.disk(move |repository| repository.samples(&version)).await?;
-    if samples.is_empty() {
-        return Ok(());
+/// The samples of a group run under the models' own names, because its members may call each other.
+async fn replace(
+    step: Step<'_>,
+    trial: &Trial,
+    candidates: &[ModelVersion],
+    baseline: &Baseline,
+) -> Result<(), Failure> {
+    let context = step.context;
+    step.clear(candidates.iter().map(|it| &it.model), candidates).await?;
+    for candidate in candidates {
+        // An ensemble has loaded its members.
+        if trial.strategy == Strategy::Recreate
+            && context.read(|state| state.version_served(&candidate.model).is_none())
+        {
+            rehearse(step, trial, candidate, &[]).await?;
+        }
+        step.load(&candidate.model, candidate).await?;
     }
-    let name = context.read(|state| state.candidate_name(trial.rollout));
-    loader::load(context, &name, &ModelVersion::of(trial)).await?;
-    for sample in samples {
-        let response = tokio::select! {
-            response = context.triton.infer(&name, sample.inputs.clone()) => response,
-            failure = context.wait(|state| state.check_trial(trial.rollout).err()) => return Err(failure),
-        };
-        let response = response.map_err(|error| {
-            Failure::new(
-                classify(Cause::Sample, &error).cause,
-                format!("{}: {error}", sample.label),
-            )
-        })?;
-        sample
-            .check(&response)
-            .map_err(|difference| Failure::new(Cause::Sample, difference))?;
+    for candidate in candidates {
+        let samples = checks::samples(context, candidate).await?;
+        let result = step
+            .wait(checks::run_samples(context, &candidate.model, &samples))
+            .await?;
+        result.map_err(|it| Failure::new(it.cause, format!("model `{}`, {}", candidate.model, it.detail)))?;
     }
+    step.wait(baseline.check_others(context)).await?
+}
+
+/// Loads a version under a temporary name, where no client's request reaches it, and where a load that hangs blocks no real name.
+async fn rehearse(step: Step<'_>, trial: &Trial, version: &ModelVersion, samples: &[Sample]) -> Result<(), Failure> {
+    let context = step.context;
+    let name = format!(
+        "{}_{}",
+        context.read(|state| state.candidate_name(trial.rollout)),
+        version.model
+    );
+    match step.load(&name, version).await {
+        // The model may depend on its own name. Otherwise the real load is refused too.
+        Err(failure)
+            if failure.cause == Cause::Load
+                && samples.is_empty()
+                && !context.read(|state| state.is_changing(&name)) => {}
+        result => result?,
+    }
+    step.wait(checks::run_samples(context, &name, samples)).await??;
     // Its memory must be free before the version is loaded again.
-    if loader::remove(context, &name, UNLOAD_TIMEOUT).await? {
+    if step.remove(&name, UNLOAD_TIMEOUT).await? {
         return Ok(());
     }
     Err(Failure::new(
         Cause::Load,
         format!("the version did not unload within {} s", UNLOAD_TIMEOUT.as_secs()),
     ))
-}
-
-async fn watch(context: &Context, trial: &Trial, baseline: Counts) -> Result<(), Failure> {
-    let end = Clock.now().after(Duration::from_secs(context.config.watch_s));
-    loop {
-        context.read(|state| state.check_trial(trial.rollout))?;
-        let counts = context
-            .triton
-            .counts(&trial.model)
-            .await
-            .map_err(|error| classify(Cause::Crash, &error))?;
-        if is_regression(baseline, counts) {
-            let detail = format!(
-                "{} of {} requests failed, against {} of {} before; see Triton's log",
-                counts.failed, counts.total, baseline.failed, baseline.total
-            );
-            return Err(Failure::new(Cause::ErrorRate, detail));
-        }
-        if Clock.now() >= end {
-            return Ok(());
-        }
-        sleep(POLL_INTERVAL).await;
-    }
-}
-
-/// Compares with the old version, so that clients that always send some bad requests do not block every rollout.
-fn is_regression(baseline: Counts, counts: Counts) -> bool {
-    let rate = (baseline.failed as f64 / baseline.total.max(1) as f64 + RATE_MARGIN).min(1.0);
-    let expected = counts.total as f64 * rate;
-    counts.failed >= FAILURES_MIN && counts.failed as f64 > expected + DEVIATIONS * (expected * (1.0 - rate)).sqrt()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_clear_rise_of_the_error_rate_is_a_regression() {
-        let counts = |(failed, total)| Counts { total, failed };
-        for (before, after, expected) in [
-            ((0, 0), (0, 0), false),
-            ((0, 0), (2, 2), false),
-            ((0, 0), (3, 3), true),
-            ((0, 1000), (10, 1000), false),
-            ((0, 1000), (50, 1000), true),
-            ((300, 1000), (6, 10), false),
-            ((300, 1000), (60, 100), true),
-            ((1000, 1000), (100, 100), false),
-        ] {
-            assert_eq!(
-                is_regression(counts(before), counts(after)),
-                expected,
-                "{before:?} {after:?}"
-            );
-        }
-    }
 }

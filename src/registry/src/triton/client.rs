@@ -1,10 +1,12 @@
 //! The calls, each with a timeout.
 
+use std::collections::BTreeMap;
 use std::error::Error as _;
 use std::time::Duration;
 
 use http::uri::PathAndQuery;
 use prost::Message;
+use quorate_api::inference::Counts;
 use tokio::time::timeout;
 use tonic::client::Grpc;
 use tonic::transport::{Channel, Endpoint};
@@ -13,14 +15,17 @@ use tonic_prost::ProstCodec;
 
 use super::index::{Index, summarize};
 use super::messages::{
-    Empty, InferTensor, ModelInferRequest, ModelInferResponse, ModelStatisticsRequest, ModelStatisticsResponse,
-    RepositoryIndexResponse, RepositoryModelRequest,
+    Empty, InferParameter, InferTensor, ModelInferRequest, ModelInferResponse, ModelMetadataRequest,
+    ModelMetadataResponse, ModelStatisticsResponse, ModelStreamInferResponse, RepositoryIndexResponse,
+    RepositoryModelRequest,
 };
 
 const INDEX: &str = "/inference.GRPCInferenceService/RepositoryIndex";
 const LOAD: &str = "/inference.GRPCInferenceService/RepositoryModelLoad";
 const UNLOAD: &str = "/inference.GRPCInferenceService/RepositoryModelUnload";
 const INFER: &str = "/inference.GRPCInferenceService/ModelInfer";
+const STREAM: &str = "/inference.GRPCInferenceService/ModelStreamInfer";
+const METADATA: &str = "/inference.GRPCInferenceService/ModelMetadata";
 const STATISTICS: &str = "/inference.GRPCInferenceService/ModelStatistics";
 
 /// For calls that run no model code.
@@ -57,9 +62,12 @@ pub(crate) struct Tensor {
 
 /// Inference requests since a version was loaded.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Counts {
-    pub(crate) total: u64,
-    pub(crate) failed: u64,
+pub(crate) struct Statistics {
+    pub(crate) requests: Counts,
+    /// The total duration of the failed ones.
+    pub(crate) failed_for: Duration,
+    /// The batches that the model has run.
+    pub(crate) executions: u64,
 }
 
 impl Triton {
@@ -94,19 +102,9 @@ impl Triton {
 
     /// Returns all outputs. A first inference can take as long as a load, because some backends compile then.
     pub(crate) async fn infer(&self, model: &str, inputs: Vec<Tensor>) -> Result<Vec<Tensor>, TritonError> {
-        let mut request = ModelInferRequest {
-            model_name: model.to_owned(),
-            ..Default::default()
-        };
-        for input in inputs {
-            request.inputs.push(InferTensor {
-                name: input.name,
-                datatype: input.datatype,
-                shape: input.shape,
-            });
-            request.raw_input_contents.push(input.bytes);
-        }
-        let response: ModelInferResponse = self.call(INFER, request, self.load_timeout).await?;
+        let response: ModelInferResponse = self
+            .call(INFER, infer_request(model, inputs), self.load_timeout)
+            .await?;
         let outputs = response.outputs.into_iter().zip(response.raw_output_contents);
         Ok(outputs
             .map(|(output, bytes)| Tensor {
@@ -118,21 +116,65 @@ impl Triton {
             .collect())
     }
 
-    /// The counters of the model's loaded version. Refused if none is loaded.
-    pub(crate) async fn counts(&self, model: &str) -> Result<Counts, TritonError> {
-        let request = ModelStatisticsRequest { name: model.to_owned() };
-        let response: ModelStatisticsResponse = self.call(STATISTICS, request, CALL_TIMEOUT).await?;
-        let mut counts = Counts::default();
-        for statistics in response
-            .model_stats
+    /// The inputs of a loaded model, without content. A variable dimension is -1.
+    pub(crate) async fn inputs(&self, model: &str) -> Result<Vec<Tensor>, TritonError> {
+        let request = ModelMetadataRequest { name: model.to_owned() };
+        let response: ModelMetadataResponse = self.call(METADATA, request, CALL_TIMEOUT).await?;
+        let inputs = response
+            .inputs
             .into_iter()
-            .filter_map(|model| model.inference_stats)
-        {
-            let failed = statistics.fail.unwrap_or_default().count;
-            counts.failed += failed;
-            counts.total += failed + statistics.success.unwrap_or_default().count;
-        }
-        Ok(counts)
+            .map(|InferTensor { name, datatype, shape }| Tensor {
+                name,
+                datatype,
+                shape,
+                bytes: Vec::new(),
+            });
+        Ok(inputs.collect())
+    }
+
+    /// Sends a sequence of one step on a stream, which every kind of model accepts. Returns Triton's error, which is empty on success.
+    pub(crate) async fn probe(&self, model: &str, inputs: Vec<Tensor>, sequence: i64) -> Option<String> {
+        let flag = || InferParameter {
+            bool_param: Some(true),
+            int64_param: None,
+        };
+        let id = InferParameter {
+            bool_param: None,
+            int64_param: Some(sequence),
+        };
+        let parameters = [
+            ("sequence_id", id),
+            ("sequence_start", flag()),
+            ("sequence_end", flag()),
+        ];
+        let request = ModelInferRequest {
+            parameters: parameters.map(|(key, value)| (key.to_owned(), value)).into(),
+            ..infer_request(model, inputs)
+        };
+        let response: ModelStreamInferResponse = self.call(STREAM, request, self.load_timeout).await.ok()?;
+        Some(response.error_message)
+    }
+
+    /// The counters of every loaded model.
+    pub(crate) async fn statistics(&self) -> Result<BTreeMap<String, Statistics>, TritonError> {
+        let response: ModelStatisticsResponse = self.call(STATISTICS, Empty {}, CALL_TIMEOUT).await?;
+        let models = response.model_stats.into_iter().map(|model| {
+            let stats = model.inference_stats.unwrap_or_default();
+            let (failed, succeeded) = (stats.fail.unwrap_or_default(), stats.success.unwrap_or_default());
+            let requests = Counts {
+                total: failed.count + succeeded.count,
+                failed: failed.count,
+            };
+            (
+                model.name,
+                Statistics {
+                    requests,
+                    failed_for: Duration::from_nanos(failed.ns),
+                    executions: model.execution_count,
+                },
+            )
+        });
+        Ok(models.collect())
     }
 
     async fn call<Q, R>(&self, method: &'static str, request: Q, limit: Duration) -> Result<R, TritonError>
@@ -154,4 +196,20 @@ impl Triton {
             Err(_) => Err(TritonError::Timeout(limit)),
         }
     }
+}
+
+fn infer_request(model: &str, inputs: Vec<Tensor>) -> ModelInferRequest {
+    let mut request = ModelInferRequest {
+        model_name: model.to_owned(),
+        ..Default::default()
+    };
+    for input in inputs {
+        request.inputs.push(InferTensor {
+            name: input.name,
+            datatype: input.datatype,
+            shape: input.shape,
+        });
+        request.raw_input_contents.push(input.bytes);
+    }
+    request
 }

@@ -1,5 +1,7 @@
 //! The messages of `inference.GRPCInferenceService`, reduced to the fields that the syncer uses.
 
+use std::collections::BTreeMap;
+
 use prost::Message;
 
 #[derive(Message)]
@@ -32,6 +34,8 @@ pub(super) struct RepositoryModelRequest {
 pub(super) struct ModelInferRequest {
     #[prost(string, tag = "1")]
     pub(super) model_name: String,
+    #[prost(btree_map = "string, message", tag = "4")]
+    pub(super) parameters: BTreeMap<String, InferParameter>,
     #[prost(message, repeated, tag = "5")]
     pub(super) inputs: Vec<InferTensor>,
     #[prost(bytes = "vec", repeated, tag = "7")]
@@ -56,8 +60,28 @@ pub(super) struct InferTensor {
     pub(super) shape: Vec<i64>,
 }
 
+#[derive(Message, PartialEq)]
+pub(super) struct InferParameter {
+    #[prost(bool, optional, tag = "1")]
+    pub(super) bool_param: Option<bool>,
+    #[prost(int64, optional, tag = "2")]
+    pub(super) int64_param: Option<i64>,
+}
+
 #[derive(Message)]
-pub(super) struct ModelStatisticsRequest {
+pub(super) struct ModelStreamInferResponse {
+    #[prost(string, tag = "1")]
+    pub(super) error_message: String,
+}
+
+#[derive(Message)]
+pub(super) struct ModelMetadataResponse {
+    #[prost(message, repeated, tag = "4")]
+    pub(super) inputs: Vec<InferTensor>,
+}
+
+#[derive(Message)]
+pub(super) struct ModelMetadataRequest {
     #[prost(string, tag = "1")]
     pub(super) name: String,
 }
@@ -70,6 +94,10 @@ pub(super) struct ModelStatisticsResponse {
 
 #[derive(Message)]
 pub(super) struct ModelStatistics {
+    #[prost(string, tag = "1")]
+    pub(super) name: String,
+    #[prost(uint64, tag = "5")]
+    pub(super) execution_count: u64,
     #[prost(message, optional, tag = "6")]
     pub(super) inference_stats: Option<InferStatistics>,
 }
@@ -86,4 +114,6 @@ pub(super) struct InferStatistics {
 pub(super) struct StatisticDuration {
     #[prost(uint64, tag = "1")]
     pub(super) count: u64,
+    #[prost(uint64, tag = "2")]
+    pub(super) ns: u64,
 }

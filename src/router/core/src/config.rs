@@ -18,6 +18,7 @@ use crate::Error;
 mod access;
 mod engines;
 mod fleet;
+mod inference;
 mod list;
 mod memory;
 mod redis;
@@ -26,6 +27,7 @@ mod s3;
 pub use self::access::Network;
 pub use self::access::{ClientTls, ProxyProtocol, ServerSide, ServiceAccount};
 pub use self::fleet::{CausalLevel, Pooling, ReadPrimary, Reads};
+pub use self::inference::{InferenceServer, InferenceSide};
 pub use self::list::OneOrMany;
 pub use self::redis::{Durability, RedisSide, ReplicaReads};
 pub use self::s3::{S3Cache, S3Side, S3Verify};
@@ -101,6 +103,9 @@ pub struct Config {
     /// The SeaweedFS clusters whose S3 is served: one section, or a list.
     #[serde(default, skip_serializing_if = "OneOrMany::is_empty")]
     pub s3: OneOrMany<S3Side>,
+    /// The Triton servers whose inference protocol is served.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inference: Option<InferenceSide>,
 }
 
 fn unnamed() -> RouterId {

@@ -12,7 +12,9 @@ use quorate_api::backoff::Backoff;
 use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_api::dials::Dials;
+use quorate_api::inference::Report;
 use quorate_api::link::{self, FromSupervisor, Hello, LinkError, PROTOCOL, Peer, ToSupervisor, Welcome};
+use quorate_api::rest::InferencePod;
 use quorate_api::tls::{Role, Tls, TlsError, server_name};
 use quorate_dns::Freshness;
 use quorate_model::mariadb::{RouteTable, RouterReport};
@@ -52,6 +54,8 @@ pub struct Links {
     pub redis_maps: watch::Sender<PublishedMaps>,
     /// The report to send.
     pub reports: watch::Receiver<Option<RouterReport>>,
+    /// The Triton servers to report. Closed if the router serves no inference.
+    pub inference: watch::Receiver<Vec<InferencePod>>,
     /// The router's metrics.
     pub metrics: Arc<Metrics>,
     /// Records failed connection attempts.
@@ -73,6 +77,8 @@ struct Link {
     tables: mpsc::Sender<RouteTable>,
     redis_maps: watch::Sender<PublishedMaps>,
     reports: watch::Receiver<Option<RouterReport>>,
+    router: RouterId,
+    inference: watch::Receiver<Vec<InferencePod>>,
     metrics: Arc<Metrics>,
     dials: Arc<Dials>,
     identity: Arc<Tls>,
@@ -152,6 +158,8 @@ impl Links {
             tables: self.tables.clone(),
             redis_maps: self.redis_maps.clone(),
             reports: self.reports.clone(),
+            router: config.router.clone(),
+            inference: self.inference.clone(),
             metrics: self.metrics.clone(),
             dials: self.dials.clone(),
             identity: self.identity.clone(),
@@ -207,7 +215,7 @@ impl Link {
             let (reader, writer) = tokio::io::split(&mut stream);
             tokio::select! {
                 ended = receive(reader, &self.hello.cluster, &self.tables, &self.redis_maps, &self.identity) => break ended,
-                ended = send(writer, &mut self.reports, &self.dials) => break ended,
+                ended = send(writer, &mut self.reports, &self.dials, &self.router, &mut self.inference) => break ended,
                 error = revoked => break Broken::Connect(error),
                 Ok(()) = self.renewed.changed() => {}
             }
@@ -287,19 +295,25 @@ async fn send(
     mut to: WriteHalf<&mut TlsStream<TcpStream>>,
     reports: &mut watch::Receiver<Option<RouterReport>>,
     dials: &Dials,
+    router: &RouterId,
+    inference: &mut watch::Receiver<Vec<InferencePod>>,
 ) -> Broken {
     reports.mark_changed();
     loop {
-        if reports.changed().await.is_err() {
-            return Broken::Stopping;
-        }
-        let report = reports.borrow_and_update().clone().map(|report| RouterReport {
-            unreachable: dials.unreachable(Clock.now()),
-            ..report
-        });
-        if let Some(report) = report
-            && let Err(error) = link::send(&mut to, &ToSupervisor::Router(report)).await
-        {
+        let frame = tokio::select! {
+            biased;
+            changed = reports.changed() => {
+                if changed.is_err() {
+                    return Broken::Stopping;
+                }
+                let Some(report) = reports.borrow_and_update().clone() else { continue };
+                ToSupervisor::Router(RouterReport { unreachable: dials.unreachable(Clock.now()), ..report })
+            }
+            Ok(()) = inference.changed() => {
+                ToSupervisor::Inference(Report { router: router.clone(), pods: inference.borrow_and_update().clone() })
+            }
+        };
+        if let Err(error) = link::send(&mut to, &frame).await {
             return Broken::Talk(error);
         }
     }

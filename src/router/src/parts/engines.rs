@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use quorate_router_core::config::{LiveRedis, S3Side};
 use quorate_router_core::room::Room;
+use quorate_router_inference::Protocol;
 use quorate_router_redis::metrics::RedisMetrics;
 use quorate_router_redis::{Files, Redis, manners};
 use quorate_router_s3::metrics::S3Metrics;
@@ -11,6 +12,7 @@ use quorate_router_s3::{Cache, S3};
 use tokio::net::TcpListener;
 
 use super::Parts;
+use crate::inference::Host;
 use crate::sockets::RedisSockets;
 
 impl Parts {
@@ -33,6 +35,19 @@ impl Parts {
         for ((side, socket), metrics) in config.s3.iter().zip(sockets).zip(metrics) {
             self.serve_s3(side, socket, metrics, &room);
         }
+    }
+
+    pub(crate) fn start_inference(&self, sockets: Vec<(Protocol, TcpListener)>) {
+        let Some(route) = &self.inference else { return };
+        let host = Host {
+            config: self.config.clone(),
+            plane: self.plane.clone(),
+            tasks: self.tasks.clone(),
+            clients: self.clients.clone(),
+            stopping: self.accepting.clone(),
+            stopped: self.stopped.clone(),
+        };
+        host.start(route, sockets);
     }
 
     fn serve_redis(

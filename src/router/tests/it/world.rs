@@ -114,6 +114,7 @@ impl World {
             server: ServerSide::default(),
             local_infile: true,
             self_signed_tls: true,
+            inference: None,
             mariadb: true,
             redis: quorate_router::OneOrMany::default(),
             s3: quorate_router::OneOrMany::default(),

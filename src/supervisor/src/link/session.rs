@@ -159,6 +159,7 @@ fn speaks_for(peer: &PeerName, frame: &ToSupervisor) -> bool {
     let (role, name) = match frame {
         ToSupervisor::Agent(report) => (Role::Agent, report.node.as_str()),
         ToSupervisor::Router(report) => (Role::Router, report.router.as_str()),
+        ToSupervisor::Inference(report) => (Role::Router, report.router.as_str()),
         ToSupervisor::Redis(opinion) => (Role::Supervisor, opinion.voter.as_str()),
         ToSupervisor::Seaweedfs(opinion) => (Role::Supervisor, opinion.voter.as_str()),
         ToSupervisor::RedisAgent(report) => (Role::Redis, report.node.as_str()),

@@ -365,6 +365,7 @@ impl Core {
             ToSupervisor::Router(report) => self.feed_from_router(cluster, Event::RouterReport(report)),
             ToSupervisor::Tier(view) => self.feed_tier(Event::VoterView(view)),
             ToSupervisor::Declarations(declarations) => self.lanes.tier_mut().declare(declarations),
+            ToSupervisor::Inference(report) => self.lanes.tier_mut().inference.receive(Clock.now(), report),
             ToSupervisor::Voter(view) => {
                 // Older supervisors send no view of the tier.
                 if view.understands < RECORD_FORMAT {

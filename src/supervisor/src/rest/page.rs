@@ -40,14 +40,15 @@ pub(super) async fn index(State(api): State<Arc<Api>>) -> Response {
 /// What the page consists of.
 pub(super) async fn part(Path(name): Path<String>, uri: Uri) -> Response {
     match name.as_str() {
-        "style.css" => file(CSS, include_str!("page/style.css")),
+        "style.css" => file(CSS, quorate_api::page::STYLE),
         "activity.js" => file(SCRIPT, include_str!("page/activity.js")),
         "backup.js" => file(SCRIPT, include_str!("page/backup.js")),
         "clusters.js" => file(SCRIPT, include_str!("page/clusters.js")),
         "dialog.js" => file(SCRIPT, include_str!("page/dialog.js")),
-        "dom.js" => file(SCRIPT, include_str!("page/dom.js")),
+        "dom.js" => file(SCRIPT, quorate_api::page::DOM),
         "format.js" => file(SCRIPT, include_str!("page/format.js")),
         "graphs.js" => file(SCRIPT, include_str!("page/graphs.js")),
+        "inference.js" => file(SCRIPT, include_str!("page/inference.js")),
         "main.js" => file(SCRIPT, include_str!("page/main.js")),
         "operations.js" => file(SCRIPT, include_str!("page/operations.js")),
         "overview.js" => file(SCRIPT, include_str!("page/overview.js")),

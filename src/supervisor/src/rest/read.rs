@@ -41,9 +41,10 @@ pub(super) async fn whoami(caller: Viewer) -> Json<CallerView> {
     (status = 200, body = StatusView), (status = 401, body = ErrorBody)))]
 pub(super) async fn status(caller: Viewer, State(api): State<Arc<Api>>) -> Answer<StatusView> {
     let engines = EngineClusters::read(&api.engines, &api.visible(&caller));
-    let group = api.group();
+    let (group, is_restricted) = (api.group(), caller.is_restricted());
     let status = api.look_at_all(move |lanes, now| views::status(lanes, now, &group, |name| caller.may_see(name)));
-    let (status, group) = status.await?;
+    let (mut status, group) = status.await?;
+    status.inference.take_if(|_| is_restricted);
     let status = api.certificates.with_alarms(api.builds.annotate(status));
     Ok(Json(views::with_overview(status, engines, &group, &api)))
 }
@@ -158,6 +159,17 @@ pub(super) async fn doctor(
             &mut doctor,
             visible.map(|(_, it)| views::finding(it)).chain(engines.findings),
         );
+        if query.cluster.is_none() && !caller.is_restricted() {
+            views::extend(
+                &mut doctor,
+                lanes
+                    .tier()
+                    .inference
+                    .status(now)
+                    .into_iter()
+                    .flat_map(|it| it.findings),
+            );
+        }
         doctor
     });
     Ok(Json(api.certificates.complete(doctor.await?)))

@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use quorate_output::{Console, Exit, Problem, Progress};
 use quorate_registry::client::Client;
+use quorate_registry::rollout::{Strategy, Versions};
 use quorate_registry::wire::{Action, DeploymentState, DeploymentView, Filter};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout_at};
 
 const POLL: Duration = Duration::from_millis(500);
 /// After a failed rollout, the command waits this many polls for the pods to return to the stable version.
 const RECOVERY_POLLS: u32 = 120;
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 pub(super) struct DeployOptions {
     /// The model's name
     name: String,
@@ -24,6 +25,54 @@ pub(super) struct DeployOptions {
     /// Stop waiting after this long; the rollout continues
     #[arg(long, default_value_t = 900, value_name = "SECONDS")]
     timeout: u32,
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Candidates {
+    /// The version's number
+    version: u64,
+    /// Further pairs of NAME VERSION. All form one rollout and one rollback, and each pod is drained while it changes
+    #[arg(value_name = "MORE")]
+    more: Vec<String>,
+    /// `recreate` drains each pod and unloads the old version first. A model keeps its strategy, which is `overlap` at first
+    #[arg(long, value_parser = ["overlap", "recreate"])]
+    strategy: Option<String>,
+}
+
+impl Candidates {
+    pub(super) fn action(self, options: &DeployOptions) -> Result<Action, Problem> {
+        let usage = |problem: String| {
+            Problem::usage(
+                problem,
+                "write, for example: quorate model deploy tokenizer 2 encoder 5",
+            )
+        };
+        let (version, mut with, mut words) = (self.version, Versions::new(), self.more.into_iter());
+        while let Some(name) = words.next() {
+            let number = words.next().and_then(|word| word.parse().ok());
+            let number =
+                number.ok_or_else(|| usage(format!("model {name:?} is not followed by a version's number")))?;
+            if name == options.name || with.insert(name.clone(), number).is_some() {
+                return Err(usage(format!("model {name:?} is named twice")));
+            }
+        }
+        let strategy = self.strategy.map(|name| {
+            if name == "recreate" {
+                Strategy::Recreate
+            } else {
+                Strategy::Overlap
+            }
+        });
+        Ok(if with.is_empty() && strategy.is_none() {
+            Action::Deploy { version }
+        } else {
+            Action::DeployWith {
+                version,
+                with,
+                strategy,
+            }
+        })
+    }
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -41,19 +90,37 @@ pub(super) async fn run(
 ) -> anyhow::Result<Exit> {
     let DeployOptions { name, pool, .. } = options;
     let accepted = client.change(pool, name, action).await?;
-    if !options.no_wait {
+    for model in &accepted.without_samples {
+        console.remark(format_args!(
+            "warning: this version of {model} has no samples.json, so only clients' requests will test it"
+        ));
+    }
+    let others = accepted.with.iter().map(|(name, version)| (name, Some(*version)));
+    let deadline = Instant::now() + Duration::from_secs(options.timeout.into());
+    for (name, target) in [(name, accepted.target)]
+        .into_iter()
+        .chain(others)
+        .filter(|_| !options.no_wait)
+    {
+        let options = DeployOptions {
+            name: name.clone(),
+            ..options.clone()
+        };
         let (mut progress, mut last) = (Progress::new(console), None);
-        let following = follow(client, options, accepted.target, &mut progress, &mut last);
-        let result = timeout(Duration::from_secs(options.timeout.into()), following).await;
+        let result = timeout_at(deadline, follow(client, &options, target, &mut progress, &mut last)).await;
         progress.done();
         result.ok().transpose()?;
-        check(options, accepted.target, last.as_ref())?;
+        check(&options, target, last.as_ref())?;
+        match target {
+            _ if console.json => {}
+            Some(version) => console.line(format_args!("pool {pool} serves {name} version {version}")),
+            None => console.line(format_args!("pool {pool} does not serve {name}")),
+        }
     }
-    match accepted.target {
-        _ if console.json => console.document(&accepted)?,
-        _ if options.no_wait => console.line(format_args!("accepted; follow it with: quorate model status {name}")),
-        Some(version) => console.line(format_args!("pool {pool} serves {name} version {version}")),
-        None => console.line(format_args!("pool {pool} does not serve {name}")),
+    if console.json {
+        console.document(&accepted)?;
+    } else if options.no_wait {
+        console.line(format_args!("accepted; follow it with: quorate model status {name}"));
     }
     Ok(Exit::Ok)
 }

@@ -117,24 +117,38 @@ fn the_secrets_job_may_update_exactly_the_platforms_secrets() {
 
 #[test]
 fn switching_the_active_pool_changes_only_the_service() {
-    let active = |pool: &str| {
-        values(&format!(
-            "{{ingress: {{}}, active: {pool}, pools: {{blue: {{}}, green: {{}}}}}}"
-        ))
-    };
-    let folder = Folder::new(&active("blue"));
-    let before = folder.objects();
-    folder.write(&active("green")).unwrap();
-    let after = folder.objects();
-    let service = find(&after, "Service", "triton");
-    assert_eq!(
-        Vec::from_iter(after.iter().filter(|it| !before.contains(it))),
-        [service]
-    );
-    assert_eq!(
-        service["spec"]["selector"],
-        find(&after, "Deployment", "triton-green")["spec"]["selector"]["matchLabels"]
-    );
+    for (route, changed) in [(false, "triton"), (true, "inference-pods")] {
+        let active = |pool: &str| {
+            values(&format!(
+                "{{route: {route}, ingress: {{}}, active: {pool}, pools: {{blue: {{}}, green: {{}}}}}}"
+            ))
+        };
+        let folder = Folder::new(&active("blue"));
+        let before = folder.objects();
+        folder.write(&active("green")).unwrap();
+        let after = folder.objects();
+        let service = find(&after, "Service", changed);
+        assert_eq!(
+            Vec::from_iter(after.iter().filter(|it| !before.contains(it))),
+            [service]
+        );
+        assert_eq!(
+            service["spec"]["selector"],
+            find(&after, "Deployment", "triton-green")["spec"]["selector"]["matchLabels"]
+        );
+    }
+}
+
+#[test]
+fn only_a_new_installation_gets_the_route_by_default() {
+    for (first, has_route) in [("{}", true), ("{route: false}", false)] {
+        let folder = Folder::new(&values(first));
+        folder.write(&values("{}")).unwrap();
+        let objects = objects(&folder);
+        assert_eq!(objects.iter().any(|it| it["kind"] == "DaemonSet"), has_route);
+        let service = &find(&objects, "Service", "triton")["spec"];
+        assert_eq!(service["internalTrafficPolicy"] == "Local", has_route);
+    }
 }
 
 #[test]
@@ -218,6 +232,7 @@ fn invalid_settings_name_their_key_and_change_nothing() {
         (values("{pools: {GPU_1: {}}}"), "GPU_1"),
         (values("{ingress: {host: 'https://a.example'}}"), "ingress.host"),
         (values("{ingress: {models: ['.*']}}"), "ingress.models"),
+        (values("{ingress: {grpc: true, models: [m]}}"), "ingress.grpc"),
         (pool("image: 't:23.05-py3', cache: redis"), "23.06 or later"),
         (pool("repository: 's3://127.0.0.1:8333/models/r'"), "without a host"),
         (pool("repository: 's3://models/r', sidecar: false"), "pools.a.sidecar"),

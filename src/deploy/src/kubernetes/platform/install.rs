@@ -185,6 +185,7 @@ impl Plan {
             secret.apply().await?;
         }
         kubectl.apply(&installation.stage(Stage::Configuration)).await?;
+        upgrade::prepare_route(kubectl, &installation.stage(Stage::Traffic)).await?;
         let failed = Vec::from_iter(self.live.iter().filter(|it| has_condition(it, "Failed")).cloned());
         waiter.delete("failed Jobs", &failed).await?;
         for stage in Stage::WITH_PODS {

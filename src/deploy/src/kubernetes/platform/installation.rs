@@ -55,7 +55,7 @@ impl Installation {
             .collect()
     }
 
-    /// The Deployments and StatefulSets.
+    /// The workloads other than Jobs.
     pub(super) fn servers(&self) -> Vec<Value> {
         self.objects
             .iter()
@@ -91,7 +91,10 @@ fn copy_inputs(from: &Path, to: &Path) -> io::Result<()> {
     for entry in fs::read_dir(from)? {
         let name = entry?.file_name();
         let text = name.to_string_lossy();
-        if text == "secrets" || text == "config" || text.starts_with("sidecar-") || text.ends_with(".yaml") {
+        if ["secrets", "config", "platform"].contains(&&*text)
+            || text.starts_with("sidecar-")
+            || text.ends_with(".yaml")
+        {
             copy(&from.join(&name), &to.join(&name))?;
         }
     }

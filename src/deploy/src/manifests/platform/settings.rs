@@ -4,7 +4,7 @@ use quorate_output::Problem;
 
 use crate::manifests::answers::{Answers, FILE, Seaweedfs};
 use crate::platform::settings::TritonPool;
-use crate::platform::workloads::{registry, triton};
+use crate::platform::workloads::{registry, route, triton};
 use crate::platform::{Invalid, Platform};
 
 /// Validates the section, and adds the service accounts, cached buckets and response cache that it implies.
@@ -16,7 +16,10 @@ pub(in crate::manifests) fn resolve(answers: &mut Answers) -> Result<(), Problem
         .map_err(|invalid| Problem::usage(format!("{FILE}: {}", invalid.problem), invalid.remedy))?;
     let account = |name: &str| format!("{}/{name}", platform.namespace);
     if !answers.applications.contains(&account("*")) {
-        for name in [registry::NAME, triton::NAME] {
+        for name in [registry::NAME, triton::NAME]
+            .into_iter()
+            .chain(platform.has_route().then_some(route::NAME))
+        {
             add(&mut answers.applications, account(name));
         }
     }

@@ -1,5 +1,7 @@
 //! Checks that the site provides what the manifests refer to, and that no add-on duplicates something it already runs.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use super::workload::Workload;
@@ -14,7 +16,23 @@ pub(super) fn check(site: Site<'_>, workloads: &[Workload<'_>]) -> Vec<Finding> 
         findings.extend(ingress_class(site, object));
         findings.extend(duplicate(site, object));
     }
+    findings.extend(single_ingress_node(site));
     findings
+}
+
+/// An IngressClass does not name its controller's pods, so the common controllers are recognised by their charts' labels.
+fn single_ingress_node(site: Site<'_>) -> Option<Finding> {
+    site.wanted.iter().find(|it| kind(it) == "Ingress")?;
+    let controllers = site.all("Pod").filter(|pod| {
+        let application = text(&pod["metadata"]["labels"]["app.kubernetes.io/name"]);
+        ["ingress-nginx", "nginx-ingress", "traefik"].contains(&application) && pod["status"]["phase"] == "Running"
+    });
+    let nodes = BTreeSet::from_iter(controllers.map(|pod| text(&pod["spec"]["nodeName"])));
+    let only = nodes.first().filter(|_| nodes.len() == 1)?;
+    Some(Check::Dependencies.warning(
+        format!("the ingress controller runs only on {only}, so the Ingress fails with that node"),
+        "run it on two or more nodes",
+    ))
 }
 
 fn runtime_class(site: Site<'_>, workload: &Workload<'_>) -> Option<Finding> {

@@ -219,6 +219,11 @@ impl IngressSettings {
                 "set `host` to the certificate's name",
             ),
         }?;
+        require(
+            !self.grpc || self.models.is_empty(),
+            "ingress.grpc is set together with `models`",
+            "remove one: gRPC paths do not name the model, so all models would be exposed",
+        )?;
         for model in &self.models {
             require(
                 is_word(model),

@@ -56,6 +56,8 @@ pub struct RolloutSettings {
     pub load_timeout_s: Option<u32>,
     /// The limit for downloading one version.
     pub download_timeout_s: Option<u32>,
+    /// How long a drain waits for open sequences, and then for calls.
+    pub drain_s: Option<u32>,
 }
 
 impl RolloutSettings {
@@ -65,6 +67,7 @@ impl RolloutSettings {
             ("watch_s", self.watch_s),
             ("load_timeout_s", self.load_timeout_s),
             ("download_timeout_s", self.download_timeout_s),
+            ("drain_s", self.drain_s),
         ];
         all.into_iter().filter_map(|(key, seconds)| Some((key, seconds?)))
     }

@@ -3,13 +3,15 @@
 //! Triton's management API needs no credentials. The prefix `/v2/models` would expose part of it (`NAME/trace/setting`), so paths are
 //! either exact or a regular expression. A controller that takes the expression literally exposes nothing.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::api::networking::v1::{
     HTTPIngressPath, HTTPIngressRuleValue, Ingress, IngressBackend, IngressRule, IngressServiceBackend, IngressSpec,
     IngressTLS, ServiceBackendPort,
 };
 
 use crate::platform::objects::{metadata, strings};
-use crate::platform::settings::IngressSettings;
+use crate::platform::settings::{IngressSettings, Platform};
 
 /// What may follow a model's name. The name alone returns its metadata.
 const VERBS: [&str; 4] = ["infer", "generate", "generate_stream", "ready"];
@@ -25,8 +27,57 @@ const SIZE_ANNOTATIONS: [(&str, &str); 2] = [
     ("nginx.org/client-max-body-size", "64m"),
 ];
 
-pub(super) fn object(namespace: &str, service: &str, settings: &IngressSettings) -> Ingress {
-    let mut annotations = strings(&SIZE_ANNOTATIONS);
+/// Controllers otherwise dial the routers of all nodes, including a lost one.
+const CLUSTER_IP_ANNOTATIONS: [(&str, &str); 2] = [
+    ("nginx.ingress.kubernetes.io/service-upstream", "true"),
+    ("nginx.org/use-cluster-ip", "true"),
+];
+pub(super) const CLUSTER_IP_SERVICE_ANNOTATION: (&str, &str) =
+    ("traefik.ingress.kubernetes.io/service.nativelb", "true");
+
+/// The name of the Ingress and the Service for gRPC.
+pub(super) const GRPC: &str = "inference-grpc";
+/// No other method begins with one of these, so a controller may match them as prefixes.
+const GRPC_METHODS: [&str; 7] = [
+    "ModelInfer",
+    "ModelStreamInfer",
+    "ModelMetadata",
+    "ModelReady",
+    "ServerLive",
+    "ServerMetadata",
+    "ServerReady",
+];
+const GRPC_ANNOTATIONS: [(&str, &str); 2] = [
+    ("nginx.ingress.kubernetes.io/backend-protocol", "GRPC"),
+    ("traefik.ingress.kubernetes.io/router.pathmatcher", "Path"),
+];
+pub(super) const GRPC_SERVICE_ANNOTATION: (&str, &str) = ("traefik.ingress.kubernetes.io/service.serversscheme", "h2c");
+
+/// The paths that lead to one port of a Service, whose name the Ingress gets.
+struct Rule<'a> {
+    service: &'a str,
+    port: &'a str,
+    path_type: &'a str,
+    paths: Vec<String>,
+    annotations: BTreeMap<String, String>,
+}
+
+pub(super) fn grpc(platform: &Platform, settings: &IngressSettings) -> Ingress {
+    let rule = Rule {
+        service: GRPC,
+        port: "grpc",
+        // Some releases of ingress-nginx refuse a dot in an exact path.
+        path_type: "ImplementationSpecific",
+        paths: GRPC_METHODS
+            .map(|method| format!("/inference.GRPCInferenceService/{method}"))
+            .into(),
+        annotations: strings(&GRPC_ANNOTATIONS),
+    };
+    object(platform, settings, rule)
+}
+
+pub(super) fn http(platform: &Platform, service: &str, settings: &IngressSettings) -> Ingress {
+    let mut annotations = BTreeMap::new();
     let (path_type, paths) = if settings.models.is_empty() {
         annotations.extend(strings(&REGEX_ANNOTATIONS));
         let model = format!("models/[A-Za-z0-9_.-]+(/versions/[0-9]+)?(/({}))?", VERBS.join("|"));
@@ -37,12 +88,37 @@ pub(super) fn object(namespace: &str, service: &str, settings: &IngressSettings)
     } else {
         ("Exact", exact_paths(&settings.models))
     };
+    object(
+        platform,
+        settings,
+        Rule {
+            service,
+            port: "http",
+            path_type,
+            paths,
+            annotations,
+        },
+    )
+}
+
+fn object(platform: &Platform, settings: &IngressSettings, rule: Rule<'_>) -> Ingress {
+    let Rule {
+        service,
+        port,
+        path_type,
+        paths,
+        mut annotations,
+    } = rule;
+    annotations.extend(strings(&SIZE_ANNOTATIONS));
+    if platform.has_route() {
+        annotations.extend(strings(&CLUSTER_IP_ANNOTATIONS));
+    }
     annotations.extend(settings.annotations.clone());
     let backend = IngressBackend {
         service: Some(IngressServiceBackend {
             name: service.to_owned(),
             port: Some(ServiceBackendPort {
-                name: Some("http".to_owned()),
+                name: Some(port.to_owned()),
                 number: None,
             }),
         }),
@@ -57,7 +133,7 @@ pub(super) fn object(namespace: &str, service: &str, settings: &IngressSettings)
         hosts: Some(Vec::from_iter(settings.host.clone())),
         secret_name: Some(secret.clone()),
     });
-    let mut metadata = metadata(namespace, service);
+    let mut metadata = metadata(&platform.namespace, service);
     metadata.annotations = Some(annotations);
     Ingress {
         metadata,

@@ -63,6 +63,7 @@ fn config(platform: &Platform, tier: &Tier<'_>) -> Value {
             "endpoint": format!("http://127.0.0.1:{}", tier.s3_port), "bucket": platform.registry.bucket,
             "access_key": S3_ACCOUNT, "secret_key_file": secret_file(S3_KEY),
         },
+        "status_url": tier.status_url,
         "tokens": [token("operator", OPERATOR_TOKEN), token("syncer", SYNCER_TOKEN)],
     })
 }

@@ -1,6 +1,6 @@
 //! The syncer container in a Triton pod.
 
-use k8s_openapi::api::core::v1::{Container, EnvVar, EnvVarSource, ObjectFieldSelector};
+use k8s_openapi::api::core::v1::Container;
 use serde_json::{Value, json};
 
 use super::{SYNCER_TOKEN, Tier, pod, registry};
@@ -15,17 +15,10 @@ const PORT: u16 = 8003;
 
 pub(super) fn container(tier: &Tier<'_>) -> Container {
     let mut container = pod::model_container(tier, "syncer", "sync", PORT);
-    container.env.get_or_insert_default().push(EnvVar {
-        name: "QUORATE_POD".to_owned(),
-        value: None,
-        value_from: Some(EnvVarSource {
-            field_ref: Some(ObjectFieldSelector {
-                field_path: "metadata.name".to_owned(),
-                api_version: None,
-            }),
-            ..EnvVarSource::default()
-        }),
-    });
+    container
+        .env
+        .get_or_insert_default()
+        .push(pod::field_variable("QUORATE_POD", "metadata.name"));
     container
         .volume_mounts
         .get_or_insert_default()

@@ -1,7 +1,7 @@
 //! Triton pools, and the Service that leads to the active one.
 
 use k8s_openapi::api::core::v1::{
-    Container, EmptyDirVolumeSource, EnvVar, EnvVarSource, Probe, SecretKeySelector, TCPSocketAction, Volume,
+    Container, EmptyDirVolumeSource, EnvVar, EnvVarSource, Probe, SecretKeySelector, Service, TCPSocketAction, Volume,
     VolumeMount,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
@@ -9,13 +9,15 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde_json::Value;
 
 use super::pod::{self, Replicas, words};
-use super::{CACHE_PASSWORD, S3_ACCOUNT, S3_KEY, Tier, Workload, ingress, syncer};
-use crate::platform::objects::{container_security, disruption_budget, env, http_probe, mount, port, service, value};
+use super::{CACHE_PASSWORD, S3_ACCOUNT, S3_KEY, Tier, Workload, ingress, route, syncer};
+use crate::platform::objects::{
+    container_security, disruption_budget, env, http_probe, mount, port, service, strings, value,
+};
 use crate::platform::settings::{Platform, ResponseCache, TritonPool};
 
 /// The name of the container, and of the Service, Ingress, service account and Secret that all pools share.
 pub(crate) const NAME: &str = "triton";
-const PORTS: [(&str, u16); 3] = [("http", 8000), ("grpc", 8001), ("metrics", 8002)];
+pub(crate) const PORTS: [(&str, u16); 3] = [("http", 8000), ("grpc", 8001), ("metrics", 8002)];
 const PASSWORD_VARIABLE: &str = "TRITONCACHE_REDIS_PASSWORD";
 
 /// The objects that all pools share.
@@ -25,17 +27,45 @@ pub(crate) fn shared(platform: &Platform) -> Vec<Value> {
     let Some(active) = platform.active_pool() else {
         return Vec::new();
     };
+    let pods = deployment_name(active);
     let mut objects = vec![
         pod::service_account(namespace, NAME),
-        value(&service(namespace, NAME, &deployment_name(active), &PORTS)),
+        value(&front(platform, NAME, &pods, &PORTS)),
     ];
-    objects.extend(
-        platform
-            .ingress
-            .iter()
-            .map(|settings| value(&ingress::object(namespace, NAME, settings))),
-    );
+    if platform.has_route() {
+        let mut headless = service(namespace, route::PODS, &pods, &PORTS);
+        let spec = headless.spec.get_or_insert_default();
+        (spec.cluster_ip, spec.publish_not_ready_addresses) = (Some("None".to_owned()), Some(true));
+        objects.push(value(&headless));
+    }
+    if let Some(settings) = &platform.ingress {
+        objects.push(value(&ingress::http(platform, NAME, settings)));
+        if settings.grpc {
+            // Traefik takes a backend's protocol from its Service.
+            let mut grpc = front(platform, ingress::GRPC, &pods, &[PORTS[1]]);
+            grpc.metadata
+                .annotations
+                .get_or_insert_default()
+                .extend(strings(&[ingress::GRPC_SERVICE_ANNOTATION]));
+            objects.extend([value(&grpc), value(&ingress::grpc(platform, settings))]);
+        }
+    }
     objects
+}
+
+/// A Service that leads to the router on the client's node, or without the route to `pods`.
+fn front(platform: &Platform, name: &str, pods: &str, ports: &[(&str, u16)]) -> Service {
+    if !platform.has_route() {
+        return service(&platform.namespace, name, pods, ports);
+    }
+    let mut front = service(&platform.namespace, name, route::NAME, ports);
+    front.metadata.annotations = Some(strings(&[ingress::CLUSTER_IP_SERVICE_ANNOTATION]));
+    let spec = front.spec.get_or_insert_default();
+    spec.selector
+        .get_or_insert_default()
+        .extend(strings(&[(route::SERVING, "true")]));
+    (spec.internal_traffic_policy, spec.publish_not_ready_addresses) = (Some("Local".to_owned()), Some(true));
+    front
 }
 
 /// The name of a pool's Deployment and Service.
@@ -75,8 +105,13 @@ pub(crate) fn workload(platform: &Platform, tier: &Tier<'_>, pool_name: &str, po
         // There may be no spare GPU.
         surge: pool.gpus == 0 && pool.replicas == 1,
     };
+    let mut deployment = replicas.deployment(spec);
+    if platform.has_route() {
+        // The routers must find a new pod before the next one stops. The add-on's CoreDNS has no cache; kubeadm's has one of 30 s.
+        deployment["spec"]["minReadySeconds"] = if platform.addons.coredns.is_some() { 3 } else { 35 }.into();
+    }
     Workload {
-        deployment: replicas.deployment(spec),
+        deployment,
         config,
         others: vec![
             value(&service(namespace, name, name, &PORTS)),

@@ -1,26 +1,15 @@
-// Polls the registry and shows its tables. Data is inserted only as text nodes.
+// The session of the registry's page: login, polling and the dialogs.
+
+import { events, files, headline, models, poolCard, poolNames } from "./cards.js";
+import { byId, dim, el, pageLink, render, rich, show } from "./dom.js";
 
 const POLL_MS = 2000;
 const TIMEOUT_MS = 20000;
 const TOKEN_KEY = "quorate-registry-token";
-const TONES = { serving: "good", ready: "good", rolling_out: "busy", syncing: "busy", undeployed: "" };
 
-const byId = (id) => document.getElementById(id);
 const token = () => sessionStorage.getItem(TOKEN_KEY);
-const time = (ms) => new Date(ms).toLocaleString();
-const state = (name) => element("strong", [name.replaceAll("_", " ")], { className: TONES[name] ?? "bad" });
-const button = (label, onclick) => element("button", [label], { onclick });
-
-function element(tag, children, properties = {}) {
-  const node = Object.assign(document.createElement(tag), properties);
-  node.append(...children);
-  return node;
-}
-
-function size(bytes) {
-  const power = Math.min(3, Math.floor(Math.log2(bytes || 1) / 10));
-  return `${(bytes / 1024 ** power).toFixed(power ? 1 : 0)} ${["B", "KiB", "MiB", "GiB"][power]}`;
-}
+// `opened` describes the dialog.
+let status = null, versions = [], opened = null;
 
 async function request(path, body) {
   const response = await fetch(`v1/${path}`, {
@@ -32,91 +21,109 @@ async function request(path, body) {
   if (response.ok) return response.json();
   if (response.status === 401) sessionStorage.removeItem(TOKEN_KEY);
   const error = await response.json().catch(() => ({}));
-  throw new Error(error.message ?? `HTTP ${response.status}`);
+  throw new Error(error.message ? `${error.message}; ${error.hint}` : `HTTP ${response.status}`);
 }
 
-async function change(question, pool, model, action) {
-  if (!confirm(question)) return;
+const deployment = ({ pool, model }) => status.deployments.find(it => it.pool === pool && it.model === model);
+const manifest = ({ model, version }) => request(`models/${model}/versions/${version}`);
+const plan = (...steps) => [el("b", {}, "Plan"), el("ul", {}, steps.flat().filter(Boolean).map(step => el("li", {}, step)))];
+const partners = target => Object.keys(deployment(target)?.group ?? {});
+// A rollback means something else once any of these has changed.
+const revision = target => ["stable", "previous", "candidate"].map(field => deployment(target)?.[field]).join();
+
+const DIALOGS = {
+  files: { title: "Files of", preview: async target => files(await manifest(target)) },
+  deploy: {
+    title: "Deploy",
+    body: ({ version }) => ({ action: "deploy", version: Number(version) }),
+    preview: async target => plan(
+      `load and check version ${target.version} on one pod at a time; a failed check rolls it back`,
+      deployment(target)?.strategy === "recreate" && "drain each pod and unload the old version first",
+      deployment(target)?.rejected.includes(Number(target.version)) && "warning: this version was rolled back before",
+      partners(target).map(model => `warning: the current version was deployed together with ${model}, which will not change`),
+      (await manifest(target)).files.every(it => it.path !== "samples.json") && "warning: this version has no samples"),
+  },
+  rollback: {
+    title: "Roll back",
+    body: () => ({ action: "rollback" }),
+    preview: target => plan(`return to version ${deployment(target).previous}`, partners(target).map(model => `roll back ${model} with it`)),
+  },
+  cancel: {
+    title: "Cancel the rollout of",
+    body: () => ({ action: "rollback" }),
+    preview: () => plan("stop the rollout, and return every pod to what it served before"),
+  },
+};
+
+function showError(error) {
+  render("error", error && rich(error.message));
+  show("error", error);
+}
+
+async function preview(target) {
+  // A second click after a lost reply reuses the id, and so changes nothing more.
+  const mine = opened = { ...target, revision: revision(target), id: crypto.getRandomValues(new Uint32Array(4)).join("-") };
+  showError(null);
+  render("preview", dim("Loading…"));
+  byId("confirm").disabled = true;
   try {
-    const id = crypto.getRandomValues(new Uint32Array(4)).join("-");
-    await request(`pools/${pool}/models/${model}`, { ...action, request_id: id });
+    const content = await DIALOGS[target.dialog].preview(target);
+    if (mine !== opened) return;
+    render("preview", content);
+    byId("confirm").disabled = false;
   } catch (error) {
-    alert(`The request failed: ${error.message}`);
+    if (mine === opened) showError(error);
   }
+}
+
+function openDialog(target) {
+  byId("pool").replaceChildren(...poolNames(status).map(pool => new Option(pool)));
+  render("dialog-title", `${DIALOGS[target.dialog].title} ${target.model} ${target.version ?? ""}`);
+  show("pool-field", target.dialog === "deploy");
+  show("confirm", DIALOGS[target.dialog].body);
+  byId("dialog").showModal();
+  preview({ pool: byId("pool").value || "default", ...target });
+}
+
+async function submit() {
+  const target = opened;
+  byId("confirm").disabled = true;
+  try {
+    status = await request("status");
+    if (revision(target) !== target.revision) throw new Error("The deployment has changed meanwhile. Close this dialog and look again.");
+    await request(`pools/${target.pool}/models/${target.model}`, { ...DIALOGS[target.dialog].body(target), request_id: target.id });
+    byId("dialog").close();
+  } catch (error) {
+    showError(error);
+  }
+  byId("confirm").disabled = false;
   await refresh();
 }
 
-function deploy(pool, model, version) {
-  return change(`Roll out version ${version} of ${model} to pool ${pool}?`, pool, model, { action: "deploy", version });
-}
-
-function rollbackButton({ pool, model, candidate, previous }) {
-  const question = `Cancel the rollout of ${model} in pool ${pool}?`;
-  if (candidate) return button("Cancel", () => change(question, pool, model, { action: "rollback" }));
-  return previous ? button(`Roll back to ${previous}`, () => deploy(pool, model, previous)) : "";
-}
-
-function showTable(id, header, rows, emptyText) {
-  const row = (tag, cells) => element("tr", cells.map((cell) => element(tag, [cell ?? "–"])));
-  const table = element("table", [row("th", header), ...rows.map((cells) => row("td", cells))]);
-  const content = rows.length ? table : element("p", [emptyText]);
-  // Replacing an unchanged table would lose the focus and the selection.
-  if (!content.isEqualNode(byId(id).firstChild)) byId(id).replaceChildren(content);
-}
-
-function podRow(pod) {
-  const list = (entries, format) => Object.entries(entries).map(format).join(", ");
-  const problem = (!pod.live && "not reporting") || (!pod.triton_up && "Triton down") || (!pod.ready && "not ready");
-  return [
-    pod.pool,
-    pod.pod,
-    state(problem || "ready"),
-    list(pod.serving, ([model, version]) => `${model} ${version}`),
-    list(pod.errors, ([model, failure]) => `${model}: ${failure.detail}`),
-  ];
-}
-
-function versionRow(it) {
-  const action = button("Deploy", () => deploy(byId("pool").value || "default", it.model, it.version));
-  const digest = element("code", [it.digest.slice(0, 12)], { title: it.digest });
-  return [it.model, it.version, digest, size(it.size), time(it.created_ms), it.author, it.pools.join(", "), action];
-}
-
-function show({ deployments, pods, events }, versions) {
-  showTable(
-    "deployments",
-    ["Pool", "Model", "Version", "State", "Detail", "Action"],
-    deployments.map((it) => [it.pool, it.model, it.stable, state(it.state), it.detail, rollbackButton(it)]),
-    "No model is deployed.",
-  );
-  showTable("pods", ["Pool", "Pod", "State", "Serving", "Errors"], pods.map(podRow), "No syncer reports.");
-  showTable(
-    "versions",
-    ["Model", "Version", "Digest", "Size", "Pushed", "By", "Pools", "Action"],
-    versions.sort((a, b) => a.model.localeCompare(b.model) || b.version - a.version).map(versionRow),
-    "No versions. Add one with: quorate model push NAME DIR",
-  );
-  const history = events.map((it) => [time(it.at_ms), it.pool, it.message, it.author]);
-  showTable("events", ["Time", "Pool", "Event", "By"], history, "No events.");
-  const select = byId("pool");
-  for (const { pool } of [...pods, ...deployments]) {
-    if (![...select.options].some((option) => option.value === pool)) select.add(new Option(pool));
-  }
+function draw() {
+  render("status-link", pageLink(status.status_url, "Status page"));
+  render("overview", headline(status));
+  render("pools", poolNames(status).map(pool => poolCard(pool, status)));
+  render("models", models(versions, status.deployments, byId("search").value));
+  render("events", events(status.events));
 }
 
 async function refresh() {
+  let problem = "";
   if (token()) {
-    let problem = "";
     try {
-      show(...(await Promise.all([request("status"), request("versions")])));
+      [status, versions] = await Promise.all([request("status"), request("versions")]);
+      draw();
     } catch (error) {
-      problem = token() ? `Cannot refresh, retrying: ${error.message}` : "The token is not valid.";
+      problem = `The registry does not answer; Triton serves without it. Retrying. (${error.message})`;
     }
-    byId("error").textContent = problem;
-    byId("content").classList.toggle("stale", problem !== "");
+    show("refused", !token());
   }
-  byId("sign-in").hidden = Boolean(token());
-  byId("content").hidden = byId("sign-out").hidden = !token();
+  render("lost", problem);
+  show("lost", token() && problem);
+  byId("main").classList.toggle("old", problem !== "");
+  show("login", !token());
+  for (const id of ["main", "account"]) show(id, token() && status);
 }
 
 async function poll() {
@@ -124,14 +131,18 @@ async function poll() {
   setTimeout(poll, POLL_MS);
 }
 
-byId("sign-in").onsubmit = (event) => {
+byId("main").addEventListener("click", ({ target }) => target.dataset.dialog && openDialog({ ...target.dataset }));
+byId("pool").addEventListener("change", () => preview({ ...opened, pool: byId("pool").value }));
+byId("confirm").addEventListener("click", submit);
+byId("search").addEventListener("input", draw);
+byId("login").addEventListener("submit", event => {
   event.preventDefault();
   sessionStorage.setItem(TOKEN_KEY, byId("token").value.trim());
   event.target.reset();
   refresh();
-};
-byId("sign-out").onclick = () => {
+});
+byId("logout").addEventListener("click", () => {
   sessionStorage.removeItem(TOKEN_KEY);
   location.reload();
-};
+});
 poll();

@@ -1,4 +1,4 @@
-//! Rules that span the `redis` and `s3` entries of one router.
+//! Rules that span the `redis`, `s3` and `inference` sections of one router.
 
 use std::collections::BTreeMap;
 
@@ -22,9 +22,14 @@ impl Config {
         })
     }
 
+    /// Whether it serves MariaDB, Redis or S3.
+    pub const fn serves_data(&self) -> bool {
+        self.mariadb || !self.redis.is_empty() || !self.s3.is_empty()
+    }
+
     pub(super) fn engine_mistake(&self) -> Option<Mistake> {
-        if !self.mariadb && self.redis.is_empty() && self.s3.is_empty() {
-            let problem = "is false, so this router would serve nothing; add `redis` or `s3`";
+        if !self.serves_data() && self.inference.is_none() {
+            let problem = "is false, so this router would serve nothing; add `redis`, `s3` or `inference`";
             return Some(("mariadb".to_owned(), problem.to_owned()));
         }
         for (key, count) in [("redis", self.redis.len()), ("s3", self.s3.len())] {
@@ -44,6 +49,7 @@ impl Config {
             Some((format!("{path}.{key}"), problem))
         });
         in_entry
+            .or_else(|| self.inference.as_ref()?.mistake())
             .or_else(|| self.shared_address())
             .or_else(|| self.shared_cache())
     }
@@ -69,6 +75,9 @@ impl Config {
                 .with_paths("s3")
                 .map(|(path, side)| (format!("{path}.listen"), Some(side.listen))),
         );
+        if let Some(side) = &self.inference {
+            all.extend(side.listeners().map(|(field, address)| (field.to_owned(), address)));
+        }
         let mut seen = BTreeMap::new();
         all.into_iter().find_map(|(field, address)| {
             let address = address.filter(|address| address.port() != 0)?;
@@ -116,6 +125,17 @@ mod tests {
             ("redis", json!([redis, {"nodes": []}]), "redis[1].nodes"),
             ("redis", json!([redis, redis]), "redis[1].listen"),
             ("redis", json!(vec![&redis; 17]), "redis"),
+            ("inference", json!({}), "inference.servers"),
+            (
+                "inference",
+                json!({"servers": [{"host": "a:8000"}]}),
+                "inference.servers[0]",
+            ),
+            (
+                "inference",
+                json!({"servers": [{"host": "a"}], "grpc": "127.0.0.1:8400"}),
+                "inference.grpc",
+            ),
             ("s3", s3("127.0.0.1:3306"), "s3.listen"),
             ("s3", json!([s3("127.0.0.1:1"), s3("127.0.0.1:2")]), "s3[1].cache.dir"),
         ] {

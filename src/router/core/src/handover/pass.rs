@@ -12,7 +12,7 @@ use tokio::io::Interest;
 use tokio::net::UnixStream;
 
 /// Most sockets in one message; a router has four at most.
-const SOCKETS_MAX: usize = 4 + 3 * crate::Config::ENTRIES_MAX;
+const SOCKETS_MAX: usize = 7 + 3 * crate::Config::ENTRIES_MAX;
 /// Room for them.
 const SPACE: usize = rustix::cmsg_space!(ScmRights(SOCKETS_MAX));
 

@@ -5,6 +5,7 @@ import { clusterCard, collectClusters, supervisorCard } from "./clusters.js";
 import { Dialog } from "./dialog.js";
 import { byId, el, render, show } from "./dom.js";
 import { capitalize, span, time } from "./format.js";
+import { inferenceCard } from "./inference.js";
 import { OPERATIONS } from "./operations.js";
 import { collectFindings, findings, headline, overallState } from "./overview.js";
 import { Refusal, Supervisors } from "./supervisors.js";
@@ -108,10 +109,11 @@ function draw() {
   render("name", caller.name);
   render("role", caller.role);
   render("source", `Reported by ${status.answered_by}, ${status.from_leader ? "the leader" : "not the leader"}`);
-  render("overview", headline(overview));
+  render("overview", headline(overview, status.inference));
   render("findings", findings(found));
   render("jobs", jobs(data.jobs, caller));
-  render("clusters", collectClusters(data).map(it => clusterCard(it, caller)), supervisorCard(status, caller));
+  render("clusters", inferenceCard(status.inference),
+    collectClusters(data).map(it => clusterCard(it, caller)), supervisorCard(status, caller));
   drawEvents();
   reportSwitchover();
 }

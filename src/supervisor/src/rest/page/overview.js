@@ -17,6 +17,7 @@ export function collectFindings({ status, doctor }) {
       ...status.clusters.flatMap(it => it.alarms.map(problem => named(it.name, { severity: "critical", problem }))),
       ...others.flatMap(cluster => cluster.troubles.map(it => named(cluster.name, { ...it, remedy: it.repair }))),
       ...status.backup?.findings ?? [],
+      ...status.inference?.findings ?? [],
     ];
   // Each cluster lists its own waiting actions.
   const rank = it => SEVERITIES.indexOf(it.severity);
@@ -29,13 +30,14 @@ export function overallState(overview, [worst]) {
   return isUnderstated ? { ...overview, state: "critical", summary: worst.problem } : overview;
 }
 
-export function headline(overview) {
+export function headline(overview, inference) {
   const link = (target, name, word) => el("a", { href: "#" + encodeURIComponent(target) }, name, state(word));
   const allVote = overview.supervisors.every(it => tone(it.role) === "good");
   return [
     el("p", { class: "headline " + tone(overview.state), role: "status" }, capitalize(overview.state)),
     el("p", { class: "causes" }, rich(overview.state === "healthy" ? capitalize(overview.summary) + "." : overview.summary)),
     el("nav", { "aria-label": "Clusters" },
+      inference && link("inference", "Inference", inference.state),
       overview.clusters.map(it => link("cluster-" + it.name, title(it.engine, it.name), it.state)),
       link("supervisors", "Supervisors", overview.quorum ? (allVote ? "healthy" : "degraded") : "critical")),
   ];

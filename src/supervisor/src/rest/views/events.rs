@@ -85,6 +85,8 @@ fn merge(journals: &[Journal<'_>], after: Option<u64>, limit: usize) -> EventPag
 }
 
 fn event(entry: &JournalEntry, cluster: Option<&ClusterRef>) -> EventView {
+    // The log stores an event of the tier with its first MariaDB cluster.
+    let cluster = cluster.filter(|_| entry.by != crate::inference::AUTHOR);
     EventView {
         index: entry.index,
         at_unix_ms: entry.at.0,

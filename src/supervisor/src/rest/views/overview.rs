@@ -28,6 +28,7 @@ pub(in crate::rest) fn status(
         redis: Vec::new(),
         seaweedfs: Vec::new(),
         backup: None,
+        inference: lanes.tier().inference.status(now),
         routers: routers(lanes, now),
         overview: None,
         answered_by: group.view.answered_by.clone(),
@@ -72,11 +73,14 @@ pub(in crate::rest) fn with_overview(
         .iter()
         .map(ClusterSummary::from)
         .chain(engines.summaries);
-    let overview = Overview::new(
+    let mut overview = Overview::new(
         group.view.quorum && status.has_quorum(),
         supervisors,
         clusters.collect(),
     );
+    if let Some(inference) = &status.inference {
+        overview.add_cause(inference.state, &format!("inference: {}", inference.summary));
+    }
     StatusView {
         overview: Some(overview),
         redis: engines.redis,

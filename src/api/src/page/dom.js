@@ -31,9 +31,10 @@ function morph(old, fresh) {
 }
 
 const TONES = {
-  good: ["healthy", "leader", "follower", "succeeded"],
-  warn: ["degraded", "joining", "lagging", "rebuilding", "learner", "unknown", "warning", "cancelling", "cancelled"],
-  bad: ["unavailable", "critical", "down", "silent", "stuck", "diverged", "unreachable", "absent", "failed", "refused"],
+  good: ["healthy", "leader", "follower", "succeeded", "serving", "ready", "deployed"],
+  warn: ["degraded", "joining", "lagging", "rebuilding", "learner", "unknown", "warning", "cancelling", "cancelled",
+    "draining", "rolling out", "rolled back", "syncing", "not ready"],
+  bad: ["unavailable", "critical", "down", "silent", "stuck", "diverged", "unreachable", "absent", "failed", "refused", "rejected"],
 };
 export const tone = word => Object.keys(TONES).find(it => TONES[it].includes(word)) ?? "dim";
 export const state = word => el("span", { class: "state " + tone(word) }, word);
@@ -51,3 +52,11 @@ export function table(heads, rows, kind) {
 }
 
 export const details = (title, ...content) => el("details", {}, el("summary", {}, title), content);
+
+/** A link to the other page. A browser cannot resolve a Kubernetes Service, so its port is assumed to be forwarded like this page's. */
+export function pageLink(address, text) {
+  if (!/^https?:/.test(address) || !URL.canParse(address)) return null;
+  const url = new URL(address);
+  if (/\.svc(\.|$)/.test(url.hostname)) url.hostname = location.hostname;
+  return el("a", { href: url.href }, text);
+}

@@ -1,0 +1,37 @@
+//! Connects the inference route's pods to the supervisors, which they need only for their reports.
+
+use std::net::{Ipv4Addr, SocketAddr};
+
+use quorate_router::{InferenceServer, InferenceSide};
+use serde_json::json;
+
+use crate::manifests::answers::Answers;
+use crate::manifests::files::CA;
+use crate::manifests::{configs, routers};
+use crate::platform::Platform;
+use crate::platform::workloads::{Workload, route, triton};
+
+pub(super) fn workload(answers: &Answers, platform: &Platform, group: &str) -> Workload {
+    let [http, grpc, metrics] = triton::PORTS.map(|(_, port)| SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)));
+    // The final dot saves the lookups of the search domains.
+    let host = format!("{}.{}.svc.{}.", route::PODS, platform.namespace, answers.cluster_domain);
+    let servers = vec![InferenceServer {
+        host,
+        ..InferenceServer::default()
+    }];
+    let usual = configs::router(answers, group, false);
+    let config = json!({
+        "cluster": usual.cluster, "supervisors": usual.supervisors, "tls": usual.tls, "enrolment": usual.enrolment,
+        "state_file": usual.state_file, "listen": {"admin": usual.listen.admin}, "limits": {"drain_ms": route::DRAIN_S * 1000},
+        "mariadb": false, "inference": InferenceSide { servers, http, grpc, metrics: Some(metrics), ..InferenceSide::default() },
+    });
+    let identity = route::Identity {
+        secret: &routers::secret(group, true),
+        ca: &format!("{}/{CA}", routers::GIVEN),
+        token: routers::TOKEN,
+        audience: routers::AUDIENCE,
+        state_dir: routers::RUN,
+        admin_port: routers::ADMIN,
+    };
+    route::workload(&platform.namespace, &answers.image, &config, &identity)
+}

@@ -1,0 +1,154 @@
+//! Keeps the table's pods in step with the configured names, and drives its timers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use hyper::rt::Executor as _;
+use quorate_api::clock::Clock;
+use quorate_dns::Freshness;
+use quorate_model::Moment;
+use quorate_router_core::config::InferenceServer;
+use tokio::time::{MissedTickBehavior, interval, sleep};
+use tokio_util::sync::{CancellationToken, DropGuard};
+use tracing::warn;
+
+use crate::metrics::Labels;
+use crate::monitor;
+use crate::pod::{Health, Pod};
+use crate::route::Route;
+use crate::table::TICK;
+use crate::upstream::Upstream;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// CoreDNS's replicas cache an answer for 30 s by default, and meanwhile disagree.
+const STALE_FOR: Duration = Duration::from_secs(30);
+/// The addresses of one name.
+const ADDRESSES_MAX: usize = 256;
+
+/// The addresses of one name.
+#[derive(Debug, Default)]
+struct Addresses {
+    current: BTreeSet<SocketAddr>,
+    /// The set before that, and when it was replaced.
+    previous: Option<(BTreeSet<SocketAddr>, Moment)>,
+}
+
+impl Addresses {
+    /// Ignores a return to the other pool right after a blue-green switch.
+    fn update(&mut self, answer: BTreeSet<SocketAddr>, now: Moment) {
+        let is_stale = self
+            .previous
+            .iter()
+            .any(|(previous, at)| *previous == answer && now.since(*at) < STALE_FOR);
+        if answer != self.current && !(is_stale && answer.is_disjoint(&self.current)) {
+            self.previous = Some((std::mem::replace(&mut self.current, answer), now));
+        }
+    }
+}
+
+/// Finds and monitors the route's servers until `stop`, and then closes all connections to them.
+pub async fn watch_servers(route: Arc<Route>, stop: CancellationToken) {
+    let _closes = route.tasks.end.drop_guard_ref();
+    let names = join_all(route.config.servers.iter().map(|server| follow(&route, server)));
+    stop.run_until_cancelled(async { tokio::join!(names, tick(&route), report(&route)) })
+        .await;
+}
+
+async fn follow(route: &Arc<Route>, server: &InferenceServer) {
+    let (mut addresses, mut monitors, mut is_failing) = (Addresses::default(), BTreeMap::new(), false);
+    loop {
+        let answer = quorate_dns::resolve_host(&server.host, server.http, Freshness::LastGood).await;
+        let was_failing = std::mem::replace(&mut is_failing, answer.is_err());
+        match answer {
+            Ok(mut answer) => {
+                // A dual-stack host is one server, and Triton listens on IPv4 by default.
+                if answer.iter().any(SocketAddr::is_ipv4) {
+                    answer.retain(SocketAddr::is_ipv4);
+                }
+                addresses.update(answer.into_iter().take(ADDRESSES_MAX).collect(), Clock.now());
+            }
+            Err(error) if !was_failing => warn!(%error, "no Triton server found"),
+            Err(_) => {}
+        }
+        reconcile(route, server, &addresses.current, &mut monitors);
+        sleep(INTERVAL).await;
+    }
+}
+
+fn reconcile(
+    route: &Arc<Route>,
+    server: &InferenceServer,
+    listed: &BTreeSet<SocketAddr>,
+    monitors: &mut BTreeMap<SocketAddr, DropGuard>,
+) {
+    let mut table = route.table();
+    for &address in listed {
+        table.pods.entry(address).or_insert_with(|| {
+            let tasks = route.tasks.child();
+            tasks.execute(Box::pin(monitor::run(Arc::clone(route), address, server.syncer)));
+            monitors.insert(address, tasks.end.drop_guard());
+            Pod::new(address, Arc::new(Upstream::new(address, server.clone(), &route.tasks)))
+        });
+    }
+    monitors.retain(|&address, _| {
+        table
+            .pods
+            .entry(address)
+            .and_modify(|pod| pod.is_retired = !listed.contains(&address));
+        !(table.can_remove(address) && table.pods.remove(&address).is_some())
+    });
+}
+
+async fn tick(route: &Route) {
+    let mut ticks = interval(TICK);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        ticks.tick().await;
+        let frozen = route.table().tick(Clock.now());
+        for address in frozen {
+            route.set_health(address, Health::Down);
+        }
+        route.changed.notify_waiters();
+    }
+}
+
+async fn report(route: &Route) {
+    loop {
+        sleep(INTERVAL).await;
+        let pods = Vec::from_iter(route.table().pods.iter().map(|(address, pod)| pod.view(*address)));
+        for (pod, model) in pods
+            .iter()
+            .flat_map(|pod| pod.models.keys().map(move |model| (pod, model)))
+        {
+            for pod in [pod.name.as_str(), ""] {
+                route.metrics.declare(&Labels {
+                    model: model.as_str().into(),
+                    pod: pod.into(),
+                });
+            }
+        }
+        route.metrics.upkeep();
+        route.report.send_replace(pods);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stale_dns_replica_does_not_undo_a_switch_of_pools() {
+        let mut addresses = Addresses::default();
+        let ports = [(0, 1), (100, 2), (101, 1), (131, 1)].map(|(second, port)| {
+            addresses.update(
+                [([127, 0, 0, 1], port).into()].into(),
+                Moment::ZERO.after(Duration::from_secs(second)),
+            );
+            addresses.current.first().unwrap().port()
+        });
+        assert_eq!(ports, [1, 2, 2, 1]);
+    }
+}

@@ -1,0 +1,188 @@
+//! What the router knows about one Triton server. No IO and no clock.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_api::inference::{Drain, DrainStage, RoutePoll, SyncerStatus};
+use quorate_api::rest::{InferencePod, InferencePodState};
+use quorate_model::Moment;
+
+use crate::answer::Answer;
+use crate::call::Call;
+use crate::catalog::{Catalog, Policy};
+
+/// A model with a dead worker is avoided this long, or until the syncer has reloaded it.
+const SUSPECT_FOR: Duration = Duration::from_secs(10);
+/// The calls of one batch fail within this time of each other.
+const SAME_BATCH: Duration = Duration::from_millis(500);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Health {
+    /// It responds. `is_ready` is Triton's own readiness.
+    Up { is_ready: bool },
+    /// It refuses new connections. A stopping Triton still finishes its calls.
+    Refusing,
+    /// It was ejected, or has not responded yet.
+    Down,
+}
+
+/// `H` is the pod's connections.
+#[derive(Debug)]
+pub(crate) struct Pod<H> {
+    pub(crate) handle: H,
+    pub(crate) name: Arc<str>,
+    pub(crate) health: Health,
+    /// Ticks since its last response of any kind. Unlike a clock, they stand still while the router itself is frozen.
+    pub(crate) silent_ticks: u32,
+    /// Discovery no longer lists it.
+    pub(crate) is_retired: bool,
+    /// `None` until it has been read since the pod came up.
+    pub(crate) catalog: Option<Catalog>,
+    /// The last status of its syncer.
+    pub(crate) syncer: Option<SyncerStatus>,
+    pub(crate) is_syncer_up: bool,
+    /// By ticket.
+    pub(crate) in_flight: BTreeMap<u64, Call>,
+    /// Collects the next poll of the syncer.
+    pub(crate) poll: RoutePoll,
+    /// When a dead worker was first seen, by the model that was called.
+    suspects: BTreeMap<Arc<str>, Moment>,
+}
+
+impl<H> Pod<H> {
+    pub(crate) fn new(address: SocketAddr, handle: H) -> Self {
+        Self {
+            handle,
+            name: address.to_string().into(),
+            health: Health::Down,
+            silent_ticks: 0,
+            is_retired: false,
+            catalog: None,
+            syncer: None,
+            is_syncer_up: false,
+            in_flight: BTreeMap::new(),
+            poll: RoutePoll::default(),
+            suspects: BTreeMap::new(),
+        }
+    }
+
+    pub(crate) const fn is_up(&self) -> bool {
+        matches!(self.health, Health::Up { .. }) && self.catalog.is_some()
+    }
+
+    pub(crate) fn set_health(&mut self, health: Health) {
+        self.health = health;
+        if !matches!(health, Health::Up { .. }) {
+            self.catalog = None;
+        }
+    }
+
+    /// A dead syncer must not keep calls from a working Triton.
+    fn live_syncer(&self) -> Option<&SyncerStatus> {
+        self.syncer.as_ref().filter(|_| self.is_syncer_up)
+    }
+
+    pub(crate) fn drain(&self) -> Option<&Drain> {
+        self.live_syncer()?.drain.as_ref()
+    }
+
+    pub(crate) fn policy(&self, call: &Call) -> Option<Policy> {
+        let model = self.catalog.as_ref()?.get(call.model.as_deref()?)?;
+        call.version
+            .is_none_or(|version| model.versions.contains(&version))
+            .then_some(model.policy)
+    }
+
+    /// Whether its syncer is loading or repairing the model.
+    pub(crate) fn is_restoring(&self, model: &str) -> bool {
+        self.live_syncer()
+            .is_some_and(|it| it.broken.contains(model) || it.models.get(model) == Some(&None))
+    }
+
+    pub(crate) fn knows(&self, model: &str) -> bool {
+        self.catalog.iter().any(|it| it.contains_key(model))
+            || self.syncer.iter().any(|it| it.models.contains_key(model))
+    }
+
+    /// Whether a drain keeps this call away.
+    pub(crate) fn holds(&self, call: &Call) -> bool {
+        let Some(drain) = self.drain().filter(|drain| drain.covers(call.model.as_deref())) else {
+            return false;
+        };
+        match drain.stage {
+            DrainStage::Sequences => call.is_stateful() && call.sequence.is_none_or(|sequence| sequence.starts),
+            DrainStage::Calls => call.is_inference() || call.model.is_some(),
+        }
+    }
+
+    /// Reasons to prefer another pod, the weightiest first.
+    pub(crate) fn drawbacks(&self, call: &Call) -> [bool; 4] {
+        // An ensemble or BLS call may need a model that the pod lacks, or that a dead syncer was replacing.
+        let is_incomplete = |it: &SyncerStatus| !it.ready || (!self.is_syncer_up && it.drain.is_some());
+        [
+            self.policy(call).is_none(),
+            self.is_retired,
+            call.model
+                .as_ref()
+                .is_some_and(|model| self.suspects.contains_key(model)),
+            self.health != Health::Up { is_ready: true } || self.syncer.as_ref().is_some_and(is_incomplete),
+        ]
+    }
+
+    /// Counts a response. Returns whether it shows a worker that was dead before this call could run.
+    pub(crate) fn record(&mut self, call: &Call, answer: &Answer, now: Moment) -> bool {
+        self.silent_ticks = 0;
+        let Some(model) = call
+            .model
+            .as_ref()
+            .filter(|model| call.is_inference() && self.knows(model))
+        else {
+            return false;
+        };
+        if self.is_syncer_up {
+            let counts = self.poll.calls.entry(model.to_string()).or_default();
+            counts.total += 1;
+            counts.failed += u64::from(matches!(
+                answer,
+                Answer::Failed | Answer::DeadWorker(_) | Answer::CachedFailure
+            ));
+        }
+        let Answer::DeadWorker(instance) = answer else {
+            return false;
+        };
+        self.poll
+            .dead_workers
+            .insert(model.to_string(), instance.chars().take(255).collect());
+        now.since(*self.suspects.entry(Arc::clone(model)).or_insert(now)) > SAME_BATCH
+    }
+
+    pub(crate) fn expire_suspects(&mut self, now: Moment) {
+        if self.live_syncer().is_none_or(|it| it.broken.is_empty()) {
+            self.suspects.retain(|_, since| now.since(*since) < SUSPECT_FOR);
+        }
+    }
+
+    pub(crate) fn view(&self, address: SocketAddr) -> InferencePod {
+        let loaded = self.catalog.iter().flat_map(BTreeMap::keys);
+        let names = BTreeSet::from_iter(loaded.chain(self.syncer.iter().flat_map(|it| it.models.keys())));
+        let version = |name: &str| {
+            let model = self.catalog.as_ref()?.get(name).filter(|_| !self.is_restoring(name))?;
+            model.versions.last().copied()
+        };
+        InferencePod {
+            name: self.name.to_string(),
+            address: address.to_string(),
+            pool: self.syncer.as_ref().map(|it| it.pool.clone()),
+            state: match self.drain() {
+                _ if !self.is_up() => InferencePodState::Down,
+                Some(_) => InferencePodState::Draining,
+                None => InferencePodState::Serving,
+            },
+            models: names.into_iter().map(|name| (name.clone(), version(name))).collect(),
+            registry: self.syncer.as_ref().map(|it| it.registry.clone()),
+            registry_up: self.live_syncer().map(|it| it.registry_up),
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! What the route's tasks share.
+
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use quorate_api::clock::Clock;
+use quorate_api::rest::InferencePod;
+use quorate_router_core::Error;
+use quorate_router_core::config::InferenceSide;
+use quorate_router_core::room::Room;
+use tokio::sync::{Notify, watch};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use tracing::{info, warn};
+
+use crate::body::Budget;
+use crate::call::Call;
+use crate::catalog::Policy;
+use crate::metrics::Metrics;
+use crate::pod::{Health, Pod};
+use crate::table::{Affinity, Blocked, Table};
+use crate::upstream::{Tasks, Upstream};
+
+/// The inference route of one router.
+#[derive(Debug)]
+pub struct Route {
+    pub(crate) config: InferenceSide,
+    /// Identifies this process to the syncers.
+    pub(crate) id: u64,
+    pub(crate) budget: Budget,
+    pub(crate) calls: Arc<Room>,
+    pub(crate) metrics: Metrics,
+    pub(crate) tasks: Tasks,
+    /// Wakes the calls that wait for a pod, and the streams that a drain may end.
+    pub(crate) changed: Notify,
+    pub(crate) report: watch::Sender<Vec<InferencePod>>,
+    table: Mutex<Table<Arc<Upstream>>>,
+}
+
+/// One attempt of a call. It is in flight until this is dropped.
+#[derive(Debug)]
+pub(crate) struct Lease {
+    pub(crate) route: Arc<Route>,
+    pub(crate) address: SocketAddr,
+    pub(crate) pod: Arc<str>,
+    pub(crate) upstream: Arc<Upstream>,
+    pub(crate) policy: Policy,
+    ticket: u64,
+}
+
+impl Route {
+    /// A route without pods, which [`watch_servers`](crate::watch_servers) adds.
+    ///
+    /// # Errors
+    /// If its metrics cannot be set up.
+    pub fn new(config: &InferenceSide) -> Result<Arc<Self>, Error> {
+        let metrics = Metrics::new().map_err(|error| Error::Config {
+            field: "inference".to_owned(),
+            problem: format!("cannot have metrics: {error}"),
+        })?;
+        Ok(Arc::new(Self {
+            config: config.clone(),
+            id: rand::random(),
+            budget: Budget::new(config.buffer_mib),
+            calls: Arc::default(),
+            metrics,
+            tasks: Tasks {
+                tracker: TaskTracker::new(),
+                end: CancellationToken::new(),
+            },
+            changed: Notify::new(),
+            report: watch::Sender::default(),
+            table: Mutex::new(Table::new()),
+        }))
+    }
+
+    /// The pods for the supervisors, updated every second.
+    pub fn reports(&self) -> watch::Receiver<Vec<InferencePod>> {
+        self.report.subscribe()
+    }
+
+    /// The route's metrics as Prometheus text.
+    pub fn render_metrics(&self) -> String {
+        self.metrics.render()
+    }
+
+    pub(crate) fn table(&self) -> MutexGuard<'_, Table<Arc<Upstream>>> {
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn with_pod<T>(
+        &self,
+        address: SocketAddr,
+        access: impl FnOnce(&mut Pod<Arc<Upstream>>) -> T,
+    ) -> Option<T> {
+        self.table().pods.get_mut(&address).map(access)
+    }
+
+    pub(crate) fn lease(
+        self: &Arc<Self>,
+        call: &Call,
+        affinity: &mut Affinity,
+        tried: &[SocketAddr],
+    ) -> Result<Lease, Blocked> {
+        let mut table = self.table();
+        let address = table.choose(call, *affinity, tried)?;
+        let (ticket, pod) = table.begin(address, call, affinity).ok_or(Blocked::NoPod)?;
+        let mut policy = pod.policy(call).unwrap_or_default();
+        policy.may_repeat &= !affinity.is_bound;
+        Ok(Lease {
+            route: Arc::clone(self),
+            address,
+            pod: Arc::clone(&pod.name),
+            upstream: Arc::clone(&pod.handle),
+            policy,
+            ticket,
+        })
+    }
+
+    /// [`Health::Down`] aborts the pod's calls. Returns whether the health has changed.
+    pub(crate) fn set_health(&self, address: SocketAddr, health: Health) -> bool {
+        let changed = self.with_pod(address, |pod| {
+            if health != Health::Down {
+                pod.silent_ticks = 0;
+            }
+            if pod.health == health {
+                return None;
+            }
+            pod.set_health(health);
+            pod.handle.keep_idle(matches!(health, Health::Up { .. }));
+            if health == Health::Down {
+                pod.handle = Arc::new(pod.handle.eject(&self.tasks));
+            }
+            Some(Arc::clone(&pod.name))
+        });
+        let Some(pod) = changed.flatten() else { return false };
+        match health {
+            Health::Up { is_ready } => info!(%pod, %address, is_ready, "Triton responds"),
+            Health::Refusing => warn!(%pod, %address, "Triton refuses connections"),
+            Health::Down => {
+                warn!(%pod, %address, "Triton does not respond; ejected");
+                self.metrics.ejected(&pod);
+            }
+        }
+        true
+    }
+}
+
+impl Drop for Lease {
+    fn drop(&mut self) {
+        self.route.table().end(self.address, self.ticket, Clock.now());
+    }
+}

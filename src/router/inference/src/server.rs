@@ -1,0 +1,127 @@
+//! Serves one client connection.
+
+use std::convert::Infallible;
+use std::pin::{Pin, pin};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use http::HeaderValue;
+use http::header::CONNECTION;
+use hyper::rt::Executor;
+use hyper::server::conn::{http1, http2};
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+use quorate_router_core::config::Limits;
+use quorate_router_core::room::Slot;
+use quorate_router_core::socket;
+use tokio::net::TcpStream;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::body::Payload;
+use crate::call::Protocol;
+use crate::forward::Client;
+use crate::route::Route;
+use crate::upstream::{BUFFER_BYTES, STREAM_WINDOW, STREAMS_MAX};
+
+/// How long a connection beyond the limit stays open to receive its error.
+const REFUSAL_TIMEOUT: Duration = Duration::from_secs(1);
+/// A client that reads nothing for this long is disconnected, which frees its response's memory.
+const STALL_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Runs the calls of an HTTP/2 connection. They end when it does.
+#[derive(Clone)]
+struct Calls(TaskTracker);
+
+impl<F: Future<Output: Send> + Send + 'static> Executor<F> for Calls {
+    fn execute(&self, call: F) {
+        self.0.spawn(call);
+    }
+}
+
+/// Serves a client until it leaves. From `stopping` on, it is told to reconnect, and its calls finish. Without a `slot`, they are refused.
+pub async fn serve(
+    route: Arc<Route>,
+    protocol: Protocol,
+    stream: TcpStream,
+    slot: Option<Slot>,
+    limits: Limits,
+    stopping: CancellationToken,
+) {
+    if socket::tune_door(&stream)
+        .and_then(|()| socket::tune_link(&stream, STALL_TIMEOUT))
+        .is_err()
+    {
+        return;
+    }
+    let (calls, calls_max) = (
+        Calls(route.tasks.tracker.clone()),
+        slot.as_ref().map_or(0, |_| limits.max_connections),
+    );
+    let shared = Arc::new((
+        Client {
+            route,
+            protocol,
+            calls_max,
+            affinity: Mutex::default(),
+        },
+        stopping.clone(),
+    ));
+    let service = service_fn(move |request| {
+        let shared = Arc::clone(&shared);
+        Box::pin(async move {
+            let (client, stopping) = &*shared;
+            let mut response = client
+                .forward(request)
+                .await
+                .unwrap_or_else(|error| error.response(protocol).map(Payload::of));
+            if protocol != Protocol::Grpc && stopping.is_cancelled() {
+                response
+                    .headers_mut()
+                    .insert(CONNECTION, HeaderValue::from_static("close"));
+            }
+            Ok::<_, Infallible>(response)
+        })
+    });
+    let serving = Box::pin(async {
+        if protocol == Protocol::Grpc {
+            let connection = http2::Builder::new(calls)
+                .auto_date_header(false)
+                .initial_stream_window_size(STREAM_WINDOW)
+                .initial_connection_window_size(4 * STREAM_WINDOW)
+                .max_concurrent_streams(STREAMS_MAX)
+                // Many calls can reach their deadline at once.
+                .max_pending_accept_reset_streams(STREAMS_MAX as usize)
+                .max_frame_size(BUFFER_BYTES)
+                .max_header_list_size(BUFFER_BYTES)
+                .serve_connection(TokioIo::new(stream), service);
+            return drive(connection, stopping.cancelled(), http2::Connection::graceful_shutdown).await;
+        }
+        let connection = http1::Builder::new()
+            .auto_date_header(false)
+            .title_case_headers(true)
+            .max_buf_size(BUFFER_BYTES as usize)
+            .serve_connection(TokioIo::new(stream), service);
+        // Closing an idle connection races with the client's next request, so busy clients first get `Connection: close`.
+        let idle = async {
+            stopping.cancelled().await;
+            sleep(limits.drain() / 2).await;
+        };
+        drive(connection, idle, http1::Connection::graceful_shutdown).await;
+    });
+    match slot {
+        Some(_) => serving.await,
+        None => drop(timeout(REFUSAL_TIMEOUT, serving).await),
+    }
+}
+
+async fn drive<C: Future>(connection: C, stop: impl Future<Output = ()>, shut_down: fn(Pin<&mut C>)) {
+    let mut connection = pin!(connection);
+    tokio::select! {
+        biased;
+        _ = connection.as_mut() => return,
+        () = stop => shut_down(connection.as_mut()),
+    }
+    connection.await;
+}

@@ -1,0 +1,235 @@
+//! Chooses the pod for each call, and the pods to eject. No IO and no clock.
+//!
+//! A step of a known sequence goes to that sequence's pod or fails. Any other call goes to a pod that is up and not drained: the one with
+//! the fewest drawbacks, then the fewest calls in flight. A drain is confirmed only when nothing that it covers is in flight.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_api::inference::DrainStage;
+use quorate_model::Moment;
+use twox_hash::XxHash3_128;
+
+use crate::call::{Call, Kind};
+use crate::pod::{Health, Pod};
+
+/// The interval of health probes, and the unit of silence.
+pub(crate) const TICK: Duration = Duration::from_millis(250);
+/// A pod that is silent this long has missed a probe.
+pub(crate) const LATE_TICKS: u32 = 3;
+/// A pod that is silent this long is ejected if another one responds.
+pub(crate) const FROZEN_TICKS: u32 = 12;
+/// It is ejected in any case, so that no call hangs for ever.
+pub(crate) const ABANDONED_TICKS: u32 = 240;
+/// Further sequences are placed by their hash alone.
+const SEQUENCES_MAX: usize = 100_000;
+/// For a sequence of an ensemble or a BLS model, whose configuration has no idle timeout.
+const SEQUENCE_IDLE: Duration = Duration::from_secs(60);
+/// A sequence is remembered a little longer than Triton keeps it.
+const SEQUENCE_MARGIN: Duration = Duration::from_secs(1);
+
+type SequenceKey = (Arc<str>, u128);
+
+#[derive(Debug)]
+pub(crate) struct Table<H> {
+    /// By the address of the HTTP port.
+    pub(crate) pods: BTreeMap<SocketAddr, Pod<H>>,
+    sequences: BTreeMap<SequenceKey, OpenSequence>,
+    tickets: u64,
+}
+
+#[derive(Debug)]
+struct OpenSequence {
+    pod: SocketAddr,
+    /// The ticket of its latest step.
+    ticket: u64,
+    /// `None` while that step runs.
+    expires: Option<Moment>,
+}
+
+/// Ties a client connection to a pod.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Affinity {
+    pod: Option<SocketAddr>,
+    /// It has loaded a model there, so its inferences prefer that pod.
+    has_loaded: bool,
+    /// It has registered shared memory there, so its inferences need that pod.
+    pub(crate) is_bound: bool,
+}
+
+/// Why a call has no pod.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Blocked {
+    Draining,
+    NoPod,
+    SequenceLost,
+}
+
+impl<H> Table<H> {
+    pub(crate) const fn new() -> Self {
+        Self {
+            pods: BTreeMap::new(),
+            sequences: BTreeMap::new(),
+            tickets: 0,
+        }
+    }
+
+    /// The pod for a call. One in `tried` is chosen only if there is no other.
+    pub(crate) fn choose(&self, call: &Call, affinity: Affinity, tried: &[SocketAddr]) -> Result<SocketAddr, Blocked> {
+        let is_up = |address: &SocketAddr| self.pods.get(address).is_some_and(Pod::is_up);
+        let continues = call.sequence.is_some_and(|sequence| !sequence.starts);
+        let required = match key(call).and_then(|key| self.sequences.get(&key)).filter(|_| continues) {
+            Some(open) if !is_up(&open.pod) => return Err(Blocked::SequenceLost),
+            Some(open) => Some(open.pod),
+            None => affinity
+                .pod
+                .filter(|pod| (affinity.is_bound || call.kind == Kind::Opaque) && is_up(pod)),
+        };
+        let up = || {
+            self.pods
+                .iter()
+                .filter(|(address, pod)| pod.is_up() && required.is_none_or(|it| it == **address))
+        };
+        let model = call.model.as_deref();
+        let is_restoring = |pod: &Pod<H>| call.is_inference() && model.is_some_and(|model| pod.is_restoring(model));
+        // A model that no pod knows gets Triton's own error.
+        let known = model.filter(|model| up().any(|(_, pod)| pod.knows(model)));
+        let usable =
+            up().filter(|(_, pod)| !pod.holds(call) && !is_restoring(pod) && known.is_none_or(|it| pod.knows(it)));
+        let best = usable.min_by_key(|(address, pod)| {
+            let stays = affinity.pod == Some(**address) && (affinity.has_loaded || is_pinned(pod, call));
+            // Rendezvous hashing gives a sequence the same pod on every router.
+            let order = match call.sequence {
+                Some(sequence) => (false, 0, hash(sequence.id, **address)),
+                None => (!stays, pod.in_flight.len(), hash(self.tickets.into(), **address)),
+            };
+            (tried.contains(address), pod.drawbacks(call), order)
+        });
+        match best {
+            Some((address, _)) => Ok(*address),
+            None if up().any(|(_, pod)| pod.holds(call)) => Err(Blocked::Draining),
+            None => Err(Blocked::NoPod),
+        }
+    }
+
+    /// Records a call as in flight on a chosen pod, and returns its ticket.
+    pub(crate) fn begin(
+        &mut self,
+        address: SocketAddr,
+        call: &Call,
+        affinity: &mut Affinity,
+    ) -> Option<(u64, &Pod<H>)> {
+        let pod = self.pods.get_mut(&address)?;
+        self.tickets += 1;
+        pod.in_flight.insert(self.tickets, call.clone());
+        if is_pinned(pod, call) {
+            affinity.pod = Some(address);
+            affinity.has_loaded |= call.kind == Kind::Repository;
+            affinity.is_bound |= call.kind == Kind::SharedMemory;
+        }
+        if let Some(key) =
+            key(call).filter(|key| self.sequences.len() < SEQUENCES_MAX || self.sequences.contains_key(key))
+        {
+            self.sequences.insert(
+                key,
+                OpenSequence {
+                    pod: address,
+                    ticket: self.tickets,
+                    expires: None,
+                },
+            );
+        }
+        Some((self.tickets, pod))
+    }
+
+    pub(crate) fn end(&mut self, address: SocketAddr, ticket: u64, now: Moment) {
+        if let Some(pod) = self.pods.get_mut(&address)
+            && let Some(call) = pod.in_flight.remove(&ticket)
+            && let Some(open) = key(&call).and_then(|key| self.sequences.get_mut(&key))
+            && open.ticket == ticket
+        {
+            let idle = pod
+                .policy(&call)
+                .and_then(|policy| policy.sequence_idle)
+                .unwrap_or(SEQUENCE_IDLE);
+            // A last step that could not be sent must still find its sequence.
+            let idle = if call.sequence.is_some_and(|sequence| sequence.ends) {
+                Duration::ZERO
+            } else {
+                idle
+            };
+            open.expires = Some(now.after(idle.saturating_add(SEQUENCE_MARGIN)));
+        }
+    }
+
+    /// The id of the pod's drain, if this router has completed it.
+    pub(crate) fn drained(&self, address: SocketAddr) -> Option<u64> {
+        let pod = self.pods.get(&address)?;
+        let drain = pod.drain()?;
+        let mut calls = pod
+            .in_flight
+            .values()
+            .filter(|call| call.is_inference() && drain.covers(call.model.as_deref()));
+        let is_busy = match drain.stage {
+            DrainStage::Sequences => {
+                calls.any(Call::is_stateful) || self.open_on(address).any(|model| drain.covers(Some(model)))
+            }
+            DrainStage::Calls => calls.next().is_some(),
+        };
+        (!is_busy).then_some(drain.id)
+    }
+
+    /// Advances by one [`TICK`], and returns the pods to eject.
+    pub(crate) fn tick(&mut self, now: Moment) -> Vec<SocketAddr> {
+        self.sequences.retain(|_, open| open.expires.is_none_or(|at| now < at));
+        let has_alternative = self
+            .pods
+            .values()
+            .any(|pod| pod.is_up() && pod.silent_ticks < LATE_TICKS);
+        let limit = if has_alternative { FROZEN_TICKS } else { ABANDONED_TICKS };
+        let mut frozen = Vec::new();
+        for (address, pod) in &mut self.pods {
+            pod.expire_suspects(now);
+            pod.silent_ticks = pod.silent_ticks.saturating_add(1);
+            frozen.extend((pod.silent_ticks >= limit && pod.health != Health::Down).then_some(*address));
+        }
+        frozen
+    }
+
+    /// Whether a retired pod has finished its work and is not needed as a last resort.
+    pub(crate) fn can_remove(&self, address: SocketAddr) -> bool {
+        let is_replaced =
+            || self.pods.values().any(|pod| pod.is_up() && !pod.is_retired) && self.open_on(address).next().is_none();
+        self.pods
+            .get(&address)
+            .is_some_and(|pod| pod.is_retired && pod.in_flight.is_empty() && (!pod.is_up() || is_replaced()))
+    }
+
+    /// The model of each open sequence of a pod.
+    fn open_on(&self, address: SocketAddr) -> impl Iterator<Item = &str> {
+        self.sequences
+            .iter()
+            .filter(move |(_, open)| open.pod == address)
+            .map(|((model, _), _)| &**model)
+    }
+}
+
+fn is_pinned<H>(pod: &Pod<H>, call: &Call) -> bool {
+    !matches!(call.kind, Kind::Read | Kind::Infer | Kind::Stream)
+        || pod.policy(call).is_some_and(|it| it.per_connection)
+}
+
+fn key(call: &Call) -> Option<SequenceKey> {
+    let id = call.sequence?.id;
+    Some((call.model.clone()?, id))
+}
+
+fn hash(id: u128, address: SocketAddr) -> u128 {
+    let host = match address {
+        SocketAddr::V4(address) => address.ip().to_bits().into(),
+        SocketAddr::V6(address) => address.ip().to_bits(),
+    };
+    XxHash3_128::oneshot([id, host, address.port().into()].map(u128::to_le_bytes).as_flattened())
+}

@@ -1,0 +1,146 @@
+//! Routing and ejection with two pods.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use quorate_api::inference::{Drain, DrainStage, SyncerStatus};
+use quorate_model::Moment;
+
+use crate::answer::Answer;
+use crate::call::{Call, Protocol, Sequence};
+use crate::catalog::Model;
+use crate::pod::{Health, Pod};
+use crate::table::{ABANDONED_TICKS, Affinity, Blocked, FROZEN_TICKS, Table};
+
+const NOW: Moment = Moment::ZERO;
+
+fn address(port: u16) -> SocketAddr {
+    ([127, 0, 0, 1], port).into()
+}
+
+fn table() -> Table<()> {
+    let mut table = Table::new();
+    for port in [1, 2] {
+        let mut pod = Pod::new(address(port), ());
+        pod.set_health(Health::Up { is_ready: true });
+        pod.catalog = Some([("m".to_owned(), Model::default())].into());
+        table.pods.insert(address(port), pod);
+    }
+    table
+}
+
+fn pod(table: &mut Table<()>, port: u16) -> &mut Pod<()> {
+    table.pods.get_mut(&address(port)).unwrap()
+}
+
+fn infer() -> Call {
+    Call::of_path(Protocol::Http, "/v2/models/m/infer")
+}
+
+fn step(id: u128, starts: bool, ends: bool) -> Call {
+    Call {
+        sequence: Some(Sequence { id, starts, ends }),
+        ..infer()
+    }
+}
+
+/// Runs a call to its end, and returns its pod's port.
+fn send(table: &mut Table<()>, call: &Call) -> Result<u16, Blocked> {
+    let address = table.choose(call, Affinity::default(), &[])?;
+    let (ticket, _) = table.begin(address, call, &mut Affinity::default()).unwrap();
+    table.end(address, ticket, NOW);
+    Ok(address.port())
+}
+
+fn drain(table: &mut Table<()>, port: u16, stage: DrainStage) {
+    let drain = Some(Drain {
+        id: 9,
+        model: None,
+        stage,
+    });
+    pod(table, port).syncer = Some(SyncerStatus {
+        ready: true,
+        drain,
+        ..SyncerStatus::default()
+    });
+    pod(table, port).is_syncer_up = true;
+}
+
+#[test]
+fn calls_go_to_the_least_busy_pod_that_has_the_model() {
+    let mut table = table();
+    let first = (0..1000).filter(|_| send(&mut table, &infer()) == Ok(1)).count();
+    assert!((450..550).contains(&first), "{first}");
+    table.begin(address(1), &infer(), &mut Affinity::default());
+    assert!((0..20).all(|_| send(&mut table, &infer()) == Ok(2)));
+    pod(&mut table, 2).catalog.as_mut().unwrap().clear();
+    assert_eq!(send(&mut table, &infer()), Ok(1));
+}
+
+#[test]
+fn a_sequence_stays_on_its_pod_when_another_returns_and_fails_with_it() {
+    let mut table = table();
+    let absent = table.pods.remove(&address(2)).unwrap();
+    assert!((1..20).all(|id| send(&mut table, &step(id, true, false)) == Ok(1)));
+    table.pods.insert(address(2), absent);
+    assert!((1..20).all(|id| send(&mut table, &step(id, false, false)) == Ok(1)));
+    pod(&mut table, 1).set_health(Health::Down);
+    assert_eq!(send(&mut table, &step(1, false, false)), Err(Blocked::SequenceLost));
+    assert_eq!(send(&mut table, &step(1, true, false)), Ok(2));
+}
+
+#[test]
+fn a_drain_of_the_last_pod_waits_for_sequences_then_holds_calls_while_its_syncer_lives() {
+    let mut table = table();
+    table.pods.remove(&address(2));
+    send(&mut table, &step(1, true, false)).unwrap();
+    drain(&mut table, 1, DrainStage::Sequences);
+    assert_eq!(table.drained(address(1)), None);
+    let calls = [infer(), step(2, true, false), step(1, false, true)];
+    assert_eq!(
+        calls.map(|call| send(&mut table, &call)),
+        [Ok(1), Err(Blocked::Draining), Ok(1)]
+    );
+    let (ticket, _) = table.begin(address(1), &infer(), &mut Affinity::default()).unwrap();
+    table.tick(NOW.after(Duration::from_secs(1)));
+    assert_eq!(table.drained(address(1)), Some(9));
+
+    drain(&mut table, 1, DrainStage::Calls);
+    assert_eq!(
+        (send(&mut table, &infer()), table.drained(address(1))),
+        (Err(Blocked::Draining), None)
+    );
+    table.end(address(1), ticket, NOW);
+    assert_eq!(table.drained(address(1)), Some(9));
+    pod(&mut table, 1).is_syncer_up = false;
+    assert_eq!(send(&mut table, &infer()), Ok(1));
+}
+
+#[test]
+fn silence_ejects_a_pod_early_only_if_another_responds() {
+    let (mut one, mut both) = (table(), table());
+    let with_alternative = (1..1000).find(|_| {
+        pod(&mut one, 2).record(&infer(), &Answer::Unavailable, NOW);
+        one.tick(NOW) == [address(1)]
+    });
+    assert_eq!(with_alternative, Some(FROZEN_TICKS));
+    assert_eq!((1..1000).find(|_| !both.tick(NOW).is_empty()), Some(ABANDONED_TICKS));
+}
+
+#[test]
+fn a_dead_worker_is_avoided_and_only_calls_queued_behind_its_last_batch_are_innocent() {
+    let (mut table, dead) = (table(), Answer::DeadWorker("m_0_0".to_owned()));
+    let innocent =
+        [0, 10, 1000].map(|ms| pod(&mut table, 1).record(&infer(), &dead, NOW.after(Duration::from_millis(ms))));
+    assert_eq!(innocent, [false, false, true]);
+    assert!((0..20).all(|_| send(&mut table, &infer()) == Ok(2)));
+}
+
+#[test]
+fn a_retired_pod_serves_until_its_successor_is_up() {
+    let mut table = table();
+    pod(&mut table, 1).is_retired = true;
+    assert!(table.can_remove(address(1)) && (0..20).all(|_| send(&mut table, &infer()) == Ok(2)));
+    pod(&mut table, 2).set_health(Health::Down);
+    assert!(!table.can_remove(address(1)) && send(&mut table, &infer()) == Ok(1));
+}

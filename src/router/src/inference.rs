@@ -1,0 +1,150 @@
+//! Starts the inference route: within a full router, or alone in a pod, where it must not wait for a certificate.
+
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use axum::routing::get;
+use futures_util::future::LocalBoxFuture;
+use quorate_api::BuildInfo;
+use quorate_api::open_port::OpenPort;
+use quorate_api::tls::Tls;
+use quorate_router_core::config::Live;
+use quorate_router_core::links::Links;
+use quorate_router_core::listener::Listener;
+use quorate_router_core::metrics::Metrics;
+use quorate_router_core::plane::Plane;
+use quorate_router_inference::{Protocol, Route, serve, watch_servers};
+use tokio::net::TcpListener;
+use tokio::sync::{mpsc, watch};
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::sockets::{Sockets, raise_file_limit};
+use crate::{Config, Error, certificates};
+
+/// What the route takes from its router.
+pub(crate) struct Host {
+    pub(crate) config: Live,
+    pub(crate) plane: Arc<Plane>,
+    pub(crate) tasks: TaskTracker,
+    pub(crate) clients: TaskTracker,
+    /// Ends accepting, and asks the clients to reconnect.
+    pub(crate) stopping: CancellationToken,
+    /// Closes all connections.
+    pub(crate) stopped: CancellationToken,
+}
+
+impl Host {
+    pub(crate) fn start(&self, route: &Arc<Route>, sockets: Vec<(Protocol, TcpListener)>) {
+        self.tasks.spawn(watch_servers(Arc::clone(route), self.stopped.clone()));
+        let room = Arc::default();
+        for (protocol, socket) in sockets {
+            let (route, config) = (Arc::clone(route), Arc::clone(&self.config));
+            let (stopping, stopped) = (self.stopping.clone(), self.stopped.clone());
+            let listener = Listener {
+                name: "inference",
+                socket,
+                room: Arc::clone(&room),
+                config: Arc::clone(&config),
+                plane: Arc::clone(&self.plane),
+            };
+            self.tasks.spawn(
+                listener.run(self.clients.clone(), stopping.clone(), move |stream, slot| {
+                    let serving = serve(
+                        Arc::clone(&route),
+                        protocol,
+                        stream,
+                        slot,
+                        config.load().limits.clone(),
+                        stopping.clone(),
+                    );
+                    let serving = stopped.clone().run_until_cancelled_owned(serving);
+                    async { serving.await.unwrap_or_default() }
+                }),
+            );
+        }
+    }
+}
+
+/// Serves only `inference` until `shutdown`. It reports to the supervisors once `enrolled` has returned the configuration with its id.
+///
+/// It sends no report on MariaDB, so no failover waits for it.
+///
+/// # Errors
+/// If the configuration or an address is unusable.
+pub async fn route_inference(
+    config: Config,
+    build: BuildInfo,
+    enrolled: LocalBoxFuture<'static, Config>,
+    shutdown: CancellationToken,
+) -> Result<(), Error> {
+    config.check()?;
+    raise_file_limit();
+    let route = Route::new(&config.inference.clone().unwrap_or_default())?;
+    let metrics = Arc::new(crate::admin::new_metrics()?);
+    let sockets = Sockets::open(&config, None).await?;
+    let host = Host {
+        plane: Arc::new(Plane::start(config.threads).map_err(Error::Threads)?),
+        config: Arc::new(ArcSwap::from_pointee(config)),
+        tasks: TaskTracker::new(),
+        clients: TaskTracker::new(),
+        stopping: shutdown.clone(),
+        stopped: CancellationToken::new(),
+    };
+    host.start(&route, sockets.inference);
+    if let Some(socket) = sockets.admin {
+        let (route, metrics) = (Arc::clone(&route), Arc::clone(&metrics));
+        let probes = axum::Router::new()
+            .route("/healthz", get(|| async { "alive\n" }))
+            .route("/readyz", get(|| async { "ready\n" }))
+            .route(
+                "/metrics",
+                get(|| async move { metrics.render() + &route.render_metrics() }),
+            );
+        host.tasks.spawn(
+            host.stopped
+                .clone()
+                .run_until_cancelled_owned(axum::serve(OpenPort::new(socket), probes).into_future()),
+        );
+    }
+    if let Some(config) = shutdown.run_until_cancelled(enrolled).await {
+        host.config.store(Arc::new(config));
+        if let Err(error) = report(&host, &route, metrics, build).await {
+            tracing::error!(
+                error = quorate_api::chain(&error),
+                "the route does not report to the supervisors"
+            );
+        }
+    }
+    shutdown.cancelled().await;
+    host.clients.close();
+    let _elapsed = timeout(host.config.load().limits.drain(), host.clients.wait()).await;
+    host.stopped.cancel();
+    Ok(())
+}
+
+async fn report(host: &Host, route: &Route, metrics: Arc<Metrics>, build: BuildInfo) -> Result<(), Error> {
+    let identity = Tls::load(&host.config.load().tls).map_err(Error::Tls)?;
+    host.tasks.spawn(certificates::keep_fresh(
+        Arc::clone(&identity),
+        Arc::clone(&metrics),
+        host.stopping.clone(),
+    ));
+    let ((tables, mut unused), (_no_reports, reports)) = (mpsc::channel(1), watch::channel(None));
+    let links = Links {
+        config: Arc::clone(&host.config),
+        tables,
+        redis_maps: watch::Sender::default(),
+        reports,
+        inference: route.reports(),
+        metrics,
+        dials: Arc::default(),
+        identity,
+        build,
+        connected: watch::Sender::default(),
+    };
+    host.tasks.spawn(links.run(host.stopping.clone()));
+    while unused.recv().await.is_some() {}
+    Ok(())
+}
