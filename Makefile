@@ -40,7 +40,7 @@ RELEASE_TESTS = releases::upgrade_and_rollback $(if $(filter 419b4bb8,$(RELEASE)
 SELECT = $(if $(ONLY),--only $(ONLY)) $(if $(TEST),--test $(TEST)) $(if $(SEED),--seed $(SEED)) $(if $(FRESH),--fresh) $(ARGS)
 IGNORED_LAB_TESTS = QUORATE_LAB_RAFT_PROFILE=tolerant $(CARGO) test --locked --workspace --no-fail-fast --test lab --test backup --test platform -- --ignored
 
-.PHONY: help setup demo demo-platform check debian13 test test-upgrade test-valkey test-seaweedfs test-kubernetes soak bundle verify bench bench-router bench-redis bench-s3 bench-backup chaos compat compat-redis fuzz fix clean
+.PHONY: help setup demo demo-platform check debian13 test test-upgrade test-valkey test-seaweedfs test-kubernetes soak bundle verify bench bench-router bench-redis bench-s3 bench-inference bench-backup chaos compat compat-redis fuzz fix clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -53,7 +53,7 @@ demo: setup ## Start all three engines, kill a server of each under load, and co
 	@$(CARGO) build --locked $(AS_TESTED)
 	@"$(DEMO)" lab demo $(if $(ONCE),--once)
 
-demo-platform: ## Push and roll out a pretrained model on two Tritons, and fail over MariaDB, under inference load (MODEL=folder ONCE=1)
+demo-platform: ## Push and roll out a pretrained model on two Tritons, then kill a MariaDB primary and a Triton, under inference load (MODEL=folder ONCE=1)
 	@scripts/setup.sh --triton
 	@scripts/install-triton.sh --onnx
 	@"$(HOME)/.cache/quorate-triton/bin/python" -B scripts/demo-model/prepare.py "$(DEMO_MODELS)" $(if $(MODEL),"$$MODEL")
@@ -138,6 +138,12 @@ bench-s3: ## Measure the S3 router beside HAProxy, nginx and nothing, and lose v
 	@scripts/setup.sh --bench
 	@$(CARGO) build --locked --release --package quorate
 	@$(CARGO) run --locked --release --package quorate-chaos --features bench --bin bench-s3 -- $(ARGS)
+
+bench-inference: ## Measure the inference route beside Envoy, and lose a Triton; JSON in target/bench (ONLY=overhead, failover or memory)
+	@scripts/setup.sh --triton
+	@scripts/setup.sh --bench
+	@$(CARGO) build --locked --release --package quorate
+	@QUORATE="$(CARGO_TARGET_DIR)/release/quorate" "$(HOME)/.cache/quorate-triton/bin/python" -B chaos-tests/inference/bench.py "$(CARGO_TARGET_DIR)/bench/inference.json"
 
 chaos: setup ## Break a lab in random ways and look whether it heals and loses nothing (ROUNDS=200 SEED=7 ONLY=crash,freeze ARGS=--power-cuts)
 	@$(if $(findstring --power-cuts,$(ARGS)),scripts/setup.sh --dev)

@@ -8,6 +8,7 @@ set -euo pipefail
 
 # The backend was built for NumPy 1, which has no wheels for Python 3.13.
 readonly SERVER=(nvidia-pytriton==0.7.0 numpy==1.26.4)
+readonly CLIENT=(numpy==1.26.4 'tritonclient[http,grpc]==2.76.0')
 readonly ONNX=(numpy==1.26.4 onnxruntime==1.32.0 tokenizers==1.0.1 huggingface_hub==2.8.0)
 readonly PREFIX="$HOME/.cache/quorate-triton"
 
@@ -82,6 +83,11 @@ fi
 if ! grep -qsxF "${SERVER[*]}" "$PREFIX/server.pins" || ! is_suitable "$PREFIX/bin/python"; then
   install_server
   echo "${SERVER[*]}" >"$PREFIX/server.pins"
+fi
+if ! grep -qsxF "${CLIENT[*]}" "$PREFIX/client.pins"; then
+  say "installing tritonclient in $PREFIX"
+  pip_install "${CLIENT[@]}"
+  echo "${CLIENT[*]}" >"$PREFIX/client.pins"
 fi
 if [ "${1:-}" = --onnx ] && ! grep -qsxF "${ONNX[*]}" "$PREFIX/onnx.pins"; then
   say "installing ONNX Runtime in $PREFIX"

@@ -5,7 +5,7 @@
 #   scripts/setup.sh --dev    for `make test` as well: rustfmt, clippy, strace, a browser, SeaweedFS, and the languages of the clients that the
 #                             router is tested with; cargo-nextest, cargo-deny and the script linters (install-tools.sh)
 #   scripts/setup.sh --triton for `quorate lab up --triton` as well: SeaweedFS, and Triton for CPUs (--dev includes both)
-#   scripts/setup.sh --bench  for `make bench-router`, `bench-redis` and `bench-s3` as well: sysbench, HAProxy, nginx, nutcracker, Envoy
+#   scripts/setup.sh --bench  for the benchmarks as well: sysbench, h2load, HAProxy, nginx, nutcracker, Envoy
 #   scripts/setup.sh --valkey for `make test-valkey` as well: Valkey
 #   scripts/setup.sh --compat for `make compat` as well: MariaDB's own regression suite
 #   scripts/setup.sh --compat-redis  for `make compat-redis` as well: Tcl, and Redis's own test suite
@@ -103,6 +103,9 @@ missing_packages() { # missing_packages [--dev|--bench|--compat]
   fi
   [ "${1:-}" != --compat-redis ] || have tclsh || printf 'tcl\n'
   [ "${1:-}" = --bench ] || return 0
+  have h2load || printf 'nghttp2-client\n'
+  have iptables || printf 'iptables\n'
+  have ip || printf 'iproute2\n'
   have sysbench || printf 'sysbench\n'
   have haproxy || printf 'haproxy\n'
   have nginx || printf 'nginx-light\n'

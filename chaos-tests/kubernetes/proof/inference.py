@@ -15,6 +15,8 @@ from contextlib import contextmanager
 from .cluster import STATE, api, apply, http, pods, run, say, until
 
 NAMESPACE = "ai-platform"
+# On the CPU worker.
+INGRESS = "10.77.0.13:8080"
 CONFIG = """backend: "python"
 input [{name: "IN", data_type: TYPE_FP32, dims: [1]}]
 output [{name: "OUT", data_type: TYPE_FP32, dims: [1]}]
@@ -135,11 +137,12 @@ def load(servers, factors):
 
 @contextmanager
 def traefik():
-    """Serves the cluster's Ingress objects from outside the cluster, and yields the URL."""
+    """Serves the cluster's Ingress objects on the CPU worker, and yields the URL."""
     named = {"apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "metadata": {"name": "traefik"}}
     apply(named | {"spec": {"controller": "traefik.io/ingress-controller"}})
-    address = "127.0.0.1:8080"
-    command = ["traefik", "--providers.kubernetesingress", f"--entrypoints.web.address={address}"]
+    address = INGRESS
+    command = ["nsenter", "-n", "-t", (STATE / "n3/pid").read_text().strip()]
+    command += ["traefik", "--providers.kubernetesingress", f"--entrypoints.web.address={address}"]
     command += ["--global.checknewversion=false", "--global.sendanonymoususage=false"]
     # Without the caller's proxy settings.
     with subprocess.Popen(command, env={name: os.environ[name] for name in ["PATH", "KUBECONFIG"]}) as process:

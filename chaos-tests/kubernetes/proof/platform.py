@@ -7,6 +7,7 @@ import io
 import json
 import os
 import shutil
+import signal
 import subprocess
 import time
 from contextlib import contextmanager
@@ -14,7 +15,7 @@ from urllib.error import HTTPError
 
 import yaml
 
-from . import cluster, faults, inference, ledger, manifests, quorate, restore
+from . import cluster, faults, inference, ledger, manifests, quorate, restore, route
 from .cluster import BUNDLE, NODES, STATE, api, http, is_ready, kubectl, lab, parse, pods, prepare, refusal, run, until
 from .inference import NAMESPACE, Registry, infer, load, served_factor, tritons
 
@@ -37,7 +38,8 @@ def configure(active="default", **more_pools):
     settings["backup"]["schedule"] = {"drill_interval_s": 0}
     section = settings["platform"]
     del section["monitoring"], section["tracing"]
-    section |= {"addons": {"coredns": section["addons"]["coredns"]}, "ingress": {"class": "traefik"}, "active": active}
+    section |= {"addons": {"coredns": section["addons"]["coredns"]}, "active": active}
+    section["ingress"] = {"class": "traefik", "grpc": True}
     section["pools"]["default"] |= TRITON | {"rollout": {"watch_s": 3}}
     section["pools"] |= more_pools
     FOLDER.mkdir(exist_ok=True)
@@ -88,6 +90,7 @@ def check_blocks_the_install_until_the_nodes_have_images_and_volumes():
     assert {it["check"] for it in findings if it["severity"] == "blocker"} == {"images", "storage"}, report
     assert nodes_of("kube-system", "coredns") == ["cp", "cp"]
     prepare("mariadb", "python", "redis", "seaweedfs", "triton")
+    run("load-images", "cp")
     attach_backup_volume()
     images = lab("sh", "n1", "ctr", "--namespace", "k8s.io", "images", "list").splitlines()
     assert "io.cri-containerd.pinned=pinned" in next(it for it in images if it.startswith("localhost/quorate:"))
@@ -136,7 +139,7 @@ def lose_worker(node):
     faults.move_primary(node)
     quorate.healthy()
     factor, registry = served_factor(), Registry()
-    with load(tritons(except_on=node), [factor]):
+    with route.calling(route.service_urls(), [factor], "n1") if node == "n3" else route.callers([factor]):
         with ledger.watched(hit=[node]), faults.without(node, "kill"):
             ledger.flowing([it for it in NODES if it != node])
             registry.push(100 + NODES.index(node))
@@ -176,6 +179,44 @@ def the_control_plane_loses_power_and_a_version_rolls_out_without_it():
     recovered(old + 1)
 
 
+def each_gpu_worker_freezes():
+    factor = served_factor()
+    for node in ["n1", "n2"]:
+        with ledger.watched(hit=[node]), route.callers([factor]):
+            with faults.without(node, "freeze"):
+                time.sleep(10)
+            recovered(factor)
+
+
+def gpu_workers_fail_while_the_control_plane_is_down():
+    factor = served_factor()
+    with route.callers([factor]):
+        for frozen, killed in [("n1", "n2"), ("n2", "n1")]:
+            for fault, node in [("kill", "cp"), ("freeze", frozen), ("thaw", frozen), ("kill", killed)]:
+                lab(fault, node)
+                time.sleep(12)
+            lab("boot", "cp")
+            lab("boot", killed)
+            until("the API server is back", pods)
+            recovered(factor)
+
+
+def a_node_keeps_inference_after_its_router_is_killed_and_without_its_kubelet():
+    factor, killed = served_factor(), route.pid_in_pod(NAMESPACE, "inference-route-", "n3")
+    with inference.traefik() as ingress:
+        begun = time.monotonic()
+        os.kill(killed, signal.SIGKILL)
+        until("the router serves again", lambda: infer(ingress) == factor)
+        cluster.say(f"the node had no inference for {time.monotonic() - begun:.1f} s")
+    with route.callers([factor]), route.without_kubelet("n3"):
+        until("the router counts as unready", lambda: "n3" not in nodes_of(NAMESPACE, "inference-route-"), pause=2)
+        time.sleep(5)
+        # New connections too.
+        with route.calling(route.service_urls(), [factor]):
+            time.sleep(5)
+    recovered(factor)
+
+
 def status_code(url, body):
     try:
         http(url, body)
@@ -196,14 +237,19 @@ def the_ingress_exposes_inference_paths_only():
         for path, body in management.items():
             assert [status_code(url + path, body) for url in (tritons()[0], ingress)] == [200, 404], path
         assert status_code(f"{ingress}/v2/repository/models/scale/unload", {"parameters": {}}) == 404
+        admitted = "ModelInfer ModelStreamInfer ModelMetadata ModelReady ServerLive ServerMetadata ServerReady"
+        assert route.grpc_methods(inference.INGRESS) == set(admitted.split())
+        assert "RepositoryModelLoad" in route.grpc_methods(inference.urls("triton-default-", 8001)[0].split("//")[1])
 
 
 def a_restart_fails_no_inference_at_the_ingress():
     before = running()
     expected = sorted([*pods(NAMESPACE), "mariadb-0", "mariadb-1", "mariadb-2"])
     assert "statefulset/redis" in platform("restart", "--dry-run")
-    with ledger.watched(), inference.traefik() as ingress, load([ingress], [served_factor()]):
-        platform("restart", "--only", "mariadb,model-registry,triton", "--timeout", "5")
+    factors = [served_factor()]
+    with ledger.watched(), route.callers(factors), load([f"http://{inference.INGRESS}"], factors):
+        platform("restart", "--only", "mariadb,model-registry,triton,inference-route", "--timeout", "5")
+        until("the old routers are gone", lambda: len(pods(NAMESPACE, "inference-route-")) == 4, pause=2)
     assert sorted(before[uid] for uid in before.keys() - running().keys()) == expected
 
 
@@ -308,6 +354,9 @@ SCENARIOS = [
     the_second_gpu_worker_loses_power,
     the_cpu_worker_loses_power,
     the_control_plane_loses_power_and_a_version_rolls_out_without_it,
+    each_gpu_worker_freezes,
+    gpu_workers_fail_while_the_control_plane_is_down,
+    a_node_keeps_inference_after_its_router_is_killed_and_without_its_kubelet,
     the_ingress_exposes_inference_paths_only,
     a_restart_fails_no_inference_at_the_ingress,
     no_acknowledged_write_or_version_was_lost,

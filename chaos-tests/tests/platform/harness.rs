@@ -68,7 +68,7 @@ impl Platform {
 
     /// The entry of `registry`, a Triton or a syncer in `lab.json`.
     pub(crate) fn process(&self, id: &str) -> Value {
-        let inventory: Value = serde_json::from_slice(&fs::read(self.lab.dir().join("lab.json")).unwrap()).unwrap();
+        let inventory = self.inventory();
         let all = inventory["platform"].as_array().unwrap();
         all.iter().find(|it| it["id"] == id).unwrap().clone()
     }
@@ -76,6 +76,18 @@ impl Platform {
     /// The base URL of such a process.
     pub(crate) fn url(&self, id: &str) -> String {
         self.process(id)["url"].as_str().unwrap().to_owned()
+    }
+
+    /// The base URL of the inference route.
+    pub(crate) fn route(&self) -> String {
+        format!(
+            "http://{}",
+            self.inventory()["routers"][0]["inference_http"].as_str().unwrap()
+        )
+    }
+
+    fn inventory(&self) -> Value {
+        serde_json::from_slice(&fs::read(self.lab.dir().join("lab.json")).unwrap()).unwrap()
     }
 
     /// Writes a model directory beside the lab; see [`write_model`].

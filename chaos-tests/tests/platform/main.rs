@@ -10,4 +10,5 @@ mod prometheus;
 mod registry;
 mod releases;
 mod rollout;
+mod route;
 mod smoke;

@@ -27,7 +27,7 @@ async fn a_live_platform_feeds_dashboards_alerts_and_traces() {
     fs::write(model.join("config.pbtxt"), config + "response_cache { enable: true }\n").unwrap();
     platform.push("double", &model);
     platform.must(&["model", "deploy", "double", "1"]);
-    let load = Load::start(&platform.url("t1"), "double").await;
+    let load = Load::start(&platform.route(), "double").await;
     monitoring
         .wait_for_series(&format!("count(up) == sum(up) == {}", monitoring.targets))
         .await;

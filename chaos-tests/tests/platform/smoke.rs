@@ -69,6 +69,10 @@ fn the_demo_accounts_for_every_inference_and_write() {
     let report: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(report["mariadb"]["lost"], json!([]));
     assert_eq!(report["rolled_back"], 3);
+    assert!(
+        report["route"]["served"]["2"].as_u64() > report["route"]["failed"].as_u64(),
+        "{report}"
+    );
     for triton in [&report["inferences"][0], &report["inferences"][1]] {
         assert_eq!(triton["failed"], 0, "{report}");
         assert_eq!(Vec::from_iter(triton["served"].as_object().unwrap().keys()), ["1", "2"]);
