@@ -169,7 +169,8 @@ mod tests {
         let mut all = Vec::new();
         for it in layout.routers {
             assert_eq!(it.listeners.len(), 8);
-            all.extend([it.rw, it.ro, it.tunnel, it.admin]);
+            let (http, grpc) = it.inference.unwrap();
+            all.extend([it.rw, it.ro, it.tunnel, it.admin, http, grpc]);
             all.extend(it.listeners.into_iter().map(|listener| listener.address));
         }
         all.extend(layout.supervisors.into_iter().flat_map(|it| [it.api, it.link, it.raft]));
