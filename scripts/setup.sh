@@ -81,6 +81,8 @@ missing_packages() { # missing_packages [--dev|--bench|--compat]
     have age || printf 'age\n'
     have zstd || printf 'zstd\n'
     have ss || printf 'iproute2\n'
+    # For the recipe that copies buckets.
+    have rclone || printf 'rclone\n'
     # For the supervisors' page.
     have chromedriver || printf 'chromium-driver\n'
     # For the alert rules and dashboards.
