@@ -11,15 +11,35 @@ use quorate_supervisor::redis::operation::{ErrorKind, Host, OperationError, Sess
 /// Polls of servers that are starting, and the pause between them.
 const STARTS_MAX: usize = 100;
 
+const ATTEMPTS: u32 = 3;
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
 const START_PAUSE: Duration = Duration::from_millis(200);
 
 /// Makes a cluster of empty servers, the first `masters` of which get the slots. Servers that are one already are left alone.
 pub async fn form(client: &Client, nodes: &[String], masters: usize) -> anyhow::Result<()> {
+    // On a busy machine a step can time out, or collide with a supervisor's repair. The next attempt resumes.
+    for _ in 1..ATTEMPTS {
+        match Box::pin(attempt(client, nodes, masters)).await {
+            Err(error)
+                if !error
+                    .downcast_ref::<Problem>()
+                    .is_some_and(|problem| problem.exit == Exit::Usage) =>
+            {
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+            result => return result,
+        }
+    }
+    Box::pin(attempt(client, nodes, masters)).await
+}
+
+async fn attempt(client: &Client, nodes: &[String], masters: usize) -> anyhow::Result<()> {
     let client = &client.polling();
     for _ in 0..STARTS_MAX {
         let sights = client.look(nodes).await;
         let known = |sight: &Sight| matches!(sight, Sight::Answers(view) if view.nodes.len() > 1);
-        if nodes.iter().filter_map(|node| sights.get(node)).all(known) {
+        if nodes.iter().filter_map(|node| sights.get(node)).all(known) && !is_unfinished(&sights) {
             return Ok(());
         }
         if sights.values().all(|sight| matches!(sight, Sight::Answers(_))) {
@@ -27,6 +47,10 @@ pub async fn form(client: &Client, nodes: &[String], masters: usize) -> anyhow::
             let mut named = Sights::new();
             for node in nodes {
                 named.insert(node.clone(), client.look_at(node).await);
+            }
+            if !named.values().all(|sight| matches!(sight, Sight::Answers(_))) {
+                tokio::time::sleep(START_PAUSE).await;
+                continue;
             }
             // An interrupted creation is resumed. Once the cluster has replicas or keys, the remaining servers join it.
             let steps = match planned(nodes, &named, masters) {
@@ -45,6 +69,17 @@ pub async fn form(client: &Client, nodes: &[String], masters: usize) -> anyhow::
         tokio::time::sleep(START_PAUSE).await;
     }
     Err(Problem::new("the Redis servers do not answer", "see their logs").into())
+}
+
+/// Whether the servers have met, but hold no key yet, and one of them has neither slots nor a master.
+fn is_unfinished(sights: &Sights) -> bool {
+    let is_idle = |view: &View| view.master().is_none() && view.own().is_some_and(|own| own.slots.is_empty());
+    sights
+        .values()
+        .all(|sight| matches!(sight, Sight::Answers(view) if view.keys == 0))
+        && sights
+            .values()
+            .any(|sight| matches!(sight, Sight::Answers(view) if is_idle(view)))
 }
 
 /// The steps that create the cluster. Fails unless the servers are empty.

@@ -247,8 +247,8 @@ fn codes(found: &Value) -> Vec<&str> {
 
 #[test]
 fn an_interrupted_creation_is_resumed_by_host_name() {
-    // Interrupted before the last master has joined, and after the first replica has.
-    for joined in [2, 4] {
+    // Interrupted before the last master has joined, after the first replica has, and after all have met.
+    for joined in [2, 4, 6] {
         let cluster = Cluster::empty();
         for (nth, [from, to]) in [["0", "5460"], ["5461", "10921"], ["10922", "16383"]]
             .into_iter()

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::redis::{Examination, Map, NodeId, NodeLine, Repair, SLOTS, Sight, Sights, SlotSet, Step, View};
+use quorate_model::redis::{
+    Examination, Map, Members, NodeId, NodeLine, Repair, Role, SLOTS, Sight, Sights, SlotSet, Step, View,
+};
 
 /// Fewer masters cannot elect anybody.
 const MASTERS_MIN: usize = 3;
@@ -57,11 +59,25 @@ pub fn create(addresses: &[String], sights: &Sights, masters: usize) -> Result<V
     Ok(steps)
 }
 
-/// Leaves the slots of a cluster that has never had any to [`create`]. The usual repair would give them all to one server, which
-/// `create` then refuses.
-pub fn await_creation(found: &mut Examination, committed: Option<&Map>) {
-    let is_new = found.members.is_none() && committed.is_some_and(|map| map.members.is_empty());
-    if is_new && let Some(finding) = found.troubles.iter_mut().find(|it| it.code == "slots.unowned") {
+/// Leaves a cluster that is being formed to [`create`]. The usual repairs would give the remaining slots to the wrong servers, and
+/// make replicas of future masters, which `create` then refuses.
+pub fn await_creation(found: &mut Examination, sights: &Sights, committed: Option<&Map>) {
+    let is_unfinished = |members: &Members| {
+        let owned: usize = members.values().map(|member| member.slots.len()).sum();
+        owned < usize::from(SLOTS) && members.values().all(|member| member.role == Role::Master)
+    };
+    let has_keys = sights
+        .values()
+        .any(|sight| matches!(sight, Sight::Answers(view) if view.keys > 0));
+    if has_keys || !found.members.iter().all(is_unfinished) || !committed.is_some_and(|map| is_unfinished(&map.members))
+    {
+        return;
+    }
+    for finding in found
+        .troubles
+        .iter_mut()
+        .filter(|it| it.code == "slots.unowned" || !it.steps().is_empty())
+    {
         finding.repair = Repair::Person {
             remedy: "form the cluster with `quorate redis create`".to_owned(),
         };

@@ -44,13 +44,31 @@ fn a_cluster_that_was_never_formed_gets_no_slots_from_a_repair() {
     });
     for (committed, is_repaired) in [(Map::default(), false), (formed, true)] {
         let mut found = examine(&scene.sights);
-        await_creation(&mut found, Some(&committed));
+        await_creation(&mut found, &scene.sights, Some(&committed));
         assert_eq!(
             found.steps().any(|step| matches!(step, Step::Claim { .. })),
             is_repaired,
             "{found:?}"
         );
     }
+}
+
+#[test]
+fn a_cluster_whose_first_master_has_its_share_is_left_to_its_creation() {
+    let (mut scene, is_first) = (Scene::whole(), std::cell::Cell::new(true));
+    scene.each(|view| {
+        view.nodes.retain(|_, line| line.myself);
+        let own = view.nodes.get_mut(&view.id).unwrap();
+        (own.role, own.slots) = (Role::Master, SlotSet::default());
+        if is_first.replace(false) {
+            own.slots.insert(0..=5460);
+        }
+        (view.keys, view.replication) = (0, Replication::default());
+    });
+    let mut found = examine(&scene.sights);
+    assert!(found.steps().count() > 0, "{found:?}");
+    await_creation(&mut found, &scene.sights, Some(&Map::default()));
+    assert_eq!(found.steps().count(), 0, "{found:?}");
 }
 
 #[test]

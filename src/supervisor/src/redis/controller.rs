@@ -206,7 +206,7 @@ impl RedisController {
         eligibility.lagging.extend(self.unrecorded.iter().cloned());
         self.polls.offsets.exclude(sights, &eligibility);
         let mut found = assess(cx.record, sights);
-        await_creation(&mut found, committed_map(cx).as_deref());
+        await_creation(&mut found, sights, committed_map(cx).as_deref());
         found
     }
 
