@@ -24,8 +24,8 @@ fn generated_hosts_form_a_tier_with_backups() {
     run("mariadb");
 }
 
-/// Scenario: Three generated hosts with all engines lose every disk, and the operator loses the settings and secrets.
-/// The repository and the key restore the rows, keys, objects and passwords.
+/// Scenario: Three generated hosts with all engines start beside old servers. They lose every disk, and the operator loses the
+/// settings and secrets. The repository and the key restore the rows, keys, objects and passwords.
 #[test]
 fn generated_hosts_with_all_engines_are_restored_from_the_repository() {
     run("all");

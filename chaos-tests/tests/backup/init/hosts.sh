@@ -59,11 +59,11 @@ boot() { # boot HOST: with empty disks
 }
 
 set_up() { on "$1" sh "/mnt/tier/hosts/$1/install.sh" "${@:2}"; }
-sql() { MYSQL_PWD=$(<passwords/mariadb/app) on db3 mariadb --no-defaults -h 127.0.0.1 -u app -Ne "$1"; }
-redis() { REDISCLI_AUTH=$(<passwords/redis) on db3 redis-cli -e "$@"; }
+sql() { MYSQL_PWD=$(<passwords/mariadb/app) on db3 mariadb --no-defaults -h 127.0.0.1 -P "$SQL_PORT" -u app -Ne "$1"; }
+redis() { REDISCLI_AUTH=$(<passwords/redis) on db3 redis-cli -p 6579 -e "$@"; }
 s3() {
   echo "user = app:$(<passwords/s3)" | on db3 curl -sS --fail-with-body --noproxy '*' --max-time 60 --config - \
-    --aws-sigv4 aws:amz:us-east-1:s3 -H x-amz-content-sha256:UNSIGNED-PAYLOAD "http://127.0.0.1:8333/$1" "${@:2}"
+    --aws-sigv4 aws:amz:us-east-1:s3 -H x-amz-content-sha256:UNSIGNED-PAYLOAD "http://127.0.0.1:8533/$1" "${@:2}"
 }
 worker_is_connected() { [[ $(quorate status --json) == *'"encrypted": true'* ]]; }
 refuses() { if "${@:2}" 2>log/last; then false; else grep -q "$1" log/last; fi; }
@@ -80,16 +80,29 @@ END
 redis: {hosts: [db1, db2, db3], maxmemory_mib: 64}
 seaweedfs: {hosts: [db1, db2, db3], volume_mib: 16}
 END
+for host in "${HOSTS[@]}"; do boot "$host"; done
+SQL_PORT=3306 API_PORT=7003
+if [ "$SCOPE" = all ]; then
+  # The old servers keep their ports, and the routers take MaxScale's.
+  for port in 3306 6379 7001 9333; do
+    on db1 redis-server --port $port --save '' --daemonize yes --pidfile /tmp/old.pid
+    eventually on db1 redis-cli -p $port PING
+  done
+  quorate init tier
+  refuses "listen on 0.0.0.0:7001 0.0.0.0:9333 127.0.0.1:3306 127.0.0.1:6379;" set_up db1
+  on db1 test ! -e /etc/quorate
+  printf '%s\n' '[db]' type=server address=old '[s]' type=service router=readwritesplit max_replication_lag=2s \
+    '[l]' type=listener service=s port=4006 >maxscale.cnf
+  { printf 'port_offset: 200\nrouter:\n' && quorate adopt --maxscale maxscale.cnf | sed 's/^/  /'; } >>tier/hosts.yaml
+  SQL_PORT=4006 API_PORT=7203
+fi
 quorate init tier
 cp -r tier/secrets passwords
-export QUORATE_API=https://10.0.0.1:7003 QUORATE_CA=tier/secrets/pki/ca.crt QUORATE_TOKEN_FILE=passwords/token
+export QUORATE_API=https://10.0.0.1:$API_PORT QUORATE_CA=tier/secrets/pki/ca.crt QUORATE_TOKEN_FILE=passwords/token
 # This needs the systemd package, which `make test` does not install.
 [ "$SCOPE" != all ] || systemd-analyze verify --man=no --recursive-errors=no tier/hosts/db1/etc/systemd/system/* tier/hosts/db3/etc/systemd/system/*backup*
 
-for host in "${HOSTS[@]}"; do
-  boot "$host"
-  set_up "$host"
-done
+for host in "${HOSTS[@]}"; do set_up "$host"; done
 refuses "this host has 'db1 " on db1 sh /mnt/tier/hosts/db2/install.sh
 refuses "denied" on db3 runuser -u quorate -- env LC_ALL=C cat /etc/quorate/backup/secrets/backup.key
 eventually sql 'CREATE OR REPLACE DATABASE app; CREATE TABLE app.t (id INT PRIMARY KEY); INSERT INTO app.t VALUES (1), (41)'
@@ -102,6 +115,9 @@ fi
 eventually worker_is_connected
 quorate backup create
 eventually quorate status
+# The list of ports is complete, and the tier's own do not stop a second run.
+diff <(on db3 ss -Hltn | awk '{ sub(/.*:/, "", $4); print $4 }' | sort -u) <(sed -n 's/^listen .*://p' tier/hosts/db3/contents | sort)
+set_up db3 --no-start
 [ "$SCOPE" = all ] || exit 0
 
 kill -KILL "${pids[@]}"

@@ -8,10 +8,10 @@ use quorate_backup::repository::RepositoryConfig;
 use serde_json::json;
 
 use super::component::{Component, state_dir};
-use super::roles::{Host, LINK, ROUTER_REDIS, ROUTER_S3, TUNNEL, client_tls};
+use super::roles::{Host, LINK, client_tls};
 use super::secrets::{BACKUP_CA, BACKUP_CREDENTIALS, BACKUP_KEY, REDIS, S3};
 use super::settings::{Backup, FILE};
-use super::{redis, seaweedfs};
+use super::{redis, router, seaweedfs};
 use crate::credentials::s3_credentials;
 
 fn secret(name: &str) -> String {
@@ -47,12 +47,12 @@ pub(super) fn worker(host: &Host<'_>, backup: &Backup, source: &[u8]) -> anyhow:
         "repository": repository,
         "work_dir": state_dir("backup"),
         "files": {"configs": [own.file(FILE, source)], "secrets": [own.path("secrets")]},
-        "metrics": {"listen": "0.0.0.0:9111"},
+        "metrics": {"listen": own.listen(settings.any(9111))},
     });
     if settings.mariadb.is_some() {
         own.programs.extend(["mariadbd", "mariadb-backup"]);
         config["mariadb"][&settings.name] =
-            json!({"router": format!("127.0.0.1:{TUNNEL}"), "user": "admin", "password_file": secret("mariadb/admin")});
+            json!({"router": router::tunnel(settings), "user": "admin", "password_file": secret("mariadb/admin")});
     }
     if let Some(include) = settings.mariadb.as_ref().and_then(|it| it.include.as_ref()) {
         config["mariadb_include"] = json!(include);
@@ -60,13 +60,12 @@ pub(super) fn worker(host: &Host<'_>, backup: &Backup, source: &[u8]) -> anyhow:
     }
     if settings.redis.is_some() {
         own.programs.push("redis-server");
-        config["redis"][redis::CLUSTER] =
-            json!({"router": ROUTER_REDIS, "password_file": secret(REDIS), "tls": client_tls(&own, Role::Redis)});
+        config["redis"][redis::CLUSTER] = json!({"router": router::redis_listener(settings), "password_file": secret(REDIS), "tls": client_tls(&own, Role::Redis)});
     }
     if settings.seaweedfs.is_some() {
         let login = own.file("s3.env", s3_credentials(host.secrets.read(S3)?.trim()));
         config["seaweedfs"][seaweedfs::CLUSTER] =
-            json!({"endpoint": format!("http://{ROUTER_S3}"), "credentials_file": login});
+            json!({"endpoint": format!("http://{}", router::s3_listener(settings)), "credentials_file": login});
     }
     own.role::<quorate_backup::Config>(
         &config,

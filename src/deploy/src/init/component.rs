@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::net::SocketAddr;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
@@ -23,6 +24,8 @@ pub(super) struct Component {
     pub(super) user: &'static str,
     /// The programs that it needs besides `quorate`.
     pub(super) programs: Vec<&'static str>,
+    /// The addresses that it listens on.
+    pub(super) listeners: Vec<SocketAddr>,
     /// Contents by absolute path.
     pub(super) files: BTreeMap<String, Vec<u8>>,
     /// Contents by unit name.
@@ -35,6 +38,7 @@ impl Component {
             name: name.to_owned(),
             user,
             programs: programs.to_vec(),
+            listeners: Vec::new(),
             files: BTreeMap::new(),
             units: BTreeMap::new(),
         }
@@ -56,6 +60,12 @@ impl Component {
         )
     }
 
+    /// Records an address that it listens on, and returns it.
+    pub(super) fn listen(&mut self, address: SocketAddr) -> SocketAddr {
+        self.listeners.push(address);
+        address
+    }
+
     /// Adds a file to its directory and returns the installed path.
     pub(super) fn file(&mut self, name: &str, content: impl Into<Vec<u8>>) -> String {
         self.files.insert(self.path(name), content.into());
@@ -65,7 +75,8 @@ impl Component {
     /// Adds a role's packaged unit and its configuration, which must pass the role's own validation.
     pub(super) fn role<T: RoleConfig>(mut self, config: &Value, unit: &str) -> anyhow::Result<Self> {
         let name = &self.name;
-        let typed: T = serde_json::from_value(config.clone()).with_context(|| format!("generating {name}.yaml"))?;
+        let typed: T =
+            serde_path_to_error::deserialize(config).map_err(|error| invalid(format!("{name}.{error}"), ""))?;
         if let Some(complaint) = typed.complaints().first() {
             return Err(invalid(format!("{name}.yaml would be invalid: {complaint}"), "").into());
         }

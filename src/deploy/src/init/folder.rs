@@ -15,7 +15,7 @@ use super::roles::{self, API, Host};
 use super::secrets::{BACKUP_KEY, Secrets, TOKEN};
 use super::settings::{FILE, Settings};
 use super::validate::{invalid, validate};
-use super::{backup, redis, seaweedfs};
+use super::{backup, redis, router, seaweedfs};
 use crate::config::read_answers;
 use crate::credentials::replace_private;
 
@@ -144,7 +144,7 @@ fn components(host: &Host<'_>, source: &[u8]) -> anyhow::Result<Vec<Component>> 
         all.push(roles::agent(host, mariadb)?);
     }
     if settings.has_router(host.name) {
-        all.push(roles::router(host)?);
+        all.push(router::router(host)?);
     }
     if let Some(cluster) = settings.redis.as_ref().filter(|it| host.is_in(&it.hosts)) {
         all.extend(redis::servers(host, cluster)?);
@@ -164,12 +164,25 @@ fn components(host: &Host<'_>, source: &[u8]) -> anyhow::Result<Vec<Component>> 
 fn write_host(dir: &Path, host: &Host<'_>, components: &[Component]) -> anyhow::Result<()> {
     let ca = Sha256::digest(host.secrets.read(&format!("pki/{CA_CERT}"))?);
     let ca = u32::from_be_bytes([ca[0], ca[1], ca[2], ca[3]]);
+    // Other ports would cut an installed host off from its tier.
+    let offset = match host.settings.port_offset {
+        0 => String::new(),
+        offset => format!(", port_offset {offset}"),
+    };
+    let mut ports = BTreeSet::new();
     let mut contents = BTreeSet::from([format!(
-        "identity {} of tier {}, CA {ca:08x}\n",
+        "identity {} of tier {}, CA {ca:08x}{offset}\n",
         host.name, host.settings.name
     )]);
     for component in components {
         contents.extend(component.programs.iter().map(|program| format!("program {program}\n")));
+        for address in &component.listeners {
+            if !ports.insert(address.port()) {
+                let what = format!("port {} is used twice on host {}", address.port(), host.name);
+                return Err(invalid(what, "choose another under `router`").into());
+            }
+            contents.insert(format!("listen {address}\n"));
+        }
         for (path, content) in &component.files {
             put(&dir.join(path.trim_start_matches('/')), content)?;
             contents.insert(format!("file {} {path}\n", component.user));

@@ -10,4 +10,6 @@ mariadb: {hosts: [db1, db2, db3], buffer_pool_mib: 1024}
 # redis: {hosts: [db1, db2, db3], maxmemory_mib: 1024}
 # seaweedfs: {hosts: [db1, db2, db3]}
 # backup: {host: db3, repository: /mnt/backup/quorate}
+# port_offset: 200  # to run beside existing servers
+# router: {reads: {max_lag_ms: 2000}}
 # inference: {servers: [{host: 192.0.2.5}, {host: 192.0.2.6}]}

@@ -25,7 +25,24 @@ identity=$(listed identity)
 present=$(cat /etc/quorate/identity 2>/dev/null || find /etc/quorate -maxdepth 1 -name '*.yaml' 2>/dev/null || true)
 [ -z "$present" ] || [ "$present" = "$identity" ] ||
   die "these files are for '$identity', but this host has '$present'. To replace that set-up, stop its units and move /etc/quorate and /var/lib/quorate* away"
+
+is_taken() { # is_taken ADDRESS:PORT
+  # The kernel lists sockets in hexadecimal. A listener on 127.0.0.1 conflicts only with that address and with wildcards.
+  case $1 in 127.0.0.1:*) address='(0+|(0+FFFF0000)?0100007F)' ;; *) address='[0-9A-F]+' ;; esac
+  grep -Eqs "^ *[0-9]+: $address:$(printf %04X "${1##*:}") [0:]+ 0A " /proc/net/tcp /proc/net/tcp6
+}
+# The ports of an earlier run are the tier's own. If that run recorded none, they cannot be told from others.
+taken=
+if [ -z "$present" ] || [ -e /etc/quorate/listeners ]; then
+  for listener in $(listed listen); do
+    if ! grep -qs ":${listener##*:}\$" /etc/quorate/listeners && is_taken "$listener"; then taken="$taken $listener"; fi
+  done
+fi
+[ -z "$taken" ] ||
+  die "other programs listen on$taken; nothing was installed. Stop them, or choose other ports with port_offset or router in hosts.yaml"
 mkdir -p /etc/quorate
+listed listen >>/etc/quorate/listeners
+sort -u -o /etc/quorate/listeners /etc/quorate/listeners
 echo "$identity" >/etc/quorate/identity
 
 for user in $(listed file | cut -d ' ' -f 1 | sort -u); do

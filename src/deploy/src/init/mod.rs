@@ -10,6 +10,7 @@ mod component;
 mod folder;
 mod redis;
 mod roles;
+mod router;
 mod seaweedfs;
 mod secrets;
 mod settings;

@@ -4,7 +4,7 @@ use quorate_api::tls::Role;
 use quorate_supervisor::config::RedisPolicy;
 
 use super::component::{Component, NOTE, state_dir};
-use super::roles::{Host, tls_flags};
+use super::roles::{Host, SECOND_PORT, tls_flags};
 use super::secrets::REDIS;
 use super::settings::{Redis, Settings};
 use crate::credentials::redis_login;
@@ -34,13 +34,16 @@ pub(super) fn servers(host: &Host<'_>, redis: &Redis) -> anyhow::Result<Vec<Comp
     for (name, port, metrics) in SERVERS.into_iter().take(redis.replicas + 1) {
         let mut own = Component::new(name, "redis", &["redis-server"]);
         host.certify(&mut own, Role::Redis, name)?;
+        own.listeners
+            .extend([port, port + SECOND_PORT].map(|port| host.settings.any(port)));
         let login = format!("--password-file={}", own.file("password", password.as_str()));
-        let config = config(host, redis, &own.dir(), &state_dir(name), port) + &redis_login(password.trim());
+        let config =
+            config(host, redis, &own.dir(), &state_dir(name), host.settings.port(port)) + &redis_login(password.trim());
         let mut arguments = vec![
             format!("redis serve --fence-writes {login}"),
             format!("--nodes={}", nodes.join(",")),
         ];
-        arguments.extend(host.agent_flags(&own, Role::Redis, CLUSTER, metrics));
+        arguments.extend(host.agent_flags(&mut own, Role::Redis, CLUSTER, metrics));
         if redis.policy == RedisPolicy::Cache {
             arguments.push("--restart-timeout=0 --quarantine-mib=0".to_owned());
         }

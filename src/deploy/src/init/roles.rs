@@ -1,9 +1,9 @@
-//! The supervisor, MariaDB agent and router of a host. Their files leave out the settings that keep their defaults.
+//! The supervisor and the MariaDB agent of a host. Their files leave out the settings that keep their defaults.
 
 use quorate_api::pki::CA_CERT;
 use quorate_api::tls::Role;
 use quorate_supervisor::config::RaftProfile;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::component::{Component, state_dir};
 use super::secrets::{ACCOUNTS, REDIS, Secrets, TOKENS};
@@ -14,10 +14,8 @@ const RAFT: u16 = 7001;
 pub(super) const LINK: u16 = 7002;
 pub(super) const API: u16 = 7003;
 const DOOR: u16 = 7306;
-/// The routers' listeners that other components use.
-pub(super) const TUNNEL: u16 = 3308;
-pub(super) const ROUTER_REDIS: &str = "127.0.0.1:6379";
-pub(super) const ROUTER_S3: &str = "127.0.0.1:8333";
+/// Redis's cluster bus and SeaweedFS's gRPC listen this far above the main port.
+pub(super) const SECOND_PORT: u16 = 10_000;
 
 /// One host of a tier.
 pub(super) struct Host<'a> {
@@ -43,14 +41,24 @@ impl Host<'_> {
     }
 
     /// The options that link a Redis or SeaweedFS agent to the supervisors and to its own cluster.
-    pub(super) fn agent_flags(&self, component: &Component, role: Role, cluster: &str, metrics: u16) -> Vec<String> {
+    pub(super) fn agent_flags(
+        &self,
+        component: &mut Component,
+        role: Role,
+        cluster: &str,
+        metrics: u16,
+    ) -> Vec<String> {
         let links = self.settings.endpoints(&self.settings.supervisors, LINK).join(",");
         vec![
             format!("--supervisors={links}"),
             format!("--tier={} --cluster={cluster} --host={}", self.settings.name, self.name),
             tls_flags(component, "link-"),
             tls_flags(component, ""),
-            format!("--tls-name={} --metrics-listen={}", role.dns_suffix(), any(metrics)),
+            format!(
+                "--tls-name={} --metrics-listen={}",
+                role.dns_suffix(),
+                component.listen(self.settings.any(metrics))
+            ),
         ]
     }
 }
@@ -71,10 +79,6 @@ pub(super) fn client_tls(component: &Component, servers: Role) -> Value {
     json!({"ca": tls.ca, "cert": tls.cert, "key": tls.key, "name": servers.dns_suffix()})
 }
 
-fn any(port: u16) -> String {
-    format!("0.0.0.0:{port}")
-}
-
 pub(super) fn supervisor(host: &Host<'_>) -> anyhow::Result<Component> {
     let (settings, mut own) = (host.settings, Component::new("supervisor", "quorate", &[]));
     let peers = settings.supervisors.iter().map(|peer| {
@@ -84,7 +88,7 @@ pub(super) fn supervisor(host: &Host<'_>) -> anyhow::Result<Component> {
     let mut config = json!({
         "id": host.certify(&mut own, Role::Supervisor, "supervisor")?,
         "data_dir": "/var/lib/quorate/raft",
-        "listen": {"raft": any(RAFT), "link": any(LINK), "api": any(API)},
+        "listen": {"raft": own.listen(settings.any(RAFT)), "link": own.listen(settings.any(LINK)), "api": own.listen(settings.any(API))},
         "peers": Value::from_iter(peers),
         "raft_profile": settings.raft_profile.unwrap_or(RaftProfile::Tolerant),
         "tls": own.tls(),
@@ -134,9 +138,9 @@ pub(super) fn agent(host: &Host<'_>, mariadb: &Mariadb) -> anyhow::Result<Compon
         "node": host.certify(&mut own, Role::Agent, "mariadb")?,
         "cluster": settings.name,
         "supervisors": Value::from_iter(links.iter().map(|link| json!({"address": link}))),
-        "door": {"listen": any(DOOR)},
-        "relay": {"listen": "127.0.0.1:7307"},
-        "metrics": {"listen": any(9104)},
+        "door": {"listen": own.listen(settings.any(DOOR))},
+        "relay": {"listen": own.listen(settings.loopback(7307))},
+        "metrics": {"listen": own.listen(settings.any(9104))},
         "tls": own.tls(),
         "secrets_dir": own.dir(),
         "server": {
@@ -151,56 +155,5 @@ pub(super) fn agent(host: &Host<'_>, mariadb: &Mariadb) -> anyhow::Result<Compon
     own.role::<quorate_agent::Config>(
         &config,
         include_str!("../../../../manifests/systemd/quorate-agent.service"),
-    )
-}
-
-pub(super) fn router(host: &Host<'_>) -> anyhow::Result<Component> {
-    let (settings, mut own) = (host.settings, Component::new("router", "quorate", &[]));
-    let links: Map<String, Value> = settings
-        .supervisors
-        .iter()
-        .map(|peer| (id("supervisor", peer), settings.endpoint(peer, LINK).into()))
-        .collect();
-    let mut config = json!({
-        "router": host.certify(&mut own, Role::Router, "router")?,
-        "cluster": settings.name,
-        "supervisors": links,
-        "tls": own.tls(),
-        "state_file": format!("{}/routes.json", state_dir("router")),
-    });
-    if settings.mariadb.is_some() {
-        config["listen"] =
-            json!({"rw": "127.0.0.1:3306", "ro": "127.0.0.1:3307", "tunnel": format!("127.0.0.1:{TUNNEL}")});
-        config["service"] = json!({"password_file": own.file("mariadb", host.secrets.read("mariadb/router")?)});
-        config["self_signed_tls"] = true.into();
-    } else {
-        config["mariadb"] = false.into();
-    }
-    config["listen"]["admin"] = any(9105).into();
-    if let Some(cluster) = &settings.redis {
-        config["redis"] = json!({
-            "nodes": redis::nodes(settings, cluster),
-            "listen": ROUTER_REDIS,
-            "durability": cluster.durability,
-            "cache": "127.0.0.1:6380",
-            "password_file": own.file(REDIS, host.secrets.read(REDIS)?),
-            "tls": client_tls(&own, Role::Redis),
-        });
-    }
-    if let Some(store) = &settings.seaweedfs {
-        config["s3"] = json!({
-            "gateways": settings.endpoints(store.filers(), seaweedfs::GATEWAY),
-            "filers": settings.endpoints(store.filers(), seaweedfs::FILER_HTTP),
-            "filers_paired": true,
-            "filers_tls": true,
-            "listen": ROUTER_S3,
-        });
-    }
-    if let Some(inference) = &settings.inference {
-        config["inference"] = json!(inference);
-    }
-    own.role::<quorate_router::Config>(
-        &config,
-        include_str!("../../../../manifests/systemd/quorate-router.service"),
     )
 }

@@ -4,7 +4,8 @@ use quorate_api::tls::Role;
 use quorate_seaweedfs::{Tls, security, store};
 
 use super::component::{Component, NOTE, state_dir};
-use super::roles::{Host, TUNNEL, id};
+use super::roles::{Host, SECOND_PORT, id};
+use super::router;
 use super::secrets::{FILER, S3};
 use super::settings::Seaweedfs;
 use crate::credentials::s3_identities;
@@ -24,7 +25,10 @@ pub(super) fn servers(host: &Host<'_>, cluster: &Seaweedfs) -> anyhow::Result<Co
     let security = security_toml(host, cluster, &own);
     own.file("security.toml", security);
     let masters = host.settings.endpoints(cluster.masters(), MASTER).join(",");
-    let mut add = |kind: &str, metrics: u16, before: Option<String>, flags: String| {
+    let [master, volume, filer, gateway] = [MASTER, VOLUME, FILER_HTTP, GATEWAY].map(|port| host.settings.port(port));
+    let mut add = |kind: &str, ports: &[u16], metrics: u16, before: Option<String>, flags: String| {
+        let ports = ports.iter().flat_map(|&port| [port, port + SECOND_PORT]);
+        own.listeners.extend(ports.map(|port| host.settings.any(port)));
         let mut arguments = vec![format!(
             "storage serve --node={} --state-dir={}",
             id(kind, host.name),
@@ -35,7 +39,7 @@ pub(super) fn servers(host: &Host<'_>, cluster: &Seaweedfs) -> anyhow::Result<Co
                 .fsync_interval_s
                 .map(|seconds| format!("--fsync-interval={seconds}")),
         );
-        arguments.extend(host.agent_flags(&own, Role::Seaweedfs, CLUSTER, metrics));
+        arguments.extend(host.agent_flags(&mut own, Role::Seaweedfs, CLUSTER, metrics));
         arguments.push(format!(
             "-- weed -logtostderr=true {kind} -ip={} -ip.bind=0.0.0.0",
             host.address()
@@ -46,41 +50,47 @@ pub(super) fn servers(host: &Host<'_>, cluster: &Seaweedfs) -> anyhow::Result<Co
     if host.is_in(cluster.masters()) {
         // docs/seaweedfs.md gives the reasons for these flags.
         let flags = format!(
-            "-port={MASTER} -mdir={} -peers={masters} -volumeSizeLimitMB={} -defaultReplication=010 \
+            "-port={master} -mdir={} -peers={masters} -volumeSizeLimitMB={} -defaultReplication=010 \
              -electionTimeout=3s -heartbeatInterval=300ms -resumeState=true -disableHttp -telemetry=false",
             data("master"),
             cluster.volume_mib
         );
-        add("master", 9108, None, flags);
+        add("master", &[MASTER], 9108, None, flags);
     }
     let flags = format!(
-        "-port={VOLUME} -dir={} -mserver={masters} -max=0 -rack={}",
+        "-port={volume} -dir={} -mserver={masters} -max=0 -rack={}",
         data("volume"),
         host.name
     );
-    add("volume", 9109, None, flags);
+    add("volume", &[VOLUME], 9109, None, flags);
     if host.is_in(cluster.filers()) {
         let first = cluster.filers().first().filter(|first| *first != host.name);
-        let flags = format!(
-            "-port={FILER_HTTP} -master={masters} -s3 -s3.port={GATEWAY} -s3.config=s3.json -s3.port.iceberg=0"
-        );
+        let flags =
+            format!("-port={filer} -master={masters} -s3 -s3.port={gateway} -s3.config=s3.json -s3.port.iceberg=0");
         add(
             "filer",
+            &[FILER_HTTP, GATEWAY],
             9110,
             first.map(|_| "/bin/bash await-first-filer.sh".to_owned()),
             flags,
         );
         if let Some(first) = first {
-            own.file("await-first-filer.sh", await_filer(host.settings.address(first)));
+            own.file("await-first-filer.sh", await_filer(host.settings.address(first), filer));
         }
-        let (password, key) = (host.secrets.read(FILER)?, host.secrets.read(S3)?);
-        own.file(
-            "filer.toml",
-            store::settings(store::SCHEMA, "127.0.0.1", TUNNEL, password.trim()),
-        );
-        own.file("s3.json", serde_json::to_vec_pretty(&s3_identities(key.trim()))?);
+        add_filer_files(host, &mut own)?;
     }
     Ok(own)
+}
+
+fn add_filer_files(host: &Host<'_>, own: &mut Component) -> anyhow::Result<()> {
+    let (password, key) = (host.secrets.read(FILER)?, host.secrets.read(S3)?);
+    let tunnel = router::tunnel(host.settings);
+    own.file(
+        "filer.toml",
+        store::settings(store::SCHEMA, &tunnel.ip().to_string(), tunnel.port(), password.trim()),
+    );
+    own.file("s3.json", serde_json::to_vec_pretty(&s3_identities(key.trim()))?);
+    Ok(())
 }
 
 fn data(kind: &str) -> String {
@@ -107,11 +117,11 @@ fn security_toml(host: &Host<'_>, cluster: &Seaweedfs, own: &Component) -> Strin
     security(&tls, &Vec::from_iter(supervisors.chain(servers)), false)
 }
 
-fn await_filer(address: &str) -> String {
+fn await_filer(address: &str, port: u16) -> String {
     let joined = format!("{}/joined", data("filer"));
     format!(
         "{NOTE}# Filers that open an empty store together create different store ids. Only the first start waits.\n\
-         [ -e {joined} ] || {{ : </dev/tcp/{address}/{FILER_HTTP} && touch {joined}; }}\n"
+         [ -e {joined} ] || {{ : </dev/tcp/{address}/{port} && touch {joined}; }}\n"
     )
 }
 
@@ -124,8 +134,9 @@ pub(super) fn database(host: &Host<'_>) -> anyhow::Result<Component> {
         "database.sql",
         store::database(store::SCHEMA, host.secrets.read(FILER)?.trim()),
     );
-    let script =
-        format!("{NOTE}MYSQL_PWD=$(cat {admin}) mariadb --no-defaults -h 127.0.0.1 -P {TUNNEL} -u admin <{sql}\n");
+    let tunnel = router::tunnel(host.settings);
+    let (ip, port) = (tunnel.ip(), tunnel.port());
+    let script = format!("{NOTE}MYSQL_PWD=$(cat {admin}) mariadb --no-defaults -h {ip} -P {port} -u admin <{sql}\n");
     let script = own.file("create.sh", script);
     own.task(name, &format!("/bin/sh {script}"));
     Ok(own)

@@ -1,9 +1,11 @@
 //! The contents of `hosts.yaml`.
 
 use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr};
 
 use quorate_supervisor::config::{BackupConfig, RaftProfile, RedisPolicy};
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 use sha2::{Digest as _, Sha256};
 
 /// The name of the settings file.
@@ -22,6 +24,12 @@ pub(super) struct Settings {
     pub(super) raft_profile: Option<RaftProfile>,
     /// The application hosts.
     pub(super) routers: Vec<String>,
+    /// Settings for every router's configuration.
+    #[serde(default, skip_serializing_if = "Map::is_empty")]
+    pub(super) router: Map<String, Value>,
+    /// Added to every port, so that the tier can run beside other servers.
+    #[serde(default)]
+    pub(super) port_offset: u16,
     pub(super) mariadb: Option<Mariadb>,
     pub(super) redis: Option<Redis>,
     pub(super) seaweedfs: Option<Seaweedfs>,
@@ -102,8 +110,21 @@ impl Settings {
         self.hosts.get(host).map_or("", String::as_str)
     }
 
+    /// The port that takes the place of a standard one.
+    pub(super) const fn port(&self, standard: u16) -> u16 {
+        standard.saturating_add(self.port_offset)
+    }
+
+    pub(super) fn any(&self, port: u16) -> SocketAddr {
+        (Ipv4Addr::UNSPECIFIED, self.port(port)).into()
+    }
+
+    pub(super) fn loopback(&self, port: u16) -> SocketAddr {
+        (Ipv4Addr::LOCALHOST, self.port(port)).into()
+    }
+
     pub(super) fn endpoint(&self, host: &str, port: u16) -> String {
-        format!("{}:{port}", self.address(host))
+        format!("{}:{}", self.address(host), self.port(port))
     }
 
     pub(super) fn endpoints(&self, hosts: &[String], port: u16) -> Vec<String> {

@@ -14,6 +14,8 @@ use crate::server_settings::{check_appendfsync, check_settings, refuse_redis};
 
 /// With its role, a name must fit into the 64 characters of a certificate's common name.
 const NAME_MAX: usize = 32;
+/// Keeps all ports below those that Kubernetes and the kernel assign.
+const PORT_OFFSET_MAX: u16 = 9999;
 /// Paths that the worker's unit hides or makes read-only, or that a reboot empties.
 const UNUSABLE_PATHS: [&str; 8] = ["/boot", "/etc", "/home", "/root", "/run", "/tmp", "/usr", "/var/tmp"];
 
@@ -51,6 +53,12 @@ pub(super) fn validate(settings: &Settings) -> Result<(), Problem> {
         .and_then(quorate_router::InferenceSide::mistake)
     {
         return Err(invalid(format!("{field} {problem}"), "see docs/inference-router.md"));
+    }
+    if settings.port_offset > PORT_OFFSET_MAX {
+        return Err(invalid(
+            format!("port_offset is {}", settings.port_offset),
+            &format!("use 0 to {PORT_OFFSET_MAX}"),
+        ));
     }
     host_list(settings, "supervisors", &settings.supervisors, 3..=3)?;
     host_list(settings, "routers", &settings.routers, 1..=1000)?;
