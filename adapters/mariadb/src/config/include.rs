@@ -37,6 +37,12 @@ pub enum IncludeError {
         /// The server's message.
         message: String,
     },
+    /// The server would not start with the file's `default_time_zone`.
+    #[error(
+        "the server does not know default_time_zone `{0}`, and does not start with it. Check the name. If the data directory has no \
+         time zone tables, remove the line until you have loaded them with mariadb-tzinfo-to-sql"
+    )]
+    TimeZone(String),
     /// The server program could not be run.
     #[error("cannot run `{}` to read the file: {cause}. Check server.mariadbd", program.display())]
     Run {

@@ -9,6 +9,7 @@ mod accounts;
 mod bootstrap;
 mod clone;
 mod run;
+mod time_zones;
 
 use std::fs;
 use std::io;
@@ -26,6 +27,7 @@ pub(crate) use accounts::{
     AGENT_PRIVILEGES, ROUTER_EXCESS, ROUTER_PRIVILEGES, router_grants, router_revocation, stored,
 };
 pub use clone::clone_initialised;
+pub use time_zones::lacks_time_zone;
 
 /// What to create, and for whom.
 #[derive(Debug, Clone)]

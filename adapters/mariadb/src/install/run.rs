@@ -8,7 +8,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use super::{InstallError, InstallSpec, bootstrap};
+use super::{InstallError, InstallSpec, bootstrap, time_zones};
 use crate::binaries::Binaries;
 
 /// How much of a failed program's output an error carries.
@@ -61,7 +61,7 @@ pub(super) async fn bootstrap(
     run(
         "mariadbd --bootstrap",
         command,
-        &bootstrap::script(&spec.secrets),
+        &(time_zones::script() + &bootstrap::script(&spec.secrets)),
         limit,
     )
     .await

@@ -7,6 +7,7 @@ use quorate_mariadb::Layout;
 use quorate_mariadb::binaries::Binaries;
 use quorate_mariadb::config::{Include, IncludeError, ServerConfig, Tuning};
 use quorate_mariadb::contract;
+use quorate_mariadb::install::lacks_time_zone;
 
 use crate::mariadb::config::{Config, Sizes};
 use crate::mariadb::server::sizes::memory_mib;
@@ -23,7 +24,7 @@ const BINLOG_FILTERS: [&str; 2] = ["binlog_do_db", "binlog_ignore_db"];
 /// Returns a message for each value in `server.include` that does not take effect or breaks a guarantee.
 ///
 /// # Errors
-/// The server would ignore the whole file.
+/// The server would ignore the whole file, or not start with it.
 pub async fn check_include(config: &Config) -> Result<Vec<String>, IncludeError> {
     let installed = || Binaries::discover().map_or_else(|_| "mariadbd".into(), |found| found.server);
     let mariadbd = config.server.mariadbd.clone().unwrap_or_else(installed);
@@ -86,7 +87,10 @@ pub(crate) async fn apply_include(
             "max_connections is {connections}, but door.connections_max admits only {limit}. Raise that too"
         ));
     }
-    Ok(merge.conflicts)
+    match include.get("default_time_zone") {
+        Some(zone) if lacks_time_zone(&server.layout.datadir(), zone) => Err(IncludeError::TimeZone(zone.to_owned())),
+        _ => Ok(merge.conflicts),
+    }
 }
 
 /// Chooses values, and collects the user's values that lose.
