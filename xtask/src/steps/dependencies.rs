@@ -14,7 +14,7 @@ use crate::context::Context;
 use crate::outcome::Outcome;
 
 /// A crate of the workspace and the crates of the workspace it may depend on.
-const ARROWS: [(&str, &[&str]); 26] = [
+const ARROWS: [(&str, &[&str]); 27] = [
     (TEST_KIT, &[]),
     ("quorate-model", &[]),
     ("quorate-fs", &[]),
@@ -142,10 +142,12 @@ const ARROWS: [(&str, &[&str]); 26] = [
             "quorate-seaweedfs",
         ],
     ),
+    ("quorate-copy", &["quorate-sql"]),
     (
         "quorate-backup",
         &[
             "quorate-api",
+            "quorate-copy",
             "quorate-dns",
             "quorate-fs",
             "quorate-mariadb",
@@ -159,6 +161,7 @@ const ARROWS: [(&str, &[&str]); 26] = [
         "quorate-adopt",
         &[
             "quorate-api",
+            "quorate-copy",
             "quorate-dns",
             "quorate-fs",
             "quorate-mariadb",
