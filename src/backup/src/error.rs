@@ -14,6 +14,8 @@ pub enum ErrorKind {
     Missing,
     /// Stored data is corrupt or incomplete.
     Damaged,
+    /// The tier cannot deliver an object.
+    Unreadable,
     /// The encryption key is missing or wrong.
     Key,
     /// The target exists, and overwriting was not confirmed.
@@ -71,6 +73,11 @@ impl Error {
         Self::new(ErrorKind::Cancelled, "cancelled")
     }
 
+    /// Marks a failure of the tier rather than of the repository.
+    pub(crate) fn unreadable(self) -> Self {
+        Self::new(ErrorKind::Unreadable, self.message)
+    }
+
     /// The class of this error.
     pub fn kind(&self) -> ErrorKind {
         self.kind
@@ -107,5 +114,11 @@ impl<T, E: std::error::Error + 'static> Context<T> for Result<T, E> {
 
     fn with_context<D: Display>(self, operation: impl FnOnce() -> D) -> Result<T> {
         self.map_err(|cause| Error::caused(operation(), &cause))
+    }
+}
+
+impl From<quorate_copy::Error> for Error {
+    fn from(error: quorate_copy::Error) -> Self {
+        Self::failed(error.message)
     }
 }

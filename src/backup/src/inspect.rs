@@ -10,8 +10,8 @@ use crate::repository::{Kind, Lineage, Repository};
 use crate::verify::Verified;
 use crate::{Error, Progress, Result, rfc3339};
 
-/// The default for the fewest rows of a reported delete.
-pub const LARGE_DELETE_ROWS: u64 = 100;
+/// The default for the fewest rows of a reported delete or update.
+pub const LARGE_CHANGE_ROWS: u64 = 100;
 /// The most changes that one search returns.
 const CHANGES_MAX: usize = 500;
 
@@ -71,7 +71,7 @@ pub struct Changes {
     pub truncated: bool,
 }
 
-/// A DROP, TRUNCATE or large delete.
+/// A DROP, TRUNCATE, or large delete or update.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct ListedChange {
     /// A time just before it, for `--to-time`.
@@ -86,7 +86,7 @@ pub struct ListedChange {
     pub schema: String,
     /// The start of the statement.
     pub statement: String,
-    /// The rows that a delete removed.
+    /// The rows that were deleted or updated.
     pub rows: Option<u64>,
 }
 
@@ -142,7 +142,7 @@ pub async fn find(lineage: &Lineage, query: &Find, spool: &Path, progress: &Prog
     let filter = Filter {
         since: query.since,
         until: query.until,
-        min_rows: query.min_rows.unwrap_or(LARGE_DELETE_ROWS),
+        min_rows: query.min_rows.unwrap_or(LARGE_CHANGE_ROWS),
         limit: CHANGES_MAX,
     };
     let found = archive::find(lineage, &cluster, &filter, spool, progress).await?;

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::mariadb::archive::Chain;
 use crate::repository::{BINLOG, DATA, Entry, Kind, Lineage, Manifest, SegmentRange};
 use crate::seaweedfs::content::{ContentSet, OBJECTS};
-use crate::seaweedfs::listing;
+use crate::seaweedfs::{listing, unreadable_objects};
 use crate::{Context as _, Progress, Result};
 
 /// A file that no snapshot refers to is kept this long: a repeated backup can reuse it.
@@ -93,11 +93,15 @@ fn partition(
     let start = before(now, retention.keep);
     // For each cluster: the number of newer restorable snapshots, and whether one of them reaches the window's start.
     let mut newer = BTreeMap::<(Kind, String), (usize, bool)>::new();
+    // The newest snapshot without omissions may have the last copy of an object that has become unreadable.
+    let mut has_complete = BTreeSet::new();
     snapshots.into_iter().rev().partition(|snapshot| {
         let manifest = &snapshot.manifest;
         let (count, is_covered) = newer.entry((manifest.kind, manifest.cluster.clone())).or_default();
-        let is_kept = !*is_covered || *count < retention.minimum || protected.contains(&manifest.id);
+        let mut is_kept = !*is_covered || *count < retention.minimum || protected.contains(&manifest.id);
         if snapshot.is_restorable {
+            is_kept |=
+                unreadable_objects(manifest) == 0 && has_complete.insert((manifest.kind, manifest.cluster.clone()));
             *count += 1;
             *is_covered |= manifest.time <= start;
         }

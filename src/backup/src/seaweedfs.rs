@@ -17,4 +17,5 @@ mod snapshot;
 pub use drill::drill;
 pub use gateway::{Gateway, GatewayConfig};
 pub use restore::{Restore, Restored, restore};
+pub(crate) use snapshot::unreadable_objects;
 pub use snapshot::{BucketSummary, Details, backup};

@@ -10,6 +10,7 @@ mod last_repository;
 mod restores;
 mod routines;
 mod session;
+mod tables;
 mod tier;
 
 use std::io;

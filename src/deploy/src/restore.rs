@@ -79,6 +79,7 @@ pub fn seed_node<'a>(
             let workspace = Workspace {
                 directory: scratch.clone(),
                 include: agent.server.include.clone(),
+                settings: None,
             };
             let source = Source {
                 lineage,

@@ -65,7 +65,7 @@ pub struct BackupFindRequest {
     pub since_unix_ms: Option<u64>,
     /// The latest time.
     pub until_unix_ms: Option<u64>,
-    /// The fewest rows of a reported delete.
+    /// The fewest rows of a reported delete or update.
     pub min_rows: Option<u64>,
     /// The reason, for the audit event. Not blank.
     #[schema(min_length = 1, max_length = 500)]
@@ -121,6 +121,9 @@ pub struct RestoreRequest {
     /// Replace existing data.
     #[serde(default)]
     pub overwrite: bool,
+    /// Restore a table or database even if some columns cannot be reproduced. The result lists them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_changes: bool,
     /// The reason, for the audit event. Not blank.
     #[schema(min_length = 1, max_length = 500)]
     pub why: String,

@@ -41,7 +41,7 @@ enum BackupVerb {
     Drill(ClusterJob),
     /// Delete the backups and binlogs that the retention policy no longer covers
     Prune(SubmitOptions),
-    /// List DROP, TRUNCATE and large deletes in the binlog archive, with the point just before each
+    /// List DROP, TRUNCATE, and large deletes and updates in the binlog archive, with the point just before each
     Find(FindOptions),
     /// Create an encryption key. Keep a copy outside the tier: nothing can be restored without it
     Keygen {
@@ -86,8 +86,8 @@ struct FindOptions {
     /// The latest time
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     until: Option<UnixMillis>,
-    /// The fewest rows of a listed delete
-    #[arg(long, value_name = "N", default_value_t = inspect::LARGE_DELETE_ROWS, value_parser = clap::value_parser!(u64).range(1..))]
+    /// The fewest rows of a listed delete or update
+    #[arg(long, value_name = "N", default_value_t = inspect::LARGE_CHANGE_ROWS, value_parser = clap::value_parser!(u64).range(1..))]
     min_rows: u64,
     /// Search the archive of an earlier tier; see `quorate backup list`
     #[arg(long, value_name = "ID")]

@@ -47,6 +47,9 @@ pub(super) struct RestoreOptions {
     /// Confirm that existing data may be replaced
     #[arg(long, visible_alias = "yes")]
     overwrite: bool,
+    /// Restore a table or database even if some columns cannot be reproduced; the result lists them
+    #[arg(long, conflicts_with_all = ["bucket", "redis", "new_tier"])]
+    allow_changes: bool,
     /// The cluster; required if its engine has several
     #[arg(long, value_name = "NAME")]
     cluster: Option<String>,
@@ -102,6 +105,7 @@ impl RestoreOptions {
             to_gtid: self.to_gtid.map(|gtid| gtid.to_string()),
             lineage: self.lineage.clone(),
             overwrite: self.overwrite,
+            allow_changes: self.allow_changes,
             why: self.submit.why(),
             dry_run: self.submit.dry_run,
             ..RestoreRequest::default()

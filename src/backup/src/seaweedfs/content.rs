@@ -94,7 +94,7 @@ pub(super) async fn save(lineage: &Lineage, id: &str, download: Download, progre
 /// Writes a download and returns its MD5. SeaweedFS can serve corrupt data with status 200, so the `ETag` is checked.
 pub(super) async fn receive(mut download: Download, mut writer: impl AsyncWrite + Unpin + Send) -> Result<String> {
     let mut md5 = Md5::new();
-    while let Some(chunk) = download.next().await? {
+    while let Some(chunk) = download.next().await.map_err(Error::unreadable)? {
         md5.update(&chunk);
         writer.write_all(&chunk).await.context("cannot store the download")?;
     }
@@ -102,9 +102,10 @@ pub(super) async fn receive(mut download: Download, mut writer: impl AsyncWrite 
     let is_transformed =
         headers.contains_key("x-amz-server-side-encryption") || headers.contains_key("content-encoding");
     if etag.len() == md5.len() && !is_transformed && !etag.eq_ignore_ascii_case(&md5) {
-        return Err(Error::damaged(format!(
-            "its content has MD5 {md5}, but its ETag is {etag}"
-        )));
+        return Err(Error::new(
+            ErrorKind::Unreadable,
+            format!("its content has MD5 {md5}, but its ETag is {etag}"),
+        ));
     }
     Ok(md5)
 }

@@ -17,6 +17,9 @@ pub(crate) struct Bucket {
     pub(super) settings: Settings,
     /// The names of the snapshot's files that list its objects.
     pub(crate) pages: Vec<String>,
+    /// The keys of the objects that could not be saved.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) unreadable: Vec<String>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -34,6 +37,15 @@ pub(crate) async fn buckets(lineage: &Lineage, manifest: &Manifest) -> Result<BT
 
 pub(crate) async fn page(lineage: &Lineage, manifest: &Manifest, name: &str) -> Result<Vec<Object>> {
     read(lineage, manifest, name).await
+}
+
+/// Names the first objects that a snapshot lacks, if it lacks any.
+pub(crate) fn omissions<'a>(buckets: impl IntoIterator<Item = (&'a String, &'a Bucket)>) -> Option<String> {
+    let mut names = Vec::new();
+    for (name, bucket) in buckets {
+        names.extend(bucket.unreadable.iter().map(|key| format!("{key:?} in bucket {name}")));
+    }
+    (!names.is_empty()).then(|| quorate_copy::sample(&names))
 }
 
 async fn read<T: DeserializeOwned>(lineage: &Lineage, manifest: &Manifest, name: &str) -> Result<T> {

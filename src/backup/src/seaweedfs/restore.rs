@@ -44,6 +44,9 @@ pub struct Restored {
     pub overwritten: u64,
     /// The number of bucket settings that differ from the backup and were left as they are.
     pub settings_kept: u64,
+    /// The objects that were unreadable when the snapshot was taken.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub omitted: Option<String>,
 }
 
 impl fmt::Display for Restored {
@@ -66,6 +69,12 @@ impl fmt::Display for Restored {
             " from the snapshot of {}; {overwritten} overwritten, {unchanged} unchanged",
             rfc3339(self.time)
         )?;
+        if let Some(omitted) = &self.omitted {
+            write!(
+                f,
+                "; warning: the snapshot lacks {omitted}. An earlier one may have them"
+            )?;
+        }
         if *settings_kept > 0 {
             write!(
                 f,
@@ -160,6 +169,7 @@ impl Pass<'_> {
     async fn run(&self, targets: &[(String, Bucket)]) -> Result<Restored> {
         let mut result = Restored {
             time: self.manifest.time,
+            omitted: listing::omissions(targets.iter().map(|(name, bucket)| (name, bucket))),
             ..Restored::default()
         };
         for (name, bucket) in targets {

@@ -288,3 +288,31 @@ async fn an_s3_repository_works_and_the_tiers_own_is_refused() {
     assert_eq!(prune_and_verify(&lineage).await, 5);
     assert!(lineage.read_bytes(&base.files["base"]).await.unwrap() == content);
 }
+
+#[tokio::test]
+async fn an_unreadable_object_is_reported_and_its_last_copy_is_kept() {
+    let (server, fixture) = (Server::start().await, Fixture::new(false).await);
+    let (lineage, content) = (&fixture.lineage, noise(100_000));
+    server.put("bad", b"old").await;
+    let complete = server.backup(lineage, 1).await;
+    server.put("bad", &content).await;
+    server.put("good", b"new").await;
+    for path in fs::read_dir(&server.dir).unwrap().map(|entry| entry.unwrap().path()) {
+        let volume = fs::read(&path).unwrap_or_default();
+        if let Some(at) = volume.windows(32).position(|window| *window == content[5000..5032]) {
+            let file = File::options().write(true).open(path).unwrap();
+            std::os::unix::fs::FileExt::write_all_at(&file, &[0; 32], at as u64).unwrap();
+        }
+    }
+    let partial = server.backup(lineage, 1).await;
+    prune_and_verify(lineage).await;
+    let restored = server.restore(lineage, &partial, "copy", false).await.unwrap();
+    assert_eq!(
+        (restored.objects, restored.omitted.as_deref()),
+        (1, Some("\"bad\" in bucket copy"))
+    );
+    assert_eq!(
+        server.restore(lineage, &complete, "copy", false).await.unwrap().bytes,
+        3
+    );
+}

@@ -11,12 +11,14 @@ use super::listing::{self, Bucket, Object};
 use super::{Gateway, content, settings};
 use crate::repository::{Kind, Lineage, Manifest};
 use crate::s3::Client;
-use crate::{Error, Progress, Result, now};
+use crate::{Context as _, Error, ErrorKind, Progress, Result, now};
 
 /// A page is closed at this size, which takes a few MiB of memory.
 const PAGE_OBJECTS: usize = 4000;
 /// A further attempt can reach an intact replica, or an object that has stopped changing.
 const ATTEMPTS: usize = 3;
+/// More unreadable objects than this indicate an outage, and fail the snapshot.
+const UNREADABLE_MAX: u64 = 10_000;
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The size of a bucket in a snapshot.
@@ -37,11 +39,21 @@ pub struct Details {
     pub copied_objects: u64,
     /// Their size.
     pub copied_bytes: u64,
+    /// The number of objects that the tier could not deliver, and that the snapshot lacks.
+    #[serde(default)]
+    pub unreadable_objects: u64,
     /// The cluster's storage policies.
     pub policies: PolicyFile,
 }
 
-/// Takes and commits a snapshot. It fails if any object is unreadable; a repeated run reuses what was copied.
+/// The number of objects that a snapshot of any engine lacks.
+pub(crate) fn unreadable_objects(manifest: &Manifest) -> u64 {
+    manifest
+        .details::<Details>()
+        .map_or(0, |details| details.unreadable_objects)
+}
+
+/// Takes and commits a snapshot, which lists the unreadable objects. A repeated run reuses what was copied.
 pub async fn backup(
     lineage: &Lineage,
     cluster: &str,
@@ -93,15 +105,23 @@ struct Copier<'a> {
     progress: &'a Progress,
 }
 
-struct Saved {
-    object: Object,
-    is_new: bool,
+enum Copied {
+    Saved {
+        object: Object,
+        is_new: bool,
+    },
+    /// It was deleted after it was listed.
+    Gone,
+    Unreadable {
+        key: String,
+    },
 }
 
 impl Copier<'_> {
     async fn bucket(&self, name: &str, manifest: &mut Manifest, details: &mut Details) -> Result<Bucket> {
         let settings = settings::read(self.client, name).await?;
         let (mut summary, mut pages, mut objects, mut token) = (BucketSummary::default(), Vec::new(), Vec::new(), None);
+        let mut unreadable = Vec::new();
         loop {
             let listed = self.client.list(name, None, token).await?;
             let mut batch = Batch::new();
@@ -110,14 +130,25 @@ impl Copier<'_> {
                     .push(object.bytes, Box::pin(self.object(name, object.key)))
                     .await?;
             }
-            for Saved { object, is_new } in batch.finish().await?.into_iter().flatten() {
-                summary.objects += 1;
-                summary.bytes += object.head.bytes;
-                if is_new {
-                    details.copied_objects += 1;
-                    details.copied_bytes += object.head.bytes;
+            for copied in batch.finish().await? {
+                match copied {
+                    Copied::Saved { object, is_new } => {
+                        summary.objects += 1;
+                        summary.bytes += object.head.bytes;
+                        if is_new {
+                            details.copied_objects += 1;
+                            details.copied_bytes += object.head.bytes;
+                        }
+                        objects.push(object);
+                    }
+                    Copied::Unreadable { key } => unreadable.push(key),
+                    Copied::Gone => {}
                 }
-                objects.push(object);
+            }
+            if details.unreadable_objects + unreadable.len() as u64 > UNREADABLE_MAX {
+                return Err(Error::failed(format!(
+                    "more than {UNREADABLE_MAX} objects are unreadable. See the worker's log and `quorate storage check`"
+                )));
             }
             token = listed.next;
             if objects.len() >= PAGE_OBJECTS || (token.is_none() && !objects.is_empty()) {
@@ -128,22 +159,29 @@ impl Copier<'_> {
             }
             if token.is_none() {
                 details.buckets.insert(name.to_owned(), summary);
-                return Ok(Bucket { settings, pages });
+                details.unreadable_objects += unreadable.len() as u64;
+                return Ok(Bucket {
+                    settings,
+                    pages,
+                    unreadable,
+                });
             }
         }
     }
 
-    /// None if the object was deleted after it was listed.
-    async fn object(&self, bucket: &str, key: String) -> Result<Option<Saved>> {
+    async fn object(&self, bucket: &str, key: String) -> Result<Copied> {
         let mut attempt = 1;
         loop {
             match Box::pin(self.attempt(bucket, &key)).await {
-                Ok(saved) => return Ok(saved),
+                Ok(copied) => return Ok(copied),
+                Err(error) if attempt == ATTEMPTS && error.kind() == ErrorKind::Unreadable => {
+                    // If the gateway is down, the object is not at fault.
+                    self.client.list(bucket, Some(&key), None).await?;
+                    tracing::warn!(bucket, key, %error, "the snapshot omits an unreadable object");
+                    return Ok(Copied::Unreadable { key });
+                }
                 Err(error) if attempt == ATTEMPTS => {
-                    return Err(Error::failed(format!(
-                        "cannot back up {key:?} in bucket {bucket}: {error}. If the object is damaged, run \
-                         `quorate storage repair --scrub`, or replace or delete it"
-                    )));
+                    return Err(error).context(format!("cannot back up {key:?} in bucket {bucket}"));
                 }
                 Err(_) => tokio::time::sleep(RETRY_DELAY).await,
             }
@@ -151,16 +189,16 @@ impl Copier<'_> {
         }
     }
 
-    async fn attempt(&self, bucket: &str, key: &str) -> Result<Option<Saved>> {
+    async fn attempt(&self, bucket: &str, key: &str) -> Result<Copied> {
         // Metadata and tags can change without a trace in the listing.
-        let Some(mut head) = self.client.head(bucket, key).await? else {
-            return Ok(None);
+        let Some(mut head) = self.client.head(bucket, key).await.map_err(Error::unreadable)? else {
+            return Ok(Copied::Gone);
         };
         let mut id = content::id(self.cluster, bucket, key, &head);
         let is_new = !content::exists(self.lineage, &id).await?;
         if is_new {
-            let Some(download) = self.client.get(bucket, key).await? else {
-                return Err(Error::failed("it has metadata but no content"));
+            let Some(download) = self.client.get(bucket, key).await.map_err(Error::unreadable)? else {
+                return Err(Error::failed("it has metadata but no content").unreadable());
             };
             // The object may have been replaced since the HEAD request.
             head = download.head.clone();
@@ -170,11 +208,11 @@ impl Copier<'_> {
             self.progress.add(head.bytes);
         }
         let tags = if head.has_tags {
-            self.client.tags(bucket, key).await?
+            self.client.tags(bucket, key).await.map_err(Error::unreadable)?
         } else {
             BTreeMap::new()
         };
-        Ok(Some(Saved {
+        Ok(Copied::Saved {
             object: Object {
                 key: key.to_owned(),
                 content: id,
@@ -182,6 +220,6 @@ impl Copier<'_> {
                 tags,
             },
             is_new,
-        }))
+        })
     }
 }

@@ -7,7 +7,7 @@ use quorate_api::redis::RedisTls;
 use quorate_redis::{Account, Client, Tls};
 
 use crate::config::{Config, RedisAccess};
-use crate::mariadb::restore::{Tier, Workspace};
+use crate::mariadb::restore::{Settings, Tier, Workspace};
 use crate::redis::Scratch;
 use crate::seaweedfs::Gateway;
 use crate::{Context as _, Error, Result};
@@ -21,10 +21,11 @@ pub(super) fn mariadb(config: &Config, cluster: &str) -> Result<Tier> {
     })
 }
 
-pub(super) fn workspace(config: &Config) -> Workspace {
+pub(super) fn workspace(config: &Config, settings: Option<Settings>) -> Workspace {
     Workspace {
         directory: config.scratch_dir(),
         include: config.mariadb_include.clone(),
+        settings,
     }
 }
 

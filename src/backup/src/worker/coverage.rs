@@ -2,20 +2,27 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::UnixMillis;
 use quorate_model::backup::{Archive, Coverage, Window};
 use quorate_model::cluster::EngineKind;
+use quorate_model::{Finding, UnixMillis};
+use quorate_planner::backup::unreadable_objects;
 
-use crate::Result;
 use crate::mariadb::archive::ArchiveState;
 use crate::repository::{Kind, Lineage};
+use crate::{Result, seaweedfs};
 
 /// A summary of the lineage's manifests.
 #[derive(Debug)]
 pub(super) struct Catalog {
-    snapshots: BTreeMap<(Kind, String), Vec<UnixMillis>>,
+    snapshots: BTreeMap<(Kind, String), Vec<Snapshot>>,
     /// Only other lineages have data. A scheduled backup of this tier would take their place as the default for a restore.
     pub(super) awaiting_restore: bool,
+}
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Snapshot {
+    time: UnixMillis,
+    unreadable_objects: u64,
 }
 
 impl Catalog {
@@ -36,13 +43,27 @@ impl Catalog {
         self.snapshots.is_empty()
     }
 
+    /// A warning if the cluster's newest snapshot lacks objects.
+    pub(super) fn finding(&self, kind: Kind, cluster: &str) -> Option<Finding> {
+        let count = self
+            .snapshots
+            .get(&(kind, cluster.to_owned()))?
+            .iter()
+            .max()?
+            .unreadable_objects;
+        (count > 0).then(|| unreadable_objects(cluster, count))
+    }
+
     pub(super) fn coverage(&self, kind: Kind, cluster: &str) -> Coverage {
         let times = self
             .snapshots
             .get(&(kind, cluster.to_owned()))
             .map(Vec::as_slice)
             .unwrap_or_default();
-        let (oldest, newest) = (times.iter().min().copied(), times.iter().max().copied());
+        let (oldest, newest) = (
+            times.iter().map(|it| it.time).min(),
+            times.iter().map(|it| it.time).max(),
+        );
         // Without binlogs, nothing between two base backups is restorable.
         let from = if kind == Kind::Mariadb { newest } else { oldest };
         Coverage {
@@ -61,14 +82,17 @@ impl Catalog {
     }
 }
 
-async fn snapshots(lineage: &Lineage) -> Result<BTreeMap<(Kind, String), Vec<UnixMillis>>> {
+async fn snapshots(lineage: &Lineage) -> Result<BTreeMap<(Kind, String), Vec<Snapshot>>> {
     let mut times = BTreeMap::<_, Vec<_>>::new();
     for manifest in lineage.all_manifests().await? {
         if manifest.kind != Kind::Config {
             times
-                .entry((manifest.kind, manifest.cluster))
+                .entry((manifest.kind, manifest.cluster.clone()))
                 .or_default()
-                .push(manifest.time);
+                .push(Snapshot {
+                    time: manifest.time,
+                    unreadable_objects: seaweedfs::unreadable_objects(&manifest),
+                });
         }
     }
     Ok(times)

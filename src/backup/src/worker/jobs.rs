@@ -9,11 +9,11 @@ use quorate_model::backup::{JobOrder, JobOutcome, JobReport, OUTPUT_BYTES_MAX, T
 use quorate_model::cluster::{JobId, JobState};
 use quorate_model::seaweedfs::PolicyFile;
 use serde_json::Value;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
 use super::tier::Tier;
-use super::{restores, routines};
+use super::{restores, routines, tables};
 use crate::{Error, ErrorKind, Progress, ProgressState, Result};
 
 /// Time for a cancelled job to clean up before it is dropped.
@@ -26,6 +26,8 @@ pub(super) struct JobContext {
     pub(super) progress: Progress,
     /// Storage policies for the supervisors to commit, by cluster.
     pub(super) policies: watch::Sender<BTreeMap<String, PolicyFile>>,
+    /// While the job holds the one permit, a cancellation does not drop it.
+    pub(super) uninterrupted: Semaphore,
     outcome: OnceLock<JobOutcome>,
 }
 
@@ -48,6 +50,7 @@ impl Job {
             tier,
             progress: Progress::default(),
             policies: watch::Sender::default(),
+            uninterrupted: Semaphore::new(1),
             outcome: OnceLock::new(),
         });
         if order.cancel {
@@ -89,6 +92,7 @@ async fn run(job: Arc<JobContext>, task: Task) {
     let abandoned = async {
         job.progress.token().cancelled().await;
         tokio::time::sleep(CANCEL_GRACE).await;
+        drop(job.uninterrupted.acquire().await);
     };
     let result = tokio::select! {
         result = execute(&job, &task) => result,
@@ -100,7 +104,9 @@ async fn run(job: Arc<JobContext>, task: Task) {
 }
 
 async fn execute(job: &JobContext, task: &Task) -> Result<Done> {
-    job.progress.check()?;
+    if !tables::is_exchange(task) {
+        job.progress.check()?;
+    }
     let work = match task {
         Task::Create { cluster } => routines::create(job, cluster.as_deref()).boxed(),
         Task::List => routines::list(job).boxed(),

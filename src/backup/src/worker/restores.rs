@@ -10,11 +10,10 @@ use quorate_model::seaweedfs::PolicyFile;
 use serde_json::json;
 use tokio::time::{sleep, timeout};
 
-use super::access;
 use super::coverage::Catalog;
 use super::jobs::{Done, JobContext};
-use crate::mariadb::archive;
-use crate::mariadb::restore::{Request, Selection, Source, into_tier};
+use super::{access, tables};
+use crate::mariadb::restore::Selection;
 use crate::redis::Destination;
 use crate::repository::{Kind, Lineage, Manifest};
 use crate::{Context as _, Error, ErrorKind, Result, new_tier, redis, seaweedfs};
@@ -27,8 +26,8 @@ const RETRY_DELAYS_S: [u64; 5] = [2, 4, 8, 16, 32];
 
 pub(super) async fn run(job: &JobContext, restore: &Restore) -> Result<Done> {
     let work = match &restore.scope {
-        Scope::Table { from, to } => tables(job, restore, Selection::table(from, to)?).boxed(),
-        Scope::Database { from, to } => tables(job, restore, Selection::database(from, to)?).boxed(),
+        Scope::Table { from, to } => tables::run(job, restore, Selection::table(from, to)?).boxed(),
+        Scope::Database { from, to } => tables::run(job, restore, Selection::database(from, to)?).boxed(),
         Scope::Bucket { .. } => snapshot(job, restore, Kind::Seaweedfs).boxed(),
         Scope::Redis => snapshot(job, restore, Kind::Redis).boxed(),
         Scope::NewTier => whole_tier(job, restore).boxed(),
@@ -36,11 +35,11 @@ pub(super) async fn run(job: &JobContext, restore: &Restore) -> Result<Done> {
     work.await
 }
 
-fn verb(restore: &Restore) -> &'static str {
+pub(super) fn verb(restore: &Restore) -> &'static str {
     if restore.dry_run { "would restore" } else { "restored" }
 }
 
-fn cluster(restore: &Restore) -> Result<&str> {
+pub(super) fn cluster(restore: &Restore) -> Result<&str> {
     restore
         .cluster
         .as_deref()
@@ -53,40 +52,6 @@ fn snapshot_time(restore: &Restore) -> Result<Option<UnixMillis>> {
         Target::Time(time) => Ok(Some(time)),
         Target::Gtid(_) => Err(Error::invalid("Redis and SeaweedFS have no GTIDs. Use --to-time")),
     }
-}
-
-async fn tables(job: &JobContext, restore: &Restore, selection: Selection) -> Result<Done> {
-    let (config, cluster) = (&job.tier.config, cluster(restore)?);
-    let (login, workspace) = (access::mariadb(config, cluster)?, &access::workspace(config));
-    let lineage = &job.tier.source(restore.point.lineage.as_deref()).await?;
-    let target = match restore.point.target {
-        Target::Latest => archive::Target::Latest,
-        Target::Time(time) => archive::Target::Time(time),
-        Target::Gtid(gtid) => archive::Target::Gtid(gtid),
-    };
-    job.tier.catch_up(lineage, cluster, target).await?;
-    let plan = &archive::plan_unchecked(lineage, cluster, target, &workspace.directory, &job.progress).await?;
-    let request = Request {
-        selection,
-        overwrite: restore.overwrite,
-        dry_run: restore.dry_run,
-    };
-    let outcome = into_tier(
-        &Source {
-            lineage,
-            plan,
-            workspace,
-        },
-        &request,
-        &login,
-        &job.progress,
-    )
-    .await?;
-    let lines = [vec![format!("{} {outcome}", verb(restore))], outcome.notes.clone()];
-    Ok(Done {
-        summary: lines.concat().join("; "),
-        output: json!(outcome),
-    })
 }
 
 async fn snapshot(job: &JobContext, restore: &Restore, kind: Kind) -> Result<Done> {

@@ -14,6 +14,7 @@ use crate::mariadb::archive::{self, Target};
 use crate::mariadb::restore::{self, Source};
 use crate::prune::Retention;
 use crate::repository::{Kind, Lineage};
+use crate::seaweedfs::listing;
 use crate::{Error, ErrorKind, Result, files, inspect, now, redis, rfc3339, seaweedfs};
 
 /// The record with the last backup of each cluster that passed a drill.
@@ -93,7 +94,7 @@ pub(super) async fn create(job: &JobContext, only: Option<&str>) -> Result<Done>
 
 async fn back_up(job: &JobContext, lineage: &Lineage, kind: Kind, cluster: &str) -> Result<Part> {
     let (config, order, progress) = (&job.tier.config, job.tier.order(), &job.progress);
-    let mut note = "";
+    let mut note = String::new();
     let manifest = match kind {
         Kind::Mariadb => {
             job.tier
@@ -112,16 +113,20 @@ async fn back_up(job: &JobContext, lineage: &Lineage, kind: Kind, cluster: &str)
         Kind::Seaweedfs => {
             let source = order.seaweedfs.get(cluster).ok_or_else(|| unknown_cluster(cluster))?;
             let gateway = access::gateway(config, cluster)?;
-            seaweedfs::backup(lineage, cluster, &gateway, &source.policies, progress)
+            let manifest = seaweedfs::backup(lineage, cluster, &gateway, &source.policies, progress)
                 .boxed()
-                .await?
+                .await?;
+            if let Some(omitted) = listing::omissions(&listing::buckets(lineage, &manifest).await?) {
+                note = format!("; warning: these objects are unreadable and were not saved: {omitted}");
+            }
+            manifest
         }
         Kind::Config => {
             let saved = files::backup(lineage, &config.files.configs, &config.files.secrets, progress)
                 .boxed()
                 .await?;
             if !saved.skipped.is_empty() {
-                note = " without the secrets, because the repository is not encrypted";
+                note += " without the secrets, because the repository is not encrypted";
             }
             saved.manifest
         }
@@ -146,7 +151,9 @@ async fn test_restore(job: &JobContext, lineage: &Lineage, kind: Kind, cluster: 
     let (config, progress) = (&job.tier.config, &job.progress);
     if kind == Kind::Mariadb {
         job.tier.catch_up(lineage, cluster, Target::Latest).await?;
-        let workspace = &access::workspace(config);
+        // A drill must work while the cluster is down.
+        let settings = async { access::mariadb(config, cluster)?.settings().await };
+        let workspace = &access::workspace(config, settings.await.ok());
         let plan = &archive::plan(lineage, cluster, Target::Latest, &workspace.directory, progress).await?;
         let outcome = restore::drill(
             &Source {

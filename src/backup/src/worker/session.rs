@@ -10,9 +10,9 @@ use quorate_model::backup::{Order, Report};
 use quorate_model::cluster::JobId;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
-use super::coverage;
 use super::jobs::Job;
 use super::tier::Tier;
+use super::{coverage, tables};
 use crate::repository::Kind;
 use crate::{Config, now};
 
@@ -26,15 +26,20 @@ pub(super) struct Session {
     jobs: BTreeMap<JobId, Job>,
     /// The running archivers, by cluster.
     archiving: BTreeMap<String, AbortOnDropHandle<()>>,
+    /// Runs from the start until it is done, or a job takes its place.
+    settling: Option<AbortOnDropHandle<()>>,
     _monitor: AbortOnDropHandle<()>,
 }
 
 impl Session {
     pub(super) fn start(config: Arc<Config>, tls: Arc<Tls>, order: &Order, tasks: &TaskTracker) -> Self {
+        let settling = (!has_exchange(order))
+            .then(|| AbortOnDropHandle::new(tasks.spawn(tables::settle_abandoned(config.clone()))));
         let tier = Arc::new(Tier::new(config, tls, order.clone()));
         Self {
             _monitor: AbortOnDropHandle::new(tasks.spawn(monitor(tier.clone()))),
             tier,
+            settling,
             started: now(),
             jobs: BTreeMap::new(),
             archiving: BTreeMap::new(),
@@ -44,6 +49,7 @@ impl Session {
     /// Starts and stops archivers and jobs to match the order.
     pub(super) fn apply(&mut self, order: &Order, tasks: &TaskTracker) {
         self.tier.set_order(order);
+        self.settling.take_if(|_| has_exchange(order));
         // An archiver ends only by a panic.
         self.archiving
             .retain(|name, task| order.mariadb.contains_key(name) && !task.is_finished());
@@ -85,8 +91,13 @@ impl Session {
                 coverage::add_archive(&mut covered, archiver.state(), self.started, now());
             }
             report.clusters.push(covered);
+            report.findings.extend(catalog.finding(kind, &name));
         }
     }
+}
+
+fn has_exchange(order: &Order) -> bool {
+    order.jobs.iter().any(|job| tables::is_exchange(&job.task))
 }
 
 async fn monitor(tier: Arc<Tier>) {

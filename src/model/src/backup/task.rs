@@ -36,7 +36,7 @@ pub enum Task {
     Restore(Box<Restore>),
 }
 
-/// A search for DROP, TRUNCATE and large deletes.
+/// A search for DROP, TRUNCATE, and large deletes and updates.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Find {
     /// The MariaDB cluster; optional if there is only one.
@@ -47,7 +47,7 @@ pub struct Find {
     pub since: Option<UnixMillis>,
     /// The latest time.
     pub until: Option<UnixMillis>,
-    /// The fewest rows of a reported delete; none: the worker's default.
+    /// The fewest rows of a reported delete or update; none: the worker's default.
     pub min_rows: Option<u64>,
 }
 
@@ -62,6 +62,9 @@ pub struct Restore {
     pub point: RestorePoint,
     /// Whether existing data may be replaced.
     pub overwrite: bool,
+    /// Whether tables are restored even if some of their columns cannot be reproduced.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_changes: bool,
     /// Only checks and describes the restore.
     pub dry_run: bool,
 }

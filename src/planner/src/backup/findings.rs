@@ -108,6 +108,18 @@ pub fn findings(record: &Record<Backup>, report: Option<&Report>, connected: boo
     all
 }
 
+/// The worker's finding for a snapshot that lacks objects.
+#[must_use]
+pub fn unreadable_objects(cluster: &str, count: u64) -> Finding {
+    Problem::warning(
+        "backup.unreadable_objects",
+        0,
+        format!("the last snapshot of SeaweedFS cluster `{cluster}` lacks {count} unreadable object(s)"),
+        "`quorate job list` names them. Run `quorate storage repair --scrub`, or replace or delete them; then `quorate backup create`",
+    )
+    .finding
+}
+
 fn failed_jobs(record: &Record<Backup>) -> impl Iterator<Item = Problem> {
     let failed = |routine, code, grace_s, name: &str, command: &str| {
         let last = record.state.history(routine);

@@ -46,7 +46,7 @@ pub(super) fn changes(console: Console, found: &Changes) -> anyhow::Result<()> {
         return console.document(found);
     }
     if found.changes.is_empty() {
-        console.line("found no DROP, TRUNCATE or large delete");
+        console.line("found no DROP, TRUNCATE, or large delete or update");
         return Ok(());
     }
     let rows = found.changes.iter().map(|it| {

@@ -6,11 +6,13 @@ use std::fmt;
 use std::io::Read as _;
 
 use flate2::read::ZlibDecoder;
+use quorate_copy::qualified;
 use quorate_mariadb::parse::transactions::RawEvent;
 use quorate_model::UnixMillis;
 use serde::{Deserialize, Serialize};
 
 use super::rows::{Width, packed_integer, read_image, widths};
+use crate::mariadb::restore::is_retained;
 
 const QUERY: u8 = 2;
 const WRITE_ROWS: u8 = 23;
@@ -29,12 +31,14 @@ const STATEMENTS_MAX: usize = 16;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ChangeKind {
-    /// `DROP`, `ALTER TABLE … DROP`, or `CREATE OR REPLACE` of a table or database.
+    /// `DROP`, `ALTER TABLE … DROP`, `CREATE OR REPLACE` of a table or database, or a restore that replaced tables.
     Drop,
     /// `TRUNCATE` of a table or partition.
     Truncate,
     /// Deleted rows.
     Delete,
+    /// Overwritten rows.
+    Update,
 }
 
 impl fmt::Display for ChangeKind {
@@ -43,11 +47,12 @@ impl fmt::Display for ChangeKind {
             Self::Drop => "drop",
             Self::Truncate => "truncate",
             Self::Delete => "delete",
+            Self::Update => "update",
         })
     }
 }
 
-/// A destructive statement, or the deletes from one table.
+/// A destructive statement, or the deletes or updates in one table.
 #[derive(Debug)]
 pub(super) struct Removal {
     pub(super) kind: ChangeKind,
@@ -63,6 +68,7 @@ struct Table {
     is_heartbeat: bool,
     widths: Vec<Width>,
     deleted: u64,
+    updated: u64,
 }
 
 /// What one transaction did.
@@ -110,21 +116,23 @@ impl Summary {
     }
 
     pub(super) fn removals(self) -> impl Iterator<Item = Removal> {
-        let deletes = self
-            .tables
-            .into_values()
-            .filter(|table| table.deleted > 0)
-            .map(|table| Removal {
-                kind: ChangeKind::Delete,
-                statement: format!(
-                    "DELETE FROM `{}`.`{}`",
-                    table.schema.replace('`', "``"),
-                    table.name.replace('`', "``")
-                ),
-                schema: table.schema,
-                rows: Some(table.deleted),
-            });
-        self.statements.into_iter().chain(deletes)
+        let tables = self.tables.into_values().filter(|table| table.schema != "quorate");
+        let changes = tables.flat_map(|table| {
+            let name = qualified(&table.schema, &table.name);
+            [
+                (ChangeKind::Delete, "DELETE FROM", table.deleted),
+                (ChangeKind::Update, "UPDATE", table.updated),
+            ]
+            .map(|(kind, verb, rows)| Removal {
+                kind,
+                schema: table.schema.clone(),
+                statement: format!("{verb} {name}"),
+                rows: Some(rows),
+            })
+        });
+        self.statements
+            .into_iter()
+            .chain(changes.filter(|change| change.rows != Some(0)))
     }
 
     fn add_table(&mut self, event: RawEvent<'_>) -> Option<()> {
@@ -137,6 +145,7 @@ impl Summary {
             is_heartbeat: map.is_heartbeat(),
             widths: widths(map.columns).unwrap_or_default(),
             deleted: 0,
+            updated: 0,
         });
         Some(())
     }
@@ -156,7 +165,7 @@ impl Summary {
 
     fn add_rows(&mut self, code: u8, body: &[u8], compressed: bool) -> Option<()> {
         let table = self.tables.get_mut(body.first_chunk::<6>()?)?;
-        if table.is_heartbeat == (code == DELETE_ROWS) {
+        if code == if table.is_heartbeat { DELETE_ROWS } else { WRITE_ROWS } {
             return None;
         }
         let mut rest = body.get(8..)?;
@@ -174,6 +183,14 @@ impl Summary {
                 // Counted first, because the reader truncates a huge row.
                 table.deleted += 1;
                 read_image(&mut rows, &table.widths, before, |_, _| {})?;
+            }
+            return Some(());
+        }
+        if !table.is_heartbeat {
+            while !rows.is_empty() {
+                table.updated += 1;
+                read_image(&mut rows, &table.widths, before, |_, _| {})?;
+                read_image(&mut rows, &table.widths, after, |_, _| {})?;
             }
             return Some(());
         }
@@ -220,6 +237,11 @@ fn classify(mut sql: &[u8]) -> Option<(ChangeKind, &[u8])> {
     let kind = match verb.as_str() {
         "TRUNCATE" => ChangeKind::Truncate,
         "DELETE" => ChangeKind::Delete,
+        "UPDATE" | "REPLACE" => ChangeKind::Update,
+        "RENAME" => String::from_utf8_lossy(start)
+            .split('`')
+            .any(is_retained)
+            .then_some(ChangeKind::Drop)?,
         "DROP" => (words.next().as_deref() != Some("TEMPORARY")).then_some(ChangeKind::Drop)?,
         "CREATE" => (words.next()? == "OR" && matches!(words.nth(1)?.as_str(), "TABLE" | "DATABASE" | "SCHEMA"))
             .then_some(ChangeKind::Drop)?,

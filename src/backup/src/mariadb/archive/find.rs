@@ -25,7 +25,7 @@ pub struct Filter {
     pub since: Option<UnixMillis>,
     /// Omit changes known to be later.
     pub until: Option<UnixMillis>,
-    /// The rows that one transaction must delete from a table.
+    /// The rows that one transaction must delete or update in a table.
     pub min_rows: u64,
     /// The maximum number of changes.
     pub limit: usize,
@@ -42,11 +42,11 @@ pub struct Change {
     pub before: Gtid,
     /// What it did.
     pub kind: ChangeKind,
-    /// The table's database for deleted rows, otherwise the session's default database.
+    /// The table's database for changed rows, otherwise the session's default database.
     pub schema: String,
     /// The start of the statement, without control characters.
     pub statement: String,
-    /// The deleted rows, if they were logged in row format.
+    /// The deleted or updated rows, if they were logged in row format.
     pub rows: Option<u64>,
 }
 
@@ -117,7 +117,8 @@ fn search(mut scanner: Scanner, filter: Filter) -> Result<VecDeque<Change>> {
         } in entry.summary.removals()
         {
             // Restores drop their own staging schemas.
-            if statement.contains(STAGING_PREFIX) || rows.is_some_and(|rows| rows < filter.min_rows) {
+            let is_own = statement.contains(STAGING_PREFIX) && !statement.starts_with("RENAME");
+            if is_own || rows.is_some_and(|rows| rows < filter.min_rows) {
                 continue;
             }
             if changes.len() > filter.limit {

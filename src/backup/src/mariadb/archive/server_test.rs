@@ -352,7 +352,7 @@ async fn a_discarded_tail_leaves_the_archive_and_missing_files_are_detected() {
 }
 
 #[tokio::test]
-async fn find_counts_deleted_rows_of_every_column_type_also_in_a_compressed_binlog() {
+async fn find_counts_changed_rows_of_every_column_type_also_in_a_compressed_binlog() {
     let fixture = Fixture::start().await;
     let mut head = fixture.base(0).await;
     let fill = "USE app; CREATE TABLE wide (id INT PRIMARY KEY, a TINYINT DEFAULT 1, b SMALLINT DEFAULT 1, c MEDIUMINT DEFAULT 1, \
@@ -368,7 +368,7 @@ async fn find_counts_deleted_rows_of_every_column_type_also_in_a_compressed_binl
         ));
         let before = fixture.run(&format!("{} {fill} DELETE FROM wide WHERE id <= 3;", beat(ms)));
         fixture.run(&format!(
-            "DELETE FROM app.wide WHERE id > 0; TRUNCATE app.wide; DROP TABLE app.wide; {}",
+            "UPDATE app.wide SET d = 5; DELETE FROM app.wide WHERE id > 0; TRUNCATE app.wide; DROP TABLE app.wide; {}",
             beat(ms + 500)
         ));
         head = fixture.archive(&head, u64::MAX).await;
@@ -377,13 +377,14 @@ async fn find_counts_deleted_rows_of_every_column_type_also_in_a_compressed_binl
             since: Some(time(ms)),
             until: None,
             min_rows: 4,
-            limit: 3,
+            limit: 4,
         };
         let found = find(lineage, "main", &filter, spool, &progress).await.unwrap();
         let listed: Vec<_> = found.changes.iter().map(|change| (change.kind, change.rows)).collect();
         assert_eq!(
             listed,
             [
+                (ChangeKind::Update, Some(297)),
                 (ChangeKind::Delete, Some(297)),
                 (ChangeKind::Truncate, None),
                 (ChangeKind::Drop, None)
@@ -397,6 +398,6 @@ async fn find_counts_deleted_rows_of_every_column_type_also_in_a_compressed_binl
             .await
             .unwrap();
         assert!(newest.truncated && !found.truncated);
-        assert_eq!(newest.changes, found.changes[2..]);
+        assert_eq!(newest.changes, found.changes[3..]);
     }
 }

@@ -1,9 +1,12 @@
 //! Moves the selected tables into the staging schema of the scratch server, which then prints their definitions with the right names.
 
-use super::definitions::{self, Definition};
-use super::rows::Rows;
-use super::session::{SCAN_MAX, STATEMENT_MAX, Session, bytes, identifier, literal, qualified};
-use super::{Outcome, Selection};
+use quorate_copy::zone::Offsets;
+use quorate_copy::{
+    Loading, Program, Refusal, Session, Table, alter_table, database_options, identifier, literal, qualified,
+};
+
+use super::foreign_keys::ForeignKey;
+use super::{Outcome, Selection, definitions};
 use crate::{Error, Result};
 
 /// Engines whose rows are not in a backup. Inserting into some of them would write to other tables or servers.
@@ -21,107 +24,117 @@ const WITHOUT_ROWS: [&str; 7] = [
 pub(super) struct Export {
     /// The options of `CREATE DATABASE`.
     pub(super) options: String,
-    pub(super) tables: Vec<Table>,
-    pub(super) definitions: Vec<Definition>,
+    pub(super) tables: Vec<Exported>,
+    /// To tables that are not restored. During the load they would block deletes there, or follow their cascades.
+    pub(super) foreign_keys: Vec<ForeignKey>,
+    /// The column defaults that use a sequence, each as a table and a clause of `ALTER TABLE`.
+    pub(super) defaults: Vec<[String; 2]>,
+    pub(super) programs: Vec<Program>,
+    /// The views that work in the backup. Those of a copy are not listed, because they can need what it omits.
+    pub(super) valid_views: Vec<String>,
 }
 
-pub(super) struct Table {
-    /// Its name in the staging and destination schemas.
-    pub(super) name: String,
-    pub(super) create: Vec<u8>,
-    pub(super) rows: Option<Rows>,
+/// A table in the staging schema.
+pub(super) struct Exported {
+    pub(super) table: Table,
+    pub(super) has_rows: bool,
+    pub(super) loading: Loading,
 }
 
 impl Export {
-    pub(super) async fn prepare(session: &mut Session, selection: &Selection, outcome: &mut Outcome) -> Result<Self> {
+    /// `live` is only read.
+    pub(super) async fn prepare(
+        session: &mut Session,
+        live: &mut Session,
+        selection: &Selection,
+        outcome: &mut Outcome,
+    ) -> Result<Self> {
         let from = &selection.from;
         let mut found = session.tables(&from.schema).await?;
         found.retain(|[name, kind, _]| kind != "VIEW" && from.includes(name));
-        let options = session.schema_options(&from.schema).await?;
+        let options = database_options(session, &from.schema).await?;
         let Some(options) = options.filter(|_| from.table.is_none() || !found.is_empty()) else {
             return Err(Error::missing(format!(
                 "{from} does not exist at GTID {}; check the name, or run `quorate backup find` for a point before it was dropped",
                 outcome.gtid
             )));
         };
-        session.execute(&format!("USE {}", identifier(&from.schema))).await?;
-        let mut definitions = definitions::detach_triggers(session, selection, outcome).await?;
-        definitions.extend(detach_sequences(session, selection, &found).await?);
-        if from.table.is_none() {
-            definitions.extend(definitions::of_database(session, selection, outcome).await?);
-            if selection.is_copy() && !definitions.is_empty() {
-                definitions::omit_references(&mut definitions, &from.schema, outcome);
-                outcome.note(format!("views that name {from} explicitly may still refer to it"));
-            }
-        }
-        if selection.is_copy() {
-            drop_foreign_keys(session, selection, outcome).await?;
-        }
-
+        let shifted = replayed_in_another_zone(session, live, &from.schema).await?;
+        let views = format!(
+            "SELECT table_name FROM information_schema.tables WHERE table_schema = {} AND table_comment = 'VIEW'",
+            literal(&from.schema)
+        );
+        let mut export = Self {
+            valid_views: if selection.is_copy() {
+                Vec::new()
+            } else {
+                session.all(&views).await?
+            },
+            programs: definitions::detach(session, selection, outcome).await?,
+            defaults: detach_sequences(session, selection, &found).await?,
+            foreign_keys: detach_foreign_keys(session, selection, &found, outcome).await?,
+            tables: Vec::new(),
+            options,
+        };
         let staging = selection.staging();
         session
-            .execute(&format!("CREATE OR REPLACE DATABASE {staging} {options}"))
+            .run(format!("CREATE OR REPLACE DATABASE {staging} {}", export.options))
             .await?;
         for [name, ..] in &found {
-            session
-                .execute(&format!(
-                    "RENAME TABLE {} TO {}",
-                    identifier(name),
-                    qualified(&staging, selection.new_name(name))
-                ))
-                .await?;
+            let (old, new) = (
+                qualified(&from.schema, name),
+                qualified(&staging, selection.new_name(name)),
+            );
+            session.run(format!("RENAME TABLE {old} TO {new}")).await?;
         }
-        session.execute(&format!("USE {staging}")).await?;
-        let mut tables = Vec::new();
-        for [name, kind, engine] in &found {
-            if kind == "SEQUENCE" && !selection.is_copy() {
+        session.enter(&staging).await?;
+        for [name, kind, engine] in found {
+            let table = Table::read(session, &staging, [selection.new_name(&name).to_owned(), kind, engine]).await?;
+            let (quoted, has_rows) = (identifier(&table.name), !WITHOUT_ROWS.contains(&table.engine.as_str()));
+            if table.is_sequence() && !selection.is_copy() {
                 outcome.note(format!(
-                    "sequence {} is rewound and can repeat values that other tables hold",
-                    identifier(name)
+                    "sequence {quoted} is rewound and can repeat values that other tables hold"
                 ));
             }
-            tables.push(Table::describe(session, &staging, selection.new_name(name), kind, engine, outcome).await?);
+            let mut loading = if has_rows {
+                Loading::plan(&table, session, live).await?
+            } else {
+                outcome.note(format!(
+                    "{quoted} uses the {} engine, so only its definition is restored",
+                    table.engine
+                ));
+                Loading::default()
+            };
+            loading
+                .refusals
+                .extend((table.is_temporal() && shifted.contains(&name)).then_some(Refusal::SystemTimeZone));
+            export.tables.push(Exported {
+                table,
+                has_rows,
+                loading,
+            });
         }
-        Ok(Self {
-            options,
-            tables,
-            definitions,
-        })
+        Ok(export)
+    }
+
+    pub(super) fn has_table(&self, name: &str) -> bool {
+        self.tables.iter().any(|it| it.table.name == name)
     }
 }
 
-impl Table {
-    async fn describe(
-        session: &mut Session,
-        schema: &str,
-        name: &str,
-        kind: &str,
-        engine: &str,
-        outcome: &mut Outcome,
-    ) -> Result<Self> {
-        let quoted = identifier(name);
-        let object = if kind == "SEQUENCE" { kind } else { "TABLE" };
-        let shown = session
-            .row(&format!("SHOW CREATE {object} {quoted}"), STATEMENT_MAX)
-            .await?;
-        let versioned = kind == "SYSTEM VERSIONED";
-        let rows = Rows::describe(session, schema, name, versioned).await?;
-        let has_rows = !WITHOUT_ROWS.contains(&engine);
-        if !has_rows {
-            outcome.note(format!(
-                "{quoted} uses the {engine} engine, so only its definition is restored"
-            ));
-        } else if versioned && !rows.has_history() {
-            outcome.note(format!(
-                "{quoted} is versioned by transaction ID, so its history is omitted"
-            ));
-        }
-        Ok(Self {
-            name: name.to_owned(),
-            create: bytes(&shown, 1).unwrap_or_default().to_vec(),
-            rows: has_rows.then_some(rows),
-        })
+/// The binlog names the zone `SYSTEM`. If that is another one here than in the cluster, returns the tables whose DDL was replayed.
+async fn replayed_in_another_zone(scratch: &mut Session, live: &mut Session, schema: &str) -> Result<Vec<String>> {
+    if quorate_copy::zone::default(live).await? != "SYSTEM"
+        || Offsets::read(scratch, "SYSTEM").await? == Offsets::read(live, "SYSTEM").await?
+    {
+        return Ok(Vec::new());
     }
+    let (_, uptime): (String, u64) = scratch.one("SHOW GLOBAL STATUS LIKE 'Uptime'").await?;
+    let sql = format!(
+        "SELECT table_name FROM information_schema.tables WHERE table_schema = {} AND create_time >= NOW() - INTERVAL {uptime} + 1 SECOND",
+        literal(schema)
+    );
+    Ok(scratch.all(&sql).await?)
 }
 
 /// Defers column defaults that use a sequence: they name its schema, where it may not exist during the load.
@@ -129,11 +142,12 @@ async fn detach_sequences(
     session: &mut Session,
     selection: &Selection,
     tables: &[[String; 3]],
-) -> Result<Vec<Definition>> {
+) -> Result<Vec<[String; 2]>> {
+    let Selection { from, to } = selection;
     let sql = format!(
         "SELECT TABLE_NAME, COLUMN_NAME, COLUMN_DEFAULT FROM information_schema.COLUMNS \
         WHERE TABLE_SCHEMA = {} AND COLUMN_DEFAULT LIKE '%val(`%`.`%' AND COLUMN_DEFAULT NOT LIKE '''%'''",
-        literal(&selection.from.schema)
+        literal(&from.schema)
     );
     let call = |schema: &str| format!("val({}.", identifier(schema));
     let mut defaults = Vec::new();
@@ -142,43 +156,39 @@ async fn detach_sequences(
             continue;
         }
         let column = identifier(&column);
-        session
-            .query(
-                &format!("ALTER TABLE {} ALTER {column} DROP DEFAULT", identifier(&table)),
-                SCAN_MAX,
-            )
-            .await?;
-        if selection.from.table.is_none() {
-            default = default.replace(&call(&selection.from.schema), &call(&selection.to.schema));
+        alter_table(session, &from.schema, &table, &format!("ALTER {column} DROP DEFAULT")).await?;
+        if from.table.is_none() {
+            default = default.replace(&call(&from.schema), &call(&to.schema));
         }
-        let table = identifier(selection.new_name(&table));
-        defaults.push(Definition::optional(
-            format!("the default of {table}.{column}"),
-            format!("ALTER TABLE {table} ALTER {column} SET DEFAULT ({default})"),
-        ));
+        defaults.push([
+            selection.new_name(&table).to_owned(),
+            format!("ALTER {column} SET DEFAULT ({default})"),
+        ]);
     }
     Ok(defaults)
 }
 
-/// A copy must not block deletes in live tables or follow their cascades. Foreign keys within a copied database stay.
-async fn drop_foreign_keys(session: &mut Session, selection: &Selection, outcome: &mut Outcome) -> Result<()> {
+/// Drops the foreign keys that lead out of the selection, and returns those to restore. A copy must not affect live tables.
+async fn detach_foreign_keys(
+    session: &mut Session,
+    selection: &Selection,
+    tables: &[[String; 3]],
+    outcome: &mut Outcome,
+) -> Result<Vec<ForeignKey>> {
     let from = &selection.from;
-    let sql = format!(
-        "SELECT TABLE_NAME, CONSTRAINT_NAME, UNIQUE_CONSTRAINT_SCHEMA FROM information_schema.REFERENTIAL_CONSTRAINTS \
-        WHERE CONSTRAINT_SCHEMA = {}",
-        literal(&from.schema)
-    );
-    for [table, name, parent_schema] in session.texts(&sql).await? {
-        if from.includes(&table) && (from.table.is_some() || parent_schema != from.schema) {
-            let name = identifier(&name);
-            session
-                .query(
-                    &format!("ALTER TABLE {} DROP FOREIGN KEY {name}", identifier(&table)),
-                    SCAN_MAX,
-                )
-                .await?;
-            outcome.note(format!("foreign key {name} is omitted from the copy"));
-        }
+    let is_selected =
+        |schema: &str, table: &str| schema == from.schema && tables.iter().any(|[name, ..]| name == table);
+    // The constraint's name would collide with the original's.
+    let is_table_copy = selection.is_copy() && from.table.is_some();
+    let mut keys = ForeignKey::around(session, &from.schema).await?;
+    keys.retain(|key| {
+        is_selected(&key.schema, &key.table) && (is_table_copy || !is_selected(&key.parent_schema, &key.parent))
+    });
+    for key in &keys {
+        key.remove(session).await?;
     }
-    Ok(())
+    for key in keys.extract_if(.., |_| selection.is_copy()) {
+        outcome.note(format!("{key} is omitted from the copy"));
+    }
+    Ok(keys)
 }

@@ -2,11 +2,13 @@
 
 use std::path::Path;
 
+use mysql_async::Row;
+use quorate_copy::{LONG, Session, database_options, identifier, literal, qualified, text};
 use quorate_seaweedfs::store;
 
 use super::scratch::Scratch;
 use super::selection::STAGING_PREFIX;
-use super::session::{SCAN_MAX, Session, identifier, literal, qualified, text};
+use super::session::filer_schemas;
 use super::{Outcome, Source};
 use crate::repository::Kind;
 use crate::{Context as _, Error, Progress, Result};
@@ -33,7 +35,7 @@ async fn check(source: &Source<'_>, progress: &Progress) -> Result<Outcome> {
     for [schema, name] in stored_tables(session).await? {
         let table = qualified(&schema, &name);
         progress.step(format!("checking {table}"));
-        let messages = session.query(&format!("CHECK TABLE {table}"), SCAN_MAX).await?;
+        let messages = session.all_within::<Row>(LONG, &format!("CHECK TABLE {table}")).await?;
         if let Some(error) = messages.iter().find(|row| text(row, 2).eq_ignore_ascii_case("error")) {
             return Err(Error::damaged(format!(
                 "table {table} is corrupt after restoring base backup {}: {}; check it in the cluster and take a new backup",
@@ -41,7 +43,9 @@ async fn check(source: &Source<'_>, progress: &Progress) -> Result<Outcome> {
                 text(error, 3)
             )));
         }
-        let count = session.row(&format!("SELECT COUNT(*) FROM {table}"), SCAN_MAX).await?;
+        let count = session
+            .one_within::<Row>(LONG, &format!("SELECT COUNT(*) FROM {table}"))
+            .await?;
         outcome.rows += text(&count, 0).parse::<u64>().context("cannot read a row count")?;
         outcome.tables += 1;
     }
@@ -63,9 +67,7 @@ async fn create_directory(source: &Source<'_>, directory: &Path, progress: &Prog
     empty_filer_stores(session, source, &mut outcome).await?;
     for [schema] in session.texts("SHOW DATABASES").await? {
         if schema.starts_with(STAGING_PREFIX) {
-            session
-                .execute(&format!("DROP DATABASE {}", identifier(&schema)))
-                .await?;
+            session.run(format!("DROP DATABASE {}", identifier(&schema))).await?;
         }
     }
     outcome.tables = stored_tables(session).await?.len() as u64;
@@ -77,17 +79,17 @@ async fn create_directory(source: &Source<'_>, directory: &Path, progress: &Prog
 /// Old metadata would list objects whose chunks are gone. The objects are restored by PUT instead.
 async fn empty_filer_stores(session: &mut Session, source: &Source<'_>, outcome: &mut Outcome) -> Result<()> {
     let has_objects = !source.lineage.clusters(Kind::Seaweedfs).await?.is_empty();
-    let mut schemas = session.filer_schemas().await?;
+    let mut schemas = filer_schemas(session).await?;
     // If the tier has no SeaweedFS, a store with a custom name belongs to an external one.
     schemas.retain(|schema| schema != store::SCHEMA && (has_objects || schema.starts_with(store::SCHEMA)));
     schemas.push(store::SCHEMA.to_owned());
     for schema in schemas {
-        let Some(options) = session.schema_options(&schema).await? else {
+        let Some(options) = database_options(session, &schema).await? else {
             continue;
         };
         if schema.starts_with(store::SCHEMA) {
             session
-                .execute(&format!("CREATE OR REPLACE DATABASE {} {options}", identifier(&schema)))
+                .run(format!("CREATE OR REPLACE DATABASE {} {options}", identifier(&schema)))
                 .await?;
         } else {
             // The schema may be shared with an application.
@@ -98,7 +100,7 @@ async fn empty_filer_stores(session: &mut Session, source: &Source<'_>, outcome:
             );
             for [table] in session.texts(&sql).await? {
                 session
-                    .execute(&format!("TRUNCATE TABLE {}", qualified(&schema, &table)))
+                    .run(format!("TRUNCATE TABLE {}", qualified(&schema, &table)))
                     .await?;
             }
         }
@@ -115,5 +117,5 @@ async fn stored_tables(session: &mut Session) -> Result<Vec<[String; 2]>> {
     let sql = "SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES \
         WHERE TABLE_SCHEMA NOT IN ('mysql', 'information_schema', 'performance_schema', 'sys', 'quorate') \
         AND TABLE_TYPE <> 'VIEW' AND (ENGINE IS NULL OR ENGINE IN ('InnoDB', 'Aria', 'MyISAM'))";
-    session.texts(sql).await
+    Ok(session.texts(sql).await?)
 }

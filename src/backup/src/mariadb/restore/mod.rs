@@ -3,22 +3,28 @@
 //! ```text
 //! base + binlog ─► scratch server ─┬─► drill:          CHECK TABLE
 //!                                  ├─► into_directory: the seed of a new tier
-//!                                  └─► into_tier:      staging schema ─► checksum ─► RENAME TABLE
+//!                                  └─► stage:          rehearsal ─► staging schema ─► comparison ─► swap
 //! ```
 
 mod definitions;
 mod export;
+mod foreign_keys;
 mod instance;
+mod journal;
+mod load;
 mod publish;
+mod rehearsal;
 mod replay;
-mod rows;
 mod scratch;
 mod selection;
 mod session;
+mod swap;
 mod types;
+mod virtual_indexes;
 mod writeback;
 
 pub use instance::{drill, into_directory};
-pub use publish::into_tier;
+pub use publish::{Staged, clean_up, resume, stage};
+pub(crate) use selection::is_retained;
 pub use selection::{STAGING_PREFIX, Selection};
-pub use types::{Outcome, Request, Source, Tier, Workspace};
+pub use types::{Outcome, Request, Settings, Source, Tier, Workspace};

@@ -1,29 +1,83 @@
-//! Restores a table or database into the running cluster. Applications never see a partly loaded table.
+//! Restores a table or database into the running cluster. Applications never see a partly loaded table, or a missing one.
 
-use std::time::Duration;
+use quorate_copy::{Session, identifier, literal, sample};
 
 use super::export::Export;
+use super::journal::{self, Journal};
+use super::rehearsal::rehearse;
 use super::scratch::Scratch;
-use super::session::{Session, identifier, literal, qualified};
-use super::{Outcome, Request, Source, Tier, definitions};
+use super::selection::retained;
+use super::session::{Writer, filer_schemas};
+use super::swap::Swap;
+use super::{Outcome, Request, Source, Tier, load};
 use crate::{Context as _, Error, Progress, Result};
 
-/// An empty table in the staging schema. The statement that publishes the tables renames it too, so a repeated run knows that they are its own.
-const MARKER: &str = "quorate_restore_marker";
-/// Together they outlast a failover.
-const RETRY_DELAYS_S: [u64; 5] = [1, 2, 4, 8, 16];
-
-/// Loads the selection into a staging schema, verifies it, and renames it into place. An interrupted run can be repeated.
-pub async fn into_tier(source: &Source<'_>, request: &Request, tier: &Tier, progress: &Progress) -> Result<Outcome> {
-    progress.run(restore(source, request, tier, progress)).await
+/// Finishes or undoes the restores that were interrupted. Returns the outcome if that completes `request`.
+pub async fn resume(request: Option<&Request>, tier: &Tier) -> Result<Option<Outcome>> {
+    let (mut writer, mut outcome) = (Writer::connect(tier).await?, None);
+    for staging in journal::staging_schemas(&mut writer.session).await? {
+        let Some(journal) = settle(&mut writer, &staging).await? else {
+            continue;
+        };
+        if request
+            .is_some_and(|it| staging == it.selection.staging() && (journal.job == it.job || journal.point == it.point))
+        {
+            outcome = Some(journal.outcome);
+        } else {
+            journal::discard(&mut writer.session, &staging).await?;
+        }
+    }
+    Ok(outcome)
 }
 
-async fn restore(source: &Source<'_>, request: &Request, tier: &Tier, progress: &Progress) -> Result<Outcome> {
-    let selection = &request.selection;
-    let mut outcome = Outcome::new(source.plan);
-    let published = format!("{MARKER}_{}", outcome.gtid.seq);
+/// Drops the replaced tables, once the caller has recorded that the restore succeeded.
+pub async fn clean_up(request: &Request, tier: &Tier) -> Result<()> {
+    let (mut writer, staging) = (Writer::connect(tier).await?, request.selection.staging());
+    loop {
+        let dropped = journal::discard(&mut writer.session, &staging).await;
+        if dropped.is_ok() || !writer.has_reconnected().await {
+            return dropped.with_context(|| format!("cannot drop the databases {staging} and {}", retained(&staging)));
+        }
+    }
+}
+
+/// A restore that has been rehearsed and loaded, and has not changed a live table.
+#[derive(Debug)]
+pub struct Staged(Journal);
+
+impl Staged {
+    /// What [`Self::publish`] would restore.
+    #[must_use]
+    pub fn outcome(self) -> Outcome {
+        self.0.outcome
+    }
+
+    /// Exchanges the tables. It must run to its end; after a crash, [`resume`] takes over.
+    pub async fn publish(self, tier: &Tier) -> Result<Outcome> {
+        let mut writer = Writer::connect(tier).await?;
+        let committed = self.0.commit(&mut writer.session).await;
+        if let Some(journal) = settle(&mut writer, &self.0.staging).await? {
+            return Ok(journal.outcome);
+        }
+        let cause = committed.err().unwrap_or_else(|| Error::failed("the journal is gone"));
+        Err(cause).context("the live tables are unchanged, and the restore can be repeated")
+    }
+}
+
+async fn settle(writer: &mut Writer<'_>, staging: &str) -> Result<Option<Journal>> {
+    loop {
+        let settled = Box::pin(journal::settle(&mut writer.session, staging)).await;
+        if settled.is_ok() || !writer.has_reconnected().await {
+            return settled;
+        }
+    }
+}
+
+/// Recovers and rehearses the selection. Unless it is a dry run, also loads it into a staging schema and verifies it.
+pub async fn stage(source: &Source<'_>, request: &Request, tier: &Tier, progress: &Progress) -> Result<Staged> {
+    let (selection, mut outcome) = (&request.selection, Outcome::new(source.plan));
     // Fail before the recovery, which can take hours. The primary can change meanwhile, so the connection is not kept.
-    Destination::connect(tier, request, &published).await?.check().await?;
+    check(&mut tier.connect().await?, request, &outcome).await?;
     let mut scratch = Box::pin(Scratch::recover(
         source,
         &source.workspace.directory,
@@ -31,252 +85,123 @@ async fn restore(source: &Source<'_>, request: &Request, tier: &Tier, progress: 
         progress,
     ))
     .await?;
-    let export = Export::prepare(&mut scratch.session, selection, &mut outcome).await?;
+    let (scratch, mut live, staging) = (&mut scratch.session, tier.connect().await?, selection.staging());
+    progress.step("rehearsing on the scratch server");
+    let mut export = Box::pin(Export::prepare(scratch, &mut live, selection, &mut outcome)).await?;
     outcome.tables = export.tables.len() as u64;
+    let mut swap = Box::pin(plan(scratch, &mut live, request, &mut export, &mut outcome)).await?;
+    note_existing(&mut live, request, &export, &mut outcome).await?;
+    if request.dry_run || check(&mut live, request, &outcome).await? == Destination::Published {
+        swap.keep_tables();
+        for exported in export.tables.iter().filter(|it| it.has_rows) {
+            outcome.rows += exported.table.count(scratch).await?;
+        }
+    } else {
+        drop(live);
+        let mut writer = Writer::connect(tier).await?;
+        let steps = async {
+            outcome.rows = load::load(&mut writer, scratch, &staging, &export, progress).await?;
+            // The live definitions may have changed during the load.
+            check(&mut writer.session, request, &outcome).await?;
+            if swap != Swap::plan(&mut writer.session, &selection.to.schema, &export).await? {
+                swap = plan(scratch, &mut writer.session, request, &mut export, &mut outcome).await?;
+            }
+            Ok(())
+        };
+        let loaded: Result<()> = Box::pin(steps).await;
+        if loaded.is_err() {
+            let _dropped_by_next_run = writer.session.run(format!("DROP DATABASE IF EXISTS {staging}")).await;
+        }
+        loaded.with_context(|| format!("{} is unchanged, and the restore can be repeated", selection.to))?;
+    }
+    Ok(Staged(Journal {
+        job: request.job,
+        point: request.point.clone(),
+        staging,
+        swap,
+        outcome,
+    }))
+}
 
-    let mut destination = Destination::connect(tier, request, &published).await?;
-    let resumed = destination.check().await?;
-    destination.check_triggers(&export).await?;
-    let existing = destination.tables().await?;
-    let complete = resumed && export.tables.iter().all(|table| existing.contains(&table.name));
-    for name in &existing {
-        if !export.tables.iter().any(|table| table.name == *name) {
-            outcome.note(format!("{} is not in the backup and is kept", identifier(name)));
-        } else if request.dry_run && !complete {
+/// Plans and rehearses the swap, and refuses changes that the request does not allow.
+async fn plan(
+    scratch: &mut Session,
+    live: &mut Session,
+    request: &Request,
+    export: &mut Export,
+    outcome: &mut Outcome,
+) -> Result<Swap> {
+    let swap = Swap::plan(live, &request.selection.to.schema, export).await?;
+    let rehearsed = Box::pin(rehearse(scratch, live, export, &swap)).await?;
+    if !rehearsed.changes.is_empty() && !request.allow_changes {
+        return Err(Error::invalid(format!(
+            "the restore would change data: {}. Accept that with --allow-changes, or restore exactly with --new-tier",
+            sample(&rehearsed.changes)
+        )));
+    }
+    outcome.changes = rehearsed.changes;
+    if request.dry_run {
+        rehearsed.omitted.iter().for_each(|note| outcome.note(note));
+    }
+    Ok(swap)
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum Destination {
+    Writable,
+    /// A release without journals has published these tables, and was interrupted before the other objects.
+    Published,
+}
+
+/// Refuses an unconfirmed overwrite.
+async fn check(live: &mut Session, request: &Request, outcome: &Outcome) -> Result<Destination> {
+    let (to, staging) = (&request.selection.to, request.selection.staging());
+    if filer_schemas(live).await?.contains(&to.schema) {
+        return Err(to.filer_metadata_error());
+    }
+    if !request.dry_run && !live.tables(&retained(&staging)).await?.is_empty() {
+        return Err(Error::exists(format!(
+            "the database {} has tables that an earlier restore replaced; drop it first",
+            retained(&staging)
+        )));
+    }
+    if request.overwrite || request.dry_run {
+        return Ok(Destination::Writable);
+    }
+    let mut exists = live
+        .tables(&to.schema)
+        .await?
+        .iter()
+        .any(|[name, ..]| to.includes(name));
+    let marker = format!("quorate_restore_marker_{}", outcome.gtid.seq);
+    if exists && live.tables(&staging).await?.iter().any(|[name, ..]| *name == marker) {
+        return Ok(Destination::Published);
+    }
+    if to.table.is_none() {
+        let schema = literal(&to.schema);
+        let sql =
+            format!("SELECT 1 FROM mysql.proc WHERE db = {schema} UNION SELECT 1 FROM mysql.event WHERE db = {schema}");
+        exists |= !live.texts::<1>(&sql).await?.is_empty();
+    }
+    if exists {
+        return Err(Error::exists(format!(
+            "{to} already exists; choose another name with --as, or replace it with --overwrite"
+        )));
+    }
+    Ok(Destination::Writable)
+}
+
+async fn note_existing(live: &mut Session, request: &Request, export: &Export, outcome: &mut Outcome) -> Result<()> {
+    let to = &request.selection.to;
+    for [name, kind, _] in live.tables(&to.schema).await? {
+        if kind != "VIEW" && to.includes(&name) && !export.has_table(&name) {
+            outcome.note(format!("{} is not in the backup and is kept", identifier(&name)));
+        } else if request.dry_run && export.has_table(&name) {
             outcome.note(format!(
                 "{} exists and would be replaced, which needs --overwrite",
-                identifier(name)
+                identifier(&name)
             ));
         }
     }
-    if request.dry_run || complete {
-        for table in &export.tables {
-            if let Some(rows) = &table.rows {
-                outcome.rows += rows.checksum(&mut scratch.session).await?.rows;
-            }
-        }
-    } else {
-        let loaded = Box::pin(destination.load_with_retries(tier, &mut scratch.session, &export, progress)).await;
-        if loaded.is_err() {
-            let _dropped_by_next_run = destination.drop_staging().await;
-        }
-        outcome.rows =
-            loaded.with_context(|| format!("{} is unchanged, and the restore can be repeated", selection.to))?;
-        progress.step("renaming the tables into place");
-        let renamed = destination.publish(&export).await;
-        renamed.with_context(|| {
-            format!(
-                "cannot move the restored tables out of schema {}; repeat the restore",
-                selection.staging()
-            )
-        })?;
-    }
-    if !request.dry_run {
-        let session = &mut destination.session;
-        session
-            .execute(&format!("USE {}", identifier(&selection.to.schema)))
-            .await?;
-        let created = definitions::create(session, export.definitions, &mut outcome).await;
-        created.context("the rows are restored, but not all definitions; fix the cause and repeat the restore")?;
-        destination.drop_staging().await?;
-    }
-    Ok(outcome)
-}
-
-/// The primary of the running cluster.
-struct Destination<'a> {
-    session: Session,
-    request: &'a Request,
-    staging: String,
-    /// The name of [`MARKER`] once this restore point is published.
-    published: &'a str,
-}
-
-impl<'a> Destination<'a> {
-    async fn connect(tier: &Tier, request: &'a Request, published: &'a str) -> Result<Self> {
-        Ok(Self {
-            session: Session::to_tier(tier).await?,
-            request,
-            staging: request.selection.staging(),
-            published,
-        })
-    }
-
-    /// Refuses an unconfirmed overwrite. Returns whether an interrupted run has already published the tables.
-    async fn check(&mut self) -> Result<bool> {
-        let to = &self.request.selection.to;
-        if self.session.filer_schemas().await?.contains(&to.schema) {
-            return Err(to.filer_metadata_error());
-        }
-        if self.request.overwrite {
-            return Ok(false);
-        }
-        let staged = self.session.tables(&self.staging).await?;
-        if staged.iter().any(|[name, ..]| name == self.published) {
-            return Ok(true);
-        }
-        let mut exists = self
-            .session
-            .tables(&to.schema)
-            .await?
-            .iter()
-            .any(|[name, ..]| to.includes(name));
-        if to.table.is_none() {
-            let schema = literal(&to.schema);
-            let sql = format!(
-                "SELECT 1 FROM mysql.proc WHERE db = {schema} UNION SELECT 1 FROM mysql.event WHERE db = {schema}"
-            );
-            exists |= !self.session.texts::<1>(&sql).await?.is_empty();
-        }
-        if exists && !self.request.dry_run {
-            return Err(Error::exists(format!(
-                "{to} already exists; choose another name with --as, or replace it with --overwrite"
-            )));
-        }
-        Ok(false)
-    }
-
-    /// The existing tables under the destination name.
-    async fn tables(&mut self) -> Result<Vec<String>> {
-        let to = &self.request.selection.to;
-        let tables = self.session.tables(&to.schema).await?;
-        Ok(tables
-            .into_iter()
-            .filter(|[name, kind, _]| kind != "VIEW" && to.includes(name))
-            .map(|[name, ..]| name)
-            .collect())
-    }
-
-    /// Starts the load again if the connection is lost, as it is at every failover.
-    async fn load_with_retries(
-        &mut self,
-        tier: &Tier,
-        scratch: &mut Session,
-        export: &Export,
-        progress: &Progress,
-    ) -> Result<u64> {
-        let mut loaded = self.load(scratch, export, progress).await;
-        for delay in RETRY_DELAYS_S {
-            if loaded.is_ok() || self.session.execute("DO 1").await.is_ok() {
-                break;
-            }
-            progress.step("reconnecting to the primary");
-            tokio::time::sleep(Duration::from_secs(delay)).await;
-            if let Ok(session) = Session::to_tier(tier).await {
-                self.session = session;
-                loaded = self.load(scratch, export, progress).await;
-            }
-        }
-        loaded
-    }
-
-    async fn load(&mut self, scratch: &mut Session, export: &Export, progress: &Progress) -> Result<u64> {
-        let Self { session, staging, .. } = self;
-        session
-            .execute(&format!("CREATE OR REPLACE DATABASE {staging} {}", export.options))
-            .await?;
-        session.execute(&format!("USE {staging}")).await?;
-        session
-            .execute(&format!("CREATE TABLE {MARKER} (id INT PRIMARY KEY) ENGINE=InnoDB"))
-            .await?;
-        let mut count = 0;
-        for table in &export.tables {
-            let name = identifier(&table.name);
-            progress.step(format!("loading {name}"));
-            session
-                .execute_bytes(table.create.clone())
-                .await
-                .with_context(|| format!("cannot create {name}"))?;
-            if let Some(rows) = &table.rows {
-                count += rows
-                    .copy(scratch, session, progress)
-                    .await
-                    .with_context(|| format!("cannot load {name}"))?;
-            }
-        }
-        self.check_foreign_keys(export).await?;
-        Ok(count)
-    }
-
-    /// Trigger names are unique in a schema, and a renamed table keeps its triggers.
-    async fn check_triggers(&mut self, export: &Export) -> Result<()> {
-        let sql = format!(
-            "SELECT EVENT_OBJECT_TABLE, TRIGGER_NAME FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = {}",
-            literal(&self.request.selection.to.schema)
-        );
-        for [owner, name] in self.session.texts::<2>(&sql).await? {
-            if export.definitions.iter().any(|it| it.is_trigger(&name))
-                && !export.tables.iter().any(|table| table.name == owner)
-            {
-                return Err(Error::exists(format!(
-                    "table {} now has a trigger named {}; drop that trigger, or restore with --as",
-                    identifier(&owner),
-                    identifier(&name)
-                )));
-            }
-        }
-        Ok(())
-    }
-
-    /// Constraint names are unique in a schema. A collision would fail the rename after the old tables were dropped.
-    async fn check_foreign_keys(&mut self, export: &Export) -> Result<()> {
-        let query = |schema: &str| {
-            format!(
-                "SELECT TABLE_NAME, LOWER(CONSTRAINT_NAME) FROM information_schema.REFERENTIAL_CONSTRAINTS WHERE CONSTRAINT_SCHEMA = {}",
-                literal(schema)
-            )
-        };
-        let staged = self.session.texts::<2>(&query(&self.staging)).await?;
-        for [owner, name] in self.session.texts(&query(&self.request.selection.to.schema)).await? {
-            if staged.iter().any(|[_, other]| *other == name) && !export.tables.iter().any(|table| table.name == owner)
-            {
-                return Err(Error::exists(format!(
-                    "table {} now has a foreign key named {}; drop it, or restore with --as",
-                    identifier(&owner),
-                    identifier(&name)
-                )));
-            }
-        }
-        Ok(())
-    }
-
-    async fn publish(&mut self, export: &Export) -> Result<()> {
-        let to = &self.request.selection.to;
-        self.session
-            .execute(&format!(
-                "CREATE DATABASE IF NOT EXISTS {} {}",
-                identifier(&to.schema),
-                export.options
-            ))
-            .await?;
-        let existing = self.session.tables(&to.schema).await?;
-        let mut replaced = Vec::new();
-        let mut renames = vec![format!("{MARKER} TO {}", self.published)];
-        for table in &export.tables {
-            let target = qualified(&to.schema, &table.name);
-            renames.push(format!("{} TO {target}", identifier(&table.name)));
-            match existing.iter().find(|[name, ..]| *name == table.name) {
-                Some([_, kind, _]) if kind == "VIEW" => {
-                    return Err(Error::exists(format!("{target} is now a view; drop it first")));
-                }
-                Some(_) => replaced.push(target),
-                None => {}
-            }
-        }
-        if self.request.overwrite && !replaced.is_empty() {
-            // Swapping the tables in one RENAME would leave other tables' foreign keys pointing at the old ones.
-            self.session
-                .execute(&format!("DROP TABLE {}", replaced.join(", ")))
-                .await?;
-        }
-        self.session
-            .execute(&format!("RENAME TABLE {}", renames.join(", ")))
-            .await
-    }
-
-    async fn drop_staging(&mut self) -> Result<()> {
-        self.session
-            .execute(&format!("DROP DATABASE IF EXISTS {}", self.staging))
-            .await
-    }
+    Ok(())
 }

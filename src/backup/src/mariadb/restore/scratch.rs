@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use mysql_async::OptsBuilder;
+use quorate_copy::{LONG, SHORT, Session, literal, tolerate};
 use quorate_mariadb::backup::{Tools, Unpack, prepare};
 use quorate_mariadb::binaries::Binaries;
 use quorate_mariadb::process::{Launch, ProcessError, Server};
@@ -14,12 +15,12 @@ use tempfile::TempDir;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use super::session::{SCAN_MAX, STATEMENT_MAX, Session};
-use super::{Outcome, Source, replay, writeback};
+use super::{Outcome, Source, Workspace, journal, replay, writeback};
 use crate::mariadb::archive::{self, BASE_FILE, Target};
 use crate::scratch_space::{private_directory, require_space};
 use crate::{Context as _, Error, Progress, Result};
 
+const ER_UNKNOWN_TIME_ZONE: u16 = 1298;
 const USER: &str = "quorate_restore";
 /// For `--prepare` and the scratch server. The included option file can raise the latter.
 const BUFFER_POOL_MIB: u32 = 128;
@@ -87,7 +88,7 @@ impl Scratch {
         progress.step("starting the scratch server");
         // The suffix satisfies password validation plugins.
         let password = format!("{:032x}-aZ9", rand::random::<u128>());
-        configure(&layout, workspace.include.as_deref(), &password)?;
+        configure(&layout, workspace, &password)?;
         let launch = Launch {
             binaries,
             layout: layout.clone(),
@@ -106,7 +107,16 @@ impl Scratch {
             .pass(Some(password));
         let mut session = Session::open(options, "the scratch server".to_owned()).await?;
         // The open session keeps its privileges, and the account does not end up in a new tier.
-        session.execute(&format!("DROP USER {USER}@localhost")).await?;
+        session.run(format!("DROP USER {USER}@localhost")).await?;
+        if let Some(settings) = &workspace.settings {
+            // A base backup can be older than the time zone tables.
+            tolerate(
+                ER_UNKNOWN_TIME_ZONE,
+                session
+                    .run(format!("SET GLOBAL time_zone={}", literal(&settings.time_zone)))
+                    .await,
+            )?;
+        }
         if extract.transactions > 0 {
             progress.step(format!("replaying {} transactions", extract.transactions));
             progress.total(
@@ -114,9 +124,10 @@ impl Scratch {
                     .context("cannot read the extracted binlog")?
                     .len(),
             );
-            replay::apply(&mut session, &plan.start, &extract.position, progress).await?;
+            replay::apply(&mut session, &plan.start, &extract.position, outcome, progress).await?;
         }
         replay::roll_back_prepared(&mut session, outcome).await?;
+        settle_restores(&mut session, outcome).await?;
         Ok(Self {
             session,
             server,
@@ -141,11 +152,18 @@ impl Scratch {
     }
 }
 
+/// The target can lie in the middle of an earlier restore.
+async fn settle_restores(session: &mut Session, outcome: &mut Outcome) -> Result<()> {
+    for staging in journal::staging_schemas(session).await? {
+        if let Err(error) = Box::pin(journal::settle(session, &staging)).await {
+            outcome.note(format!("a restore was incomplete at this point: {error}"));
+        }
+    }
+    Ok(())
+}
+
 async fn check_version(binaries: &Binaries, backup: Option<&str>) -> Result<()> {
-    let installed = binaries
-        .check_version(STATEMENT_MAX)
-        .await
-        .context("cannot restore MariaDB")?;
+    let installed = binaries.check_version(SHORT).await.context("cannot restore MariaDB")?;
     match backup {
         Some(backup) if !backup.starts_with(&format!("{}.{}.", installed.major, installed.minor)) => {
             Err(Error::invalid(format!(
@@ -185,16 +203,19 @@ async fn unpack(source: &Source<'_>, datadir: &Path, progress: &Progress) -> Res
     flushed.context(&operation)?;
     progress.step("preparing the base backup");
     let operation = format!("cannot prepare base backup {}", base.id);
-    timeout(SCAN_MAX, prepare(&tools, datadir, BUFFER_POOL_MIB))
+    timeout(LONG, prepare(&tools, datadir, BUFFER_POOL_MIB))
         .await
         .context(&operation)?
         .context(&operation)
 }
 
-fn configure(layout: &Layout, include: Option<&Path>, password: &str) -> Result<()> {
+fn configure(layout: &Layout, workspace: &Workspace, password: &str) -> Result<()> {
     let home = layout.home();
     let mut options = format!("[mariadbd]\ninnodb_buffer_pool_size={BUFFER_POOL_MIB}M\ncharacter_set_server=utf8mb4\n");
-    if let Some(include) = include {
+    if workspace.settings.as_ref().is_some_and(|it| it.folds_names) {
+        options += "lower_case_table_names=1\n";
+    }
+    if let Some(include) = &workspace.include {
         let include = fs::canonicalize(include).with_context(|| format!("cannot read {}", include.display()))?;
         options += &format!("!include {}\n[mariadbd]\n", include.display());
     }
@@ -248,13 +269,13 @@ fn configure(layout: &Layout, include: Option<&Path>, password: &str) -> Result<
 async fn start(launch: &Launch, account: &Account) -> Result<Server, ProcessError> {
     let connector = Connector::new(&launch.layout, account);
     let mut server = Server::start(launch)?;
-    let mut ready = server.ready(&connector, STATEMENT_MAX).await;
+    let mut ready = server.ready(&connector, SHORT).await;
     if ready.as_ref().is_err_and(ProcessError::has_prepared) {
         // A replica prepares transactions ahead of their commit. They are after the base's GTID, so the replay repeats them.
-        Server::roll_back_prepared(launch, STATEMENT_MAX).await?;
+        Server::roll_back_prepared(launch, SHORT).await?;
         server = Server::start(launch)?;
-        ready = server.ready(&connector, STATEMENT_MAX).await;
+        ready = server.ready(&connector, SHORT).await;
     }
-    ready?.close(STATEMENT_MAX).await;
+    ready?.close(SHORT).await;
     Ok(server)
 }

@@ -2,14 +2,15 @@
 
 use std::fmt;
 
+use quorate_copy::{identifier, qualified};
 use quorate_model::backup::TableName;
 use quorate_seaweedfs::store;
 
-use super::session::{identifier, qualified};
 use crate::{Error, Result};
 
 /// The start of the names of the temporary schemas that restores load into.
 pub const STAGING_PREFIX: &str = "quorate_restore_";
+const RETAINED_SUFFIX: &str = "_old";
 const SYSTEM_SCHEMAS: [&str; 5] = ["mysql", "information_schema", "performance_schema", "sys", "quorate"];
 /// MariaDB's limit for identifiers.
 const NAME_CHARS_MAX: usize = 64;
@@ -66,6 +67,18 @@ impl Selection {
         Ok(Self { from, to })
     }
 
+    /// The names as a server with `lower_case_table_names=1` stores them.
+    #[must_use]
+    pub fn in_lower_case(mut self) -> Self {
+        for Name { schema, table } in [&mut self.from, &mut self.to] {
+            for name in table.iter_mut().chain([schema]) {
+                // The server maps each character to one other, without regard to its neighbours.
+                *name = name.chars().filter_map(|c| c.to_lowercase().next()).collect();
+            }
+        }
+        self
+    }
+
     /// Whether the result is a copy under another name, which must not act on the original's data.
     pub(super) fn is_copy(&self) -> bool {
         self.from != self.to
@@ -112,6 +125,15 @@ impl fmt::Display for Selection {
         }
         Ok(())
     }
+}
+
+/// The schema that receives the replaced tables.
+pub(super) fn retained(staging: &str) -> String {
+    format!("{staging}{RETAINED_SUFFIX}")
+}
+
+pub(crate) fn is_retained(schema: &str) -> bool {
+    schema.starts_with(STAGING_PREFIX) && schema.ends_with(RETAINED_SUFFIX)
 }
 
 fn validate(name: &str) -> Result<()> {

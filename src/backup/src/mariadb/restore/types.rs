@@ -4,8 +4,10 @@ use std::fmt;
 use std::path::PathBuf;
 
 use quorate_model::UnixMillis;
+use quorate_model::backup::RestorePoint;
+use quorate_model::cluster::JobId;
 use quorate_model::mariadb::Gtid;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::Selection;
 use crate::mariadb::archive::Plan;
@@ -20,8 +22,19 @@ const NOTES_MAX: usize = 20;
 pub struct Workspace {
     /// Needs room for one uncompressed base backup and its binlog.
     pub directory: PathBuf,
-    /// An option file with settings that the data depends on, such as `lower_case_table_names` or plugins.
+    /// An option file with settings that the data depends on, such as plugins.
     pub include: Option<PathBuf>,
+    /// Taken from the running cluster.
+    pub settings: Option<Settings>,
+}
+
+/// The settings of a cluster that decide what a binlog event does.
+#[derive(Debug, Clone)]
+pub struct Settings {
+    /// Whether it has `lower_case_table_names=1`.
+    pub folds_names: bool,
+    /// The default zone, in which a replay computes indexed virtual columns.
+    pub time_zone: String,
 }
 
 /// The state to recover.
@@ -49,16 +62,22 @@ pub struct Tier {
 /// A restore into the running cluster.
 #[derive(Debug, Clone)]
 pub struct Request {
+    /// The job, which keeps its id when the worker restarts.
+    pub job: JobId,
+    /// The state to restore, as the operator named it.
+    pub point: RestorePoint,
+    /// Columns that cannot be reproduced may change.
+    pub allow_changes: bool,
     /// The table or database, and its new name.
     pub selection: Selection,
     /// Existing objects may be replaced.
     pub overwrite: bool,
-    /// Recover and count the rows, but do not write to the cluster.
+    /// Recover, rehearse and count the rows, but do not write to the cluster.
     pub dry_run: bool,
 }
 
 /// What was restored or checked.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Outcome {
     /// The last transaction included.
     pub gtid: Gtid,
@@ -70,6 +89,8 @@ pub struct Outcome {
     pub rows: u64,
     /// Differences from the original that the operator should know about.
     pub notes: Vec<String>,
+    /// The columns and definitions that `--allow-changes` has let change.
+    pub changes: Vec<String>,
 }
 
 impl Outcome {
@@ -80,6 +101,7 @@ impl Outcome {
             tables: 0,
             rows: 0,
             notes: Vec::new(),
+            changes: Vec::new(),
         };
         outcome.note_skipped(plan);
         outcome

@@ -52,6 +52,7 @@ pub(super) fn restore(body: &RestoreRequest) -> Result<Task, ApiError> {
             target,
         },
         overwrite: body.overwrite,
+        allow_changes: body.allow_changes,
         dry_run: body.dry_run,
     })))
 }
