@@ -4,11 +4,12 @@
 //! need their tables to exist.
 
 use mysql_async::Row;
+use quorate_copy::{Session, identifier, list, literal};
 use quorate_mariadb::secrets::{AGENT_USER, REPLICATION_USER, ROUTER_USER};
 use serde_json::{Map, Value, json};
 
+use crate::binlog::OWN_THREAD;
 use crate::error::{Error, Result};
-use crate::session::{Session, identifier, list, literal};
 use crate::state::State;
 
 const GRANT_TABLES: [&str; 6] = [
@@ -73,7 +74,7 @@ impl Account {
     }
 
     pub(crate) fn is_reserved(&self) -> bool {
-        RESERVED.contains(&self.user.as_str())
+        is_reserved(&self.user)
     }
 
     /// Removes what is unsafe in a tier. Returns notes on each change, and on what prevents a login through a router.
@@ -132,6 +133,22 @@ impl Account {
     }
 }
 
+pub(crate) fn is_reserved(user: &str) -> bool {
+    RESERVED.contains(&user)
+}
+
+/// Locks or unlocks quoted accounts on all nodes of the tier.
+pub(crate) async fn alter(tier: &mut Session, accounts: &[String], action: &str) -> Result<()> {
+    if !accounts.is_empty() {
+        let thread: u64 = tier.one("SELECT @@pseudo_thread_id").await?;
+        tier.run(format!("SET pseudo_thread_id={OWN_THREAD}")).await?;
+        tier.run(format!("ALTER USER IF EXISTS {} ACCOUNT {action}", accounts.join(", ")))
+            .await?;
+        tier.run(format!("SET pseudo_thread_id={thread}")).await?;
+    }
+    Ok(())
+}
+
 fn disable_passwordless(method: &mut Value, local: bool) -> bool {
     let unsafe_login = match method["plugin"].as_str().unwrap_or_default() {
         "unix_socket" => true,
@@ -157,6 +174,10 @@ pub(crate) async fn copy(source: &mut Session, tier: &mut Session, state: &mut S
         .iter()
         .filter(|account| account.can_log_in() && account.name() != migrator);
     state.unlock = unlock.map(Account::quoted).collect();
+    state
+        .tier_accounts
+        .retain(|name| accounts.iter().all(|account| account.quoted() != *name));
+    state.unlock.extend(state.tier_accounts.iter().cloned());
     state.save(tier).await?;
     if state.users.is_empty() {
         return Ok(());
@@ -210,7 +231,7 @@ pub(crate) async fn copy(source: &mut Session, tier: &mut Session, state: &mut S
         )
         .await?;
     }
-    tier.run("FLUSH PRIVILEGES").await
+    Ok(tier.run("FLUSH PRIVILEGES").await?)
 }
 
 async fn replace(tier: &mut Session, table: &str, rows: &[String]) -> Result<()> {

@@ -1,19 +1,14 @@
-//! The initial copy. Definitions come from `mariadb-dump`; rows do not, because it rounds FLOAT values.
+//! The initial copy.
 
-use mysql_async::prelude::Queryable as _;
-use mysql_async::{Row, Value};
+use quorate_copy::{Catalog, Kind, LONG, Loading, Program, Refusal, Session, Table, identifier, sample};
 
-use crate::accounts;
+use crate::backup::{BackupServer, backup_position};
 use crate::binlog::position;
-use crate::catalog::{Catalog, Column, Table, databases};
 use crate::error::{Error, Result};
 use crate::migration::Migration;
-use crate::session::{LONG, SETTINGS, Session, bounded, identifier, list};
+use crate::scope::databases;
 use crate::state::{Phase, Progress, State};
-use crate::tools::{self, BackupServer};
-
-/// Rows are inserted in statements of about this size.
-const INSERT_BYTES: usize = 512 << 10;
+use crate::{accounts, compare};
 
 /// Replaces any earlier copy with a consistent one, and records its position.
 pub(crate) async fn copy(
@@ -25,13 +20,14 @@ pub(crate) async fn copy(
     let backup = match &migration.backup {
         Some(directory) => {
             migration.progress("starting a server on a copy of the backup".to_owned());
-            Some(BackupServer::start(directory).await?)
+            Some(BackupServer::start(directory, source.one("SELECT @@lower_case_table_names").await?).await?)
         }
         None => None,
     };
     let origin = backup.as_ref().map_or(&migration.source, |backup| &backup.endpoint);
-    let mut reader = Session::open("source", origin).await?;
-    let names = databases(&mut reader).await?;
+    // Definitions are read outside the snapshot's transaction, which would keep every table locked against DDL.
+    let (mut reader, mut outside) = (origin.open("source").await?, origin.open("source").await?);
+    let names = databases(&mut outside).await?;
     migration.step(format!(
         "copying {} databases of {}",
         names.len(),
@@ -41,101 +37,106 @@ pub(crate) async fn copy(
     state.databases.extend(names.iter().cloned());
     state.databases.extend(databases(source).await?);
     state.enter(Phase::Copying, tier).await?;
-    tier.run("SET foreign_key_checks=0, check_constraint_checks=0, binlog_annotate_row_events=0")
-        .await?;
     for name in &state.databases {
-        tier.run_within(LONG, format!("DROP DATABASE IF EXISTS {}", identifier(name)).as_bytes())
+        tier.run_within(LONG, format!("DROP DATABASE IF EXISTS {}", identifier(name)))
             .await?;
     }
     // A view cannot be created on another view whose definer is missing.
     accounts::copy(source, tier, state).await?;
 
-    let catalog = Catalog::read(&mut reader, &names).await?;
+    let before = Catalog::read(&mut outside, &names).await?;
     let applied = match &migration.backup {
-        Some(directory) => tools::backup_position(directory)?,
+        Some(directory) => backup_position(directory)?,
         None => position::snapshot(&mut reader).await?,
     };
-    let schema = tools::dump(origin, &names, tools::SCHEMA).await?;
-    let triggers = tools::dump(origin, &names, tools::TRIGGERS).await?;
-    if names != databases(&mut reader).await? || catalog != Catalog::read(&mut reader, &names).await? {
+    let names = databases(&mut outside).await?;
+    let catalog = Catalog::read(&mut outside, &names).await?;
+    if !before.differences(&catalog).is_empty() {
         return Err(Error::transient(
-            "DDL ran on the source while its definitions were dumped",
+            "DDL ran on the source while its definitions were read",
         ));
     }
-    tools::load(&migration.tier, tier, schema).await?;
-    reader.run("SET character_set_results=binary").await?;
+    let triggers = Box::pin(create(&catalog, &outside, tier)).await?;
     let mut rows = 0;
-    for (index, (name, table)) in catalog.tables.iter().enumerate() {
+    for (index, table) in catalog.tables.iter().enumerate() {
         migration.progress(format!(
-            "copying {name} (table {} of {})",
+            "copying {} (table {} of {})",
+            table.quoted(),
             index + 1,
             catalog.tables.len()
         ));
-        let copied = copy_rows(&mut reader, tier, name, table).await;
-        rows += copied.map_err(|error| error.context(&format!("cannot copy {name}")))?;
+        let copied = Box::pin(copy_rows(table, &mut reader, tier)).await;
+        rows += copied.map_err(|error| error.context(&format!("cannot copy {}", table.quoted())))?;
         if backup.is_none() {
             position::release_tables(&mut reader).await?;
         }
     }
     position::end_snapshot(&mut reader).await?;
-    tools::load(&migration.tier, tier, triggers).await?;
-    tier.run(SETTINGS).await?;
-    let progress = Progress {
+    Program::create_all(tier, &triggers).await?;
+    let summary = format!(
+        "copied {rows} rows in {} tables at GTID '{applied}'",
+        catalog.tables.len()
+    );
+    Progress {
         applied,
         ddl_after: None,
-    };
-    progress.save(tier).await?;
+    }
+    .save(tier)
+    .await?;
     state.enter(Phase::Following, tier).await?;
-    migration.step(format!(
-        "copied {rows} rows in {} tables at GTID '{}'",
-        catalog.tables.len(),
-        progress.applied
-    ));
+    migration.step(summary);
     Ok(())
 }
 
-async fn copy_rows(reader: &mut Session, tier: &mut Session, name: &str, table: &Table) -> Result<u64> {
-    let select = format!("SELECT {} FROM {name}", list(table.columns.iter().map(Column::exact)));
-    let insert = format!(
-        "INSERT INTO {name} ({}) VALUES ",
-        list(table.columns.iter().map(|column| column.name.clone()))
+/// Creates and compares all definitions before any row is copied. Returns the triggers, which it has dropped again for the load.
+async fn create(catalog: &Catalog, source: &Session, tier: &mut Session) -> Result<Vec<Program>> {
+    for (name, options) in &catalog.databases {
+        tier.run(format!("CREATE DATABASE {} {options}", identifier(name)))
+            .await?;
+    }
+    for table in &catalog.tables {
+        tier.enter(&table.schema).await?;
+        table
+            .create(tier, &table.schema)
+            .await
+            .map_err(|error| error.context(identifier(&table.schema)))?;
+    }
+    if let Some(error) = Program::create_all(tier, &catalog.programs).await?.pop() {
+        return Err(refused(&Refusal::Definition {
+            part: format!("a view: {error}"),
+        }));
+    }
+    let created = Catalog::read(tier, &catalog.databases.keys().cloned().collect()).await?;
+    let different = compare::definitions(catalog.clone(), created, source, tier).await?;
+    if !different.is_empty() {
+        return Err(refused(&Refusal::Definition {
+            part: sample(&different),
+        }));
+    }
+    let triggers = Vec::from_iter(
+        catalog
+            .programs
+            .iter()
+            .filter(|it| matches!(it.kind, Kind::Trigger { .. }))
+            .cloned(),
     );
-    let mut result = bounded(&reader.label, LONG, reader.conn.query_iter(select)).await?;
-    let mut sql = Vec::new();
-    let mut count = 0;
-    while let Some(row) = bounded(&reader.label, LONG, result.next()).await? {
-        let prefix = if sql.is_empty() { insert.as_str() } else { "," };
-        sql.extend(prefix.bytes());
-        append_row(&mut sql, &table.columns, &row);
-        count += 1;
-        if sql.len() >= INSERT_BYTES {
-            tier.run(&sql).await?;
-            sql.clear();
-        }
+    for trigger in &triggers {
+        trigger.remove(tier).await?;
     }
-    if !sql.is_empty() {
-        tier.run(&sql).await?;
-    }
-    Ok(count)
+    Ok(triggers)
 }
 
-fn append_row(sql: &mut Vec<u8>, columns: &[Column], row: &Row) {
-    for (index, column) in columns.iter().enumerate() {
-        sql.push(if index == 0 { b'(' } else { b',' });
-        // The text protocol has only strings and NULL.
-        let Some(Value::Bytes(bytes)) = row.as_ref(index) else {
-            sql.extend(b"NULL");
-            continue;
-        };
-        let (open, close) = column.delimiters();
-        sql.extend(open.bytes());
-        for &byte in bytes {
-            if matches!(byte, b'\'' | b'\\') {
-                sql.push(b'\\');
-            }
-            sql.push(byte);
-        }
-        sql.extend(close.bytes());
+async fn copy_rows(table: &Table, reader: &mut Session, tier: &mut Session) -> Result<u64> {
+    let loading = Loading::plan(table, reader, tier).await?;
+    if let Some(refusal) = loading.refusals.first() {
+        return Err(refused(refusal));
     }
-    sql.push(b')');
+    Ok(table.copy_rows(&loading, reader, tier, &|_| {}).await?)
+}
+
+pub(crate) fn refused(refusal: &Refusal) -> Error {
+    Error::refused(
+        refusal.to_string(),
+        format!("on the source, {}; or use `quorate adopt --datadir`", refusal.remedy()),
+    )
 }

@@ -1,27 +1,22 @@
 //! Moves writes from the source to the tier. At no time do both accept them.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tokio::time::{Instant, timeout};
+use quorate_copy::{Program, Session, Table};
+use tokio::time::Instant;
 
-use crate::binlog::position;
-use crate::catalog::{Table, databases};
+use crate::binlog::{OWN_SERVER, position};
 use crate::error::{Error, ErrorKind, Result};
-use crate::fence::Fence;
+use crate::fence::{self, Fence};
 use crate::follow::Follower;
 use crate::migration::{Migration, Outcome};
-use crate::session::Session;
-use crate::state::{Phase, Progress, State};
-use crate::{accounts, checksum, tools};
-
-/// Each round applies what the source wrote during the previous one.
-const CATCH_UP_ROUNDS: u32 = 50;
+use crate::scope::{Scope, databases};
+use crate::state::{Opened, Phase, Progress, State};
+use crate::{accounts, compare, events};
 
 pub(crate) struct Cutover<'a> {
     pub(crate) migration: &'a Migration,
-    pub(crate) source: Session,
-    pub(crate) follower: Follower,
+    pub(crate) follower: Follower<'a>,
     pub(crate) state: State,
     pub(crate) max_pause: Duration,
 }
@@ -37,73 +32,56 @@ impl Cutover<'_> {
             fence.undo_script()
         ));
         let started = Instant::now();
-        let limit = self.max_pause;
-        let drained = timeout(limit, migration.interruptible(self.drain(&fence, &unsettled))).await;
-        let drained = drained.unwrap_or_else(|_| {
-            Err(Error::refused(
-                format!("the cutover did not finish within --max-pause ({limit:?})"),
-                "repeat it when no long transaction runs, or raise --max-pause",
-            ))
-        });
+        let drained = migration
+            .within_pause(self.max_pause, self.drain(&fence, &unsettled))
+            .await;
         if let Err(error) = drained {
             return Err(self.abort(&fence, error).await);
         }
         // If this commit's outcome is unknown, the next attempt reads it and either opens or unfences.
-        let tier = &mut self.follower.tier;
+        let tier = &mut self.follower.target;
         self.state.enter(Phase::Opening(fence.clone()), tier).await?;
-        unlock(tier, &self.state).await?;
+        accounts::alter(tier, &self.state.unlock, "UNLOCK").await?;
         let pause_ms = u64::try_from(started.elapsed().as_millis()).ok();
-        let outcome = finish(migration, &mut self.source, tier, &mut self.state, fence).await?;
+        let outcome = finish(migration, &mut self.follower.origin, tier, &mut self.state, fence).await?;
         Ok(Outcome { pause_ms, ..outcome })
     }
 
     /// Everything that can be done while the source takes writes.
-    async fn prepare(&mut self) -> Result<(Fence, BTreeMap<String, Table>)> {
-        self.catch_up().await?;
-        let unsettled = checksum::compare_live(self.migration, &mut self.source, &mut self.follower).await?;
+    async fn prepare(&mut self) -> Result<(Fence, Vec<Table>)> {
+        self.follower.catch_up(self.max_pause).await?;
+        let unsettled = compare::live(self.migration, &mut self.follower).await?;
         // Reconnects now, because the source scans a binlog file to find the position.
         self.follower.batch(None).await?;
-        self.catch_up().await?;
+        self.follower.catch_up(self.max_pause).await?;
         self.follower.accounts_changed = false;
-        accounts::copy(&mut self.source, &mut self.follower.tier, &mut self.state).await?;
-        self.catch_up().await?;
-        Fence::require_dedicated_account(&mut self.source).await?;
-        Ok((Fence::plan(&mut self.source).await?, unsettled))
-    }
-
-    async fn catch_up(&mut self) -> Result<()> {
-        self.migration.progress("catching up with the source".to_owned());
-        for _ in 0..CATCH_UP_ROUNDS {
-            let started = Instant::now();
-            self.follower.reach(&position::current(&mut self.source).await?).await?;
-            if started.elapsed() < self.max_pause / 10 {
-                return Ok(());
-            }
-        }
-        Err(Error::refused(
-            format!(
-                "the tier stays more than a tenth of --max-pause ({:?}) behind the source",
-                self.max_pause
-            ),
-            "repeat the cutover under less write load, or raise --max-pause",
-        ))
+        accounts::copy(&mut self.follower.origin, &mut self.follower.target, &mut self.state).await?;
+        fence::require_dedicated_account(&mut self.follower.origin).await?;
+        self.follower.catch_up(self.max_pause).await?;
+        Ok((Fence::plan(&mut self.follower.origin).await?, unsettled))
     }
 
     /// Fences the source and proves that the tier has its last transaction.
-    async fn drain(&mut self, fence: &Fence, unsettled: &BTreeMap<String, Table>) -> Result<()> {
+    async fn drain(&mut self, fence: &Fence, unsettled: &[Table]) -> Result<()> {
         self.state
-            .enter(Phase::Fencing(fence.clone()), &mut self.follower.tier)
+            .enter(Phase::Fencing(fence.clone()), &mut self.follower.target)
             .await?;
-        fence.raise(&mut self.source).await?;
-        self.follower.reach(&position::current(&mut self.source).await?).await?;
+        fence.raise(&mut self.follower.origin).await?;
+        self.follower.reach_present().await?;
         if self.follower.accounts_changed {
             return Err(Error::failed("an account changed on the source during the cutover"));
         }
-        checksum::compare_fenced(&mut self.source, &mut self.follower.tier, unsettled).await?;
-        Fence::verify(&mut self.source).await?;
-        checksum::require_position(&self.follower, &position::current(&mut self.source).await?)?;
-        // The last chance to notice a lost tier while unfencing is still safe.
-        self.follower.tier.run("DO 1").await
+        compare::fenced(&mut self.follower, unsettled).await?;
+        Fence::verify(&mut self.follower.origin).await?;
+        let last = position::current(&mut self.follower.origin).await?;
+        compare::require_position(&self.follower, &last)?;
+        // This is also the last chance to notice a lost tier while unfencing is still safe.
+        self.state.opened = Some(Opened {
+            source: position::by_server(&mut self.follower.origin).await?,
+            tier: position::current(&mut self.follower.target).await?.split_local().0,
+            databases: databases(&mut self.follower.target).await?,
+        });
+        Ok(())
     }
 
     /// Unfences the source. The error is never retried, since each attempt disconnects the applications.
@@ -129,7 +107,7 @@ impl Cutover<'_> {
 }
 
 async fn record_unfenced(migration: &Migration) -> Result<()> {
-    let mut tier = Session::open("tier", &migration.tier).await?;
+    let mut tier = migration.tier.open("tier").await?;
     // Another process that gets the lock first does the same.
     if tier.lock(crate::state::WRITER_LOCK, 2).await?
         && let Some(mut state) = State::load(&mut tier).await?
@@ -147,38 +125,16 @@ pub(crate) async fn resume(
     state: &mut State,
     fence: Fence,
 ) -> Result<Outcome> {
-    let mut source = Session::open("source", &migration.source).await.map_err(|error| {
+    let mut source = migration.source.open("source").await.map_err(|error| {
         let accounts = state.unlock.join(", ");
         Error::refused(
             format!("cannot finish opening the tier: {error}"),
             format!("repeat the command. If the source is lost, recreate its events in the tier and run ALTER USER {accounts} ACCOUNT UNLOCK"),
         )
     })?;
-    let (applied, current) = (
-        Progress::load(tier).await?.applied,
-        position::current(&mut source).await?,
-    );
-    if applied != current || !Fence::plan(&mut source).await?.locks_nothing() {
-        return Err(Error::refused(
-            format!(
-                "the tier began to open at GTID '{applied}', but the source was unfenced since and is at '{current}'"
-            ),
-            "check which of the two the applications have written to. To keep the source, migrate into a new tier",
-        ));
-    }
-    unlock(tier, state).await?;
+    require_untouched(&mut source, tier, state, &fence).await?;
+    accounts::alter(tier, &state.unlock, "UNLOCK").await?;
     finish(migration, &mut source, tier, state, fence).await
-}
-
-async fn unlock(tier: &mut Session, state: &State) -> Result<()> {
-    if state.unlock.is_empty() {
-        return Ok(());
-    }
-    tier.run(format!(
-        "ALTER USER IF EXISTS {} ACCOUNT UNLOCK",
-        state.unlock.join(", ")
-    ))
-    .await
 }
 
 /// Creates the scheduled events, which start to run at once.
@@ -195,12 +151,73 @@ async fn finish(
         outcome.final_gtid
     ));
     let events = async {
-        let dump = tools::dump(&migration.source, &databases(source).await?, tools::EVENTS).await?;
-        tools::load(&migration.tier, tier, dump).await
+        let events = events::translated(source, tier, &Scope::default()).await?;
+        Program::create_all(tier, &events).await.map_err(Error::from)
     };
     events
         .await
         .map_err(|error| error.context("the tier is open, but its scheduled events are incomplete"))?;
     state.enter(Phase::Done(fence), tier).await?;
     Ok(outcome)
+}
+
+/// Checks on both servers that a finished cutover still stands.
+pub(crate) async fn confirm(
+    migration: &Migration,
+    tier: &mut Session,
+    state: &State,
+    fence: &Fence,
+) -> Result<Outcome> {
+    let mut source = migration.source.open("source").await.map_err(|error| {
+        Error::refused(
+            format!("the tier has opened, but whether the source has taken writes since is unknown: {error}"),
+            "if the source is retired, there is nothing left to do",
+        )
+    })?;
+    require_untouched(&mut source, tier, state, fence).await?;
+    let accounts = accounts::Account::read_all(tier).await?;
+    if !state.unlock.is_empty()
+        && !accounts
+            .iter()
+            .any(|it| it.can_log_in() && state.unlock.contains(&it.quoted()))
+    {
+        return Err(Error::refused(
+            "the tier has opened, but all copied accounts have been locked or dropped since",
+            "unlock them in the tier",
+        ));
+    }
+    Outcome::read(tier, fence).await
+}
+
+/// Fails unless the source is fenced, and only this migration has written to it since the cutover.
+pub(crate) async fn require_untouched(
+    source: &mut Session,
+    tier: &mut Session,
+    state: &State,
+    fence: &Fence,
+) -> Result<()> {
+    let (last, current) = (Progress::load(tier).await?.applied, position::current(source).await?);
+    let is_unchanged = match &state.opened {
+        Some(opened) => position::by_server(source)
+            .await?
+            .iter()
+            .all(|gtid| gtid.server == OWN_SERVER || opened.source.iter().any(|it| it == gtid)),
+        None => current == last,
+    };
+    if !is_unchanged {
+        return Err(Error::refused(
+            format!(
+                "the tier opened at GTID '{last}', but the source has taken writes since and is at '{current}'; the tier lacks them"
+            ),
+            "check which of the two the applications have written to. To keep the source, adopt it into a new tier, or drop the copied \
+             databases and quorate_adopt in this one first",
+        ));
+    }
+    if !fence.holds(source).await? {
+        return Err(Error::refused(
+            format!("the tier opened at GTID '{last}', but the source was unfenced since and can take writes"),
+            format!("to keep the tier, run on the source: {}", fence.redo_script()),
+        ));
+    }
+    Ok(())
 }

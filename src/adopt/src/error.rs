@@ -81,10 +81,17 @@ impl Error {
     }
 }
 
-/// Treats one server error as success.
-pub(crate) fn tolerate(code: u16, result: Result<()>) -> Result<()> {
-    match result {
-        Err(error) if error.kind == ErrorKind::Server(code) => Ok(()),
-        other => other,
+impl From<quorate_copy::Error> for Error {
+    fn from(error: quorate_copy::Error) -> Self {
+        use quorate_copy::ErrorKind as Cause;
+        match error.kind {
+            Cause::Connection => Self::transient(error.message),
+            Cause::Server(code) => Self::server(code, error.message),
+            Cause::TooLarge => Self::refused(
+                error.message,
+                "raise max_allowed_packet, for a tier in the agents' server.include, and repeat the command",
+            ),
+            Cause::Unexpected => Self::refused(error.message, "remove the cause and repeat the command"),
+        }
     }
 }

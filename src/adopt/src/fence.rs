@@ -4,17 +4,17 @@
 
 use std::time::Duration;
 
+use quorate_copy::{Session, sample};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
 use crate::accounts::Account;
-use crate::error::{Error, Result, tolerate};
-use crate::session::{Endpoint, Session, sample};
+use crate::endpoint::Endpoint;
+use crate::error::{Error, Result};
 
-/// Held on the source by the session that fences it.
-const LOCK: &str = "quorate_adopt_fence";
-const ER_NO_SUCH_THREAD: u16 = 1094;
-const CLIENTS: &str = "SELECT id FROM information_schema.processlist WHERE id <> CONNECTION_ID() \
+/// Held by the session that fences a server.
+pub(crate) const LOCK: &str = "quorate_adopt_fence";
+const CLIENTS: &str = "SELECT id, user FROM information_schema.processlist WHERE id <> CONNECTION_ID() \
     AND user <> 'system user' AND command NOT IN ('Binlog Dump', 'Daemon')";
 
 /// The source's settings before the fence. They are stored in the tier first, so that another run can restore them.
@@ -43,21 +43,19 @@ impl Fence {
         })
     }
 
-    /// The migration's account stays unlocked, and a client that shares it could override `tx_read_only`.
-    pub(crate) async fn require_dedicated_account(source: &mut Session) -> Result<()> {
-        let shared: Vec<String> = source
-            .all(&format!("{CLIENTS} AND user = REGEXP_REPLACE(USER(), '@[^@]*$', '')"))
-            .await?;
-        if shared.is_empty() {
-            return Ok(());
-        }
-        Err(Error::refused(
-            format!(
-                "other connections to the source use the migration's account, which cannot be locked (ids {})",
-                sample(&shared)
-            ),
-            "close them, or pass a dedicated account with --source-user",
-        ))
+    /// Whether it still stops the applications. A restart resets the variables, and `--follow-back` can add accounts.
+    pub(crate) async fn holds(&self, source: &mut Session) -> Result<bool> {
+        let now = Self::plan(source).await?;
+        Ok(now
+            .accounts
+            .iter()
+            .all(|account| now.read_only && !self.accounts.contains(account)))
+    }
+
+    /// Makes [`Self::lift`] leave `locked` as they are, and start the scheduler if there are events to run.
+    pub(crate) fn amend(&mut self, locked: &[String], has_events: bool) {
+        self.accounts.retain(|account| !locked.contains(account));
+        self.event_scheduler |= has_events;
     }
 
     /// Whether all other accounts were already locked.
@@ -79,16 +77,8 @@ impl Fence {
             source.run("SET GLOBAL event_scheduler=OFF").await?;
         }
         // Before read_only, which waits for table locks and running writes.
-        loop {
-            let clients: Vec<u64> = source.all(CLIENTS).await?;
-            if clients.is_empty() {
-                return source.run("SET GLOBAL read_only=1").await;
-            }
-            for id in clients {
-                kill(source, id).await?;
-            }
-            sleep(Duration::from_millis(5)).await;
-        }
+        disconnect(source, |_| true).await?;
+        Ok(source.run("SET GLOBAL read_only=1").await?)
     }
 
     /// Fails if anything has reopened the source, or could still commit there.
@@ -100,24 +90,14 @@ impl Fence {
                 "stop the failover automation or configuration management that changes it",
             ));
         }
-        if !source.all::<mysql_async::Row>("XA RECOVER").await?.is_empty() {
-            return Err(Error::failed("the source has prepared XA transactions"));
-        }
-        Ok(())
+        require_no_prepared(source).await
     }
 
     /// Restores the source on a new connection. Safe to repeat, and after a partial [`Self::raise`].
     pub(crate) async fn lift(&self, endpoint: &Endpoint) -> Result<()> {
-        let mut source = Session::open("source", endpoint).await?;
+        let mut source = endpoint.open("source").await?;
         // An abandoned statement of the fencing session must not take effect later.
-        if let Some(id) = source.lock_owner(LOCK).await? {
-            kill(&mut source, id).await?;
-        }
-        if !source.lock(LOCK, 30).await? {
-            return Err(Error::failed(
-                "the session that fenced the source did not end within 30 s",
-            ));
-        }
+        source.seize(LOCK).await?;
         for statement in self.undo() {
             source.run(statement).await?;
         }
@@ -127,6 +107,17 @@ impl Fence {
     /// SQL with which the migration's account can lift the fence by hand.
     pub(crate) fn undo_script(&self) -> String {
         format!("SET SESSION tx_read_only=0; {};", self.undo().join("; "))
+    }
+
+    /// SQL that raises it again, without disconnecting the clients.
+    pub(crate) fn redo_script(&self) -> String {
+        let lock = self
+            .alter_accounts("LOCK")
+            .map(|sql| format!(" {sql};"))
+            .unwrap_or_default();
+        format!(
+            "SET SESSION tx_read_only=0;{lock} SET GLOBAL read_only=1, GLOBAL tx_read_only=1, GLOBAL event_scheduler=OFF;"
+        )
     }
 
     fn undo(&self) -> Vec<String> {
@@ -148,9 +139,51 @@ impl Fence {
     }
 }
 
-async fn kill(source: &mut Session, id: u64) -> Result<()> {
-    tolerate(
-        ER_NO_SUCH_THREAD,
-        source.run(format!("KILL SOFT CONNECTION {id}")).await,
-    )
+/// The migration's account stays unlocked, so a client that shares it could go on writing.
+pub(crate) async fn require_dedicated_account(session: &mut Session) -> Result<()> {
+    let sql = format!("{CLIENTS} AND user = REGEXP_REPLACE(USER(), '@[^@]*$', '')");
+    let mut shared = session.texts::<2>(&sql).await?;
+    if !shared.is_empty() {
+        // The migration's own short connections end meanwhile.
+        sleep(Duration::from_secs(1)).await;
+        let later = session.texts::<2>(&sql).await?;
+        shared.retain(|client| later.contains(client));
+    }
+    if shared.is_empty() {
+        return Ok(());
+    }
+    let ids = Vec::from_iter(shared.into_iter().map(|[id, _]| id));
+    Err(Error::refused(
+        format!(
+            "other connections to the {} use the migration's account, which cannot be locked (ids {})",
+            session.label,
+            sample(&ids)
+        ),
+        "close them, or give them an account of their own",
+    ))
+}
+
+/// Returns when no client with a selected user name is connected.
+pub(crate) async fn disconnect(session: &mut Session, is_selected: impl Fn(&str) -> bool) -> Result<()> {
+    loop {
+        let mut clients: Vec<(u64, String)> = session.all(CLIENTS).await?;
+        clients.retain(|(_, user)| is_selected(user));
+        if clients.is_empty() {
+            return Ok(());
+        }
+        for (id, _) in clients {
+            session.kill(id).await?;
+        }
+        sleep(Duration::from_millis(5)).await;
+    }
+}
+
+pub(crate) async fn require_no_prepared(session: &mut Session) -> Result<()> {
+    if session.all::<mysql_async::Row>("XA RECOVER").await?.is_empty() {
+        return Ok(());
+    }
+    Err(Error::failed(format!(
+        "the {} has prepared XA transactions",
+        session.label
+    )))
 }

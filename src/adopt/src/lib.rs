@@ -5,27 +5,33 @@
 //!              (the source is only read)       └── a failure unfences ──┘
 //! ```
 //!
+//! The way back, in `revert`, repeats the steps from `follow` on with the servers exchanged.
+//!
 //! Progress is stored in the tier, so every step can be interrupted and repeated. Start reading at `migration`.
 
+mod account_changes;
 mod accounts;
+mod backup;
 mod binlog;
-mod catalog;
-mod checksum;
+mod compare;
 mod copy;
 mod cutover;
+mod endpoint;
 mod error;
+mod events;
 mod fence;
 mod follow;
 pub mod maxscale;
 mod migration;
 mod preflight;
-mod session;
+mod revert;
+mod scope;
 mod state;
-mod tools;
+mod tier_fence;
 mod topology;
 
+pub use endpoint::{Address, Endpoint};
 pub use error::{Error, ErrorKind};
 pub use migration::{Migration, Outcome, Update};
 pub use preflight::Preflight;
-pub use session::{Address, Endpoint};
 pub use topology::find_primary;

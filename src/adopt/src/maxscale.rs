@@ -6,8 +6,8 @@ use configparser::ini::Ini;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use crate::endpoint::Address;
 use crate::error::Error;
-use crate::session::Address;
 
 /// Service parameters with a duration, and the router's setting in milliseconds.
 const DURATIONS: [(&str, &str, &str); 7] = [

@@ -4,18 +4,21 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
+use quorate_copy::Session;
 use serde::Serialize;
 use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::binlog::position;
 use crate::cutover::{self, Cutover};
-use crate::error::{Error, ErrorKind, Result};
-use crate::fence::Fence;
-use crate::follow::Follower;
+use crate::endpoint::{Address, Endpoint};
+use crate::error::{Error, ErrorKind, RESTART, Result};
+use crate::fence::{self, Fence};
+use crate::follow::{Direction, Follower};
 use crate::preflight::{self, Preflight};
-use crate::session::{Address, Endpoint, Session};
+use crate::revert::{self, Revert};
+use crate::scope::Scope;
 use crate::state::{CUTOVER_LOCK, Phase, Progress, State, WRITER_LOCK};
 use crate::{accounts, copy};
 
@@ -36,13 +39,15 @@ pub struct Migration {
     pub backup: Option<PathBuf>,
     /// Discards the existing copy.
     pub restart: bool,
+    /// Goes from the tier back to the source.
+    pub back: bool,
     /// Cuts over, pausing writes for at most this long. Without it, the run follows until another one cuts over.
     pub cutover: Option<Duration>,
     /// Receives messages. A full queue drops them, so that it cannot prolong the write pause.
     pub updates: mpsc::Sender<Update>,
     /// The current activity.
     pub activity: watch::Sender<String>,
-    /// Stops the run, after unfencing the source if the tier has not begun to open.
+    /// Stops the run, after lifting its fence if the other server has not begun to open.
     pub cancel: CancellationToken,
 }
 
@@ -58,11 +63,11 @@ pub enum Update {
 /// A completed migration.
 #[derive(Debug, Serialize)]
 pub struct Outcome {
-    /// The source's last position, all of which is in the tier.
+    /// The source's position when both had the same data.
     pub final_gtid: String,
     /// The time from fencing to opening, if this run did both.
     pub pause_ms: Option<u64>,
-    /// SQL that makes the source writable again.
+    /// SQL that makes the source writable again. Empty after a revert.
     pub unfence_sql: String,
 }
 
@@ -81,6 +86,8 @@ impl Outcome {
 struct Attempts {
     restart: bool,
     failing_since: Option<Instant>,
+    /// Why a revert stopped. It is reported once the tier is unfenced, and not retried: each attempt disconnects the applications.
+    aborted: Option<Error>,
 }
 
 impl Migration {
@@ -89,7 +96,7 @@ impl Migration {
     /// # Errors
     /// The tier cannot be queried.
     pub async fn stored_source(tier: &Endpoint) -> Result<Option<Address>> {
-        let state = State::load(&mut Session::open("tier", tier).await?).await?;
+        let state = State::load(&mut tier.open("tier").await?).await?;
         Ok(state.and_then(|state| state.source.parse().ok()))
     }
 
@@ -98,10 +105,10 @@ impl Migration {
     /// # Errors
     /// A connection breaks during the checks.
     pub fn check(&self) -> LocalBoxFuture<'_, Result<Preflight>> {
-        Box::pin(async move { Box::pin(preflight::check(self)).await })
+        Box::pin(async move { Box::pin(preflight::check(self, true)).await })
     }
 
-    /// Runs until the tier is open. Call it only if [`Self::check`] found no obstacle.
+    /// Runs until the tier, or on the way back the source, is open. Call it only if [`Self::check`] found no obstacle.
     ///
     /// # Errors
     /// A step failed or was interrupted; another run resumes it.
@@ -110,6 +117,7 @@ impl Migration {
             let mut attempts = Attempts {
                 restart: self.restart,
                 failing_since: None,
+                aborted: None,
             };
             let mut reported = String::new();
             loop {
@@ -120,9 +128,9 @@ impl Migration {
                         let first = attempts.failing_since.is_none();
                         let since = attempts.failing_since.get_or_insert_with(Instant::now);
                         if error.kind != ErrorKind::Transient || since.elapsed() > RETRY_TIMEOUT {
-                            return Err(error);
+                            return Err(self.explain(error, &attempts));
                         }
-                        if first || error.problem != reported {
+                        if (first || error.problem != reported) && attempts.aborted.is_none() {
                             self.notice(format!("{error}; retrying"));
                             reported = error.problem;
                         }
@@ -133,30 +141,110 @@ impl Migration {
         })
     }
 
+    fn explain(&self, mut error: Error, attempts: &Attempts) -> Error {
+        if self.back && error.remedy == RESTART {
+            "the tier is not affected. If the cause cannot be removed, return by dump and load"
+                .clone_into(&mut error.remedy);
+        }
+        if attempts.aborted.is_some() {
+            return error.context("the revert has failed, and the tier may stay fenced until the command is repeated");
+        }
+        error
+    }
+
     /// Returns `None` while another process cuts over.
     async fn attempt(&self, attempts: &mut Attempts) -> Result<Option<Outcome>> {
-        let Some(mut tier) = self.interruptible(self.lock_tier()).await? else {
-            return Ok(None);
+        if attempts.aborted.is_none()
+            && let Some(outcome) = self.interruptible(self.confirm_arrival()).await?
+        {
+            return Ok(Some(outcome));
+        }
+        let tier = if attempts.aborted.is_some() {
+            // Even a cancelled run lifts its fence. Its abandoned session still holds the locks.
+            self.tier.open("tier").await?.seize(fence::LOCK).await?;
+            self.lock_tier().await?
+        } else {
+            self.interruptible(self.lock_tier()).await?
         };
+        let Some(mut tier) = tier else { return Ok(None) };
         let stored = State::load(&mut tier).await?;
         if stored.is_none() {
             // The operator may have dropped the state after a cutover, while this process was suspended.
-            self.check().await?.require_clear()?;
+            Box::pin(preflight::check(self, false)).await?.require_clear()?;
         }
         let mut state = stored.unwrap_or_default();
+        Box::pin(self.recover(&mut tier, &mut state)).await?;
+        if let Some(cause) = attempts.aborted.take() {
+            return Err(Error::refused(
+                format!("{cause}; the tier is open and the source stays fenced"),
+                cause.remedy,
+            ));
+        }
+        match (state.phase.clone(), self.back) {
+            (Phase::Done(_), false) => self.confirm_arrival().await,
+            (Phase::Done(fence), true) => Box::pin(self.backward(tier, state, fence, attempts)).await,
+            (_, false) => Box::pin(self.forward(tier, state, attempts)).await,
+            (_, true) => self.confirm_arrival().await,
+        }
+    }
+
+    /// The outcome, if the writes have already moved. It takes no lock, which a process that follows the other way may hold.
+    async fn confirm_arrival(&self) -> Result<Option<Outcome>> {
+        let mut tier = self.tier.open("tier").await?;
+        let Some(state) = State::load(&mut tier).await? else {
+            return Ok(None);
+        };
+        match (&state.phase, self.back) {
+            (Phase::Done(fence), false) => cutover::confirm(self, &mut tier, &state, fence).await.map(Some),
+            (Phase::Copying | Phase::Following, true) => revert::confirm(self, &mut tier, &state).await.map(Some),
+            _ => Ok(None),
+        }
+    }
+
+    /// Finishes or undoes an interrupted cutover or revert, so that exactly one server takes writes.
+    async fn recover(&self, tier: &mut Session, state: &mut State) -> Result<()> {
         match state.phase.clone() {
-            Phase::Done(fence) => return Outcome::read(&mut tier, &fence).await.map(Some),
-            Phase::Opening(fence) => return cutover::resume(self, &mut tier, &mut state, fence).await.map(Some),
             Phase::Fencing(fence) => {
                 fence.lift(&self.source).await?;
-                state.enter(Phase::Following, &mut tier).await?;
+                state.enter(Phase::Following, tier).await?;
                 self.step("unfenced the source after an incomplete cutover".to_owned());
-                self.check().await?.require_clear()?;
+                self.check().await?.require_clear()
             }
-            Phase::Copying | Phase::Following => {}
+            Phase::Opening(fence) => cutover::resume(self, tier, state, fence).await.map(drop),
+            Phase::Reverting(fence, tier_fence) => {
+                tier_fence.lift(tier).await?;
+                self.step("unfenced the tier after an incomplete revert".to_owned());
+                state.enter(Phase::Done(fence), tier).await
+            }
+            Phase::Returning(fence) => revert::open_source(self, tier, state, &fence).await,
+            Phase::Copying | Phase::Following | Phase::Done(_) => Ok(()),
         }
+    }
+
+    async fn backward(
+        &self,
+        tier: Session,
+        state: State,
+        fence: Fence,
+        attempts: &mut Attempts,
+    ) -> Result<Option<Outcome>> {
+        let follower = self.interruptible(revert::follower(self, tier, &state, &fence)).await?;
+        let Some(max_pause) = self.cutover else {
+            return self.interruptible(self.follow(follower, attempts)).await.map(|()| None);
+        };
+        let revert = Revert {
+            migration: self,
+            follower,
+            state,
+            fence,
+            max_pause,
+        };
+        Box::pin(revert.run(&mut attempts.aborted)).await.map(Some)
+    }
+
+    async fn forward(&self, mut tier: Session, mut state: State, attempts: &mut Attempts) -> Result<Option<Outcome>> {
         state.source = self.source.address.to_string();
-        let mut source = Session::open("source", &self.source).await?;
+        let mut source = self.source.open("source").await?;
         if attempts.restart || state.phase == Phase::Copying {
             self.interruptible(copy::copy(self, &mut source, &mut tier, &mut state))
                 .await?;
@@ -165,24 +253,29 @@ impl Migration {
             self.interruptible(accounts::copy(&mut source, &mut tier, &mut state))
                 .await?;
         }
-        let follower = self.interruptible(Follower::resume(self, &mut source, tier)).await?;
+        let follower = self
+            .interruptible(Follower::resume(
+                self,
+                Direction::ToTier,
+                Scope::default(),
+                source,
+                tier,
+            ))
+            .await?;
         if let Some(max_pause) = self.cutover {
             let cutover = Cutover {
                 migration: self,
-                source,
                 follower,
                 state,
                 max_pause,
             };
             return Box::pin(cutover.run()).await.map(Some);
         }
-        self.interruptible(self.follow(source, follower, attempts))
-            .await
-            .map(|()| None)
+        self.interruptible(self.follow(follower, attempts)).await.map(|()| None)
     }
 
     async fn lock_tier(&self) -> Result<Option<Session>> {
-        let mut tier = Session::open("tier", &self.tier).await?;
+        let mut tier = self.tier.open("tier").await?;
         let locks: &[&str] = match self.cutover {
             Some(_) => &[CUTOVER_LOCK, WRITER_LOCK],
             None if tier.lock_owner(CUTOVER_LOCK).await?.is_some() => return Ok(None),
@@ -205,22 +298,34 @@ impl Migration {
     }
 
     /// Returns when another process starts a cutover.
-    async fn follow(&self, mut source: Session, mut follower: Follower, attempts: &mut Attempts) -> Result<()> {
+    async fn follow(&self, mut follower: Follower<'_>, attempts: &mut Attempts) -> Result<()> {
+        let (origin, command) = if self.back {
+            ("the tier".to_owned(), "--revert` to return to the source")
+        } else {
+            (self.source.address.to_string(), "--cutover` to switch to the tier")
+        };
         self.notice(format!(
-            "following {} from GTID '{}'; run `quorate adopt --cutover` to switch to the tier",
-            self.source.address,
+            "following {origin} from GTID '{}'; run `quorate adopt {command}",
             follower.applied()
         ));
         let mut next_report = Instant::now();
-        while follower.tier.lock_owner(CUTOVER_LOCK).await?.is_none() {
+        while follower.tier().lock_owner(CUTOVER_LOCK).await?.is_none() {
             let next_poll = Instant::now() + POLL;
             while Instant::now() < next_poll {
-                follower.batch(None).await?;
+                if self.back {
+                    follower.reach_present().await?;
+                    tokio::time::sleep_until(next_poll).await;
+                } else {
+                    follower.batch(None).await?;
+                }
             }
             attempts.failing_since = None;
             if Instant::now() >= next_report {
                 next_report = Instant::now() + REPORT_INTERVAL;
-                let behind = follower.applied().missing(&position::current(&mut source).await?);
+                let current = follower
+                    .direction
+                    .shared(position::current(&mut follower.origin).await?);
+                let behind = follower.applied().missing(&current);
                 self.progress(format!(
                     "at GTID '{}', {behind} transactions behind",
                     follower.applied()
@@ -228,6 +333,16 @@ impl Migration {
             }
         }
         Ok(())
+    }
+
+    /// Runs the steps during which writes are paused.
+    pub(crate) async fn within_pause(&self, limit: Duration, steps: impl Future<Output = Result<()>>) -> Result<()> {
+        timeout(limit, self.interruptible(steps)).await.unwrap_or_else(|_| {
+            Err(Error::refused(
+                format!("the cutover did not finish within --max-pause ({limit:?})"),
+                "repeat it when no long transaction runs, or raise --max-pause",
+            ))
+        })
     }
 
     /// Boxes the step, which keeps its callers' futures small.

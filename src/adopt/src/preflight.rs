@@ -1,21 +1,25 @@
 //! Finds everything that would stop a migration, before anything changes.
 
+mod values;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use mysql_async::Row;
+use quorate_copy::{Catalog, LONG, Session, Table, sample};
 use serde::Serialize;
 
 use crate::accounts::Account;
+use crate::backup::backup_position;
 use crate::binlog::event::Event;
 use crate::binlog::position;
 use crate::binlog::stream::Stream;
-use crate::catalog::{Catalog, databases, not_system};
+use crate::endpoint::Endpoint;
 use crate::error::{Error, Result};
 use crate::migration::Migration;
-use crate::session::{Endpoint, LONG, Session, sample, series};
+use crate::scope::{Scope, databases, not_system};
 use crate::state::{Phase, Progress, State};
-use crate::tools;
 use crate::topology::{is_replica, text};
+use crate::{cutover, revert};
 
 /// Variables of the source, their required values, and how to set them.
 const REQUIRED: [(&str, &str, &str); 5] = [
@@ -38,16 +42,16 @@ const REQUIRED: [(&str, &str, &str); 5] = [
     ),
 ];
 /// Variables whose difference applications may notice.
-const COMPARED: [&str; 8] = [
+const COMPARED: [&str; 7] = [
     "sql_mode",
     "collation_server",
-    "time_zone",
-    "system_time_zone",
+    "div_precision_increment",
     "tx_isolation",
     "max_allowed_packet",
     "explicit_defaults_for_timestamp",
     "default_storage_engine",
 ];
+const ALL: &str = "GRANT ALL PRIVILEGES ON *.* ";
 const OFFLINE: &str = "or use `quorate adopt --datadir`";
 
 /// The result of the checks. Each entry names a problem and its remedy.
@@ -66,7 +70,7 @@ struct Server {
 
 impl Server {
     async fn open(role: &str, endpoint: &Endpoint) -> Result<Self> {
-        let mut session = Session::open(role, endpoint).await?;
+        let mut session = endpoint.open(role).await?;
         let variables = session
             .all::<(String, Option<String>)>("SHOW GLOBAL VARIABLES")
             .await?
@@ -96,47 +100,36 @@ impl Server {
     }
 }
 
-pub(crate) async fn check(migration: &Migration) -> Result<Preflight> {
+/// `scans` includes the checks that read rows, if a copy is to be made.
+pub(crate) async fn check(migration: &Migration, scans: bool) -> Result<Preflight> {
     let mut report = Preflight::default();
     let mut tier = report.accept(open_tier(&migration.tier).await);
     let state = match &mut tier {
         Some(tier) => State::load(&mut tier.session).await?,
         None => None,
     };
-    if let Some(state) = state
+    let has_cut_over = state
         .as_ref()
-        .filter(|state| !matches!(state.phase, Phase::Copying | Phase::Following))
-    {
-        // Nothing else may delay unfencing or opening.
-        if state.source != migration.source.address.to_string() {
+        .is_some_and(|state| !matches!(state.phase, Phase::Copying | Phase::Following));
+    if has_cut_over || migration.back {
+        if let Some(tier) = &mut tier {
             report
-                .obstacles
-                .push(format!("this tier's cutover was from {}; omit --from", state.source));
-        }
-        if migration.restart && !matches!(state.phase, Phase::Fencing(_)) {
-            report
-                .obstacles
-                .push("the tier has opened, and --restart would delete its writes; use a new tier".to_owned());
+                .check_after_cutover(migration, &mut tier.session, &state.unwrap_or_default())
+                .await;
         }
         return Ok(report);
-    }
-    for program in ["mariadb", "mariadb-dump"] {
-        if let Err(error) = tools::require(program).await {
-            report
-                .obstacles
-                .push(format!("{error}; install the MariaDB client programs"));
-        }
     }
     let resumes = !migration.restart && state.as_ref().is_some_and(|state| state.phase == Phase::Following);
     let start = match (&mut tier, &migration.backup) {
         (Some(tier), _) if resumes => Some(Progress::load(&mut tier.session).await?.applied),
-        (_, Some(backup)) => report.accept(tools::backup_position(backup)),
+        (_, Some(backup)) => report.accept(backup_position(backup)),
         _ => None,
     };
     let Some(mut source) = report.accept(Server::open("source", &migration.source).await) else {
         return Ok(report);
     };
     report.check_variables(&source);
+    report.accept(require_one_server(&migration.source).await);
     report.check_objects(&mut source).await?;
     let privileged = report.accept(require_privileges(&mut source.session).await).is_some();
     if privileged && source.variable("log_bin") == "ON" {
@@ -151,12 +144,12 @@ pub(crate) async fn check(migration: &Migration) -> Result<Preflight> {
             .await?;
         if privileged {
             report.check_accounts(&mut source.session, &migration.tier.user).await?;
-            let zones = "SELECT EXISTS (SELECT 1 FROM mysql.time_zone_name)";
-            if source.session.one::<bool>(zones).await? && !tier.session.one::<bool>(zones).await? {
-                report
-                    .warnings
-                    .push("only the source has time zone tables; load them with mariadb-tzinfo-to-sql".to_owned());
-            }
+            report.check_time_zones(&mut source.session, &mut tier.session).await?;
+        }
+        if privileged && scans && !resumes {
+            report
+                .check_generated_columns(&mut source.session, &mut tier.session)
+                .await?;
         }
     }
     Ok(report)
@@ -176,6 +169,23 @@ impl Preflight {
         result
             .map_err(|error| self.obstacles.push(format!("{error}; {}", error.remedy)))
             .ok()
+    }
+
+    /// Nothing else may delay lifting a fence or opening a server.
+    async fn check_after_cutover(&mut self, migration: &Migration, tier: &mut Session, state: &State) {
+        if migration.back && self.accept(revert::opened(state)).is_none() {
+            return;
+        }
+        if state.source != migration.source.address.to_string() {
+            self.obstacles
+                .push(format!("this tier's cutover was from {}; omit --from", state.source));
+        } else if let Phase::Done(fence) = &state.phase {
+            self.accept(cutover::confirm(migration, tier, state, fence).await);
+        }
+        if migration.restart && !matches!(state.phase, Phase::Fencing(_)) {
+            self.obstacles
+                .push("the tier has opened, and --restart would delete its writes; use a new tier".to_owned());
+        }
     }
 
     fn check_variables(&mut self, source: &Server) {
@@ -236,7 +246,8 @@ impl Preflight {
             ),
             (
                 "columns",
-                "column_type LIKE '%mariadb-5.3%'",
+                "column_type LIKE '%mariadb-5.3%' \
+                 AND (table_schema, table_name) NOT IN (SELECT table_schema, table_name FROM information_schema.views)",
                 "use the old temporal format; run ALTER TABLE ... FORCE",
             ),
             ("routines", unlogged("routine_definition").as_str(), refused),
@@ -271,7 +282,7 @@ impl Preflight {
 
     async fn check_compatibility(&mut self, source: &mut Server, tier: &Server) -> Result<()> {
         let (old, new) = (source.variable("version"), tier.variable("version"));
-        if series(old) > series(new) {
+        if source.session.version[..2] > tier.session.version[..2] {
             self.obstacles.push(format!(
                 "the source runs {old}, which is newer than the tier's {new}; upgrade the tier"
             ));
@@ -305,7 +316,15 @@ impl Preflight {
             );
         }
         if state.is_none() {
-            let objects: Vec<String> = Catalog::read(tier, &existing).await?.objects.into_iter().collect();
+            let scope = Scope::of_tier(tier, &databases(source).await?).await?;
+            existing.retain(|name| scope.includes(name));
+            let Catalog { tables, programs, .. } = Catalog::read(tier, &existing).await?;
+            let objects = Vec::from_iter(
+                tables
+                    .iter()
+                    .map(Table::quoted)
+                    .chain(programs.iter().map(ToString::to_string)),
+            );
             if !objects.is_empty() {
                 self.obstacles.push(format!(
                     "the tier is not empty: it has {}; drop them or use a new tier",
@@ -318,6 +337,15 @@ impl Preflight {
 
     async fn check_accounts(&mut self, source: &mut Session, administrator: &str) -> Result<()> {
         let own: String = source.one("SELECT CURRENT_USER()").await?;
+        let grants: Vec<String> = source.all("SHOW GRANTS").await?;
+        if !grants
+            .iter()
+            .any(|grant| grant.starts_with(ALL) && grant.contains(" WITH GRANT OPTION"))
+        {
+            self.warnings.push(format!(
+                "{own} lacks GRANT OPTION, so a revert could not bring back the tier's new privileges"
+            ));
+        }
         let accounts = Account::read_all(source).await?;
         let known: BTreeSet<String> = accounts.iter().map(Account::name).collect();
         let mut notes: BTreeMap<&str, Vec<String>> = BTreeMap::new();
@@ -367,13 +395,32 @@ async fn open_tier(endpoint: &Endpoint) -> Result<Server> {
     Ok(tier)
 }
 
+/// A migration opens several connections, and all must reach the primary.
+async fn require_one_server(source: &Endpoint) -> Result<()> {
+    const CONNECTIONS: usize = 8;
+    let mut servers = BTreeSet::<(String, u32)>::new();
+    for _ in 0..CONNECTIONS {
+        servers.insert(
+            source
+                .open("source")
+                .await?
+                .one("SELECT @@hostname, @@GLOBAL.server_id")
+                .await?,
+        );
+    }
+    if servers.len() == 1 {
+        return Ok(());
+    }
+    Err(Error::refused(
+        format!("{} leads to several servers", source.address),
+        "name the primary itself, not a proxy or a Service with replicas",
+    ))
+}
+
 /// An account with fewer privileges would silently miss the objects that it cannot see.
 async fn require_privileges(source: &mut Session) -> Result<()> {
     let grants: Vec<String> = source.all("SHOW GRANTS").await?;
-    if grants
-        .iter()
-        .any(|grant| grant.starts_with("GRANT ALL PRIVILEGES ON *.* "))
-    {
+    if grants.iter().any(|grant| grant.starts_with(ALL)) {
         return Ok(());
     }
     Err(Error::refused(
@@ -383,7 +430,7 @@ async fn require_privileges(source: &mut Session) -> Result<()> {
 }
 
 async fn probe_binlog(source: &Endpoint, start: &quorate_model::mariadb::GtidSet) -> Result<()> {
-    let mut stream = Stream::open(source, start).await?;
+    let mut stream = Stream::open(source, start, Scope::default()).await?;
     while !matches!(stream.next().await?, Event::Format(_)) {}
     Ok(())
 }

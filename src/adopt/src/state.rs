@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use quorate_copy::{Session, literal};
 use quorate_model::mariadb::GtidSet;
 use serde::{Deserialize, Serialize};
 
 use crate::binlog::position;
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Error, Result};
 use crate::fence::Fence;
-use crate::session::{Session, literal};
+use crate::tier_fence::TierFence;
 
 /// Held by the session that writes to the tier.
 pub(crate) const WRITER_LOCK: &str = "quorate_adopt";
@@ -26,6 +27,10 @@ pub(crate) enum Phase {
     /// The tier may have accepted writes, so the source must stay fenced.
     Opening(Fence),
     Done(Fence),
+    /// The tier may be fenced, and the source is still fenced.
+    Reverting(Fence, TierFence),
+    /// The source may have accepted writes, so the tier must stay fenced. [`Self::Following`] comes next.
+    Returning(Fence),
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -38,12 +43,28 @@ pub(crate) struct State {
     pub(crate) users: BTreeSet<String>,
     /// The quoted accounts that opening unlocks.
     pub(crate) unlock: Vec<String>,
+    /// Those of them that a revert has locked, and that the source does not have.
+    #[serde(default)]
+    pub(crate) tier_accounts: Vec<String>,
+    /// The last cutover, unless a release without `--revert` made it.
+    #[serde(default)]
+    pub(crate) opened: Option<Opened>,
+}
+
+/// Both servers at the moment at which they were proven equal.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Opened {
+    pub(crate) tier: GtidSet,
+    /// By server id.
+    pub(crate) source: GtidSet,
+    /// The tier's databases. The source may lack empty ones.
+    pub(crate) databases: BTreeSet<String>,
 }
 
 impl State {
     pub(crate) async fn load(tier: &mut Session) -> Result<Option<Self>> {
         let documents: Vec<String> = match tier.all("SELECT document FROM quorate_adopt.state").await {
-            Err(error) if matches!(error.kind, ErrorKind::Server(1049 | 1146)) => return Ok(None),
+            Err(error) if error.is_missing_object() => return Ok(None),
             other => other?,
         };
         let state = documents
@@ -70,7 +91,8 @@ impl State {
             "REPLACE INTO quorate_adopt.state VALUES (1, {})",
             literal(&document)
         ))
-        .await
+        .await?;
+        Ok(())
     }
 
     pub(crate) async fn enter(&mut self, phase: Phase, tier: &mut Session) -> Result<()> {
@@ -79,32 +101,35 @@ impl State {
     }
 }
 
-/// How far the source's binlog is applied.
+/// How far the other server's binlog is applied. It is stored on the server that applies it.
 pub(crate) struct Progress {
     pub(crate) applied: GtidSet,
-    /// While DDL is in flight, the tier's own position before it. DDL cannot commit together with this record.
+    /// While DDL is in flight, this server's own position before it. DDL cannot commit together with this record.
     pub(crate) ddl_after: Option<GtidSet>,
 }
 
 impl Progress {
-    pub(crate) async fn load(tier: &mut Session) -> Result<Self> {
-        let (applied, ddl_after): (String, Option<String>) =
-            tier.one("SELECT gtid, ddl_after FROM quorate_adopt.progress").await?;
+    pub(crate) async fn load(session: &mut Session) -> Result<Self> {
+        let (applied, ddl_after): (String, Option<String>) = session
+            .one("SELECT gtid, ddl_after FROM quorate_adopt.progress")
+            .await?;
         Ok(Self {
             applied: position::parse(&applied)?,
             ddl_after: ddl_after.as_deref().map(position::parse).transpose()?,
         })
     }
 
-    pub(crate) async fn save(&self, tier: &mut Session) -> Result<()> {
+    pub(crate) async fn save(&self, session: &mut Session) -> Result<()> {
         let ddl_after = self
             .ddl_after
             .as_ref()
             .map_or_else(|| "NULL".to_owned(), |after| format!("'{after}'"));
-        tier.run(format!(
-            "REPLACE INTO quorate_adopt.progress VALUES (1, '{}', {ddl_after})",
-            self.applied
-        ))
-        .await
+        session
+            .run(format!(
+                "REPLACE INTO quorate_adopt.progress VALUES (1, '{}', {ddl_after})",
+                self.applied
+            ))
+            .await?;
+        Ok(())
     }
 }

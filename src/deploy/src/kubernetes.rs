@@ -1,5 +1,6 @@
-//! Operations on a live Kubernetes cluster: install, upgrade, restart, node replacement and uninstall.
+//! Operations on a live Kubernetes cluster: install, upgrade, restart, adoption, node replacement and uninstall.
 
+pub mod adopt;
 pub mod connect;
 mod kubectl;
 pub mod membership;

@@ -6,7 +6,7 @@ use bytes::Buf as _;
 use quorate_model::mariadb::Gtid;
 
 use super::query::Query;
-use crate::catalog::is_system;
+use crate::scope::Scope;
 
 const HEADER_BYTES: usize = 19;
 const TABLE_ID_BYTES: usize = 6;
@@ -42,12 +42,20 @@ pub(crate) enum Event {
 
 #[derive(Debug, Default)]
 pub(super) struct Decoder {
+    scope: Scope,
     checksums: bool,
-    /// The current group's table maps by table id; `None` for a system table.
+    /// The current group's table maps by table id; `None` for a table outside the scope.
     tables: BTreeMap<[u8; TABLE_ID_BYTES], Option<Vec<u8>>>,
 }
 
 impl Decoder {
+    pub(super) fn new(scope: Scope) -> Self {
+        Self {
+            scope,
+            ..Self::default()
+        }
+    }
+
     /// Returns `None` if the event is corrupt.
     pub(super) fn decode(&mut self, raw: &[u8]) -> Option<Event> {
         let kind = *raw.get(4)?;
@@ -70,7 +78,10 @@ impl Decoder {
             16 => Event::Commit,
             19 => {
                 let database = body.get(9..9 + usize::from(*body.get(8)?))?;
-                let map = (!is_system(&String::from_utf8_lossy(database))).then(|| raw.to_vec());
+                let map = self
+                    .scope
+                    .includes(&String::from_utf8_lossy(database))
+                    .then(|| raw.to_vec());
                 self.tables.insert(*body.first_chunk()?, map);
                 Event::Ignored
             }

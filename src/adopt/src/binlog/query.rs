@@ -1,10 +1,9 @@
-//! Query events: their session settings, and whether the tier executes them.
+//! Query events: their session settings, and whether they are replayed.
 
 use bytes::Buf as _;
 use quorate_mariadb::schedule::words::{Token, Words};
 
-use crate::catalog::is_system;
-use crate::session::literal;
+use crate::scope::Scope;
 
 #[derive(Debug, Default)]
 pub(crate) struct Query {
@@ -13,8 +12,10 @@ pub(crate) struct Query {
     pub(crate) error: u16,
     /// The default database, or empty.
     pub(crate) database: String,
-    /// A SET statement that reproduces the original session.
+    /// A SET statement that reproduces the original session, apart from its time zone.
     pub(crate) settings: String,
+    /// The session's time zone, if the statement used it.
+    pub(crate) time_zone: Option<String>,
     /// In the client's character set.
     pub(crate) text: Vec<u8>,
 }
@@ -24,7 +25,7 @@ pub(crate) enum Class {
     Commit,
     Rollback,
     Savepoint,
-    /// Accounts are copied from the grant tables instead, so that they stay locked.
+    /// Into a tier, accounts are copied from the grant tables instead, so that they stay locked.
     Account,
     /// Concerns the server, a system schema, a temporary table, or an event. Events are copied when the tier opens.
     Skipped,
@@ -39,18 +40,19 @@ impl Query {
         let database_length = usize::from(body.try_get_u8().ok()?);
         let error = body.try_get_u16_le().ok()?;
         let status_length = usize::from(body.try_get_u16_le().ok()?);
-        let settings = settings(header.try_get_u32_le().ok()?, body.split_off(..status_length)?)?;
+        let (settings, time_zone) = settings(header.try_get_u32_le().ok()?, body.split_off(..status_length)?)?;
         let database = String::from_utf8_lossy(body.split_off(..database_length)?).into_owned();
         Some(Self {
             thread,
             error,
             database,
             settings,
+            time_zone,
             text: body.get(1..)?.to_vec(),
         })
     }
 
-    pub(crate) fn class(&self) -> Class {
+    pub(crate) fn class(&self, scope: &Scope) -> Class {
         let text = String::from_utf8_lossy(&self.text);
         let mut words = Words::new(&text);
         let mut verb = keyword(&mut words);
@@ -68,16 +70,16 @@ impl Query {
             "FLUSH" | "BEGIN" | "" => Class::Skipped,
             "TRUNCATE" => {
                 words.passes(&["TABLE"]);
-                self.class_of_name(&mut words)
+                self.class_of_name(scope, &mut words)
             }
             "CREATE" | "ALTER" | "DROP" | "RENAME" | "ANALYZE" | "OPTIMIZE" | "REPAIR" => {
-                self.class_of_object(&mut words)
+                self.class_of_object(scope, &mut words)
             }
             _ => Class::Other,
         }
     }
 
-    fn class_of_object(&self, words: &mut Words<'_>) -> Class {
+    fn class_of_object(&self, scope: &Scope, words: &mut Words<'_>) -> Class {
         loop {
             match keyword(words).as_str() {
                 "DEFINER" if words.passes_symbol('=') => {
@@ -89,32 +91,32 @@ impl Query {
                 "USER" | "ROLE" => return Class::Account,
                 "EVENT" | "TEMPORARY" | "SERVER" => return Class::Skipped,
                 // For these, the event's database is the one that the statement names.
-                "DATABASE" | "SCHEMA" => return class_of_database(&self.database),
+                "DATABASE" | "SCHEMA" => return class_of_database(scope, &self.database),
                 "INDEX" => {
                     while !matches!(keyword(words).as_str(), "ON" | "") {}
-                    return self.class_of_name(words);
+                    return self.class_of_name(scope, words);
                 }
                 "TABLE" | "TABLES" | "VIEW" | "SEQUENCE" | "TRIGGER" | "PROCEDURE" | "FUNCTION" | "PACKAGE" | "" => {
-                    return self.class_of_name(words);
+                    return self.class_of_name(scope, words);
                 }
                 _ => {}
             }
         }
     }
 
-    fn class_of_name(&self, words: &mut Words<'_>) -> Class {
+    fn class_of_name(&self, scope: &Scope, words: &mut Words<'_>) -> Class {
         words.passes(&["IF", "EXISTS"]);
         words.passes(&["IF", "NOT", "EXISTS"]);
         let qualifier = words.name().filter(|_| words.passes_symbol('.'));
-        class_of_database(qualifier.as_deref().unwrap_or(&self.database))
+        class_of_database(scope, qualifier.as_deref().unwrap_or(&self.database))
     }
 }
 
-fn class_of_database(database: &str) -> Class {
-    if is_system(database) {
-        Class::Skipped
-    } else {
+fn class_of_database(scope: &Scope, database: &str) -> Class {
+    if scope.includes(database) {
         Class::Ddl
+    } else {
+        Class::Skipped
     }
 }
 
@@ -131,9 +133,9 @@ fn keyword(words: &mut Words<'_>) -> String {
 }
 
 /// Translates an event's status variables. Like the server, it stops at the first unknown one.
-fn settings(seconds: u32, mut status: &[u8]) -> Option<String> {
+fn settings(seconds: u32, mut status: &[u8]) -> Option<(String, Option<String>)> {
     let mut set = vec!["SET auto_increment_increment=1, auto_increment_offset=1, lc_time_names=0".to_owned()];
-    let mut micros = 0;
+    let (mut micros, mut time_zone) = (0, None);
     while let Ok(code) = status.try_get_u8() {
         let mut assign = |names: &[&str], bytes: usize| {
             for name in names {
@@ -160,7 +162,7 @@ fn settings(seconds: u32, mut status: &[u8]) -> Option<String> {
                 status.try_get_u16_le().ok()?,
                 status.try_get_u16_le().ok()?
             )),
-            5 => set.push(format!("time_zone={}", literal(&counted(&mut status, 1)?))),
+            5 => time_zone = Some(counted(&mut status, 1)?),
             // The catalog.
             6 => drop(counted(&mut status, 1)?),
             7 => assign(&["lc_time_names"], 2)?,
@@ -176,7 +178,7 @@ fn settings(seconds: u32, mut status: &[u8]) -> Option<String> {
         }
     }
     set.push(format!("timestamp={seconds}.{micros:06}"));
-    Some(set.join(", "))
+    Some((set.join(", "), time_zone))
 }
 
 /// Events give the client's character set as a collation id, but the variable rejects the ids of UCA 14 collations.
@@ -234,7 +236,7 @@ mod tests {
                 text: text.into(),
                 ..Query::default()
             };
-            assert_eq!(query.class(), class, "{text}");
+            assert_eq!(query.class(&Scope::default()), class, "{text}");
         }
     }
 }

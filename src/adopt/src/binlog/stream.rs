@@ -1,7 +1,9 @@
 //! The replication connection.
 
 use std::io;
+use std::time::Duration;
 
+use quorate_copy::{CONNECT_TIMEOUT, PACKET_MAX_BYTES};
 use quorate_mariadb::raw::Raw;
 use quorate_model::mariadb::GtidSet;
 use tokio::io::{AsyncReadExt as _, BufReader};
@@ -10,10 +12,12 @@ use tokio::time::timeout;
 use tokio_util::either::Either;
 
 use super::event::{Decoder, Event};
+use crate::endpoint::{Address, Endpoint};
 use crate::error::{Error, Result};
-use crate::session::{Address, CONNECT_TIMEOUT, Endpoint, PACKET_MAX_BYTES, SHORT};
+use crate::scope::Scope;
 
 const COM_BINLOG_DUMP: u8 = 0x12;
+const SILENCE_MAX: Duration = Duration::from_secs(120);
 const BUFFER_BYTES: usize = 256 << 10;
 /// A packet of this length is continued in the next one.
 const FULL_PACKET: usize = 0xff_ffff;
@@ -26,7 +30,7 @@ pub(crate) struct Stream {
 
 impl Stream {
     /// Requests everything after `position`. An idle server sends a heartbeat every 200 ms.
-    pub(crate) async fn open(endpoint: &Endpoint, position: &GtidSet) -> Result<Self> {
+    pub(crate) async fn open(endpoint: &Endpoint, position: &GtidSet, scope: Scope) -> Result<Self> {
         let operation = format!("cannot read the binlog of {} after GTID '{position}'", endpoint.address);
         let settings = format!(
             "SET @master_binlog_checksum='NONE', @mariadb_slave_capability=4, @slave_connect_state='{position}', \
@@ -52,7 +56,7 @@ impl Stream {
         let socket = socket.map_err(|error| Error::transient(format!("{operation}: {error}")))?;
         Ok(Self {
             socket: BufReader::with_capacity(BUFFER_BYTES, socket),
-            decoder: Decoder::default(),
+            decoder: Decoder::new(scope),
             operation,
         })
     }
@@ -63,7 +67,7 @@ impl Stream {
     }
 
     pub(crate) async fn next(&mut self) -> Result<Event> {
-        let packet = timeout(SHORT, self.packet())
+        let packet = timeout(SILENCE_MAX, self.packet())
             .await
             .unwrap_or_else(|elapsed| Err(elapsed.into()));
         let event = match packet.as_deref() {

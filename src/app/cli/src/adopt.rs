@@ -6,6 +6,7 @@ mod maxscale;
 
 use std::path::{Path, PathBuf};
 
+use quorate_deploy::manifests::Adoption;
 use quorate_output::{Console, Exit, Problem};
 
 use super::global::Global;
@@ -21,6 +22,9 @@ pub(super) struct AdoptOptions {
     /// Translate a maxscale.cnf; with --source-user, also migrate its primary
     #[arg(long, value_name = "FILE")]
     maxscale: Option<PathBuf>,
+    /// Run the migration in a pod of the tier that `quorate manifests` has written to this folder
+    #[arg(long, value_name = "DIR", requires = "source_user", conflicts_with_all = ["datadir", "backup", "to", "admin_password_file"])]
+    kubernetes: Option<PathBuf>,
     /// List every obstacle and change nothing
     #[arg(long)]
     dry_run: bool,
@@ -33,6 +37,9 @@ pub(super) async fn run(console: Console, global: &Global, options: AdoptOptions
         return Box::pin(datadir::run(directory, config, options.dry_run, &console)).await;
     }
     let translation = options.maxscale.as_deref().map(maxscale::read).transpose()?;
+    if let Some(directory) = &options.kubernetes {
+        return Box::pin(in_pod(console, global, directory, &options)).await;
+    }
     if let Some(translation) = translation.as_ref().filter(|_| !console.json) {
         maxscale::print(console, translation);
     }
@@ -55,6 +62,29 @@ pub(super) async fn run(console: Console, global: &Global, options: AdoptOptions
         )
         .into()),
     }
+}
+
+async fn in_pod(console: Console, global: &Global, directory: &Path, options: &AdoptOptions) -> anyhow::Result<Exit> {
+    if console.json {
+        return Err(Problem::usage("--kubernetes prints a pod's log, which is not JSON", "leave out --json").into());
+    }
+    let mut adoption = Adoption {
+        action: if options.dry_run {
+            "check"
+        } else {
+            options.live.action()
+        },
+        cluster: global.cluster.clone(),
+        arguments: options.live.arguments(),
+        files: [("source-password-file", options.live.source_password()?)].into(),
+    };
+    adoption
+        .arguments
+        .extend(options.dry_run.then(|| "--dry-run".to_owned()));
+    if let Some(path) = &options.maxscale {
+        adoption.files.insert("maxscale", maxscale::text(path)?);
+    }
+    quorate_deploy::kubernetes::adopt::run(console, directory, &adoption).await
 }
 
 fn read_text(path: &Path) -> Result<String, Problem> {

@@ -13,6 +13,7 @@
 //! Start reading at [`mod@answers`]; [`folder`] writes the files.
 
 pub(crate) mod addons;
+mod adoption;
 mod agents;
 mod answers;
 mod backup;
@@ -37,6 +38,7 @@ mod secrets;
 mod sidecar;
 mod supervisors;
 
+pub use adoption::Adoption;
 pub(crate) use answers::{Answers, Backup};
 pub use answers::{Custody, answers, warnings, written};
 pub use backup::restore_jobs;

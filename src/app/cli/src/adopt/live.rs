@@ -1,4 +1,4 @@
-//! `adopt --from` and `--cutover`. They run in this process, so the source's password never reaches the supervisors.
+//! `adopt --from`, `--cutover` and the way back. They run in this process, so the source's password never reaches the supervisors.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -60,7 +60,9 @@ pub(super) struct LiveOptions {
     /// Confirm that nothing will promote one of the source's replicas or make the source writable
     #[arg(long, requires = "cutover")]
     old_failover_off: bool,
-    /// Unfence the source if the tier is not ready to open after this time
+    #[command(flatten)]
+    back: WayBack,
+    /// Lift the fence if the other server is not ready to open after this time
     #[arg(long, value_name = "TIME", value_parser = pause::span, default_value = "5s")]
     max_pause: Duration,
     /// The reason, for the audit events [default: the user and host that ran the command]
@@ -68,9 +70,63 @@ pub(super) struct LiveOptions {
     why: Option<String>,
 }
 
+#[derive(Debug, Clone, Copy, clap::Args)]
+#[group(multiple = false, conflicts_with_all = ["cutover", "restart", "backup", "datadir"])]
+struct WayBack {
+    /// After the cutover, apply the tier's writes to the fenced source until a revert
+    #[arg(long)]
+    follow_back: bool,
+    /// Apply the tier's writes to the source, compare checksums, fence the tier and open the source
+    #[arg(long)]
+    revert: bool,
+}
+
 impl LiveOptions {
+    const fn goes_back(&self) -> bool {
+        self.back.follow_back || self.back.revert
+    }
+
+    /// A name for what was requested.
+    pub(super) const fn action(&self) -> &'static str {
+        match (self.cutover, self.back.revert, self.back.follow_back) {
+            (true, ..) => "cutover",
+            (_, true, _) => "revert",
+            (.., true) => "follow-back",
+            _ => "migration",
+        }
+    }
+
+    /// The options that name no file, for a run on another machine.
+    pub(super) fn arguments(&self) -> Vec<String> {
+        let mut arguments = vec![
+            format!("--max-pause={}ms", self.max_pause.as_millis()),
+            format!("--why={}", self.why.clone().unwrap_or_else(quorate_output::unexplained)),
+        ];
+        arguments.extend(self.from.iter().map(|address| format!("--from={address}")));
+        arguments.extend(self.source_user.iter().map(|user| format!("--source-user={user}")));
+        for (flag, is_set) in [
+            ("--restart", self.restart),
+            ("--cutover", self.cutover),
+            ("--old-failover-off", self.old_failover_off),
+            ("--follow-back", self.back.follow_back),
+            ("--revert", self.back.revert),
+        ] {
+            arguments.extend(is_set.then(|| flag.to_owned()));
+        }
+        arguments
+    }
+
+    pub(super) fn source_password(&self) -> Result<String, Problem> {
+        password(self.source_password_file.as_deref(), "--source-password-file")
+    }
+
     pub(super) const fn is_requested(&self) -> bool {
-        self.from.is_some() || self.source_user.is_some() || self.backup.is_some() || self.cutover || self.restart
+        self.from.is_some()
+            || self.source_user.is_some()
+            || self.backup.is_some()
+            || self.cutover
+            || self.restart
+            || self.goes_back()
     }
 
     fn tier(&self, global: &Global) -> anyhow::Result<Endpoint> {
@@ -97,7 +153,12 @@ impl LiveOptions {
         })
     }
 
-    async fn source(&self, tier: &Endpoint, maxscale: Option<&Translation>) -> Result<Endpoint, Problem> {
+    /// The source, and warnings.
+    async fn source(
+        &self,
+        tier: &Endpoint,
+        maxscale: Option<&Translation>,
+    ) -> Result<(Endpoint, Vec<String>), Problem> {
         let user = self.source_user.as_ref();
         let user = user.ok_or_else(|| {
             Problem::usage(
@@ -105,7 +166,7 @@ impl LiveOptions {
                 "name an account on the source with ALL PRIVILEGES",
             )
         })?;
-        let password = password(self.source_password_file.as_deref(), "--source-password-file")?;
+        let password = self.source_password()?;
         let endpoint = |address: Address| Endpoint {
             address,
             user: user.clone(),
@@ -116,7 +177,7 @@ impl LiveOptions {
             None => Migration::stored_source(tier).await.map_err(problem)?,
         };
         match (known, maxscale) {
-            (Some(address), _) => Ok(endpoint(address)),
+            (Some(address), _) => Ok((endpoint(address), Vec::new())),
             (None, Some(maxscale)) => {
                 let servers: Result<Vec<_>, String> = maxscale
                     .servers
@@ -163,12 +224,14 @@ pub(super) async fn run(
 ) -> anyhow::Result<Exit> {
     let tier = options.tier(global)?;
     let (updates, received) = mpsc::channel(UPDATES_MAX);
+    let (source, warnings) = options.source(&tier, maxscale).await?;
     let migration = Migration {
-        source: options.source(&tier, maxscale).await?,
+        source,
         tier,
         backup: options.backup.clone(),
         restart: options.restart,
-        cutover: options.cutover.then_some(options.max_pause),
+        back: options.goes_back(),
+        cutover: (options.cutover || options.back.revert).then_some(options.max_pause),
         updates,
         activity: watch::Sender::default(),
         cancel: CancellationToken::new(),
@@ -178,6 +241,7 @@ pub(super) async fn run(
         why: options.why.clone().unwrap_or_else(quorate_output::unexplained),
     };
     let mut preflight = migration.check().await.map_err(problem)?;
+    preflight.warnings.extend(warnings);
     options.check_automation(maxscale, &mut preflight);
     if dry_run || !preflight.obstacles.is_empty() {
         return print_preflight(console, &preflight);
@@ -185,25 +249,37 @@ pub(super) async fn run(
     for warning in &preflight.warnings {
         console.remark(format_args!("warning: {warning}"));
     }
-    let action = if options.cutover { "cutover" } else { "migration" };
+    let (action, way) = (options.action(), if migration.back { "to" } else { "from" });
     audit
-        .record(&format!("{action} from {} requested", migration.source.address))
+        .record(&format!("{action} {way} {} requested", migration.source.address))
         .await
         .map_err(quorate_output::api::problem)?;
     let outcome = execute(console, migration, received, &audit).await?;
     if console.json {
         console.document(&outcome)?;
     } else {
-        console.line(format!(
-            "the tier is open and has every transaction up to the source's final GTID '{}'",
-            outcome.final_gtid
-        ));
-        if let Some(pause_ms) = outcome.pause_ms {
-            console.line(format!("writes paused for {pause_ms} ms"));
-        }
-        console.line("the source stays fenced; point the applications at their routers and run `quorate doctor`");
+        print_outcome(console, &outcome, options.goes_back());
     }
     Ok(Exit::Ok)
+}
+
+fn print_outcome(console: Console, outcome: &Outcome, back: bool) {
+    let (result, next) = if back {
+        (
+            "the source is open and has every transaction of the tier, at its GTID",
+            "the tier stays closed; point the applications at the source, and turn its failover automation on",
+        )
+    } else {
+        (
+            "the tier is open and has every transaction up to the source's final GTID",
+            "the source stays fenced; point the applications at their routers and run `quorate doctor`",
+        )
+    };
+    console.line(format!("{result} '{}'", outcome.final_gtid));
+    if let Some(pause_ms) = outcome.pause_ms {
+        console.line(format!("writes paused for {pause_ms} ms"));
+    }
+    console.line(next);
 }
 
 /// Runs the migration and reports on it. A signal cancels it instead of ending the process, so that it can unfence.

@@ -8,10 +8,14 @@ use quorate_output::{Console, Problem};
 use super::{read_text, unreadable};
 
 /// Like MaxScale, also reads the `.cnf` files below `FILE.d`.
-pub(super) fn read(path: &Path) -> Result<Translation, Problem> {
+pub(super) fn text(path: &Path) -> Result<String, Problem> {
     let mut text = read_text(path)?;
     append_directory(&mut text, &path.with_added_extension("d"))?;
-    translate(&text).map_err(|error| Problem::usage(format!("`{}`: {error}", path.display()), error.remedy))
+    Ok(text)
+}
+
+pub(super) fn read(path: &Path) -> Result<Translation, Problem> {
+    translate(&text(path)?).map_err(|error| Problem::usage(format!("`{}`: {error}", path.display()), error.remedy))
 }
 
 fn append_directory(text: &mut String, directory: &Path) -> Result<(), Problem> {
@@ -36,7 +40,7 @@ fn append_directory(text: &mut String, directory: &Path) -> Result<(), Problem> 
 
 /// Prints YAML for the router's configuration, with everything else as comments.
 pub(super) fn print(console: Console, translation: &Translation) {
-    console.line("# Settings for the router's configuration");
+    console.line("# Settings for the router's configuration; in hosts.yaml, indent them under `router:`");
     for (group, settings) in &translation.router {
         console.line(format!("{group}:"));
         for (key, value) in settings {

@@ -1,13 +1,13 @@
-//! The MariaDB programs that a migration runs.
+//! Serves the initial copy from a prepared `mariadb-backup` directory.
 
-use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io::{self, Seek as _};
+use std::io;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
+use quorate_copy::LONG;
 use quorate_mariadb::binaries::Binaries;
 use quorate_model::mariadb::GtidSet;
 use tempfile::TempDir;
@@ -15,51 +15,10 @@ use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::binlog::position;
+use crate::endpoint::{Address, Endpoint};
 use crate::error::{Error, Result};
-use crate::session::{Address, Endpoint, LONG, Session};
 
 const START_TIMEOUT: Duration = Duration::from_secs(600);
-
-/// Options of `mariadb-dump` that select a kind of definition.
-pub(crate) const SCHEMA: &[&str] = &["--routines", "--skip-triggers"];
-pub(crate) const TRIGGERS: &[&str] = &["--no-create-db", "--no-create-info", "--triggers"];
-pub(crate) const EVENTS: &[&str] = &["--no-create-db", "--no-create-info", "--skip-triggers", "--events"];
-
-/// Dumps definitions, without rows, to an unnamed file.
-pub(crate) async fn dump(server: &Endpoint, databases: &BTreeSet<String>, kind: &[&str]) -> Result<File> {
-    let mut file = tempfile::tempfile().map_err(temporary)?;
-    if !databases.is_empty() {
-        let mut command = client("mariadb-dump", server);
-        command.args(kind).args([
-            "--no-data",
-            "--skip-lock-tables",
-            "--skip-comments",
-            "--databases",
-            "--",
-        ]);
-        run(command.args(databases).stdout(file.try_clone().map_err(temporary)?)).await?;
-        file.rewind().map_err(temporary)?;
-    }
-    Ok(file)
-}
-
-/// Loads a dump only into the server on which `writer` is still connected. After a failover, another process may own the migration.
-pub(crate) async fn load(server: &Endpoint, writer: &mut Session, dump: File) -> Result<()> {
-    let lock = format!("'quorate_adopt_{:032x}'", rand::random::<u128>());
-    writer.run(format!("DO GET_LOCK({lock}, 0)")).await?;
-    let mut command = client("mariadb", server);
-    command.args(["--binary-mode", "--comments", "--skip-reconnect"]).arg(format!(
-        "--init-command=IF IS_FREE_LOCK({lock}) THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT='the primary has changed'; END IF"
-    ));
-    let loaded = run(command.stdin(dump)).await;
-    // Reports a failover as a lost connection, which is retried.
-    writer.run(format!("DO RELEASE_LOCK({lock})")).await?;
-    loaded
-}
-
-pub(crate) async fn require(program: &str) -> Result<()> {
-    run(command(program).args(["--no-defaults", "--version"])).await
-}
 
 fn command(program: impl AsRef<std::ffi::OsStr>) -> Command {
     let mut command = Command::new(program);
@@ -68,23 +27,6 @@ fn command(program: impl AsRef<std::ffi::OsStr>) -> Command {
         .stdout(Stdio::null())
         .stderr(Stdio::piped())
         .kill_on_drop(true);
-    command
-}
-
-fn client(program: &str, server: &Endpoint) -> Command {
-    let mut command = command(program);
-    command.args(["--no-defaults", "--skip-ssl", "--default-character-set=utf8mb4"]);
-    command
-        .arg(format!("--user={}", server.user))
-        .env("MYSQL_PWD", &server.password);
-    match &server.address {
-        Address::Tcp(host, port) => command
-            .arg("--protocol=tcp")
-            .args([format!("--host={host}"), format!("--port={port}")]),
-        Address::Socket(path) => command
-            .args(["--protocol=socket", "--host=localhost"])
-            .arg(format!("--socket={path}")),
-    };
     command
 }
 
@@ -150,7 +92,7 @@ pub(crate) struct BackupServer {
 }
 
 impl BackupServer {
-    pub(crate) async fn start(backup: &Path) -> Result<Self> {
+    pub(crate) async fn start(backup: &Path, lower_case_table_names: u8) -> Result<Self> {
         let binaries = Binaries::discover().map_err(|error| Error::failed(error.to_string()))?;
         let private = fs::Permissions::from_mode(0o700);
         let directory = tempfile::Builder::new()
@@ -173,6 +115,7 @@ impl BackupServer {
             .arg(format!("--defaults-file={data}/backup-my.cnf"))
             .args(["datadir", "tmpdir", "innodb-undo-directory"].map(|option| format!("--{option}={data}")))
             .arg(format!("--socket={socket}"))
+            .arg(format!("--lower-case-table-names={lower_case_table_names}"))
             .args([
                 "--skip-networking",
                 "--skip-grant-tables",
@@ -190,7 +133,7 @@ impl BackupServer {
             password: String::new(),
         };
         let deadline = Instant::now() + START_TIMEOUT;
-        while let Err(error) = Session::open("backup", &endpoint).await {
+        while let Err(error) = endpoint.open("backup").await {
             if !matches!(child.try_wait(), Ok(None)) || Instant::now() > deadline {
                 let log = tail(&fs::read(&log).unwrap_or_default());
                 return Err(Error::failed(format!(
@@ -204,35 +147,5 @@ impl BackupServer {
             _child: child,
             _directory: directory,
         })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use quorate_testkit::{Mariadb, scratch};
-
-    use super::*;
-
-    #[tokio::test]
-    async fn a_dump_is_loaded_only_where_the_writer_is_connected() {
-        let directories = [scratch().unwrap(), scratch().unwrap()];
-        let [old, new] = directories.each_ref().map(|directory| {
-            let mut server = Mariadb::start(directory.path(), &["--skip-networking"]).unwrap();
-            server.wait_until_ready().unwrap();
-            server
-        });
-        let endpoint = |server: &Mariadb| Endpoint {
-            address: Address::Socket(server.socket().display().to_string()),
-            user: "root".to_owned(),
-            password: String::new(),
-        };
-        let dump = directories[0].path().join("dump.sql");
-        fs::write(&dump, "CREATE DATABASE loaded;").unwrap();
-        let mut writer = Session::open("tier", &endpoint(&old)).await.unwrap();
-        for (server, expected) in [(&new, false), (&old, true)] {
-            let loaded = load(&endpoint(server), &mut writer, File::open(&dump).unwrap()).await;
-            assert_eq!(loaded.is_ok(), expected, "{loaded:?}");
-            assert_eq!(server.sql("SHOW DATABASES").unwrap().contains("loaded"), expected);
-        }
     }
 }

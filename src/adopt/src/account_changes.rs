@@ -1,0 +1,74 @@
+//! Repeats the tier's account statements on the source. Copying the accounts back would also copy what adoption took from them.
+
+use quorate_copy::{ErrorKind, Session};
+use quorate_mariadb::schedule::words::{Token, Words};
+
+use crate::accounts;
+use crate::binlog::query::Query;
+use crate::error::Result;
+use crate::migration::Migration;
+use crate::scope::Scope;
+
+/// A statement that fails, as for an account that only the tier has, is reported and skipped. Its text may hold a password.
+pub(crate) async fn replay(migration: &Migration, source: &mut Session, scope: &Scope, query: &Query) -> Result<()> {
+    let is_protected = |user: &str| {
+        [&migration.source.user, &migration.tier.user]
+            .iter()
+            .any(|own| *own == user)
+            || scope.is_filer(user)
+    };
+    if is_unsafe(&String::from_utf8_lossy(&query.text), is_protected) {
+        migration.step(
+            "warning: skipped an account statement that unlocks an account or may change the migration's own"
+                .to_owned(),
+        );
+        return Ok(());
+    }
+    if !query.database.is_empty() {
+        let _only_in_the_tier = source.enter(&query.database).await;
+    }
+    source.run(&query.settings).await?;
+    match source.run(&query.text).await {
+        Err(quorate_copy::Error {
+            kind: ErrorKind::Server(code),
+            ..
+        }) => {
+            migration.step(format!(
+                "warning: an account statement failed on the source with error {code}; compare SHOW GRANTS"
+            ));
+        }
+        done => done?,
+    }
+    Ok(source.reset().await?)
+}
+
+/// Whether the statement could lift the fence or lock the migration out.
+fn is_unsafe(sql: &str, is_protected: impl Fn(&str) -> bool) -> bool {
+    let is_creation = Words::new(sql).passes(&["CREATE", "USER"]);
+    Words::new(sql).any(|token| match token {
+        Token::Word(word) if word.eq_ignore_ascii_case("CURRENT_USER") => true,
+        Token::Word(word) if word.eq_ignore_ascii_case("UNLOCK") => !is_creation,
+        Token::Word(name) | Token::Quoted(name) => {
+            is_protected(&name) || (!name.is_empty() && accounts::is_reserved(&name))
+        }
+        Token::Symbol(_) => false,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_fence_and_the_migrations_account_are_protected() {
+        for (sql, expected) in [
+            ("DROP USER 'mover'@'%'", true),
+            ("ALTER USER CURRENT_USER() IDENTIFIED BY 'x'", true),
+            ("ALTER USER app ACCOUNT UNLOCK", true),
+            ("CREATE USER late IDENTIFIED BY '' ACCOUNT UNLOCK", false),
+            ("GRANT SELECT ON shop.* TO app", false),
+        ] {
+            assert_eq!(is_unsafe(sql, |user| user == "mover"), expected, "{sql}");
+        }
+    }
+}
