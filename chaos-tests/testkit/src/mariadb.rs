@@ -23,6 +23,7 @@ const POLLS_MAX: u32 = 3_000;
 pub struct Mariadb {
     dir: PathBuf,
     options: Vec<String>,
+    time_zone: Option<String>,
     process: Option<Process>,
 }
 
@@ -36,10 +37,16 @@ struct Process {
 impl Mariadb {
     /// Copies a fresh data directory into `dir` and starts a server on it. Does not wait until the server is ready.
     pub fn start(dir: &Path, options: &[&str]) -> Result<Self> {
+        Self::start_in_zone(dir, options, None)
+    }
+
+    /// Like [`Self::start`], with this value of `TZ`.
+    pub fn start_in_zone(dir: &Path, options: &[&str], time_zone: Option<&str>) -> Result<Self> {
         copy_tree(&mariadb_template("plain", install)?.join("data"), &dir.join("data"))?;
         let mut server = Self {
             dir: dir.to_owned(),
             options: options.iter().map(|option| (*option).to_owned()).collect(),
+            time_zone: time_zone.map(str::to_owned),
             process: None,
         };
         server.restart()?;
@@ -57,6 +64,7 @@ impl Mariadb {
             .arg("--bind-address=127.0.0.1")
             .arg(format!("--socket={}", self.socket().display()))
             .args(&self.options)
+            .envs(self.time_zone.iter().map(|zone| ("TZ", zone)))
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(File::create(self.dir.join("log"))?);

@@ -1,30 +1,20 @@
 //! `adopt --from` and `--cutover` against an ordinary primary.
 
-use std::fs;
-use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::process::Command;
+use std::{fs, thread};
 
-use mysql_async::prelude::Queryable as _;
-use quorate_chaos::lab::{Lab, binary, release};
-use quorate_chaos::nemesis;
-use quorate_chaos::setup::set_up_test;
+use quorate_chaos::lab::release;
 use quorate_chaos::wait::until;
-use quorate_testkit::{Mariadb, free_port, scratch};
-use rustix::process::{Pid, Signal, kill_process};
-use tempfile::TempDir;
-use tokio::runtime::Runtime;
+use rustix::process::Signal;
 
-use crate::harness::{RECOVERY, failed, sql, succeeded};
+use crate::harness::{RECOVERY, fail_over, failed, set_options, sql, succeeded};
+use crate::site::{ACCOUNT_LOCKED, Background, CUTOVER, Site, client, connect};
 
-const CUTOVER: [&str; 3] = ["--cutover", "--old-failover-off", "--max-pause=60s"];
-const ACCOUNT_LOCKED: &str = "4151";
 const TABLE_LOCK: &str = "Waiting for table metadata lock";
 const READ_ONLY: &str = "SELECT @@read_only, @@tx_read_only, @@event_scheduler";
 const SOURCE_STATE: &str = "SELECT @@read_only, @@tx_read_only, @@event_scheduler, @@gtid_binlog_pos, GROUP_CONCAT(User ORDER BY User) \
     FROM mysql.global_priv WHERE JSON_CONTAINS(Priv, 'true', '$.account_locked')";
-const CONTENT: &str = "CHECKSUM TABLE shop.ledger, shop.audit, shop.legacy; SELECT * FROM shop.numbers; CALL shop.total(); \
+pub(crate) const CONTENT: &str = "CHECKSUM TABLE shop.ledger, shop.audit, shop.legacy; SELECT * FROM shop.numbers; CALL shop.total(); \
     SELECT id, f * 1e0, d, n, HEX(bits), e, s, HEX(latin), HEX(sjis), HEX(wide), MD5(b), HEX(j), HEX(p), u, ip, t, day, y, hidden, twice \
     FROM shop.types; SELECT event_name, definer, status FROM information_schema.events ORDER BY 1";
 const HOLD_BEFORE_FENCE: &str = "CREATE TRIGGER quorate_adopt.hold BEFORE INSERT ON quorate_adopt.state FOR EACH ROW \
@@ -38,177 +28,6 @@ const CHANGES: &str = "USE shop; SET gtid_domain_id=7; \
     CREATE USER late IDENTIFIED BY 'secret'; GRANT SELECT ON shop.* TO late; \
     CREATE DEFINER=late VIEW v3 AS SELECT id FROM ledger; CREATE VIEW v4 AS SELECT id FROM v3; \
     CREATE EVENT paused ON SCHEDULE EVERY 1 DAY DISABLE DO DO 1";
-
-struct Site {
-    lab: Lab,
-    server: Mariadb,
-    address: String,
-    dir: TempDir,
-}
-
-/// Killed on drop. Its standard error is the test's.
-struct Background(Child);
-
-impl Background {
-    fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.0), signal).unwrap();
-    }
-}
-
-impl Drop for Background {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
-impl Site {
-    fn up() -> Self {
-        let site = set_up_test(|| {
-            let (dir, port) = (scratch()?, free_port()?);
-            let options = [
-                "--log-bin=binlog",
-                "--binlog-format=ROW",
-                "--event-scheduler=ON",
-                &format!("--port={port}"),
-            ];
-            let mut server = Mariadb::start(dir.path(), &options)?;
-            let lab = Lab::up(&binary()?)?;
-            server.wait_until_ready()?;
-            server.sql(include_str!("adopt_live.sql"))?;
-            fs::write(dir.path().join("password"), "secret\r\n")?;
-            lab.wait_healthy(RECOVERY)?;
-            Ok(Self {
-                lab,
-                server,
-                address: format!("127.0.0.1:{port}"),
-                dir,
-            })
-        });
-        site.unwrap()
-    }
-
-    fn adopt(&self, arguments: &[&str]) -> Command {
-        self.adopt_with(self.lab.binary(), arguments)
-    }
-
-    fn adopt_with(&self, program: &Path, arguments: &[&str]) -> Command {
-        let mut command = Command::new("setpriv");
-        command
-            .args(["--pdeathsig", "KILL"])
-            .arg(program)
-            .arg("--lab")
-            .arg(self.lab.dir());
-        command
-            .args(["adopt", "--source-user=mover", "--source-password-file=password"])
-            .args(arguments);
-        command.current_dir(self.dir.path()).stdin(Stdio::null());
-        command
-    }
-
-    fn spawn(&self, arguments: &[&str]) -> Background {
-        Background(self.adopt(arguments).spawn().unwrap())
-    }
-
-    #[track_caller]
-    fn refuses(&self, arguments: &[&str], reasons: &[&str]) {
-        let output = failed(&self.adopt(arguments).output().unwrap());
-        for reason in reasons {
-            assert!(output.contains(reason), "no `{reason}` in: {output}");
-        }
-    }
-
-    /// Runs statements on the source with the account that the fence leaves unlocked.
-    #[track_caller]
-    fn source(&self, statements: &str) -> String {
-        succeeded(&client(&self.address, "mover", statements))
-    }
-
-    #[track_caller]
-    fn assert_locked(&self, user: &str) {
-        let error = failed(&client(&self.router(), user, "DO 1"));
-        assert!(error.contains(ACCOUNT_LOCKED), "{error}");
-    }
-
-    fn router(&self) -> String {
-        self.lab.info().unwrap().routers[0].rw.clone()
-    }
-
-    /// Waits until the follower has applied everything that the source has now.
-    fn sync(&self, follower: &mut Background) {
-        let wanted: quorate_model::mariadb::GtidSet = self.source("SELECT @@gtid_binlog_pos").parse().unwrap();
-        let applied = until("the tier catches up", || {
-            assert!(follower.0.try_wait()?.is_none(), "the follower has exited");
-            let started = sql(
-                &self.lab,
-                "SELECT COUNT(*) FROM information_schema.tables WHERE table_schema='quorate_adopt'",
-            ) == "2";
-            Ok(started
-                && sql(&self.lab, "SELECT gtid FROM quorate_adopt.progress")
-                    .parse::<quorate_model::mariadb::GtidSet>()?
-                    .covers(&wanted))
-        });
-        applied.unwrap();
-    }
-
-    /// Takes a lock in the tier and holds it until the result is dropped.
-    fn hold(&self, statement: &str) -> (mysql_async::Conn, Runtime) {
-        let info = self.lab.info().unwrap();
-        let (runtime, mut connection) = connect(&info.routers[0].tunnel, "admin", &info.accounts["admin"].password);
-        runtime.block_on(connection.query_drop(statement)).unwrap();
-        (connection, runtime)
-    }
-
-    fn wait_for_blocked(&self, state: &str) {
-        let query = format!("SELECT COUNT(*) FROM information_schema.processlist WHERE state='{state}'");
-        until(state, || Ok(sql(&self.lab, &query) == "1")).unwrap();
-    }
-
-    /// Inserts ids from `first` on until the connection fails, and returns the last acknowledged one.
-    fn writer(&self, user: &str, first: u64) -> JoinHandle<u64> {
-        let (runtime, mut connection) = connect(&self.address, user, "secret");
-        thread::spawn(move || {
-            let mut id = first;
-            while runtime
-                .block_on(connection.query_drop(format!("INSERT INTO shop.ledger VALUES ({id})")))
-                .is_ok()
-            {
-                id += 1;
-                thread::sleep(Duration::from_millis(10));
-            }
-            id - 1
-        })
-    }
-}
-
-fn connect(address: &str, user: &str, password: &str) -> (Runtime, mysql_async::Conn) {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .unwrap();
-    let url = format!("mysql://{user}:{password}@{address}?prefer_socket=false");
-    let connection = runtime.block_on(mysql_async::Conn::from_url(url)).unwrap();
-    (runtime, connection)
-}
-
-fn client(address: &str, user: &str, statements: &str) -> std::process::Output {
-    let (host, port) = address.rsplit_once(':').unwrap();
-    let mut command = Command::new("mariadb");
-    command.args([
-        "--no-defaults",
-        "--skip-ssl",
-        "-NB",
-        "-h",
-        host,
-        "-P",
-        port,
-        "-u",
-        user,
-        "-e",
-        statements,
-    ]);
-    command.env("MYSQL_PWD", "secret").output().unwrap()
-}
 
 /// Scenario: a primary is adopted while an application and a privileged account write to it. The schema changes, the
 /// migration is killed and the tier fails over. After the cutover the tier has every acknowledged write exactly once,
@@ -227,13 +46,7 @@ fn a_primary_is_adopted_under_load() {
     drop(follower);
     let mut follower = site.spawn(&[]);
     site.sync(&mut follower);
-    let before = site.lab.wait_healthy(RECOVERY).unwrap();
-    nemesis::kill_server(&site.lab, before.primary.as_ref().unwrap()).unwrap();
-    site.lab
-        .wait("a failover", RECOVERY, |status| {
-            status.epoch > before.epoch && status.is_whole()
-        })
-        .unwrap();
+    fail_over(&site.lab);
     site.sync(&mut follower);
 
     assert!(writers.iter().all(|(_, writer)| !writer.is_finished()));
@@ -272,14 +85,16 @@ fn a_primary_is_adopted_under_load() {
     site.refuses(&["--restart"], &["the tier has opened"]);
 }
 
-/// Scenario: a migration from a MaxScale site meets unsuitable settings, differing data and a statement-format write.
+/// Scenario: a migration from a MaxScale site meets a stopped replica, unsuitable settings, differing data and a statement-format write.
 /// Each is refused with its reason and leaves the source writable. A new copy from a supplied backup then succeeds.
 #[test]
 fn obstacles_and_differences_leave_the_source_writable() {
     let site = Site::up();
     let server = site.address.replace(':', "\nport=");
-    let maxscale =
-        format!("[db]\ntype=server\naddress={server}\n[m]\ntype=monitor\nmodule=mariadbmon\nauto_failover=1");
+    let down = quorate_testkit::free_port().unwrap();
+    let maxscale = format!(
+        "[a]\ntype=server\naddress=127.0.0.1\nport={down}\n[db]\ntype=server\naddress={server}\n[m]\ntype=monitor\nmodule=mariadbmon\nauto_failover=1"
+    );
     fs::write(site.dir.path().join("maxscale.cnf"), maxscale).unwrap();
     site.source("SET GLOBAL binlog_format=MIXED; CREATE TABLE shop.history (n INT) WITH SYSTEM VERSIONING");
     sql(&site.lab, "CREATE DATABASE shop; CREATE TABLE shop.precious (n INT)");
@@ -287,6 +102,7 @@ fn obstacles_and_differences_leave_the_source_writable() {
         "binlog_format=MIXED",
         "shop.history",
         "precious",
+        "check that it is a replica",
         "--old-failover-off",
         "auto_failover enabled",
         "not a readable, prepared",
@@ -411,4 +227,69 @@ fn the_adoption_of_a_release_is_resumed() {
     let last = writer.join().unwrap();
     let count = format!("SELECT COUNT(*) FROM shop.ledger WHERE id BETWEEN 1 AND {last}");
     assert_eq!(sql(&site.lab, &count), last.to_string());
+}
+
+/// Scenario: after a cutover, the operator lifts the fence with the printed SQL and writes to the source. No repeated command
+/// reports success, and the remedy that it names leads to a tier with that write.
+#[test]
+fn a_cutover_that_was_undone_by_hand_is_not_reported_as_done() {
+    let site = Site::up();
+    let from = ["--from", site.address.as_str()];
+    let outcome = succeeded(&site.adopt(&CUTOVER).args(from).arg("--json").output().unwrap());
+    succeeded(&site.adopt(&CUTOVER).output().unwrap());
+    site.source(
+        serde_json::from_str::<serde_json::Value>(&outcome).unwrap()["unfence_sql"]
+            .as_str()
+            .unwrap(),
+    );
+    site.refuses(&CUTOVER, &["was unfenced"]);
+    succeeded(&client(&site.address, "app", "INSERT INTO shop.ledger VALUES (7)"));
+    for command in [&from[..], &CUTOVER, &["--dry-run"], &["--revert"]] {
+        site.refuses(command, &["the tier lacks them"]);
+    }
+    sql(
+        &site.lab,
+        "DROP DATABASE shop; DROP DATABASE `-it's ``ö`; DROP DATABASE quorate_adopt",
+    );
+    succeeded(&site.adopt(&CUTOVER).args(from).output().unwrap());
+    assert_eq!(sql(&site.lab, CONTENT), site.source(CONTENT));
+}
+
+/// Scenario: a source in KST is refused by a tier in UTC until that has `default_time_zone=Asia/Seoul`. Partition limits, defaults,
+/// generated dates, labels and event times then arrive unchanged, and return unchanged to the source, which has no named zones.
+#[test]
+fn a_source_in_another_time_zone_keeps_its_times() {
+    let site = Site::up_with(Some("KST-9"), false);
+    let create = |name: &str| {
+        format!(
+            "USE shop; CREATE TABLE {name} (at TIMESTAMP DEFAULT '2026-03-01 01:00:00', day DATE AS (DATE(at)) STORED, \
+             vote ENUM('👍', '👎') COLLATE utf8mb4_bin DEFAULT '👎') PARTITION BY RANGE (UNIX_TIMESTAMP(at)) \
+             (PARTITION p VALUES LESS THAN (UNIX_TIMESTAMP('2026-04-01 00:00:00'))); INSERT INTO {name} () VALUES (); \
+             CREATE EVENT {name} ON SCHEDULE AT '2037-01-01 09:00:00' DO DO 1"
+        )
+    };
+    let read = |name: &str| {
+        format!(
+            "SELECT *, DEFAULT(at), DEFAULT(vote) FROM shop.{name}; SELECT execute_at FROM mysql.event WHERE name = '{name}'; \
+             SELECT partition_description FROM information_schema.partitions WHERE table_name = '{name}'"
+        )
+    };
+    let expected = "2026-03-01 01:00:00\t2026-03-01\t👎\t2026-03-01 01:00:00\t👎\n2037-01-01 00:00:00\n1774969200";
+    site.source(&create("copied"));
+    sql(&site.lab, "SET GLOBAL time_zone='+00:00'");
+    site.refuses(
+        &["--from", &site.address, "--dry-run"],
+        &["KST", "default_time_zone=+09:00"],
+    );
+    set_options(&site.lab, "default_time_zone=Asia/Seoul");
+    site.sync(&mut site.spawn(&["--from", &site.address]));
+    site.source(&create("replayed"));
+    succeeded(&site.adopt(&CUTOVER).output().unwrap());
+    fail_over(&site.lab);
+    for name in ["copied", "replayed"] {
+        assert_eq!(sql(&site.lab, &read(name)), expected, "{name}");
+    }
+    sql(&site.lab, &create("returned"));
+    succeeded(&site.adopt(&["--revert", "--max-pause=60s"]).output().unwrap());
+    assert_eq!(site.source(&read("returned")), expected);
 }

@@ -3,7 +3,7 @@ SET NAMES utf8mb4, sql_mode = 'NO_AUTO_VALUE_ON_ZERO';
 DELETE FROM mysql.global_priv WHERE User = '';
 FLUSH PRIVILEGES;
 CREATE USER mover IDENTIFIED BY 'secret', app IDENTIFIED BY 'secret', boss IDENTIFIED BY 'secret';
-GRANT ALL ON *.* TO mover, boss;
+GRANT ALL ON *.* TO mover, boss WITH GRANT OPTION;
 CREATE USER retired IDENTIFIED BY 'secret' ACCOUNT LOCK;
 
 CREATE DATABASE shop CHARACTER SET latin1;
@@ -34,6 +34,8 @@ INSERT INTO types (id, f, d, n, bits, e, s, latin, sjis, wide, b, j, p, u, ip, t
     '2001:db8::1:2:34', NOW(6), '0000-00-00', 0, 7
 );
 INSERT INTO types (id) VALUES (1);
+
+CREATE VIEW tomorrow AS SELECT t + INTERVAL 1 DAY AS t FROM types GROUP BY 1;
 
 CREATE DATABASE `-it's ``ö`;
 CREATE TABLE `-it's ``ö`.`a;b` (`c``d` INT) SELECT 1 AS `c``d`;

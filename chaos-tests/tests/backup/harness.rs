@@ -121,10 +121,7 @@ impl Tier {
     /// Kills the primary, and waits until the cluster is healthy in a later epoch.
     #[track_caller]
     pub(crate) fn fail_over(&self) {
-        let before = self.lab.wait_healthy(RECOVERY).unwrap();
-        nemesis::kill_server(&self.lab, before.primary.as_ref().unwrap()).unwrap();
-        let healed = |status: &ClusterStatus| status.epoch > before.epoch && status.is_whole();
-        self.lab.wait("a later epoch", RECOVERY, healed).unwrap();
+        fail_over(&self.lab);
     }
 
     /// Runs `redis-cli` against the router.
@@ -164,13 +161,55 @@ impl Drop for Tier {
 #[track_caller]
 pub(crate) fn sql(lab: &Lab, statements: &str) -> String {
     let info = lab.info().unwrap();
-    let (host, port) = info.routers[0].tunnel.rsplit_once(':').unwrap();
+    succeeded(&run_client(
+        &info.routers[0].tunnel,
+        "admin",
+        &info.accounts["admin"].password,
+        statements,
+    ))
+}
+
+pub(crate) fn run_client(address: &str, user: &str, password: &str, statements: &str) -> Output {
+    let ((host, port), script) = (
+        address.rsplit_once(':').unwrap(),
+        tempfile::NamedTempFile::new().unwrap(),
+    );
+    std::fs::write(&script, statements).unwrap();
     let mut client = Command::new("mariadb");
     client
         .args(["--no-defaults", "--skip-ssl", "--default-character-set=utf8mb4", "-NB"])
-        .args(["-h", host, "-P", port, "-u", "admin", "-e", statements])
-        .env("MYSQL_PWD", &info.accounts["admin"].password);
-    succeeded(&client.output().unwrap())
+        .args(["-h", host, "-P", port, "-u", user])
+        .env("MYSQL_PWD", password);
+    client.stdin(script.reopen().unwrap()).output().unwrap()
+}
+
+#[track_caller]
+pub(crate) fn fail_over(lab: &Lab) {
+    let before = lab.wait_healthy(RECOVERY).unwrap();
+    nemesis::kill_server(lab, before.primary.as_ref().unwrap()).unwrap();
+    let healed = |status: &ClusterStatus| status.epoch > before.epoch && status.is_whole();
+    lab.wait("a later epoch", RECOVERY, healed).unwrap();
+}
+
+/// Gives all agents a `server.include` with these options, and restarts them.
+pub(crate) fn set_options(lab: &Lab, options: &str) {
+    let (include, before) = (lab.dir().join("include.cnf"), lab.wait_healthy(RECOVERY).unwrap());
+    std::fs::write(&include, format!("[mariadbd]\n{options}\n")).unwrap();
+    for node in lab.info().unwrap().mariadb {
+        let path = lab.dir().join(format!("conf/{}.yaml", node.id));
+        let config = std::fs::read_to_string(&path).unwrap().replace("  include: null\n", "");
+        std::fs::write(
+            &path,
+            config.replace("\nserver:\n", &format!("\nserver:\n  include: {}\n", text(&include))),
+        )
+        .unwrap();
+        succeeded(&quorate(&["agent", "--config", text(&path), "--check-config"]));
+        lab.must(&["lab", "kill", &node.id, "--all"]).unwrap();
+    }
+    lab.wait("a restart", RECOVERY, |status| {
+        status.epoch > before.epoch && status.is_whole()
+    })
+    .unwrap();
 }
 
 /// The present time in RFC 3339.

@@ -34,7 +34,7 @@ fn fill_and_drop(tier: &Tier) -> (String, String) {
 }
 
 /// Waits for a statement to run, and returns its connection ID.
-fn connection(tier: &Tier, statement: &str) -> String {
+pub(crate) fn connection(tier: &Tier, statement: &str) -> String {
     let mut id = String::new();
     let found = until(statement, || {
         id = tier.sql(&format!(
@@ -51,7 +51,7 @@ fn restore_with_late_clash(tier: &Tier, command: &[&str]) -> String {
         let locker = scope.spawn(|| tier.sql("BEGIN; SELECT id FROM shop.`it``ems`; DO SLEEP(90)"));
         let holder = connection(tier, "DO SLEEP");
         let restore = scope.spawn(|| tier.fails(command));
-        connection(tier, "DROP TABLE");
+        connection(tier, "RENAME TABLE `shop`");
         tier.sql(&format!(
             "USE shop; CREATE TRIGGER stamp BEFORE DELETE ON prices FOR EACH ROW DO 1; KILL QUERY {holder}"
         ));

@@ -18,7 +18,7 @@ pub(super) fn kubernetes(context: &Context) -> anyhow::Result<Outcome> {
         context,
         &[
             "test-kubernetes",
-            "SUITES=scheduling tier engines gitops restore platform",
+            "SUITES=scheduling tier engines gitops adopt restore platform",
             &seed,
         ],
     )

@@ -1,0 +1,122 @@
+//! `adopt --follow-back` and `--revert`.
+
+use quorate_chaos::wait::until;
+use rustix::process::Signal;
+
+use crate::adopt_live::CONTENT;
+use crate::harness::{fail_over, failed, sql, succeeded};
+use crate::site::{ACCOUNT_LOCKED, CUTOVER, Site, client};
+
+const REVERT: [&str; 2] = ["--revert", "--max-pause=60s"];
+const EVENTS: &str = "SELECT name, status FROM mysql.event ORDER BY 1";
+
+fn adopted() -> Site {
+    let site = Site::up();
+    succeeded(&site.adopt(&CUTOVER).args(["--from", &site.address]).output().unwrap());
+    site
+}
+
+fn count(first: u64, last: u64) -> (String, String) {
+    assert!(last > first);
+    (
+        format!("SELECT COUNT(*) FROM shop.audit WHERE id BETWEEN {first} AND {last}"),
+        (last - first + 1).to_string(),
+    )
+}
+
+/// Scenario: under write load, the old primary follows the tier through schema and account changes, a kill and a failover. A revert
+/// returns to it, and a second cutover leaves it again without a new copy. Every acknowledged write exists exactly once.
+#[test]
+fn writes_return_to_the_source_and_leave_it_again() {
+    let site = adopted();
+    let writer = Site::writer_at(&site.router(), "app", 1);
+    let follower = site.spawn(&["--follow-back"]);
+    sql(
+        &site.lab,
+        "USE shop; ALTER TABLE types ADD note TEXT DEFAULT 'new'; UPDATE types SET f = f * 3; INSERT INTO legacy VALUES (NEXTVAL(numbers)); \
+         CREATE USER late IDENTIFIED BY 'secret'; GRANT SELECT ON shop.* TO late; ALTER USER boss ACCOUNT LOCK; DROP USER mover; \
+         DROP EVENT daily; CREATE EVENT weekly ON SCHEDULE EVERY 1 WEEK DO DO 1; CREATE DATABASE seaweedfs; CREATE DATABASE later",
+    );
+    until("the source follows", || {
+        Ok(site.source("SHOW DATABASES").contains("later"))
+    })
+    .unwrap();
+    failed(&client(&site.address, "app", "DO 1"));
+    drop(follower);
+    let mut follower = site.spawn(&["--follow-back"]);
+    sql(&site.lab, "CREATE DATABASE resumed");
+    until("it resumes", || Ok(site.source("SHOW DATABASES").contains("resumed"))).unwrap();
+    fail_over(&site.lab);
+    // The failover ends a session whose state the router cannot move.
+    let second = Site::writer_at(&site.router(), "app", 500_001);
+
+    succeeded(&site.adopt(&REVERT).output().unwrap());
+    assert!(follower.0.wait().unwrap().success());
+    for (first, writer) in [(1, writer), (500_001, second)] {
+        let (query, expected) = count(first, writer.join().unwrap());
+        assert_eq!(site.source(&query), expected);
+    }
+    assert_eq!(
+        (site.source(EVENTS).as_str(), sql(&site.lab, EVENTS).as_str()),
+        ("weekly\tENABLED", "")
+    );
+    assert!(!site.source("SHOW DATABASES").contains("seaweedfs"));
+    assert_eq!(
+        succeeded(&client(&site.address, "late", "SELECT MAX(note) FROM shop.types")),
+        "new"
+    );
+    assert!(failed(&client(&site.address, "boss", "DO 1")).contains(ACCOUNT_LOCKED));
+    let writer = site.writer("app", 1_000_001);
+    fail_over(&site.lab);
+    site.assert_locked("app");
+    succeeded(&site.adopt(&REVERT).output().unwrap());
+
+    let output = site.adopt(&CUTOVER).output().unwrap();
+    succeeded(&output);
+    assert!(!String::from_utf8_lossy(&output.stderr).contains("copying"));
+    let (query, expected) = count(1_000_001, writer.join().unwrap());
+    assert_eq!(sql(&site.lab, &query), expected);
+    assert_eq!(sql(&site.lab, CONTENT), site.source(CONTENT));
+    succeeded(&client(&site.router(), "app", "INSERT INTO shop.ledger VALUES (0)"));
+    succeeded(&site.adopt(&REVERT).output().unwrap());
+    assert_eq!(site.source("SELECT MIN(id) FROM shop.ledger"), "0");
+}
+
+/// Scenario: a revert meets different rows, or is terminated or killed behind the tier's fence. The tier opens again with its events,
+/// and the source stays fenced.
+#[test]
+fn a_failed_revert_leaves_the_tier_open() {
+    let site = adopted();
+    let assert_open = || {
+        succeeded(&client(&site.router(), "app", "DO 1"));
+        assert_eq!(sql(&site.lab, EVENTS), "daily\tENABLED");
+        assert!(failed(&client(&site.address, "app", "DO 1")).contains(ACCOUNT_LOCKED));
+    };
+    let unlogged = |statement: &str| site.source(&format!("SET tx_read_only=0, sql_log_bin=0; {statement}"));
+    unlogged("UPDATE shop.legacy SET n = 2");
+    site.refuses(&REVERT, &["`shop`.`legacy` (column `n`)", "the tier is open"]);
+    assert_open();
+    unlogged("UPDATE shop.legacy SET n = 1");
+    for signal in [Signal::TERM, Signal::KILL] {
+        let (runtime, mut holder) = crate::site::connect(&site.address, "mover", "secret");
+        runtime
+            .block_on(mysql_async::prelude::Queryable::query_drop(
+                &mut holder,
+                "LOCK TABLE mysql.event READ",
+            ))
+            .unwrap();
+        let mut revert = site.spawn(&REVERT);
+        let waiting = "SELECT COUNT(*) FROM information_schema.processlist WHERE info RLIKE '^(DROP|CREATE).* EVENT'";
+        until("the revert is behind the fence", || Ok(site.source(waiting) == "1")).unwrap();
+        site.assert_locked("app");
+        revert.signal(signal);
+        assert!(!revert.0.wait().unwrap().success());
+        drop((holder, runtime));
+        if signal == Signal::KILL {
+            succeeded(&site.adopt(&[]).output().unwrap());
+        }
+        assert_open();
+    }
+    succeeded(&site.adopt(&REVERT).output().unwrap());
+    assert_eq!(site.source(EVENTS), "daily\tENABLED");
+}
