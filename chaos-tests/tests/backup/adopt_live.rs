@@ -193,10 +193,10 @@ fn interrupted_ddl_and_cutovers_are_recovered() {
     assert_eq!(sql(&site.lab, "SELECT SUM(n) FROM shop.a"), "8");
 }
 
-/// Scenario: a sequence advances without a binlog event between the checksums and the fence. The tier would hand out its values
-/// again, so the cutover is refused and the source stays writable.
+/// Scenario: a sequence advances without a binlog event between the checksums and the fence. The tier does not hand out its
+/// values again.
 #[test]
-fn a_sequence_that_advances_unlogged_stops_the_cutover() {
+fn a_sequence_that_advances_unlogged_is_carried_over() {
     let site = Site::up();
     site.sync(&mut site.spawn(&["--from", &site.address]));
     sql(&site.lab, HOLD_BEFORE_FENCE);
@@ -208,9 +208,9 @@ fn a_sequence_that_advances_unlogged_stops_the_cutover() {
         .sql("SET sql_log_bin=0; DO SETVAL(shop.numbers, 100000)")
         .unwrap();
     drop(gate);
-    let output = failed(&cutover.join().unwrap());
-    assert!(output.contains("checksum of `shop`.`numbers`"), "{output}");
-    succeeded(&client(&site.address, "app", "INSERT INTO shop.ledger VALUES (1)"));
+    succeeded(&cutover.join().unwrap());
+    fail_over(&site.lab);
+    assert_eq!(sql(&site.lab, "SELECT NEXTVAL(shop.numbers)"), "100001");
 }
 
 /// Scenario: a release begins an adoption, and this build resumes it and cuts over.

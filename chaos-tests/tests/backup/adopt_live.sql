@@ -4,6 +4,7 @@ DELETE FROM mysql.global_priv WHERE User = '';
 FLUSH PRIVILEGES;
 CREATE USER mover IDENTIFIED BY 'secret', app IDENTIFIED BY 'secret', boss IDENTIFIED BY 'secret';
 GRANT ALL ON *.* TO mover, boss WITH GRANT OPTION;
+CREATE USER web@'web1.example.com' IDENTIFIED BY 'secret';
 CREATE USER retired IDENTIFIED BY 'secret' ACCOUNT LOCK;
 
 CREATE DATABASE shop CHARACTER SET latin1;

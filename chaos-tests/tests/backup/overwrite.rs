@@ -50,6 +50,29 @@ fn a_restore_that_does_not_fit_the_live_tables_is_refused_beforehand() {
     assert_eq!(tier.sql(CONTENT), migrated);
 }
 
+/// `blocked` is the connection on which the job waits.
+fn inject(tier: &Tier, fault: &str, job: &str, blocked: &str) {
+    if fault == "abandon" {
+        tier.ok(&["lab", "freeze", "b1"]);
+    }
+    if matches!(fault, "cancel" | "abandon") {
+        tier.ok(&["job", "cancel", job]);
+    }
+    if fault == "abandon" {
+        assert!(
+            tier.fails(&["job", "wait", job, "--timeout", "120s"])
+                .contains("cancelled")
+        );
+    }
+    if fault == "primary" {
+        tier.fail_over();
+    } else {
+        tier.ok(&["lab", "kill", "b1"]);
+        let session = format!("SELECT id FROM information_schema.processlist WHERE id = {blocked}");
+        until("the old statement ends", || Ok(tier.sql(&session).is_empty())).unwrap();
+    }
+}
+
 /// Scenario: a restore is blocked just before or after it exchanges the tables, and then its worker or the primary is killed. It ends
 /// with either the old or the restored tables, complete with triggers and foreign keys, and keeps a write made after the exchange.
 #[test]
@@ -89,25 +112,7 @@ fn an_interrupted_overwrite_finishes_or_undoes_itself() {
         if step == after {
             tier.sql("INSERT INTO shop.other VALUES (5)");
         }
-        if fault == "abandon" {
-            tier.ok(&["lab", "freeze", "b1"]);
-        }
-        if matches!(fault, "cancel" | "abandon") {
-            tier.ok(&["job", "cancel", &job]);
-        }
-        if fault == "abandon" {
-            assert!(
-                tier.fails(&["job", "wait", &job, "--timeout", "120s"])
-                    .contains("cancelled")
-            );
-        }
-        if fault == "primary" {
-            tier.fail_over();
-        } else {
-            tier.ok(&["lab", "kill", "b1"]);
-            let session = format!("SELECT id FROM information_schema.processlist WHERE id = {blocked}");
-            until("the old statement ends", || Ok(tier.sql(&session).is_empty())).unwrap();
-        }
+        inject(&tier, fault, &job, &blocked);
         drop((holder, runtime));
         let ended = tier.lab.run(&["job", "wait", &job, "--timeout", "120s"]).unwrap();
         assert_eq!(ended.status.success(), is_restored, "{step:?} {fault}: {ended:?}");

@@ -35,6 +35,7 @@ fn writes_return_to_the_source_and_leave_it_again() {
         &site.lab,
         "USE shop; ALTER TABLE types ADD note TEXT DEFAULT 'new'; UPDATE types SET f = f * 3; INSERT INTO legacy VALUES (NEXTVAL(numbers)); \
          CREATE USER late IDENTIFIED BY 'secret'; GRANT SELECT ON shop.* TO late; ALTER USER boss ACCOUNT LOCK; DROP USER mover; \
+         CREATE VIEW notes AS SELECT note FROM types; CREATE VIEW all_notes AS SELECT * FROM notes; \
          DROP EVENT daily; CREATE EVENT weekly ON SCHEDULE EVERY 1 WEEK DO DO 1; CREATE DATABASE seaweedfs; CREATE DATABASE later",
     );
     until("the source follows", || {
@@ -62,10 +63,11 @@ fn writes_return_to_the_source_and_leave_it_again() {
     );
     assert!(!site.source("SHOW DATABASES").contains("seaweedfs"));
     assert_eq!(
-        succeeded(&client(&site.address, "late", "SELECT MAX(note) FROM shop.types")),
+        succeeded(&client(&site.address, "late", "SELECT MAX(note) FROM shop.all_notes")),
         "new"
     );
     assert!(failed(&client(&site.address, "boss", "DO 1")).contains(ACCOUNT_LOCKED));
+    assert!(!site.source("SHOW CREATE USER web@'web1.example.com'").contains("LOCK"));
     let writer = site.writer("app", 1_000_001);
     fail_over(&site.lab);
     site.assert_locked("app");

@@ -1,11 +1,11 @@
 //! Repeats the tier's account statements on the source. Copying the accounts back would also copy what adoption took from them.
 
-use quorate_copy::{ErrorKind, Session};
+use quorate_copy::{ErrorKind, LONG, Session, literal, sample};
 use quorate_mariadb::schedule::words::{Token, Words};
 
-use crate::accounts;
+use crate::accounts::{self, Account};
 use crate::binlog::query::Query;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::migration::Migration;
 use crate::scope::Scope;
 
@@ -40,6 +40,47 @@ pub(crate) async fn replay(migration: &Migration, source: &mut Session, scope: &
         done => done?,
     }
     Ok(source.reset().await?)
+}
+
+/// Gives the source a locked copy of the tier's administrator without a password, as the definer of what that account creates.
+pub(crate) async fn add_administrator(source: &mut Session, tier: &mut Session) -> Result<()> {
+    let sql = "SELECT Host, User, JSON_SET(Priv, '$.authentication_string', 'invalid', '$.account_locked', TRUE) FROM mysql.global_priv \
+        WHERE CONCAT(User, '@', Host) = CURRENT_USER()";
+    for row in tier.texts::<3>(sql).await? {
+        // It would shadow an account of the same name at `%`.
+        if Account::read_all(source)
+            .await?
+            .iter()
+            .all(|account| account.user != row[1])
+        {
+            let [host, user, entry] = row.map(|text| literal(&text));
+            source
+                .run(format!(
+                    "INSERT INTO mysql.global_priv VALUES ({host}, {user}, {entry})"
+                ))
+                .await?;
+        }
+    }
+    Ok(source.run("FLUSH PRIVILEGES").await?)
+}
+
+/// Fails if an object that works in the tier would lack its definer on the source.
+pub(crate) async fn require_definers(source: &mut Session, tier: &mut Session) -> Result<()> {
+    let queries = ["views", "routines", "triggers", "events"]
+        .map(|table| format!("SELECT definer FROM information_schema.{table}"));
+    let mut missing: Vec<String> = tier.all_within(LONG, queries.join(" UNION ")).await?;
+    let (old, new) = (Account::read_all(source).await?, Account::read_all(tier).await?);
+    missing.retain(|definer| new.iter().any(|it| it.name() == *definer) && !old.iter().any(|it| it.name() == *definer));
+    if missing.is_empty() {
+        return Ok(());
+    }
+    Err(Error::refused(
+        format!(
+            "views, routines, triggers or events have the definers {}, which the source lacks",
+            sample(&missing)
+        ),
+        "in the tier, create those objects again with a DEFINER that came from the source",
+    ))
 }
 
 /// Whether the statement could lift the fence or lock the migration out.

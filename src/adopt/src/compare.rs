@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_copy::{Catalog, Comparison, Session, Table, sample};
+use quorate_copy::{Catalog, Comparison, Loading, Session, Table, sample};
 use tokio::time::sleep;
 
 use crate::binlog::position;
@@ -71,9 +71,14 @@ pub(crate) async fn live(migration: &Migration, follower: &mut Follower<'_>) -> 
     Ok(unsettled)
 }
 
-/// Compares tables while nothing writes to them.
+/// Compares tables while nothing writes to them. A sequence that differs is copied first.
 pub(crate) async fn fenced(follower: &mut Follower<'_>, tables: &[Table]) -> Result<()> {
     for table in tables {
+        if table.is_sequence() && rows(&mut follower.origin, &mut follower.target, table).await?.is_some() {
+            table
+                .copy_rows(&Loading::default(), &mut follower.origin, &mut follower.target, &|_| {})
+                .await?;
+        }
         if let Some(difference) = rows(&mut follower.origin, &mut follower.target, table).await? {
             return Err(mismatch(follower.direction, &difference));
         }

@@ -56,7 +56,7 @@ impl Cutover<'_> {
         self.follower.catch_up(self.max_pause).await?;
         self.follower.accounts_changed = false;
         accounts::copy(&mut self.follower.origin, &mut self.follower.target, &mut self.state).await?;
-        fence::require_dedicated_account(&mut self.follower.origin).await?;
+        fence::require_dedicated_account(&mut self.follower.origin, 1).await?;
         self.follower.catch_up(self.max_pause).await?;
         Ok((Fence::plan(&mut self.follower.origin).await?, unsettled))
     }
@@ -157,6 +157,11 @@ async fn finish(
     events
         .await
         .map_err(|error| error.context("the tier is open, but its scheduled events are incomplete"))?;
+    // The tier ignores accounts with host names. A revert must not take them for ones that the operator has locked.
+    let accounts = accounts::Account::read_all(tier).await?;
+    state
+        .unlock
+        .retain(|name| accounts.iter().any(|it| it.can_log_in() && it.quoted() == *name));
     state.enter(Phase::Done(fence), tier).await?;
     Ok(outcome)
 }

@@ -139,23 +139,24 @@ impl Fence {
     }
 }
 
-/// The migration's account stays unlocked, so a client that shares it could go on writing.
-pub(crate) async fn require_dedicated_account(session: &mut Session) -> Result<()> {
+/// The migration's account stays unlocked, so a client that shares it could go on writing. Connections that end within `seconds`
+/// do not count.
+pub(crate) async fn require_dedicated_account(session: &mut Session, seconds: u32) -> Result<()> {
     let sql = format!("{CLIENTS} AND user = REGEXP_REPLACE(USER(), '@[^@]*$', '')");
     let mut shared = session.texts::<2>(&sql).await?;
-    if !shared.is_empty() {
-        // The migration's own short connections end meanwhile.
+    for _ in 0..seconds {
+        if shared.is_empty() {
+            break;
+        }
         sleep(Duration::from_secs(1)).await;
         let later = session.texts::<2>(&sql).await?;
         shared.retain(|client| later.contains(client));
     }
-    if shared.is_empty() {
-        return Ok(());
-    }
-    let ids = Vec::from_iter(shared.into_iter().map(|[id, _]| id));
+    let Some([_, user]) = shared.first() else { return Ok(()) };
+    let ids = Vec::from_iter(shared.iter().map(|[id, _]| id.clone()));
     Err(Error::refused(
         format!(
-            "other connections to the {} use the migration's account, which cannot be locked (ids {})",
+            "other connections to the {} use the migration's account `{user}`, which cannot be locked (ids {})",
             session.label,
             sample(&ids)
         ),

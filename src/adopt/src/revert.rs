@@ -16,7 +16,10 @@ use crate::migration::{Migration, Outcome};
 use crate::scope::Scope;
 use crate::state::{Opened, Phase, Progress, State, WRITER_LOCK};
 use crate::tier_fence::TierFence;
-use crate::{compare, cutover, events};
+use crate::{account_changes, compare, cutover, events};
+
+/// A router keeps the connection of a client that has left for a minute.
+const POOL_SECONDS: u32 = 75;
 
 /// Starts or resumes applying the tier's binlog to the source.
 pub(crate) async fn follower<'a>(
@@ -41,6 +44,7 @@ pub(crate) async fn follower<'a>(
     }
     State::create_tables(&mut source).await?;
     if source.one("SELECT COUNT(*) = 0 FROM quorate_adopt.progress").await? {
+        account_changes::add_administrator(&mut source, &mut tier).await?;
         for name in opened.databases.iter().filter(|name| scope.includes(name)) {
             let options = database_options(&mut tier, name).await?.unwrap_or_default();
             source
@@ -135,8 +139,11 @@ impl Revert<'_> {
     async fn prepare(&mut self) -> Result<Plan> {
         let follower = &mut self.follower;
         follower.catch_up(self.max_pause).await?;
+        account_changes::require_definers(&mut follower.target, &mut follower.origin).await?;
         let unsettled = compare::live(self.migration, follower).await?;
-        fence::require_dedicated_account(&mut follower.origin).await?;
+        self.migration
+            .progress("waiting for the administrator's other connections to end".to_owned());
+        fence::require_dedicated_account(&mut follower.origin, POOL_SECONDS).await?;
         follower.catch_up(self.max_pause).await?;
         let Follower {
             origin: tier,
