@@ -41,18 +41,18 @@ class Caller:
 
     def __init__(self, url):
         self.url, (self.protocol, self.address) = url, url.split("://")
-        self.library, self.local = getattr(tritonclient, self.protocol), threading.local()
-        self.channel = self.protocol == "grpc" and self.library.InferenceServerClient(self.address)
+        self.package, self.local = getattr(tritonclient, self.protocol), threading.local()
+        self.channel = self.protocol == "grpc" and self.package.InferenceServerClient(self.address)
 
     @property
     def client(self):
         if not hasattr(self.local, "client"):
-            self.local.client = self.channel or self.library.InferenceServerClient(self.address)
+            self.local.client = self.channel or self.package.InferenceServerClient(self.address)
         return self.local.client
 
     def inputs(self, values, name="IN"):
         array = np.asarray(values, np.float32)
-        return [self.library.InferInput(name, array.shape, "FP32").set_data_from_numpy(array)]
+        return [self.package.InferInput(name, array.shape, "FP32").set_data_from_numpy(array)]
 
     def infer(self, model, values, **options):
         return self.client.infer(model, self.inputs(values), **options).as_numpy("OUT")

@@ -65,7 +65,7 @@ def use_shared_memory(caller):
     try:
         shared_memory.set_shared_memory_region(region, [np.float32([21])])
         caller.client.register_system_shared_memory(name, f"/{name}", 4)
-        tensor = caller.library.InferInput("IN", [1], "FP32").set_shared_memory(name, 4)
+        tensor = caller.package.InferInput("IN", [1], "FP32").set_shared_memory(name, 4)
         assert all(caller.client.infer("double", [tensor]).as_numpy("OUT")[0] == 42 for _ in range(20))
     finally:
         shared_memory.destroy_shared_memory_region(region)

@@ -27,6 +27,7 @@ const CHANGES: &str = "USE shop; SET gtid_domain_id=7; \
     SET sql_mode=ANSI_QUOTES; ALTER TABLE later.t ADD \"at\" DATETIME(6) DEFAULT NOW(6); \
     CREATE USER late IDENTIFIED BY 'secret'; GRANT SELECT ON shop.* TO late; \
     CREATE DEFINER=late VIEW v3 AS SELECT id FROM ledger; CREATE VIEW v4 AS SELECT id FROM v3; \
+    CREATE VIEW tomorrow AS SELECT t + INTERVAL 1 DAY AS t FROM types GROUP BY 1; \
     CREATE EVENT paused ON SCHEDULE EVERY 1 DAY DISABLE DO DO 1";
 
 /// Scenario: a primary is adopted while an application and a privileged account write to it. The schema changes, the

@@ -36,7 +36,5 @@ INSERT INTO types (id, f, d, n, bits, e, s, latin, sjis, wide, b, j, p, u, ip, t
 );
 INSERT INTO types (id) VALUES (1);
 
-CREATE VIEW tomorrow AS SELECT t + INTERVAL 1 DAY AS t FROM types GROUP BY 1;
-
 CREATE DATABASE `-it's ``ö`;
 CREATE TABLE `-it's ``ö`.`a;b` (`c``d` INT) SELECT 1 AS `c``d`;
