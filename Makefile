@@ -40,7 +40,7 @@ RELEASE_TESTS = releases::upgrade_and_rollback $(if $(filter 419b4bb8,$(RELEASE)
 SELECT = $(if $(ONLY),--only $(ONLY)) $(if $(TEST),--test $(TEST)) $(if $(SEED),--seed $(SEED)) $(if $(FRESH),--fresh) $(ARGS)
 IGNORED_LAB_TESTS = QUORATE_LAB_RAFT_PROFILE=tolerant $(CARGO) test --locked --workspace --no-fail-fast --test lab --test backup --test platform -- --ignored
 
-.PHONY: help setup demo demo-platform check debian13 test test-upgrade test-valkey test-seaweedfs test-kubernetes soak bundle verify bench bench-router bench-redis bench-s3 bench-inference bench-backup chaos compat compat-redis fuzz fix clean
+.PHONY: help setup demo demo-platform check debian13 test test-upgrade test-valkey test-seaweedfs test-kubernetes soak bundle verify bench bench-router bench-redis bench-s3 bench-inference bench-backup bench-sizes chaos compat compat-redis fuzz fix clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -144,6 +144,12 @@ bench-inference: ## Measure the inference route beside Envoy, and lose a Triton;
 	@scripts/setup.sh --bench
 	@$(CARGO) build --locked --release --package quorate
 	@QUORATE="$(CARGO_TARGET_DIR)/release/quorate" "$(HOME)/.cache/quorate-triton/bin/python" -B chaos-tests/inference/bench.py "$(CARGO_TARGET_DIR)/bench/inference.json"
+
+bench-sizes: ## Time rebuild, backup, restore, resync, repair and push at two sizes, and check memory; table, and JSON in target/bench (ONLY="redis repair" ARGS="--scale 0.1")
+	@scripts/setup.sh --dev
+	@$(CARGO) build --locked --release --package quorate
+	@python3 -B chaos-tests/sizes/bench.py --binary "$(CARGO_TARGET_DIR)/release/quorate" \
+		--json "$(CARGO_TARGET_DIR)/bench/sizes.json" $(if $(ONLY),--only $(ONLY)) $(ARGS)
 
 chaos: setup ## Break a lab in random ways and look whether it heals and loses nothing (ROUNDS=200 SEED=7 ONLY=crash,freeze ARGS=--power-cuts)
 	@$(if $(findstring --power-cuts,$(ARGS)),scripts/setup.sh --dev)
