@@ -9,21 +9,17 @@ use quorate_model::seaweedfs::{BrokenObjects, Topology};
 use tokio::time::sleep;
 
 use crate::call::Server;
-use crate::messages::filer::{Chunk, ChunkedEntry, ListEntries, Listed};
+use crate::messages::filer::{Chunk, ChunkedEntry};
 use crate::scrub::Reading;
+use crate::walk::{Walk, list, path};
 use crate::{Client, Error};
 
-/// Entries per listing. Memory grows with this and the depth of the tree, not with the number of objects.
-const PAGE: u32 = 256;
-const LIST_MAX: Duration = Duration::from_secs(30);
 /// Entries that are checked at a time without a rate limit.
 const AT_ONCE: usize = 8;
 /// The least that a read costs a disk, in bytes.
 const SEEK: u64 = 64 << 10;
 /// Seconds to wait for volume servers to register with a new master.
 const WARM_UP_MAX: u32 = 20;
-/// The filers' own change log.
-const SYSTEM_FOLDER: &str = "/topics";
 
 impl Client {
     /// Finds the objects with a missing chunk, and passes each path to `report`. None if the cluster has no filer.
@@ -47,24 +43,11 @@ impl Client {
             bytes_per_second,
         };
         let mut broken = BrokenObjects::default();
-        let mut pending = vec![("/".to_owned(), String::new())];
-        while let Some((folder, after)) = pending.pop() {
-            let path = |entry: &ChunkedEntry| format!("{}/{}", folder.trim_end_matches('/'), entry.name);
-            let entries = search.list(&folder, &after, false, PAGE).await?;
-            pending.extend(
-                entries
-                    .get(PAGE as usize - 1)
-                    .map(|last| (folder.clone(), last.name.clone())),
-            );
-            let folders = entries.iter().filter(|entry| entry.is_directory).map(path);
-            pending.extend(
-                folders
-                    .filter(|folder| folder != SYSTEM_FOLDER)
-                    .map(|folder| (folder, String::new())),
-            );
+        let mut walk = Walk::tree();
+        while let Some((folder, entries)) = walk.next(&search.filer).await? {
             for entry in Box::pin(search.broken_among(&folder, &entries)).await? {
-                report(&path(entry));
-                broken.add(&path(entry));
+                report(&path(&folder, entry));
+                broken.add(&path(&folder, entry));
             }
         }
         Ok(Some(broken))
@@ -79,20 +62,6 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    async fn list(&self, folder: &str, start: &str, inclusive: bool, limit: u32) -> Result<Vec<ChunkedEntry>, Error> {
-        let request = ListEntries {
-            folder: folder.to_owned(),
-            start: start.to_owned(),
-            inclusive,
-            limit,
-        };
-        let (call, mut entries) = ("/filer_pb.SeaweedFiler/ListEntries", Vec::new());
-        self.filer
-            .follow(call, request, LIST_MAX, |listed: Listed| entries.extend(listed.entry))
-            .await?;
-        Ok(entries)
-    }
-
     /// Volumes move and clients delete objects meanwhile, so a suspect counts only with a fresh topology and an unchanged entry.
     async fn broken_among<'e>(
         &mut self,
@@ -114,7 +83,8 @@ impl Search<'_> {
             self.refresh().await?;
         }
         for entry in suspects {
-            if !self.is_complete(entry).await? && self.list(folder, &entry.name, true, 1).await?.first() == Some(entry)
+            if !self.is_complete(entry).await?
+                && list(&self.filer, folder, &entry.name, true, 1).await?.first() == Some(entry)
             {
                 broken.push(entry);
             }

@@ -7,10 +7,12 @@ use futures_util::StreamExt as _;
 use futures_util::future::ready;
 use futures_util::stream;
 use quorate_model::seaweedfs::{
-    Access, Damage, Place, Placement, Step, Topology, Volume, VolumeId, VolumeServer, Written, missing,
+    Access, Damage, Place, Placement, Step, Topology, Volume, VolumeId, VolumeServer, Written,
 };
+use tokio::sync::Semaphore;
 
 use crate::address::LIMIT;
+use crate::indexes::BUDGET_ENTRIES;
 use crate::lock::Lock;
 use crate::messages::Nothing;
 use crate::messages::master::{DataNodeInfo, VolumeList};
@@ -27,6 +29,8 @@ pub struct Client {
     /// `host:port`, or `host:port.grpcport`.
     pub(crate) masters: Vec<String>,
     pub(crate) pool: Pool,
+    /// One permit for each index entry that may be in memory.
+    pub(crate) budget: Arc<Semaphore>,
 }
 
 impl Client {
@@ -36,7 +40,11 @@ impl Client {
         quorate_dns::prefetch(&masters);
         let mut pool = Pool::default();
         pool.tls = tls.map(Arc::new);
-        Self { masters, pool }
+        Self {
+            masters,
+            pool,
+            budget: Arc::new(Semaphore::new(BUDGET_ENTRIES)),
+        }
     }
 
     /// How many masters it knows.
@@ -90,8 +98,12 @@ impl Client {
     pub async fn unlike(&self, seen: &Topology, steps: Vec<Step>) -> Vec<(Step, usize)> {
         let compare = async |step: Step| {
             let holders: Vec<String> = step.servers().into_iter().map(str::to_owned).collect();
-            let copies = self.replicas(seen, step.volume(), 0).settled(&holders).await.ok()?;
-            Some((step, missing(&copies).len())).filter(|(_, objects)| *objects > 0)
+            let objects = self
+                .replicas(seen, step.volume(), 0)
+                .count_missing(&holders)
+                .await
+                .ok()?;
+            (objects > 0).then_some((step, objects))
         };
         let comparing = stream::iter(steps).map(compare).buffer_unordered(COMPARED_AT_ONCE);
         comparing.filter_map(ready).collect().await
@@ -123,8 +135,8 @@ impl Client {
     pub async fn check_tail(&self, seen: &Topology, volume: VolumeId, at: &str) -> Result<Option<Damage>, Error> {
         let replicas = self.replicas(seen, volume, 0);
         let is_torn = match replicas.status_if_any(at).await? {
-            Some(status) if status.read_only => replicas.objects(at).await?.access == Access::Torn,
-            Some(_) => replicas.index_file(at, 1).await?.is_none(),
+            Some(status) if status.read_only => replicas.copy_at(at, &[]).await?.access == Access::Torn,
+            Some(_) => replicas.is_unlinked(at).await?,
             // Put aside since the masters were asked.
             None => false,
         };
@@ -157,6 +169,7 @@ impl Client {
             seen,
             volume,
             bytes_per_second,
+            unmounted: None,
         }
     }
 }

@@ -315,7 +315,7 @@ async fn configuration(filer: &Server) -> Result<FilerConfiguration, Error> {
         .await
 }
 
-async fn buckets_folder(filer: &Server) -> Result<String, Error> {
+pub(crate) async fn buckets_folder(filer: &Server) -> Result<String, Error> {
     Ok(configuration(filer).await?.buckets)
 }
 

@@ -1,12 +1,9 @@
-//! A volume's index: which objects a copy has.
-
-use std::collections::BTreeSet;
+//! The format of a volume's index file. It is a log, in which the last entry of an object counts.
 
 use quorate_model::seaweedfs::{ObjectId, Objects, Stored};
 
-/// Object's key and size.
-const KEY: usize = 8;
-const SIZE: usize = 4;
+const KEY_BYTES: usize = 8;
+const SIZE_BYTES: usize = 4;
 /// The size of a deletion.
 const TOMBSTONE: i32 = -1;
 /// Offsets count in these.
@@ -16,77 +13,145 @@ const OFFSET_UNIT: u64 = 8;
 const FRAME: u64 = 16 + 4 + 8;
 const TIME: u64 = 8;
 
-/// A copy's index.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Index {
-    pub(crate) objects: Objects,
-    /// Objects whose entry has a size that none can have. The server takes them for deleted.
-    pub(crate) invalid: BTreeSet<ObjectId>,
-    /// What was written to the data file last; a deletion has no size.
-    pub(crate) last: Option<(ObjectId, Stored)>,
+/// One entry, or all entries of an object merged.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Entry {
+    pub(crate) object: ObjectId,
+    pub(crate) offset: u64,
+    pub(crate) size: i32,
+    pub(crate) state: State,
 }
 
-impl Index {
-    /// How long the data file must be. None if it is empty.
-    pub(crate) fn data_size(&self, version: u32) -> Option<u64> {
-        let (_, stored) = self.last?;
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum State {
+    #[default]
+    Live,
+    Deleted,
+    /// Deleted, with the offset and size of its former content.
+    Remains,
+    /// The size is impossible. The server treats the object as deleted.
+    Invalid,
+}
+
+impl Entry {
+    fn parse(bytes: &[u8]) -> Option<Self> {
+        let (key, rest) = bytes.split_first_chunk::<KEY_BYTES>()?;
+        let (offset, size) = rest.split_last_chunk::<SIZE_BYTES>()?;
+        // The fifth byte is the highest.
+        let (lower, higher) = offset.split_first_chunk::<4>()?;
+        let higher = higher.first().copied().map_or(0, u64::from);
+        let offset = (higher << 32 | u64::from(u32::from_be_bytes(*lower))) * OFFSET_UNIT;
+        let size = i32::from_be_bytes(*size);
+        let state = match (size, offset) {
+            (..TOMBSTONE, _) => State::Invalid,
+            (TOMBSTONE, _) | (_, 0) => State::Deleted,
+            _ => State::Live,
+        };
+        Some(Self {
+            object: u64::from_be_bytes(*key),
+            offset,
+            size,
+            state,
+        })
+    }
+
+    /// Applies a later entry of the same object.
+    pub(crate) const fn merge(&mut self, later: Self) {
+        match (self.state, later.state) {
+            (State::Live | State::Remains, State::Deleted) => self.state = State::Remains,
+            _ => *self = later,
+        }
+    }
+
+    pub(crate) const fn stored(self) -> Stored {
+        Stored {
+            offset: self.offset,
+            size: self.size,
+        }
+    }
+
+    pub(crate) fn add_to(self, copy: &mut Objects) {
+        if matches!(self.state, State::Deleted | State::Remains) {
+            copy.deleted.insert(self.object);
+        }
+        match self.state {
+            State::Live => copy.live.insert(self.object, self.stored()),
+            State::Remains => copy.remains.insert(self.object, self.stored()),
+            State::Deleted | State::Invalid => None,
+        };
+    }
+
+    /// Where its record ends in a data file of this version.
+    pub(crate) fn end(self, version: u32) -> u64 {
         let frame = if version == 2 { FRAME - TIME } else { FRAME };
-        let size = frame + u64::try_from(stored.size).unwrap_or_default();
+        let size = frame + u64::try_from(self.size).unwrap_or_default();
         // One to eight bytes of padding, never none.
-        Some(stored.offset + (size / OFFSET_UNIT + 1) * OFFSET_UNIT)
+        self.offset + (size / OFFSET_UNIT + 1) * OFFSET_UNIT
+    }
+}
+
+/// Splits the pieces of an index file into entries. An unfinished entry at the end is left out.
+#[derive(Debug)]
+pub(crate) struct Decoder {
+    entry_bytes: usize,
+    partial: Vec<u8>,
+    /// The entry with the highest offset.
+    pub(crate) last: Option<Entry>,
+}
+
+impl Decoder {
+    /// `offset_bytes` is 4, or 5 in builds for large disks. A server that reports 0 uses 4.
+    pub(crate) fn new(offset_bytes: u32) -> Option<Self> {
+        matches!(offset_bytes, 0 | 4 | 5).then(|| Self {
+            entry_bytes: KEY_BYTES + offset_bytes.max(4) as usize + SIZE_BYTES,
+            partial: Vec::new(),
+            last: None,
+        })
+    }
+
+    pub(crate) fn feed(&mut self, piece: &[u8], mut each: impl FnMut(Entry)) {
+        let (head, rest) = piece.split_at(piece.len().min(self.entry_bytes - self.partial.len()));
+        self.partial.extend_from_slice(head);
+        if self.partial.len() < self.entry_bytes {
+            return;
+        }
+        let whole = rest.chunks_exact(self.entry_bytes);
+        let first = std::mem::replace(&mut self.partial, whole.remainder().to_vec());
+        for entry in std::iter::once(first.as_slice()).chain(whole).filter_map(Entry::parse) {
+            if entry.offset > self.last.map_or(0, |last| last.offset) {
+                self.last = Some(entry);
+            }
+            each(entry);
+        }
     }
 }
 
 /// Which object a piece of a data file is. Its key follows four bytes of cookie.
 pub(crate) fn object_of(stored: &[u8]) -> Option<ObjectId> {
-    Some(u64::from_be_bytes(*stored.get(4..)?.first_chunk::<KEY>()?))
-}
-
-/// The file is a log: the last entry of a key counts, and one without an offset or with a size of -1 says that it was deleted. An
-/// unfinished entry at its end is left out. `offset_bytes`: 4, or 5 in builds for large disks; none for another number.
-pub(crate) fn parse(log: &[u8], offset_bytes: usize) -> Option<Index> {
-    let entry = KEY + offset_bytes + SIZE;
-    if !(4..=5).contains(&offset_bytes) {
-        return None;
-    }
-    let Index {
-        mut objects,
-        mut invalid,
-        mut last,
-    } = Index::default();
-    for entry in log.chunks_exact(entry) {
-        let (key, rest) = entry.split_first_chunk::<KEY>()?;
-        let (offset, size) = rest.split_at(offset_bytes);
-        let (key, size) = (u64::from_be_bytes(*key), i32::from_be_bytes(size.try_into().ok()?));
-        // The fifth byte is the highest.
-        let (lower, higher) = offset.split_first_chunk::<4>()?;
-        let higher = higher.first().copied().map_or(0, u64::from);
-        let offset = (higher << 32 | u64::from(u32::from_be_bytes(*lower))) * OFFSET_UNIT;
-        if offset > last.map_or(0, |(_, last)| last.offset) {
-            last = Some((key, Stored { offset, size }));
-        }
-        invalid.remove(&key);
-        if size < TOMBSTONE {
-            objects.live.remove(&key);
-            invalid.insert(key);
-        } else if size == TOMBSTONE || offset == 0 {
-            objects.remains.extend(objects.live.remove_entry(&key));
-            objects.deleted.insert(key);
-        } else {
-            objects.deleted.remove(&key);
-            objects.remains.remove(&key);
-            objects.live.insert(key, Stored { offset, size });
-        }
-    }
-    Some(Index { objects, invalid, last })
+    Some(u64::from_be_bytes(*stored.get(4..)?.first_chunk::<KEY_BYTES>()?))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::window::Window;
 
     fn entry(key: u64, offset: u32, size: i32) -> Vec<u8> {
         [&key.to_be_bytes()[..], &offset.to_be_bytes(), &size.to_be_bytes()].concat()
+    }
+
+    fn parse(log: &[u8], offset_bytes: u32, piece_bytes: usize) -> (Objects, Option<u64>) {
+        let (mut decoder, mut window) = (Decoder::new(offset_bytes).unwrap(), Window::new(4));
+        for piece in log.chunks(piece_bytes) {
+            decoder.feed(piece, |entry| window.push(entry));
+        }
+        let mut found = Objects::default();
+        window
+            .finish()
+            .entries
+            .iter()
+            .for_each(|entry| entry.add_to(&mut found));
+        (found, decoder.last.map(|last| last.end(3)))
     }
 
     #[test]
@@ -99,20 +164,17 @@ mod tests {
             entry(1, 5, -1),
             entry(3, 0, 0),
         ];
-        let index = parse(&log.concat(), 4).unwrap();
-        assert_eq!(index.data_size(3), Some(5 * 8 + 32));
-        let found = index.objects;
-        assert_eq!(
-            found.live.into_iter().collect::<Vec<_>>(),
-            [(2, Stored { offset: 32, size: 21 })]
-        );
-        assert_eq!(found.deleted.into_iter().collect::<Vec<_>>(), [1, 3]);
-        assert_eq!(found.remains[&1], Stored { offset: 8, size: 10 });
-        assert_eq!(parse(&[1; 15], 4), Some(Index::default()));
+        for piece_bytes in 1..100 {
+            let (found, end) = parse(&log.concat(), 4, piece_bytes);
+            assert_eq!(end, Some(5 * 8 + 32));
+            assert_eq!(Vec::from_iter(found.live), [(2, Stored { offset: 32, size: 21 })]);
+            assert_eq!(Vec::from_iter(found.deleted), [1, 3]);
+            assert_eq!(found.remains[&1], Stored { offset: 8, size: 10 });
+        }
+        assert_eq!(parse(&[1; 15], 4, 15), (Objects::default(), None));
         let large = [&7_u64.to_be_bytes()[..], &[0, 0, 0, 1, 2], &5_i32.to_be_bytes()].concat();
-        let found = parse(&large, 5).unwrap().objects;
         assert_eq!(
-            found.live[&7],
+            parse(&large, 5, 16).0.live[&7],
             Stored {
                 offset: ((2 << 32) + 1) * 8,
                 size: 5

@@ -2,17 +2,16 @@
 
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
-use quorate_model::seaweedfs::{Access, Copies, Missing, ObjectId, Objects, Stored, Topology, VolumeId, missing};
+use quorate_model::seaweedfs::{Access, Copies, Missing, Stored, Topology, VolumeId, missing};
 use tokio::time::sleep;
 
 use crate::address::LIMIT;
 use crate::call::Server;
-use crate::index::{self, Index};
+use crate::comparison::Comparison;
+use crate::index;
 use crate::messages::Nothing;
 use crate::messages::volume::{
-    CopyFile, Delete, FilePiece, FileStatus, ObjectMeta, ObjectRead, OneObject, OneVolume, ReadObject, Served,
-    VolumeStatus, Volumes, WriteObject,
+    CopyFile, Delete, FilePiece, ObjectMeta, ObjectRead, OneObject, OneVolume, ReadObject, VolumeStatus, WriteObject,
 };
 use crate::scrub::Reading;
 use crate::{Client, Error};
@@ -21,8 +20,7 @@ use crate::{Client, Error};
 pub(crate) const OBJECT_MAX: Duration = Duration::from_secs(60);
 /// An object that is being written is in all copies after this, or never.
 const UNDER_WAY: Duration = Duration::from_secs(1);
-/// Bytes of an offset in an index, where its server does not tell.
-const OFFSET_BYTES: u32 = 4;
+const COPY_FILE: &str = "/volume_server_pb.VolumeServer/CopyFile";
 
 /// One volume at its servers.
 #[derive(Debug, Clone, Copy)]
@@ -32,6 +30,8 @@ pub(crate) struct Replicas<'a> {
     pub(crate) volume: VolumeId,
     /// Most that is read or copied; 0: no limit.
     pub(crate) bytes_per_second: u64,
+    /// A server whose copy is not mounted, and can only be compared.
+    pub(crate) unmounted: Option<&'a str>,
 }
 
 impl Replicas<'_> {
@@ -61,117 +61,72 @@ impl Replicas<'_> {
         }
     }
 
-    /// Up to `stop` bytes of the file with this extension. `by_name`: also of a copy that is not in use, and nothing if there is none.
-    pub(crate) async fn file(&self, at: &str, extension: &str, stop: u64, by_name: bool) -> Result<FilePiece, Error> {
+    /// Up to `stop` bytes of the file with this extension, whether or not the copy is mounted. Empty if there is no such file.
+    pub(crate) async fn file_start(&self, at: &str, extension: &str, stop: u64) -> Result<Vec<u8>, Error> {
+        let request = CopyFile {
+            by_name: true,
+            may_lack: true,
+            ..self.file_request(extension, stop)
+        };
+        let mut content = Vec::new();
+        let add = |piece: FilePiece| content.extend(piece.content);
+        self.server(at).await?.follow(COPY_FILE, request, LIMIT, add).await?;
+        Ok(content)
+    }
+
+    /// Streams up to `stop` bytes of a copy's index, and returns whether the file exists. A server whose caller has left during a copy
+    /// mounts that copy, and then deletes its files (docs/decisions/seaweedfs-repair.md).
+    pub(crate) async fn read_index(&self, at: &str, stop: u64, mut each: impl FnMut(&[u8])) -> Result<bool, Error> {
+        let request = CopyFile {
+            by_name: self.unmounted == Some(at),
+            ..self.file_request(".idx", stop)
+        };
+        let add = |piece: FilePiece| each(&piece.content);
+        match self.server(at).await?.follow(COPY_FILE, request, LIMIT, add).await {
+            Err(Error::Refused { reason, .. }) if reason.ends_with("no such file or directory") => Ok(false),
+            read => read.map(|()| true),
+        }
+    }
+
+    /// Whether a mounted copy has lost its files.
+    pub(crate) async fn is_unlinked(&self, at: &str) -> Result<bool, Error> {
+        Ok(!self.read_index(at, 1, |_| {}).await?)
+    }
+
+    fn file_request(&self, extension: &str, stop: u64) -> CopyFile {
         let volume = self.seen.volume(self.volume);
-        let file = CopyFile {
+        CopyFile {
             volume: self.volume,
             extension: extension.to_owned(),
             revision: u32::MAX,
             stop,
             collection: volume.map(|volume| volume.collection.clone()).unwrap_or_default(),
-            by_name,
-            may_lack: by_name,
-        };
-        let mut whole = FilePiece::default();
-        let add = |piece: FilePiece| {
-            whole.content.extend(piece.content);
-        };
-        let call = "/volume_server_pb.VolumeServer/CopyFile";
-        self.server(at).await?.follow(call, file, LIMIT, add).await?;
-        Ok(whole)
-    }
-
-    /// What one copy has, and whether it can be given more.
-    pub(crate) async fn objects(&self, at: &str) -> Result<Objects, Error> {
-        Ok(self.index(at).await?.objects)
-    }
-
-    pub(crate) async fn index(&self, at: &str) -> Result<Index, Error> {
-        let read_only = self.status(at).await?.read_only;
-        let call = "/volume_server_pb.VolumeServer/ReadVolumeFileStatus";
-        let FileStatus {
-            data_size,
-            revision,
-            info,
-        } = self.ask(at, call).await?;
-        let info = info.unwrap_or_default();
-        let Some(log) = self.index_file(at, i64::MAX as u64).await? else {
-            let objects = Objects {
-                revision,
-                access: Access::Torn,
-                ..Objects::default()
-            };
-            return Ok(Index {
-                objects,
-                ..Index::default()
-            });
-        };
-        let offset_bytes = Some(info.offset_bytes)
-            .filter(|bytes| *bytes > 0)
-            .unwrap_or(OFFSET_BYTES);
-        let mut index = index::parse(&log, offset_bytes as usize).ok_or_else(|| Error::Index {
-            volume: self.volume,
-            at: at.to_owned(),
-        })?;
-        let access = if !read_only {
-            Access::Writable
-        } else if self.is_torn(at, &index, (data_size, info.version)).await? {
-            Access::Torn
-        } else if info.read_only {
-            Access::Marked
-        } else {
-            Access::ReadOnly
-        };
-        (index.objects.access, index.objects.revision) = (access, revision);
-        Ok(index)
-    }
-
-    /// Up to `stop` bytes of the index of a copy that is in use; none if its files are gone. A server whose caller has left during a copy
-    /// takes that copy into use, and then deletes its files (docs/decisions/seaweedfs-repair.md).
-    pub(crate) async fn index_file(&self, at: &str, stop: u64) -> Result<Option<Vec<u8>>, Error> {
-        match self.file(at, ".idx", stop, false).await {
-            Err(Error::Refused { reason, .. }) if reason.ends_with("no such file or directory") => Ok(None),
-            piece => Ok(Some(piece?.content)),
+            ..CopyFile::default()
         }
     }
 
-    /// Has the server read all objects that it serves, without the index file.
-    pub(crate) async fn served(&self, at: &str) -> Result<Vec<ObjectId>, Error> {
-        let (mut objects, volumes) = (Vec::new(), vec![self.volume]);
-        let call = "/volume_server_pb.VolumeServer/ReadAllNeedles";
-        let add = |Served { object }| objects.push(object);
-        self.server(at)
-            .await?
-            .follow(call, Volumes { volumes }, OBJECT_MAX, add)
-            .await?;
-        Ok(objects)
-    }
-
-    /// As SeaweedFS judges it when it loads a copy. After a power cut the file may have its length, and zeros at its end.
-    async fn is_torn(&self, at: &str, index: &Index, (data_size, version): (u64, u32)) -> Result<bool, Error> {
-        let Some((last, _)) = index.last else { return Ok(false) };
-        Ok(index.data_size(version) != Some(data_size) || self.is_corrupt(at, last).await?)
-    }
-
-    pub(crate) async fn copies(&self, holders: &[String]) -> Result<Copies, Error> {
-        let copy = async |holder: &String| Ok((holder.clone(), self.objects(holder).await?));
-        Ok(try_join_all(holders.iter().map(copy)).await?.into_iter().collect())
-    }
-
-    /// What the copies have. If they differ, without whatever was written a moment ago: it may be on its way to the others.
-    pub(crate) async fn settled(&self, holders: &[String]) -> Result<Copies, Error> {
-        let before = self.copies(holders).await?;
-        if missing(&before).is_empty() {
-            return Ok(before);
+    /// Reads a page again if objects are missing, because a write may have been on its way to the other copies.
+    pub(crate) async fn settled(&self, page: Copies) -> Result<Copies, Error> {
+        if missing(&page).is_empty() {
+            return Ok(page);
         }
+        let objects = page.values().flat_map(|copy| copy.live.keys().copied()).collect();
+        let holders = Vec::from_iter(page.into_keys());
         sleep(UNDER_WAY).await;
-        let mut now = self.copies(holders).await?;
-        for copy in now.values_mut() {
-            copy.live
-                .retain(|object, _| before.values().any(|before| before.live.contains_key(object)));
+        self.without_corrupt(self.look_up(&holders, &objects).await?, missing)
+            .await
+    }
+
+    /// The number of objects that single copies lack.
+    pub(crate) async fn count_missing(&self, holders: &[String]) -> Result<usize, Error> {
+        let (mut comparison, mut count) = (Comparison::new(holders), 0);
+        while let Some(page) = comparison
+            .next_page(self, &|copies| !missing(copies).is_empty())
+            .await?
+        {
+            count += missing(&self.settled(page).await?).len();
         }
-        self.without_corrupt(now, missing).await
+        Ok(count)
     }
 
     /// Leaves out the objects that `wanted` would read from a copy that cannot read them. They then count as missing there.
@@ -220,7 +175,9 @@ impl Replicas<'_> {
 
     /// A server that still knows an object which its index file has lost would take a write for a repetition. So it reads that file anew.
     async fn forget_unindexed(&self, &Missing { object, at, .. }: &Missing<'_>) -> Result<(), Error> {
-        if self.read(at, object).await? == Reading::Sound && !self.objects(at).await?.live.contains_key(&object) {
+        if self.read(at, object).await? == Reading::Sound
+            && !self.copy_at(at, &[object]).await?.live.contains_key(&object)
+        {
             self.reload(at).await?;
         }
         Ok(())
@@ -266,10 +223,7 @@ impl Replicas<'_> {
         let content = self.record(from, stored).await?;
         // After a compaction another object stands at that place.
         if index::object_of(&content) != Some(object) {
-            return Err(Error::Index {
-                volume,
-                at: from.to_owned(),
-            });
+            return Err(self.invalid_index(from));
         }
         let bytes = content.len();
         let call = "/volume_server_pb.VolumeServer/WriteNeedleBlob";

@@ -1,10 +1,11 @@
 //! Whether the objects of a copy can be read as its index describes them.
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use quorate_model::seaweedfs::{ObjectId, Stored};
+use quorate_model::seaweedfs::ObjectId;
 
 use crate::Error;
-use crate::index::{self, Index};
+use crate::index::{self, Entry, State};
+use crate::indexes::KEPT_ENTRIES;
 use crate::messages::volume::{ObjectStatus, OneObject};
 use crate::replicas::{OBJECT_MAX, Replicas};
 
@@ -46,6 +47,12 @@ pub(crate) struct Findings {
     pub(crate) unindexed: Vec<ObjectId>,
 }
 
+impl Findings {
+    pub(crate) const fn count(&self) -> usize {
+        self.corrupt.len() + self.unindexed.len()
+    }
+}
+
 impl Replicas<'_> {
     pub(crate) async fn is_corrupt(&self, at: &str, object: ObjectId) -> Result<bool, Error> {
         Ok(matches!(
@@ -84,40 +91,67 @@ impl Replicas<'_> {
 
     /// Has every object of a copy read. SeaweedFS's own `ScrubVolume` knows no limit, and holds up writes until it is through.
     pub(crate) async fn scrub(&self, at: &str) -> Result<Findings, Error> {
-        let Index { objects, invalid, .. } = self.index(at).await?;
-        let mut in_order: Vec<(ObjectId, Stored)> = objects.live.iter().map(|(id, stored)| (*id, *stored)).collect();
-        in_order.sort_unstable_by_key(|(_, stored)| stored.offset);
-        let is_unindexed = |object: &ObjectId| !objects.live.contains_key(object) && !objects.deleted.contains(object);
-        let read = |(object, stored): (ObjectId, Stored)| async move {
-            self.pace(u64::try_from(stored.size).unwrap_or_default().max(SEEK))
-                .await;
-            Ok::<_, Error>((object, stored, self.read(at, object).await?))
+        let (mut found, mut next) = (Findings::default(), Some(ObjectId::MAX));
+        while let Some(highest) = next.take().filter(|_| found.count() < CORRUPT_MAX) {
+            let (indexes, _) = self
+                .indexes(&[at.to_owned()], KEPT_ENTRIES, &|object| object <= highest)
+                .await?;
+            for index in indexes {
+                next = index.window.lowest.checked_sub(1);
+                self.scrub_entries(at, index.window.entries, &mut found).await?;
+            }
+        }
+        found.corrupt.truncate(CORRUPT_MAX);
+        found.unindexed.truncate(CORRUPT_MAX);
+        Ok(found)
+    }
+
+    async fn scrub_entries(&self, at: &str, mut entries: Vec<Entry>, found: &mut Findings) -> Result<(), Error> {
+        found.corrupt.extend(
+            entries
+                .iter()
+                .filter(|it| it.state == State::Invalid)
+                .map(|it| it.object),
+        );
+        entries.retain(|entry| entry.state == State::Live);
+        entries.sort_unstable_by_key(|entry| entry.offset);
+        let read = |entry: Entry| async move {
+            self.pace(u64::try_from(entry.size).unwrap_or_default().max(SEEK)).await;
+            Ok::<_, Error>((entry, self.read(at, entry.object).await?))
         };
         let at_once = if self.bytes_per_second == 0 { READ_AT_ONCE } else { 1 };
-        let mut readings = stream::iter(in_order).map(read).buffered(at_once);
-        let mut found = Findings {
-            corrupt: invalid.into_iter().take(CORRUPT_MAX).collect(),
-            unindexed: Vec::new(),
-        };
-        while found.corrupt.len() + found.unindexed.len() < CORRUPT_MAX
-            && let Some((object, stored, reading)) = readings.try_next().await?
+        let mut readings = stream::iter(entries).map(read).buffered(at_once);
+        // These count only if the index does not have them.
+        let mut suspects = Findings::default();
+        while found.count() < CORRUPT_MAX
+            && let Some((entry, reading)) = readings.try_next().await?
         {
             match reading {
                 Reading::Sound => {}
-                Reading::Corrupt => found.corrupt.push(object),
-                Reading::Other(other) => found.unindexed.extend(Some(other).filter(is_unindexed)),
+                Reading::Corrupt => found.corrupt.push(entry.object),
+                Reading::Other(other) => suspects.unindexed.push(other),
                 // A server reads its index once. A number may have flipped there since, and then it still knows the right one.
                 Reading::Gone => {
-                    let record = self.record(at, stored).await.unwrap_or_default();
-                    if let Some(other) = index::object_of(&record).filter(is_unindexed)
+                    let record = self.record(at, entry.stored()).await.unwrap_or_default();
+                    if let Some(other) = index::object_of(&record).filter(|other| *other != entry.object)
                         && self.read(at, other).await? == Reading::Sound
                     {
-                        found.corrupt.push(other);
+                        suspects.corrupt.push(other);
                     }
                 }
             }
         }
-        Ok(found)
+        if suspects.count() > 0 {
+            let copy = self
+                .copy_at(at, &[&suspects.corrupt[..], &suspects.unindexed].concat())
+                .await?;
+            let is_unindexed = |object: &ObjectId| !copy.live.contains_key(object) && !copy.deleted.contains(object);
+            found.corrupt.extend(suspects.corrupt.into_iter().filter(is_unindexed));
+            found
+                .unindexed
+                .extend(suspects.unindexed.into_iter().filter(is_unindexed));
+        }
+        Ok(())
     }
 
     /// If another copy has the number that the data file names, the index is what is wrong, and the object cannot be read here.

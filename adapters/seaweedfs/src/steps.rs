@@ -7,6 +7,7 @@ use tokio::time::sleep;
 
 use crate::Error;
 use crate::address::{LIMIT, with_grpc};
+use crate::comparison::Comparison;
 use crate::messages::volume::{ConfigureVolume, Copied, VolumeCopy};
 use crate::messages::{Created, Nothing};
 use crate::replicas::Replicas;
@@ -107,12 +108,12 @@ impl Replicas<'_> {
     /// A server deletes its old files before it makes a copy, and the source may die meanwhile. So a copy that was put aside is used again,
     /// unless it is torn or has missed a compaction. Says whether it was.
     async fn take_into_use(&self, from: &str, aside: &str) -> Result<bool, Error> {
-        let revision = self.objects(from).await?.revision;
+        let revision = self.copy_at(from, &[]).await?.revision;
         match self.mount(aside).await {
             Err(Error::Refused { .. }) => return Ok(false),
             mounted => mounted?,
         }
-        let found = self.objects(aside).await;
+        let found = self.copy_at(aside, &[]).await;
         if found
             .as_ref()
             .is_ok_and(|it| it.access == Access::Writable && it.revision == revision)
@@ -131,7 +132,7 @@ impl Replicas<'_> {
             holders.retain(|holder| holder != aside);
             match Box::pin(self.restore(source, &objects, &holders)).await {
                 // No file has them, so none is worth keeping. A torn copy takes nothing, and was not tried.
-                Err(Error::Corrupt { .. }) if self.objects(source).await?.access != Access::Torn => {}
+                Err(Error::Corrupt { .. }) if self.copy_at(source, &[]).await?.access != Access::Torn => {}
                 restored => restored?,
             }
         }
@@ -165,16 +166,16 @@ impl Replicas<'_> {
 
     /// Whether a server has the files of a copy with objects, in use or put aside.
     async fn has_files(&self, at: &str) -> Result<bool, Error> {
-        Ok(!self.file(at, ".idx", 1, true).await?.content.is_empty())
+        Ok(!self.file_start(at, ".idx", 1).await?.is_empty())
     }
 
     /// A server deletes the copy that it has before it makes another. And it goes on with one whose caller has died, so two would write
     /// the same files.
-    async fn is_present(&self, at: &str) -> Result<bool, Error> {
+    pub(crate) async fn is_present(&self, at: &str) -> Result<bool, Error> {
         // Such a copy ends at its next sign of progress. A note that is there for longer was left over.
         let looks = ORPHAN_LOOKS_MIN + PROGRESS_EVERY.checked_div(self.bytes_per_second).unwrap_or_default();
         for look in 0..looks {
-            if self.file(at, ".note", 1, true).await?.content.is_empty() {
+            if self.file_start(at, ".note", 1).await?.is_empty() {
                 // The note goes a moment before the copy is taken into use.
                 if look > 0 {
                     return Ok(true);
@@ -198,22 +199,32 @@ impl Replicas<'_> {
 
     /// Takes one of too many copies out of use, once the others have everything. Says which.
     async fn put_aside(&self, surplus: Surplus<'_>) -> Result<Vec<String>, Error> {
-        let found = self.needed(surplus).await?;
-        let Some(chosen) = spare(&found, self.wanted(), surplus.any_of, surplus.valued) else {
+        // The newest differences show which copy was away.
+        let mut comparison = Comparison::new(surplus.holders);
+        let newest = comparison.next_page(self, &|_| true).await?.unwrap_or_default();
+        let newest = self
+            .without_corrupt(newest, |copies| self.first(copies, surplus))
+            .await?;
+        let Some(at) = spare(&newest, self.wanted(), surplus.any_of, surplus.valued).map(|it| it.at.to_owned()) else {
             return Ok(Vec::new());
         };
-        self.complete(&found, &chosen.first).await?;
-        let (at, only) = (chosen.at, [chosen.at.to_owned()]);
+        let (at, only) = (at.as_str(), std::slice::from_ref(&at));
+        let chosen = Surplus {
+            any_of: only,
+            ..surplus
+        };
+        let mut next = Some(newest);
+        while let Some(page) = next {
+            self.complete(&page, &self.first(&page, chosen)).await?;
+            drop(page);
+            next = self.next_needed(&mut comparison, chosen).await?;
+        }
         let was_read_only = self.status(at).await?.read_only;
         // Servers that remember old places may still write to it. Nothing that they confirm may go out of use.
         let Nothing {} = self
             .ask(at, "/volume_server_pb.VolumeServer/VolumeMarkReadonly")
             .await?;
-        let last = Surplus {
-            any_of: &only,
-            ..surplus
-        };
-        let error = match self.lacking_without(at, last).await {
+        let error = match self.lacking_without(at, chosen).await {
             Ok(0) => return self.unmount(at).await.map(|()| only.to_vec()),
             Ok(objects) => Error::WrittenTo {
                 volume: self.volume,
@@ -233,39 +244,45 @@ impl Replicas<'_> {
 
     /// How many objects the others would have to get before the copy `at` can go.
     async fn lacking_without(&self, at: &str, surplus: Surplus<'_>) -> Result<usize, Error> {
-        let is_unlinked = self.index_file(at, 1).await?.is_none();
-        let mut alone = if is_unlinked {
-            self.served(at).await?
-        } else {
-            Vec::new()
-        };
-        let copies = self.needed(surplus).await?;
-        alone.retain(|object| {
-            !copies
-                .values()
-                .any(|copy| copy.live.contains_key(object) || copy.deleted.contains(object))
-        });
-        match alone.len() {
-            0 => Ok(self.first(&copies, surplus).len()),
-            objects => Err(Error::Unlinked {
+        if self.is_unlinked(at).await?
+            && let objects @ 1.. = self.served_only_at(at, surplus.holders).await?
+        {
+            return Err(Error::Unlinked {
                 volume: self.volume,
                 at: at.to_owned(),
                 objects,
-            }),
+            });
         }
+        let (mut comparison, mut count) = (Comparison::new(surplus.holders), 0);
+        while let Some(page) = self.next_needed(&mut comparison, surplus).await? {
+            count += self.first(&page, surplus).len();
+        }
+        Ok(count)
     }
 
-    /// The copies, without corrupt objects that would have to be brought before one can go.
-    async fn needed(&self, surplus: Surplus<'_>) -> Result<Copies, Error> {
-        let copies = self.copies(surplus.holders).await?;
-        self.without_corrupt(copies, |copies| self.first(copies, surplus)).await
+    /// The next page of objects that the others need before a copy can go, without corrupt ones.
+    async fn next_needed(
+        &self,
+        comparison: &mut Comparison<'_>,
+        surplus: Surplus<'_>,
+    ) -> Result<Option<Copies>, Error> {
+        let wanted = self.wanted();
+        let is_needed = |copies: &Copies| {
+            spare(copies, wanted, surplus.any_of, surplus.valued).is_some_and(|it| !it.first.is_empty())
+        };
+        let Some(page) = comparison.next_page(self, &is_needed).await? else {
+            return Ok(None);
+        };
+        self.without_corrupt(page, |copies| self.first(copies, surplus))
+            .await
+            .map(Some)
     }
 
     fn first<'c>(&self, copies: &'c Copies, surplus: Surplus<'_>) -> Vec<Missing<'c>> {
         spare(copies, self.wanted(), surplus.any_of, surplus.valued).map_or_else(Vec::new, |spare| spare.first)
     }
 
-    fn wanted(&self) -> usize {
+    pub(crate) fn wanted(&self) -> usize {
         self.seen
             .volume(self.volume)
             .map_or(1, |volume| volume.placement.copies())
@@ -273,13 +290,27 @@ impl Replicas<'_> {
 
     /// Gives each copy the objects and the deletions that it has missed.
     async fn reconcile(&self, holders: &[String]) -> Result<bool, Error> {
-        let copies = self.settled(holders).await?;
+        let differs = |copies: &Copies| !missing(copies).is_empty() || !undeleted(copies).is_empty();
+        let (mut comparison, mut outcome) = (Comparison::new(holders), Ok(false));
+        while let Some(page) = comparison.next_page(self, &differs).await? {
+            outcome = match Box::pin(self.reconcile_page(page)).await {
+                Ok(changed) => outcome.map(|earlier| earlier || changed),
+                // The writable copies still get the other pages.
+                Err(error @ Error::ReadOnly { .. }) => Err(error),
+                Err(error) => return Err(error),
+            };
+        }
+        outcome
+    }
+
+    async fn reconcile_page(&self, page: Copies) -> Result<bool, Error> {
+        let copies = self.settled(page).await?;
         let (lacking, undeleted) = (missing(&copies), undeleted(&copies));
         match self.complete(&copies, &lacking).await {
             // The mark of a repair that died. Whoever else sets one that does not last holds the lock meanwhile.
             Err(Error::ReadOnly { at, .. }) if copies.get(&at).is_some_and(|copy| copy.access == Access::ReadOnly) => {
                 self.reload(&at).await?;
-                let copies = self.settled(holders).await?;
+                let copies = self.settled(copies.clone()).await?;
                 self.complete(&copies, &missing(&copies)).await?;
             }
             completed => completed?,
@@ -309,7 +340,7 @@ impl Replicas<'_> {
     }
 
     async fn restore_from(&self, at: &str, objects: &[ObjectId], holders: &[String]) -> Result<(), Error> {
-        let mut copies = self.copies(holders).await?;
+        let mut copies = self.look_up(holders, &objects.iter().copied().collect()).await?;
         if let Some(copy) = copies.get_mut(at) {
             copy.live.retain(|object, _| !objects.contains(object));
         }

@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use quorate_api::clock::Clock;
 use quorate_chaos::s3::Client;
 use quorate_chaos::seaweedfs::shell;
-use quorate_chaos::wait::stays;
+use quorate_chaos::wait::{self, stays};
+use quorate_model::UnixMillis;
 use serde_json::Value;
 
 use crate::Case;
@@ -19,6 +21,7 @@ pub(crate) const CASES: &[Case] = &[
     ),
     ("an_upload_in_parts_that_is_aborted_too_late_keeps_its_data", aborted),
     ("a_version_that_is_completed_twice_keeps_its_data", versioned),
+    ("old_uploads_and_change_logs_are_purged_but_no_object", purged),
 ];
 
 /// The second answer was 200, and the object's data was deleted. The name has a backslash, which filers know as a slash.
@@ -68,6 +71,73 @@ fn versioned(world: &World) -> Result<()> {
     whole(world)
 }
 
+/// Scenario: One multipart upload is abandoned. Another left its parts behind, and its object was renamed. Once they are old, both
+/// are removed with the filers' change log, and the object stays whole.
+fn purged(world: &World) -> Result<()> {
+    let (mut completed, dir) = (Unfinished::make(world, "plain", "purged/object")?, tempfile::tempdir()?);
+    let shell = |command: &str| shell(&world.masters()?, dir.path(), command);
+    shell("fs.mv /buckets/plain/purged/object /buckets/plain/purged/renamed")?;
+    completed.key = "purged/renamed";
+    let (client, admin) = (&completed.client, world.admin()?);
+    let id = world.run(client.begin_parts("purged/abandoned"))?;
+    world.run(client.put_part("purged/abandoned", &id, 1, vec![8; PART]))?;
+    let parts = metadata(world, &format!("/buckets/plain/.uploads/{id}/"))?;
+    let chunk = parts["Entries"][0]["chunks"][0]["file_id"]
+        .as_str()
+        .context("no chunk")?;
+    wait::until("a day in the change log", || {
+        Ok(metadata(world, "/topics/.system/log/")?["Entries"][0].is_object())
+    })?;
+    let purge = |before| {
+        world.run(async {
+            Ok([
+                admin.abort_uploads(UnixMillis(before)).await?,
+                admin.purge_change_log(UnixMillis(before)).await?,
+            ])
+        })
+    };
+    ensure!(purge(Clock.unix().0 - 86_400_000)? == [0, 0] && has_chunk(world, chunk)?);
+    let [uploads, days] = purge(Clock.unix().0 + 2000)?;
+    let left = shell("fs.ls /buckets/plain/.uploads")?;
+    ensure!(
+        uploads >= 2 && days >= 1 && !left.contains(&id) && !left.contains(&completed.id),
+        "{uploads}, {days}: {left}"
+    );
+    wait::until("the part's deletion", || Ok(!has_chunk(world, chunk)?))?;
+    completed.stays_whole(world, "/buckets/plain/purged/renamed")
+}
+
+fn http() -> Result<reqwest::Client> {
+    Ok(reqwest::Client::builder()
+        .no_proxy()
+        .timeout(Duration::from_secs(30))
+        .build()?)
+}
+
+/// A filer's description of an entry, or its listing of a folder.
+fn metadata(world: &World, path: &str) -> Result<Value> {
+    let request = http()?.get(format!("http://{}{path}", world.servers()?.filers[0].address));
+    world.run(async {
+        Ok(request
+            .header("accept", "application/json")
+            .send()
+            .await?
+            .json()
+            .await?)
+    })
+}
+
+/// Asks the volume servers: gateways cache chunks, and `fs.verify` misses deletions.
+fn has_chunk(world: &World, chunk: &str) -> Result<bool> {
+    for server in world.servers()?.volumes {
+        let request = http()?.head(format!("http://{}/{chunk}", server.address));
+        if world.run(async { Ok(request.send().await.is_ok_and(|answer| answer.status().is_success())) })? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 /// An upload of one part whose object is made, and whose list of parts is still there.
 struct Unfinished {
     client: Client,
@@ -99,26 +169,11 @@ impl Unfinished {
 
     /// `path` is that of the object's entry at a filer.
     fn stays_whole(&self, world: &World, path: &str) -> Result<()> {
-        // Filers delete data a second later. It is asked for at the volume servers: gateways keep it, and `fs.verify` misses deletions.
-        let servers = world.servers()?;
-        let http = reqwest::Client::builder()
-            .no_proxy()
-            .timeout(Duration::from_secs(30))
-            .build()?;
-        let url = format!("http://{}{path}?metadata=true", servers.filers[0].address);
-        let entry: Value = world.run(async { Ok(http.get(url).send().await?.json().await?) })?;
+        let entry = metadata(world, &format!("{path}?metadata=true"))?;
         ensure!(entry["FileSize"] == PART, "another object: {entry}");
         let chunk = entry["chunks"][0]["file_id"].as_str().context("no chunk")?;
-        let is_there = async || {
-            for server in &servers.volumes {
-                let answer = http.head(format!("http://{}/{chunk}", server.address)).send().await;
-                if answer.is_ok_and(|answer| answer.status().is_success()) {
-                    return Ok(true);
-                }
-            }
-            Ok(false)
-        };
-        stays("the object's data", Duration::from_secs(4), || world.run(is_there()))?;
+        // Filers delete data a second later.
+        stays("the object's data", Duration::from_secs(4), || has_chunk(world, chunk))?;
         ensure!(world.run(self.client.get(self.key))? == vec![7; PART]);
         Ok(())
     }

@@ -7,6 +7,7 @@
 //!   copying   somebody dies during a repair, or holds the lock
 //!   layout    placement, room, shards, and volumes that share a number
 //!   leftovers what a repair that was broken off leaves behind
+//!   space     many objects, and the files of unmounted copies
 //!   masters   volume ids, scripts and TLS
 //!   policies  buckets that go on with fewer copies, or do not
 //!   default_policy  S3 uploads while servers are down
@@ -27,6 +28,7 @@ mod masters;
 mod policies;
 mod quorum;
 mod returns;
+mod space;
 
 use std::time::Duration;
 

@@ -17,6 +17,7 @@ pub mod filer_schema;
 mod fsync;
 mod gateway;
 mod growth;
+mod leftovers;
 mod masters;
 mod members;
 mod orphans;
@@ -31,5 +32,6 @@ mod synchronous;
 mod table_drops;
 mod timeouts;
 mod torn;
+mod unmounted;
 
 pub use run::{Options, serve};

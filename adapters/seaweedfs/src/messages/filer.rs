@@ -1,5 +1,7 @@
 //! From `filer.proto`.
 
+use std::collections::BTreeMap;
+
 use prost::Message;
 
 #[derive(Clone, PartialEq, Message)]
@@ -96,7 +98,7 @@ pub(crate) struct Listed {
     pub(crate) entry: Option<ChunkedEntry>,
 }
 
-/// The fields of an [`Entry`] that locate its content.
+/// An [`Entry`] with the location of its content.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct ChunkedEntry {
     #[prost(string, tag = "1")]
@@ -105,6 +107,10 @@ pub(crate) struct ChunkedEntry {
     pub(crate) is_directory: bool,
     #[prost(message, repeated, tag = "3")]
     pub(crate) chunks: Vec<Chunk>,
+    #[prost(message, optional, tag = "4")]
+    pub(crate) attributes: Option<Attributes>,
+    #[prost(btree_map = "string, bytes", tag = "5")]
+    pub(crate) extended: BTreeMap<String, Vec<u8>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]
@@ -118,10 +124,22 @@ pub(crate) struct Chunk {
     pub(crate) is_manifest: bool,
 }
 
-#[derive(Clone, Copy, PartialEq, Message)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Message)]
 pub(crate) struct FileId {
     #[prost(uint32, tag = "1")]
     pub(crate) volume: u32,
     #[prost(uint64, tag = "2")]
     pub(crate) object: u64,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct DeleteTree {
+    #[prost(string, tag = "1")]
+    pub(crate) folder: String,
+    #[prost(string, tag = "2")]
+    pub(crate) name: String,
+    #[prost(bool, tag = "4")]
+    pub(crate) with_chunks: bool,
+    #[prost(bool, tag = "5")]
+    pub(crate) is_recursive: bool,
 }

@@ -28,6 +28,9 @@ pub(crate) struct OneVolume {
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct FileStatus {
     /// In bytes.
+    #[prost(uint64, tag = "3")]
+    pub(crate) index_size: u64,
+    /// In bytes.
     #[prost(uint64, tag = "5")]
     pub(crate) data_size: u64,
     #[prost(uint32, tag = "7")]

@@ -122,6 +122,10 @@ impl<R: Report> Node<R> {
         });
     }
 
+    pub(crate) fn status(&self) -> R {
+        self.status.borrow().1.clone()
+    }
+
     pub(crate) fn state(&self) -> ProcessState {
         self.status.borrow().0
     }

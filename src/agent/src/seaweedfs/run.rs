@@ -22,7 +22,7 @@ use super::durability::{self, Durability};
 use super::relay::{Relay, front};
 use super::restarts::{self, WatchedFiles};
 use super::store_proxy::StoreProxy;
-use super::{drain, gateway, masters, members, status, timeouts};
+use super::{drain, gateway, leftovers, masters, members, status, timeouts, unmounted};
 use crate::host::error::ServeError;
 use crate::host::node::Node;
 use crate::host::options::NodeOptions;
@@ -95,7 +95,10 @@ async fn run(client: Client, options: &Options, node: &Node<AgentReport>) -> Res
     }
     let (block, blocklist) = watch::channel(BTreeSet::new());
     let fronts = options.fronts.iter().map(|address| front(*address, limit, &blocklist));
+    let shares_store = store.is_some();
     tokio::select! {
+        never = Box::pin(unmounted::run(&gateway.client, node, &folders)), if !folders.is_empty() => match never {},
+        never = Box::pin(leftovers::run(&gateway.client, node)), if shares_store => match never {},
         Err(error) = masters::monitor(&options.command, limit, Blocker::new(&block)) => Err(ServeError::Masters(Box::new(error))),
         never = Box::pin(members.run(&listed, Blocker::new(&block))) => match never {},
         never = durability.run(node) => match never {},

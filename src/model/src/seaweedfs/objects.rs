@@ -17,7 +17,7 @@ pub struct Stored {
     pub size: i32,
 }
 
-/// All objects of one copy.
+/// The objects of one copy, or a selection that is the same for all copies.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Objects {
     /// Those that can be read.
@@ -30,6 +30,8 @@ pub struct Objects {
     pub revision: u32,
     /// Whether it can be given more.
     pub access: Access,
+    /// The highest id that is live both here and in another copy. It need only be set if the selection leaves it out.
+    pub last_shared: Option<ObjectId>,
 }
 
 /// Whether a copy can be written to. Of too many copies those that come first here are put aside first.
@@ -137,6 +139,7 @@ pub fn spare<'a>(copies: &'a Copies, wanted: usize, any_of: &[String], valued: &
     for (holder, copy) in copies {
         // Numbers only grow: what comes after the last common one was written while the others were away, or by mistake.
         let common = copy.live.keys().rfind(|object| elsewhere(holder, object)).copied();
+        let common = common.max(copy.last_shared);
         let is_outdated = copies.values().any(|other| other.revision > copy.revision);
         for (object, stored) in &copy.live {
             let found = counts.entry(*object).or_insert((0, holder, *stored));

@@ -1,0 +1,197 @@
+//! Compares the copies of a volume in pages, from the newest object to the oldest.
+//!
+//! A page has only the objects that need work, so memory does not depend on the size of the volume. Each object is on at most one
+//! page, with its state in every copy, and the rules of `quorate_model::seaweedfs` judge it as they would in the whole index.
+
+use quorate_model::seaweedfs::{Copies, ObjectId};
+
+use crate::Error;
+use crate::index::{Entry, State};
+use crate::indexes::{Index, WINDOW_ENTRIES};
+use crate::replicas::Replicas;
+
+const PAGE_OBJECTS: usize = 4096;
+
+/// Given one object that differs between the copies, returns whether it belongs on a page.
+pub(crate) type NeedsWork<'a> = &'a (dyn Fn(&Copies) -> bool + Sync);
+
+#[derive(Debug)]
+pub(crate) struct Comparison<'a> {
+    holders: &'a [String],
+    /// The highest id that has not been compared.
+    highest: Option<ObjectId>,
+    /// The state of each copy, without objects.
+    states: Copies,
+    page: Copies,
+    /// The objects that the page can still take.
+    room: usize,
+}
+
+impl<'a> Comparison<'a> {
+    pub(crate) const fn new(holders: &'a [String]) -> Self {
+        Self {
+            holders,
+            highest: Some(ObjectId::MAX),
+            states: Copies::new(),
+            page: Copies::new(),
+            room: 0,
+        }
+    }
+
+    /// There is always a first page, even if it has no objects.
+    pub(crate) async fn next_page(
+        &mut self,
+        replicas: &Replicas<'_>,
+        needs_work: NeedsWork<'_>,
+    ) -> Result<Option<Copies>, Error> {
+        self.room = PAGE_OBJECTS;
+        while let Some(highest) = self.highest.filter(|_| self.room > 0) {
+            let (indexes, _permit) = replicas
+                .indexes(self.holders, WINDOW_ENTRIES, &|object| object <= highest)
+                .await?;
+            self.compare(indexes, needs_work);
+        }
+        Ok(Some(std::mem::take(&mut self.page)).filter(|page| !page.is_empty()))
+    }
+
+    fn compare(&mut self, mut indexes: Vec<Index>, needs_work: NeedsWork<'_>) {
+        indexes.sort_by(|one, other| one.at.cmp(&other.at));
+        indexes.dedup_by(|one, other| one.at == other.at);
+        for Index { at, state, .. } in &indexes {
+            for copies in [&mut self.states, &mut self.page] {
+                let copy = copies.entry(at.clone()).or_default();
+                (copy.access, copy.revision) = (state.access, state.revision);
+            }
+        }
+        let mut lowest = indexes.iter().map(|it| it.window.lowest).max().unwrap_or_default();
+        let mut entries = Vec::new();
+        while let Some(object) = indexes
+            .iter()
+            .filter_map(|it| Some(it.window.entries.last()?.object))
+            .max()
+            && object >= lowest
+        {
+            entries.clear();
+            entries.extend(
+                indexes
+                    .iter_mut()
+                    .map(|it| it.window.entries.pop_if(|last| last.object == object)),
+            );
+            self.compare_object(object, &entries, needs_work);
+            if self.room == 0 {
+                lowest = object;
+            }
+        }
+        self.highest = lowest.checked_sub(1);
+        for (copy, state) in self.page.values_mut().zip(self.states.values()) {
+            copy.last_shared = state.last_shared;
+        }
+    }
+
+    /// `entries` are in the order of the copies.
+    fn compare_object(&mut self, object: ObjectId, entries: &[Option<Entry>], needs_work: NeedsWork<'_>) {
+        let is_live = |entry: &Option<Entry>| entry.is_some_and(|it| it.state == State::Live);
+        let live = entries.iter().filter(|it| is_live(it)).count();
+        for (state, entry) in self.states.values_mut().zip(entries) {
+            if live > 1 && is_live(entry) {
+                state.last_shared.get_or_insert(object);
+            }
+        }
+        if live == 0 || live == entries.len() {
+            return;
+        }
+        let mut single = self.states.clone();
+        add(entries, &mut single);
+        if needs_work(&single) {
+            add(entries, &mut self.page);
+            self.room -= 1;
+        }
+    }
+}
+
+fn add(entries: &[Option<Entry>], copies: &mut Copies) {
+    for (entry, copy) in entries.iter().zip(copies.values_mut()) {
+        if let Some(entry) = entry {
+            entry.add_to(copy);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_model::seaweedfs::{Missing, Objects, missing, spare, undeleted};
+    use quorate_testkit::Rng;
+
+    use super::*;
+    use crate::window::Window;
+
+    /// A random index file, and its content.
+    fn random_copy(rng: &mut Rng) -> (Vec<Entry>, Objects) {
+        let (mut log, mut whole) = (Vec::new(), Objects::default());
+        whole.revision = rng.chance(400).into();
+        let ids = 1 + rng.below(40);
+        for offset in 1..rng.below(70) {
+            let object = if rng.chance(10) { ObjectId::MAX } else { rng.below(ids) };
+            let mut entry = Entry {
+                object,
+                offset,
+                ..Entry::default()
+            };
+            if rng.chance(150) {
+                entry.state = State::Deleted;
+                whole.remains.extend(whole.live.remove_entry(&object));
+                whole.deleted.insert(object);
+            } else {
+                whole.deleted.remove(&object);
+                whole.remains.remove(&object);
+                whole.live.insert(object, entry.stored());
+            }
+            log.push(entry);
+        }
+        (log, whole)
+    }
+
+    #[test]
+    fn pages_of_any_size_lead_to_the_same_work_as_whole_indexes() {
+        let holders = ["b", "c", "a"].map(str::to_owned);
+        let rules: [fn(&Copies) -> Vec<Missing<'_>>; 3] = [missing, undeleted, |copies| {
+            spare(copies, 2, &["a".to_owned()], &[]).unwrap().first
+        }];
+        for (seed, rule) in (0..900).zip(rules.iter().cycle()) {
+            let mut rng = Rng::new(seed);
+            let copies = holders.clone().map(|at| (at, random_copy(&mut rng)));
+            let work = |copies: &Copies| Vec::from_iter(rule(copies).iter().map(|it| format!("{it:?}")));
+            let (mut comparison, mut found) = (Comparison::new(&holders), Vec::new());
+            while let Some(highest) = comparison.highest {
+                let indexes = copies.iter().map(|(at, (log, whole))| {
+                    let mut window = Window::new(2 + rng.below(20) as usize);
+                    log.iter()
+                        .filter(|it| it.object <= highest)
+                        .for_each(|it| window.push(*it));
+                    assert!(window.entries.len() <= 20);
+                    let state = Objects {
+                        revision: whole.revision,
+                        ..Objects::default()
+                    };
+                    Index {
+                        at: at.clone(),
+                        state,
+                        window: window.finish(),
+                    }
+                });
+                if comparison.room == 0 {
+                    comparison.room = 3;
+                }
+                comparison.compare(indexes.collect(), &|copies| !rule(copies).is_empty());
+                if comparison.room == 0 || comparison.highest.is_none() {
+                    assert!(comparison.page.values().all(|copy| copy.live.len() <= 3));
+                    found.extend(work(&std::mem::take(&mut comparison.page)));
+                }
+            }
+            let mut expected = work(&copies.into_iter().map(|(at, (_, whole))| (at, whole)).collect());
+            expected.sort();
+            found.sort();
+            assert_eq!(found, expected, "seed {seed}");
+        }
+    }
+}

@@ -1,0 +1,168 @@
+//! Reads the indexes of a volume's copies, within a memory budget that all repairs and scrubs of a cluster share.
+
+use std::collections::BTreeSet;
+
+use futures_util::future::try_join_all;
+use quorate_model::seaweedfs::{Access, Copies, ObjectId, Objects};
+use tokio::sync::SemaphorePermit;
+
+use crate::Error;
+use crate::index::{Decoder, Entry, State};
+use crate::messages::volume::{FileStatus, Served, Volumes};
+use crate::replicas::{OBJECT_MAX, Replicas};
+use crate::window::Window;
+
+/// The entries of one copy that are held at a time: 6 MiB.
+pub(crate) const WINDOW_ENTRIES: usize = 1 << 18;
+/// The same for a window that is kept during slow work, outside the budget.
+pub(crate) const KEPT_ENTRIES: usize = 1 << 15;
+/// The entries that may be read at a time. This also limits the transport's buffers.
+pub(crate) const BUDGET_ENTRIES: usize = 3 * WINDOW_ENTRIES;
+const ENTRY_BYTES_MIN: u64 = 16;
+/// A data file begins with its version, placement and TTL in four bytes, and its compaction revision in two.
+const REVISION_END: u64 = 6;
+
+/// A part of one copy's index.
+#[derive(Debug)]
+pub(crate) struct Index {
+    pub(crate) at: String,
+    /// Only its access and revision.
+    pub(crate) state: Objects,
+    pub(crate) window: Window,
+}
+
+type Wanted<'a> = &'a (dyn Fn(ObjectId) -> bool + Sync);
+
+impl Replicas<'_> {
+    /// The highest `wanted` objects of each copy. Drop the permit with them, and before the next read.
+    pub(crate) async fn indexes(
+        &self,
+        holders: &[String],
+        capacity: usize,
+        wanted: Wanted<'_>,
+    ) -> Result<(Vec<Index>, Option<SemaphorePermit<'_>>), Error> {
+        let statuses = try_join_all(holders.iter().map(|at| self.file_status(at))).await?;
+        let entries = statuses
+            .iter()
+            .map(|it| (it.index_size / ENTRY_BYTES_MIN).min(WINDOW_ENTRIES as u64));
+        let share = entries.sum::<u64>().min(BUDGET_ENTRIES as u64);
+        let permit = self.client.budget.acquire_many(share as u32).await.ok();
+        let indexes = try_join_all(holders.iter().map(|at| self.index(at, capacity, wanted))).await?;
+        Ok((indexes, permit))
+    }
+
+    /// What the copies have of these objects.
+    pub(crate) async fn look_up(&self, holders: &[String], objects: &BTreeSet<ObjectId>) -> Result<Copies, Error> {
+        let wanted = |object| objects.contains(&object);
+        let (indexes, _permit) = self.indexes(holders, 2 * (objects.len() + 1), &wanted).await?;
+        let copy = |Index { at, mut state, window }| {
+            window.entries.iter().for_each(|entry| entry.add_to(&mut state));
+            (at, state)
+        };
+        Ok(indexes.into_iter().map(copy).collect())
+    }
+
+    /// The same for one copy. Without `objects`, it returns only the access and the revision.
+    pub(crate) async fn copy_at(&self, at: &str, objects: &[ObjectId]) -> Result<Objects, Error> {
+        let mut copies = self
+            .look_up(&[at.to_owned()], &objects.iter().copied().collect())
+            .await?;
+        Ok(copies.remove(at).unwrap_or_default())
+    }
+
+    /// Counts the objects that a copy without files still serves, and that no index has.
+    pub(crate) async fn served_only_at(&self, at: &str, holders: &[String]) -> Result<usize, Error> {
+        let (mut count, mut next) = (0, Some(ObjectId::MAX));
+        while let Some(highest) = next {
+            let (mut served, volumes) = (Window::new(KEPT_ENTRIES), vec![self.volume]);
+            let add = |Served { object }| {
+                if object <= highest {
+                    served.push(Entry {
+                        object,
+                        ..Entry::default()
+                    });
+                }
+            };
+            let call = "/volume_server_pb.VolumeServer/ReadAllNeedles";
+            self.server(at)
+                .await?
+                .follow(call, Volumes { volumes }, OBJECT_MAX, add)
+                .await?;
+            let mut unique = BTreeSet::from_iter(served.entries.iter().map(|entry| entry.object));
+            let (indexes, _permit) = self
+                .indexes(holders, 2 * KEPT_ENTRIES, &|object| unique.contains(&object))
+                .await?;
+            for entry in indexes
+                .iter()
+                .flat_map(|it| &it.window.entries)
+                .filter(|it| it.state != State::Invalid)
+            {
+                unique.remove(&entry.object);
+            }
+            count += unique.len();
+            next = served.lowest.checked_sub(1);
+        }
+        Ok(count)
+    }
+
+    async fn index(&self, at: &str, capacity: usize, wanted: Wanted<'_>) -> Result<Index, Error> {
+        let read_only = self.unmounted != Some(at) && self.status(at).await?.read_only;
+        let status = self.file_status(at).await?;
+        let info = status.info.unwrap_or_default();
+        let mut decoder = Decoder::new(info.offset_bytes).ok_or_else(|| self.invalid_index(at))?;
+        let mut window = Window::new(capacity);
+        let mut add = |entry: Entry| {
+            if wanted(entry.object) {
+                window.push(entry);
+            }
+        };
+        let exists = self
+            .read_index(at, i64::MAX as u64, |piece| decoder.feed(piece, &mut add))
+            .await?;
+        // As SeaweedFS judges it when it loads a copy. After a power cut the file may have its length, and zeros at its end.
+        let is_torn = match decoder.last.filter(|_| read_only) {
+            Some(last) => last.end(info.version) != status.data_size || self.is_corrupt(at, last.object).await?,
+            None => !exists,
+        };
+        let access = match (is_torn, read_only, info.read_only) {
+            (true, ..) => Access::Torn,
+            (false, false, _) => Access::Writable,
+            (false, true, true) => Access::Marked,
+            (false, true, false) => Access::ReadOnly,
+        };
+        Ok(Index {
+            at: at.to_owned(),
+            state: Objects {
+                revision: status.revision,
+                access,
+                ..Objects::default()
+            },
+            window: window.finish(),
+        })
+    }
+
+    async fn file_status(&self, at: &str) -> Result<FileStatus, Error> {
+        let call = "/volume_server_pb.VolumeServer/ReadVolumeFileStatus";
+        if self.unmounted != Some(at) {
+            return self.ask(at, call).await;
+        }
+        // Its server reports nothing on an unmounted copy. It has the format of the mounted ones.
+        let header = self.file_start(at, ".dat", REVISION_END).await?;
+        let (&[_, _, _, _, high, low, ..], Some(mounted)) = (header.as_slice(), self.seen.holders(self.volume).pop())
+        else {
+            return Err(self.invalid_index(at));
+        };
+        let status: FileStatus = self.ask(&mounted, call).await?;
+        Ok(FileStatus {
+            revision: u16::from_be_bytes([high, low]).into(),
+            ..status
+        })
+    }
+
+    pub(crate) fn invalid_index(&self, at: &str) -> Error {
+        Error::Index {
+            volume: self.volume,
+            at: at.to_owned(),
+        }
+    }
+}

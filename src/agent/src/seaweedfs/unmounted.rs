@@ -1,0 +1,138 @@
+//! A volume server's agent deletes the files of copies that have been unmounted for a day, once it has verified the mounted ones.
+//!
+//! The server deletes only mounted volumes, and mounting a stale copy would expose it to clients.
+
+use std::convert::Infallible;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
+use std::{fs, io};
+
+use quorate_api::chain;
+use quorate_api::clock::Clock;
+use quorate_model::seaweedfs::{AgentReport, Topology, VolumeId};
+use quorate_seaweedfs::{Client, Error, Lock};
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+use tracing::{info, warn};
+
+use crate::host::node::Node;
+
+const POLL_EVERY: Duration = Duration::from_secs(30);
+/// Until then, a repair can reuse the files. A copy that had to stay is checked again after the same time.
+const KEEP: Duration = Duration::from_hours(24);
+/// The extension of a file whose time says since when a copy has been unmounted.
+const MARKER: &str = "quorate-unmounted";
+/// A server finds a volume by the first two, so an interrupted deletion leaves nothing that it would load.
+const EXTENSIONS: [&str; 5] = ["vif", "idx", "sdx", "dat", MARKER];
+const BYTES_PER_SECOND: u64 = 16 << 20;
+
+pub(super) async fn run(client: &Client, node: &Node<AgentReport>, folders: &[PathBuf]) -> Infallible {
+    loop {
+        sleep(POLL_EVERY).await;
+        let Ok(topology) = client.look().await else { continue };
+        let (address, folders) = (node.status().address, folders.to_vec());
+        let own = address.clone();
+        let found = spawn_blocking(move || {
+            folders
+                .iter()
+                .flat_map(|it| data_files(it))
+                .find_map(|it| due(it, &topology, &own))
+        });
+        let Some((volume, file)) = found.await.ok().flatten().filter(|_| node.hold().is_none()) else {
+            continue;
+        };
+        let copy = Unmounted {
+            client,
+            node,
+            address,
+            volume,
+            file,
+        };
+        let why = match Box::pin(copy.delete_if_redundant()).await {
+            Ok(true) => {
+                info!(volume, "deleted a redundant unmounted copy");
+                continue;
+            }
+            Ok(false) => "the mounted copies are too few, damaged, or lack some of its objects".to_owned(),
+            Err(error) => chain(&error),
+        };
+        warn!(volume, "the unmounted copy {} stays: {why}", copy.file.display());
+        let _ = spawn_blocking(move || fs::File::create(copy.file.with_extension(MARKER))).await;
+    }
+}
+
+fn data_files(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    let files = fs::read_dir(folder).into_iter().flatten().flatten().map(|it| it.path());
+    files.filter(|file| file.extension().is_some_and(|it| it == "dat"))
+}
+
+/// Updates a copy's marker, and returns the copy if it has been unmounted for long enough.
+fn due(file: PathBuf, topology: &Topology, address: &str) -> Option<(VolumeId, PathBuf)> {
+    let stem = file.file_stem()?.to_str()?;
+    let (collection, volume) = stem.rsplit_once('_').unwrap_or(("", stem));
+    let (volume, marker) = (volume.parse().ok()?, file.with_extension(MARKER));
+    let server = topology.servers.get(address)?;
+    if server.volumes.contains_key(&volume) || server.shards.contains_key(&volume) {
+        let _usually_absent = fs::remove_file(marker);
+        return None;
+    }
+    // Two buckets can have the same volume id.
+    if topology
+        .copies(volume)
+        .any(|(_, _, copy)| copy.collection != collection)
+    {
+        return None;
+    }
+    let _usually_present = fs::File::create_new(&marker);
+    let since = marker.metadata().ok()?.modified().ok()?;
+    (since + KEEP < UNIX_EPOCH + Duration::from_millis(Clock.unix().0)).then_some((volume, file))
+}
+
+struct Unmounted<'a> {
+    client: &'a Client,
+    node: &'a Node<AgentReport>,
+    address: String,
+    volume: VolumeId,
+    file: PathBuf,
+}
+
+impl Unmounted<'_> {
+    async fn delete_if_redundant(&self) -> io::Result<bool> {
+        let Some(lock) = self.verify().await.map_err(io::Error::other)? else {
+            return Ok(false);
+        };
+        let file = self.file.clone();
+        let remove = move |extension: &&str| match fs::remove_file(file.with_extension(extension)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            result => result,
+        };
+        let removed = spawn_blocking(move || EXTENSIONS.iter().try_for_each(remove)).await;
+        lock.release().await;
+        removed?.map(|()| true)
+    }
+
+    /// If the copy is redundant, returns the admin lock, without which no repair mounts it.
+    async fn verify(&self) -> Result<Option<Lock>, Error> {
+        let (client, volume) = (self.client, self.volume);
+        let topology = client.look().await?;
+        for holder in topology.holders(volume) {
+            if client
+                .check_objects(&topology, volume, &holder, BYTES_PER_SECOND)
+                .await?
+                .is_some()
+            {
+                return Ok(None);
+            }
+        }
+        if !client.is_redundant(&topology, volume, &self.address).await? || self.node.hold().is_some() {
+            return Ok(None);
+        }
+        let lock = client.lock(&format!("quorate agent {}", self.address)).await?;
+        let unchanged = client.is_mounted_elsewhere(&topology, volume, &self.address).await;
+        if matches!(unchanged, Ok(true)) {
+            return Ok(Some(lock));
+        }
+        lock.release().await;
+        unchanged.map(|_| None)
+    }
+}
