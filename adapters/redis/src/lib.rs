@@ -38,6 +38,7 @@ pub use error::{AskError, ParseError, StepError, TlsError};
 pub use home::{Checkpoint, Checkpoints, Divergence, Home, LogEnd};
 pub use keyspace::{DumpedKey, Keyspace};
 pub use mover::{Footprint, Memory, Mover};
+pub use peer::sync::SyncStatus;
 pub use peer::{About, Acknowledgements, Peer, Protection, WritePosition};
 pub use probe::{Parent, WriteRefusal};
 pub use tls::Tls;

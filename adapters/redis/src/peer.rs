@@ -1,6 +1,7 @@
 //! One node, over a connection that stays.
 
 pub(crate) mod acl;
+pub(crate) mod sync;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -192,15 +193,6 @@ impl Peer {
             has_replica: has_timely_replica(&info),
             needs_replica: info.text("min_slaves_good_slaves").is_some(),
         })
-    }
-
-    /// Whether it is loading its data set, and answers commands with `LOADING`.
-    ///
-    /// # Errors
-    /// If it does not answer.
-    pub async fn is_loading(&mut self) -> Result<bool, AskError> {
-        let answer = self.info("persistence").await?;
-        Ok(Info::of(&answer).text("loading") == Some("1"))
     }
 
     /// Whether its append-only log is switched off. A server that loads its log says so too, and that does not count.

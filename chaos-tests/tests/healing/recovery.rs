@@ -5,6 +5,7 @@ use std::fs;
 use anyhow::{Result, ensure};
 use quorate_chaos::redis::{Cluster, Server, persisted};
 use quorate_chaos::wait::until;
+use quorate_redis::Home;
 use rustix::process::Signal;
 
 use crate::policies::quarantined;
@@ -88,14 +89,31 @@ fn the_gap_is_still_known_after_the_agent_was_killed() -> Result<()> {
     recovers(&mut cluster, &count)
 }
 
-/// Scenario: A restarted Redis master misses its deadline. The replica is promoted, and the AOF with the missing keys is quarantined.
+/// Scenario: A crashed Redis master that is ahead of its replica loads its AOF for many times `--restart-timeout`. It keeps every key.
 #[test]
-fn a_slow_restart_ends_in_a_takeover_and_quarantine() -> Result<()> {
+fn a_slow_restart_goes_on_while_it_advances() -> Result<()> {
+    let mut cluster = without_supervisors()?;
+    for nth in 0..1200 {
+        cluster.ask(&format!("SET {TAG}early{nth} {}", "x".repeat(1000)))?;
+    }
+    let count = crash_with_agent(&mut cluster)?;
+    let master = &mut cluster.servers[0];
+    master.agent_arguments = vec!["--restart-timeout=6".to_owned()];
+    master.arguments = ["--key-load-delay", "20000"].map(str::to_owned).into();
+    master.launch()?;
+    until("the restart", || Ok(log(master)?.contains("restarts from its AOF")))?;
+    cluster.control.restart_supervisors()?;
+    recovers(&mut cluster, &count)
+}
+
+/// Scenario: A restarted Redis master stalls while it loads. The replica is promoted, and the AOF with the missing keys is quarantined.
+#[test]
+fn a_stalled_restart_ends_in_a_takeover_and_quarantine() -> Result<()> {
     let mut cluster = without_supervisors()?;
     crash_with_agent(&mut cluster)?;
     let master = &mut cluster.servers[0];
     master.agent_arguments = vec!["--restart-timeout=1".to_owned()];
-    master.arguments = ["--key-load-delay", "900000"].map(str::to_owned).into();
+    master.arguments = ["--key-load-delay", "30000000"].map(str::to_owned).into();
     master.launch()?;
     until("the agent's exit", || master.has_ended())?;
     let said = log(master)?;
@@ -108,13 +126,38 @@ fn a_slow_restart_ends_in_a_takeover_and_quarantine() -> Result<()> {
     rejoins_with_quarantine(&mut cluster)
 }
 
-/// Scenario: A Redis replica that lacks writes is promoted while the master's host is down. The master's AOF is quarantined when it returns.
+/// Scenario: A Redis replica that lacks writes is promoted while the master's host is down. The master's AOF is quarantined when it returns, although it exceeds the limit.
 #[test]
 fn an_aof_that_is_ahead_survives_the_resync() -> Result<()> {
     let mut cluster = without_supervisors()?;
+    for nth in 0..40 {
+        cluster.ask(&format!("SET {TAG}early{nth} {}", "x".repeat(1 << 20)))?;
+    }
+    Cluster::replicated(&cluster.servers[0])?;
     crash_with_agent(&mut cluster)?;
     cluster.servers[3].ask("CLUSTER FAILOVER TAKEOVER")?;
-    rejoins_with_quarantine(&mut cluster)
+    cluster.servers[0].agent_arguments = vec!["--quarantine-mib=1".to_owned()];
+    rejoins_with_quarantine(&mut cluster)?;
+
+    // As after a further failover. Each key must then be on the new master, or in what is left.
+    let folder = &cluster.servers[0].folder;
+    Home::of(&[
+        "redis-server".to_owned(),
+        folder.join("redis.conf").display().to_string(),
+    ])
+    .trim_quarantine(0, 0)?;
+    let tails = fs::read_dir(folder)?
+        .flatten()
+        .flat_map(|it| fs::read_to_string(it.path().join("tail.aof")));
+    let tail = String::from_iter(tails);
+    ensure!(tail.matches("many").count() == 1000 && !tail.contains("early0\r\n"));
+    for key in (0..16).map(|nth| format!("{TAG}large{nth}")) {
+        ensure!(
+            tail.contains(&format!("{key}\r\n")) || cluster.ask(&format!("EXISTS {key}"))? == "1",
+            "{key} is lost"
+        );
+    }
+    Ok(())
 }
 
 fn rejoins_with_quarantine(cluster: &mut Cluster) -> Result<()> {

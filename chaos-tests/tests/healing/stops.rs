@@ -3,8 +3,10 @@
 use std::fs;
 use std::time::UNIX_EPOCH;
 
-use anyhow::{Result, ensure};
-use quorate_chaos::redis::{Cluster, Server};
+use anyhow::{Context as _, Result, ensure};
+use quorate_api::tls::Role;
+use quorate_chaos::agent::LinkedAgent;
+use quorate_chaos::redis::{Cluster, Server, Writer};
 use quorate_chaos::wait::until;
 use rustix::process::Signal;
 
@@ -95,4 +97,39 @@ fn s37_a_master_that_has_saved_nothing_lets_its_replica_lead() -> Result<()> {
     cluster.heals()?;
     ensure!(cluster.ask(&count)? == "1000");
     Ok(())
+}
+
+/// Scenario: A Redis replica is restarted, and its full synchronization takes 20 s. It is not ready meanwhile. Its master is stopped
+/// all the same, serves until it can hand over, and no write fails.
+#[test]
+fn a_planned_restart_fails_no_write_during_a_long_synchronization() -> Result<()> {
+    let mut cluster = with_parents()?;
+    cluster.servers[0].ask(&format!("DEBUG POPULATE 10000 {TAG} 1000"))?;
+    cluster.servers[0].ask("CONFIG SET rdbcompression no rdb-key-save-delay 2000")?;
+    let writer = Writer::start(&cluster.control.router)?;
+    let replica = &mut cluster.servers[3];
+    let agent = LinkedAgent::new(
+        replica.folder.parent().context("no folder")?,
+        Role::Redis,
+        "cache",
+        "c3",
+    )?;
+    replica.terminate()?;
+    until("the replica's end", || replica.has_ended())?;
+    replica.agent_arguments.clone_from(&agent.arguments);
+    replica.start()?;
+    until("a part of the snapshot", || {
+        Ok(replica.info("master_sync_read_bytes")?.parse::<u64>()? > 1 << 20)
+    })?;
+    let readiness = agent.get("/readyz")?;
+
+    cluster.servers[0].terminate()?;
+    until("the master's end", || cluster.servers[0].has_ended())?;
+    ensure!(
+        cluster.servers[3].leads()?,
+        "no handover; the replica had answered {readiness}"
+    );
+    ensure!(readiness.contains("503 Service"), "{readiness}");
+    agent.shows("/readyz", "200 OK")?;
+    writer.lost_nothing()
 }

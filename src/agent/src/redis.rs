@@ -23,6 +23,7 @@ mod run;
 mod shutdown;
 mod startup;
 mod status;
+mod successor;
 mod takeovers;
 
 pub use agent::Options;

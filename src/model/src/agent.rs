@@ -16,7 +16,7 @@ pub enum ProcessState {
     Waiting,
     /// Started, and has not answered yet.
     Starting,
-    /// Loading its data set.
+    /// Loading its data set, from disk or from its master.
     Loading,
     /// Answers requests.
     Running,

@@ -45,7 +45,7 @@ pub use agreement::{agree, due, due_at};
 pub use audit::{Violation, audit};
 pub use capacity::migration_capacity;
 pub use creation::{await_creation, create};
-pub use disks::{has_room, is_nearly_full};
+pub use disks::{has_room, is_nearly_full, room_for_rewrite};
 pub use examine::{examine, examine_declared};
 pub use fence::may_write_alone;
 pub use gate::{

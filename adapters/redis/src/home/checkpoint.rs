@@ -124,6 +124,16 @@ impl Home {
         Some(offset.saturating_sub(from.bytes - end.bytes))
     }
 
+    /// A position in the AOF's last file before which every write has a replication offset of at most `offset`, if one is known.
+    #[must_use]
+    pub fn replicated_bytes(&self, checkpoint: &Checkpoint, offset: u64) -> Option<u64> {
+        let LogEnd { sequence, bytes } = checkpoint.earlier;
+        // The factor allows for a timestamp annotation before each command.
+        let lost = checkpoint.seen.saturating_sub(offset).saturating_mul(2);
+        let position = bytes.checked_sub(lost)?.saturating_sub(AOF_ONLY_BYTES);
+        (self.log_end()?.sequence == sequence).then_some(position)
+    }
+
     /// Whether the AOF may have writes beyond the checkpoint's last observed offset.
     #[must_use]
     pub fn has_unobserved_writes(&self, checkpoint: &Checkpoint) -> bool {

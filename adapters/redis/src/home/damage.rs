@@ -1,6 +1,7 @@
 //! Files with which a server cannot start, as a power cut leaves them.
 
 use std::path::PathBuf;
+use std::time::{Duration, UNIX_EPOCH};
 use std::{fs, io};
 
 use quorate_model::UnixMillis;
@@ -77,6 +78,29 @@ impl Home {
         Ok(kept)
     }
 
+    /// Deletes the unfinished snapshots and AOF rewrites that were last written `before` a time. Redis leaves one behind when it is killed.
+    pub fn remove_temporary_files(&self, before: UnixMillis) {
+        let before = UNIX_EPOCH + Duration::from_millis(before.0);
+        for entry in fs::read_dir(&self.dir).into_iter().flatten().flatten() {
+            let name = entry.file_name().to_string_lossy().into_owned();
+            let is_temporary = [("temp-", ".rdb"), ("temp-rewriteaof-", ".aof")]
+                .iter()
+                .any(|(prefix, suffix)| {
+                    let process = name.strip_prefix(prefix).and_then(|rest| rest.strip_suffix(suffix));
+                    process.is_some_and(|it| it.chars().all(|it| it.is_ascii_digit() || it == '.'))
+                });
+            if is_temporary
+                && name != self.snapshot
+                && entry
+                    .metadata()
+                    .and_then(|it| it.modified())
+                    .is_ok_and(|at| at < before)
+            {
+                let _tried_again_later = fs::remove_file(entry.path());
+            }
+        }
+    }
+
     fn backup(&self) -> String {
         format!("{}.backup", self.state)
     }
@@ -93,6 +117,27 @@ impl Home {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_abandoned_temporary_files_are_deleted() {
+        let dir = tempfile::tempdir().unwrap();
+        let home = Home::of(&["redis-server", "--dir", dir.path().to_str().unwrap()].map(str::to_owned));
+        let files = [
+            ("temp-17.4.rdb", 1),
+            ("temp-rewriteaof-4.aof", 1),
+            ("temp-5.rdb", 9),
+            ("temp-copy.rdb", 1),
+        ];
+        for (name, second) in files {
+            let file = fs::File::create(dir.path().join(name)).unwrap();
+            file.set_modified(UNIX_EPOCH + Duration::from_secs(second)).unwrap();
+        }
+        home.remove_temporary_files(UnixMillis(5000));
+        assert_eq!(
+            files.map(|(name, _)| dir.path().join(name).exists()),
+            [false, false, true, true]
+        );
+    }
 
     #[test]
     fn a_file_that_is_cut_anywhere_is_restored_and_a_reset_is_not_undone() {

@@ -2,6 +2,8 @@
 //!
 //! The files are hard-linked, so this takes no time and the server still starts with its data.
 
+use std::fs::File;
+use std::io::{Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -9,11 +11,16 @@ use quorate_model::UnixMillis;
 
 use super::Home;
 
-/// Most directories that are kept, however small.
+const PREFIX: &str = "quarantine-";
+/// `POSITION FILE`: the new master had every write before this place in the AOF.
+const REPLICATED: &str = "replicated";
+/// The AOF from that place on.
+const TAIL: &str = "tail.aof";
+/// Most AOFs that are kept whole, however small.
 const DIRECTORIES_MAX: usize = 8;
 
-/// Why an AOF is preserved, in rising order of importance.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+/// Why an AOF is preserved.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Divergence {
     /// It may have writes that no other node has.
     Possible,
@@ -31,55 +38,96 @@ impl Divergence {
 }
 
 impl Home {
-    /// Preserves the AOF in a new directory, and returns that. To stay within `max_bytes` it deletes earlier ones of the same or lower
-    /// importance. Directories of [`Home::quarantine_data`] are neither counted nor deleted.
+    /// Preserves the whole AOF in a new directory, and returns that. `replicated`: see [`Home::replicated_bytes`].
     ///
     /// # Errors
-    /// The AOF does not fit, or a file operation fails.
-    pub fn preserve_log(&self, divergence: Divergence, max_bytes: u64, now: UnixMillis) -> io::Result<PathBuf> {
-        let mut files = self.log_paths();
-        files.extend(self.log_manifest());
-        files.retain(|file| file.exists());
-        self.make_room(divergence, size(files.iter()), max_bytes)?;
+    /// A file operation fails.
+    pub fn preserve_log(
+        &self,
+        divergence: Divergence,
+        replicated: Option<u64>,
+        now: UnixMillis,
+    ) -> io::Result<PathBuf> {
         let mut second = now.0 / 1000;
-        let path = |second| self.dir.join(format!("quarantine-{second}{}", divergence.suffix()));
+        let path = |second| self.dir.join(format!("{PREFIX}{second}{}", divergence.suffix()));
         while path(second).exists() {
             second += 1;
         }
-        let target = path(second).join(&self.log);
-        fs::create_dir_all(&target)?;
-        for file in &files {
-            let link = target.join(file.file_name().unwrap_or_default());
-            fs::hard_link(file, &link).or_else(|_| fs::copy(file, &link).map(drop))?;
+        let directory = path(second);
+        if let Err(error) = self.link_log(&directory, replicated) {
+            let _ = fs::remove_dir_all(&directory);
+            return Err(error);
         }
-        Ok(path(second))
+        Ok(directory)
     }
 
-    fn make_room(&self, divergence: Divergence, bytes: u64, max_bytes: u64) -> io::Result<()> {
-        let describe = |path: PathBuf| {
-            let name = path.file_name()?.to_str()?.strip_prefix("quarantine-")?;
-            let kind = [Divergence::Possible, Divergence::Known]
-                .into_iter()
-                .find(|it| name.ends_with(it.suffix()))?;
-            let bytes = size(entries(&path.join(&self.log)));
-            Some((kind, path, bytes))
+    fn link_log(&self, directory: &Path, replicated: Option<u64>) -> io::Result<()> {
+        let target = directory.join(&self.log);
+        fs::create_dir_all(&target)?;
+        for file in self
+            .log_paths()
+            .into_iter()
+            .chain(self.log_manifest())
+            .filter(|file| file.exists())
+        {
+            let link = target.join(file.file_name().unwrap_or_default());
+            fs::hard_link(&file, &link).or_else(|_| fs::copy(&file, &link).map(drop))?;
+            File::open(link)?.sync_all()?;
+        }
+        if let Some((position, last)) = replicated.zip(self.increments().next_back()) {
+            let note = format!("{position} {}", last.file_name().unwrap_or_default().display());
+            quorate_fs::replace(
+                &directory.join(REPLICATED),
+                note.as_bytes(),
+                quorate_fs::Options::DEFAULT,
+            )?;
+        }
+        [&target, directory, &self.dir]
+            .into_iter()
+            .try_for_each(|it| File::open(it)?.sync_all())
+    }
+
+    /// Cuts preserved AOFs down to their unreplicated ends, oldest first, until the whole ones fit into `max_bytes`.
+    /// The newest may take `newest_bytes` in any case.
+    ///
+    /// # Errors
+    /// A file operation fails. No unreplicated write is lost then.
+    pub fn trim_quarantine(&self, max_bytes: u64, newest_bytes: u64) -> io::Result<()> {
+        let mut whole = Vec::from_iter(self.quarantines().filter(|it| it.join(&self.log).exists()));
+        whole.sort();
+        let mut total = 0;
+        for (age, directory) in whole.iter().rev().enumerate() {
+            total += size(entries(&directory.join(&self.log)));
+            if age >= DIRECTORIES_MAX || total > if age == 0 { newest_bytes } else { max_bytes } {
+                self.keep_tail(directory)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn keep_tail(&self, directory: &Path) -> io::Result<()> {
+        let note = fs::read_to_string(directory.join(REPLICATED)).unwrap_or_default();
+        let Some((Ok(position), name)) = note.split_once(' ').map(|(position, name)| (position.parse(), name)) else {
+            return Ok(());
         };
-        let mut earlier: Vec<_> = entries(&self.dir).filter_map(describe).collect();
-        earlier.sort();
-        let fits = |deleted: &usize| {
-            let rest = earlier.iter().skip(*deleted);
-            rest.len() < DIRECTORIES_MAX && rest.map(|(.., bytes)| bytes).sum::<u64>() + bytes <= max_bytes
-        };
-        let deletable = earlier.partition_point(|(kind, ..)| *kind <= divergence);
-        let deleted = (0..=deletable).find(fits).ok_or_else(|| {
-            io::Error::other(format!(
-                "{bytes} more bytes exceed the limit of {max_bytes} bytes in {DIRECTORIES_MAX} directories"
-            ))
-        })?;
-        earlier
-            .iter()
-            .take(deleted)
-            .try_for_each(|(_, path, _)| fs::remove_dir_all(path))
+        // The file is missing only after an interrupted run that had saved the tail.
+        let last = directory.join(&self.log).join(name);
+        if last.exists() || !directory.join(TAIL).exists() {
+            let mut last = File::open(last)?;
+            last.seek(SeekFrom::Start(position))?;
+            let mut tail = File::create(directory.join(TAIL))?;
+            io::copy(&mut last, &mut tail).inspect_err(|_| drop(fs::remove_file(directory.join(TAIL))))?;
+            tail.sync_all()?;
+            File::open(directory)?.sync_all()?;
+        }
+        fs::remove_dir_all(directory.join(&self.log))
+    }
+
+    fn quarantines(&self) -> impl Iterator<Item = PathBuf> {
+        entries(&self.dir).filter(|it| {
+            it.file_name()
+                .is_some_and(|name| name.to_string_lossy().starts_with(PREFIX))
+        })
     }
 }
 
@@ -102,16 +150,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_limit_evicts_the_least_important_aof_and_only_if_that_helps() {
+    fn the_limit_removes_only_writes_that_the_new_master_has() {
         let dir = tempfile::tempdir().unwrap();
         let home = home(&dir, "yes");
         write_log(&dir, 1, 1000);
-        let unlimited = home.quarantine_data(UnixMillis(0)).unwrap();
-        write_log(&dir, 1, 1000);
-        let preserve = |kind, second: u64, limit| home.preserve_log(kind, limit, UnixMillis(second * 1000));
-        let kept = [(Known, 1), (Possible, 2), (Possible, 3)].map(|(kind, at)| preserve(kind, at, 2500).unwrap());
-        assert!(preserve(Possible, 4, 1500).is_err() && preserve(Known, 4, 500).is_err());
-        assert_eq!(kept.map(|it| it.exists()), [true, false, true]);
-        assert!(unlimited.exists() && home.has_data());
+        let preserve =
+            |(kind, replicated, second): (_, _, u64)| home.preserve_log(kind, replicated, UnixMillis(second * 1000));
+        let kept =
+            [(Possible, None, 1), (Known, Some(900), 2), (Possible, Some(990), 3)].map(|it| preserve(it).unwrap());
+        let left = |max_bytes, newest_bytes| {
+            home.trim_quarantine(max_bytes, newest_bytes).unwrap();
+            kept.each_ref()
+                .map(|it| size([it.join("appendonlydir/a.1.incr.aof"), it.join(TAIL)].iter()))
+        };
+        assert_eq!(left(5000, 5000), [1000, 1000, 1000]);
+        assert_eq!(left(1, 5000), [1000, 100, 1000]);
+        assert_eq!(left(1, 1), [1000, 100, 10]);
+        assert!(home.has_data());
     }
 }

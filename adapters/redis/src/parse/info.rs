@@ -97,6 +97,12 @@ pub(crate) fn acknowledged(info: &Info<'_>) -> Vec<u64> {
         .collect()
 }
 
+/// The lag in seconds of each online replica that has acknowledged nothing yet.
+pub(crate) fn loading_replicas(info: &Info<'_>) -> Vec<u64> {
+    let loading = online(info).filter(|line| field(line, "offset") == Some("0") && address(line).is_some());
+    loading.filter_map(|line| field(line, "lag")?.parse().ok()).collect()
+}
+
 fn replicas<'a>(info: &Info<'a>) -> impl Iterator<Item = &'a str> {
     let count = info.number("connected_slaves").unwrap_or(0);
     (0..count).map_while(|nth| info.text(&format!("slave{nth}")))

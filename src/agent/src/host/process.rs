@@ -123,3 +123,13 @@ fn is_stopped(pid: u32) -> bool {
     stat.rsplit_once(") ")
         .is_some_and(|(_, rest)| rest.starts_with(['T', 't']))
 }
+
+/// The bytes that a process has read since its start, if the kernel counts them.
+pub(crate) fn bytes_read(pid: u32) -> Option<u64> {
+    let counters = fs::read_to_string(format!("/proc/{pid}/io")).ok()?;
+    counters
+        .lines()
+        .find_map(|line| line.strip_prefix("rchar: "))?
+        .parse()
+        .ok()
+}

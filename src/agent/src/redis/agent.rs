@@ -32,9 +32,9 @@ pub struct Options {
     pub fence_writes: bool,
     /// Persists ACL changes and copies them between nodes.
     pub sync_users: bool,
-    /// Time for a restart from the AOF; zero allows none.
+    /// How long a restart from the AOF may make no progress; zero allows no restart.
     pub restart_timeout: Duration,
-    /// Disk space for AOFs with writes that a failover may have lost.
+    /// Disk space beyond which older quarantined AOFs keep only their unreplicated writes; zero quarantines none.
     pub quarantine_bytes: u64,
 }
 

@@ -3,7 +3,9 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
+use quorate_api::clock::Clock;
 use quorate_api::files::disk_space;
+use quorate_model::UnixMillis;
 use quorate_model::redis::{Sight, Step, TakeoverCause};
 use quorate_planner::redis::{has_room, is_nearly_full};
 use quorate_redis::{AskError, Client, Home, Peer};
@@ -11,6 +13,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::agent::Agent;
+use super::integrity::on_disk;
 
 /// Between measurements.
 const MEASURE_EVERY: Duration = Duration::from_secs(1);
@@ -20,6 +23,8 @@ const TRY_EVERY: u64 = 5;
 const LOG_EVERY: Duration = Duration::from_millis(500);
 /// After a rewrite that failed. Each may fill the disk once more.
 const REWRITE_EVERY: Duration = Duration::from_secs(60);
+/// A temporary file that has not grown for this long has no writer.
+const ABANDONED_AFTER: Duration = Duration::from_mins(10);
 
 /// Watches for as long as the server runs.
 pub(super) async fn attend(agent: &Agent) -> Infallible {
@@ -36,6 +41,15 @@ pub(super) async fn attend(agent: &Agent) -> Infallible {
         if full_for > 0 && full_for.is_multiple_of(TRY_EVERY) {
             hand_over(agent, percent).await;
         }
+    }
+}
+
+/// Deletes what killed servers have left behind.
+pub(super) async fn remove_temporary_files(home: &Home) -> Infallible {
+    loop {
+        let before = UnixMillis(Clock.unix().0.saturating_sub(ABANDONED_AFTER.as_secs() * 1000));
+        on_disk(home, move |home| home.remove_temporary_files(before)).await;
+        sleep(ABANDONED_AFTER).await;
     }
 }
 

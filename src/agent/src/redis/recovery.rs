@@ -13,9 +13,11 @@ use quorate_planner::redis::{AofExtent, Gate, examine, gate, has_stalled_replica
 use quorate_redis::{Checkpoint, Checkpoints, Client, Divergence, Home};
 use tokio::time::{sleep, timeout};
 
-use super::agent::{Agent, POLL_EVERY};
+use super::agent::{Agent, LOG_EVERY, POLL_EVERY};
 use super::decision::{Files, Restart};
 use super::integrity::on_disk;
+use crate::host::error::ServeError;
+use crate::host::process::bytes_read;
 
 /// Polls of replicas that are still reading a dead master's stream, and the pause between them.
 const DRAIN_POLLS: usize = 50;
@@ -169,14 +171,14 @@ impl<'a> Recovery<'a> {
         }
         tracing::warn!(
             "{from} restarts from its AOF: replica {node} lacks at least {gap} bytes of it, and is promoted only if the restart fails or \
-             takes over {} s",
+             stalls for {} s",
             self.agent.options.restart_timeout.as_secs()
         );
         true
     }
 
-    /// Returns if a restart misses its deadline. Otherwise readmits the server's replicas once they are in sync, and never returns.
-    pub(super) async fn deadline(self, is_restart: bool) {
+    /// Returns if a restart stalls. Otherwise readmits the server's replicas once they are in sync, and never returns.
+    pub(super) async fn deadline(self, is_restart: bool, pid: Option<u32>) {
         let loaded = async {
             let client = self.client.polling();
             while !matches!(client.look_at(&self.home.address).await, Sight::Answers(_)) {
@@ -185,7 +187,7 @@ impl<'a> Recovery<'a> {
         };
         let seconds = self.agent.options.restart_timeout.as_secs();
         let overdue = async {
-            sleep(Duration::from_secs(seconds)).await;
+            self.until_stalled(pid).await;
             // Killing the server is of no use while the replica may not be promoted.
             let fallback = self.home.fallback();
             while self.agent.decide(|rules| rules.hold_on(fallback.as_ref()?)).is_some() {
@@ -195,12 +197,30 @@ impl<'a> Recovery<'a> {
         tokio::select! {
             () = loaded => {}
             () = overdue, if is_restart => {
-                return tracing::warn!("the server has not loaded its AOF within {seconds} s (--restart-timeout) and is killed");
+                return tracing::warn!("the server has read nothing more of its AOF within {seconds} s (--restart-timeout) and is killed");
             }
         }
         self.home.clear_fallback();
         let _left_to_the_supervisors = timeout(READMIT_MAX, self.readmit()).await;
         pending::<()>().await;
+    }
+
+    /// A loading server answers only now and then, and not every kernel counts a process's reads, so either source shows progress.
+    async fn until_stalled(self, pid: Option<u32>) {
+        let (mut most, mut advanced_at, mut logged_at) = ((None, None), Clock.now(), Clock.now());
+        while Clock.now().since(advanced_at) < self.agent.options.restart_timeout {
+            sleep(SLOW_POLL).await;
+            let status = async { self.client.peer(&self.home.address).await?.sync_status().await };
+            let loaded = status.await.ok().map(|it| it.read_bytes);
+            let current = (most.0.max(loaded), most.1.max(pid.and_then(bytes_read)));
+            if current != most {
+                (most, advanced_at) = (current, Clock.now());
+            }
+            if Clock.now().since(logged_at) >= LOG_EVERY {
+                tracing::info!(read_bytes = most.0.or(most.1), "the server is loading its AOF");
+                logged_at = Clock.now();
+            }
+        }
     }
 
     async fn readmit(self) {
@@ -253,27 +273,32 @@ impl<'a> Recovery<'a> {
     }
 
     /// Before a replaced master starts: preserves its AOF unless `successor` is known to have all of it.
-    pub(super) fn quarantine(self, successor: Option<&NodeId>, sights: &Sights) {
-        if self.agent.options.quarantine_bytes == 0 || self.home.log_end().is_none() || !self.home.has_data() {
-            return;
+    pub(super) fn quarantine(self, successor: Option<&NodeId>, sights: &Sights) -> Result<(), ServeError> {
+        let (home, limit) = (self.home, self.agent.options.quarantine_bytes);
+        if limit == 0 || home.log_end().is_none() || !home.has_data() {
+            return Ok(());
         }
-        let (divergence, has) = match self
-            .extent(Home::covered_offset)
-            .and_then(|it| it.is_ahead_of(successor?, sights))
-        {
-            Some(false) => return,
-            Some(true) => (Divergence::Known, "has"),
-            None => (Divergence::Possible, "may have"),
-        };
-        // The resynchronization needs room for a snapshot and a new AOF.
-        let room = disk_space(self.home.dir()).map_or(u64::MAX, |space| space.free / 2);
-        let limit = room.min(self.agent.options.quarantine_bytes);
-        let outcome = match self.home.preserve_log(divergence, limit, Clock.unix()) {
-            Ok(directory) => format!("it is quarantined in {}", directory.display()),
-            Err(error) => format!(
-                "it cannot be quarantined and will be overwritten: {error}. Check --quarantine-mib and the free disk space"
+        let extent = self.extent(Home::covered_offset);
+        let (divergence, why) = match extent.as_ref().and_then(|it| it.is_ahead_of(successor?, sights)) {
+            Some(false) => return Ok(()),
+            Some(true) => (Divergence::Known, "the AOF has writes that the new master lacks"),
+            None => (
+                Divergence::Possible,
+                "the AOF may have writes that the new master lacks",
             ),
         };
-        tracing::warn!("the AOF {has} writes that the new master lacks; {outcome}");
+        let extent = extent.or_else(|| self.extent(Home::truncated_offset));
+        let replicated =
+            extent.and_then(|it| home.replicated_bytes(&home.checkpoint()?, it.offset_of(successor?, sights)?));
+        let directory = home
+            .preserve_log(divergence, replicated, Clock.unix())
+            .map_err(|source| ServeError::Quarantine { why, source })?;
+        tracing::warn!("{why}; it is quarantined in {}", directory.display());
+        // The resynchronization needs room for a snapshot and a new AOF.
+        let room = disk_space(home.dir()).map_or(u64::MAX, |space| space.free / 2);
+        if let Err(error) = home.trim_quarantine(limit.min(room), room) {
+            tracing::warn!("cannot remove replicated writes from the quarantined AOFs: {error}");
+        }
+        Ok(())
     }
 }

@@ -18,7 +18,7 @@ use super::agent::{Agent, Options};
 use super::decision::Exit;
 use super::recovery::Recovery;
 use super::takeovers::Takeovers;
-use super::{bootstrap, disk, eligibility, failover, fence, integrity, shutdown, startup, status};
+use super::{bootstrap, disk, eligibility, failover, fence, integrity, shutdown, startup, status, successor};
 use crate::host::error::ServeError;
 use crate::host::node::Node;
 use crate::host::options::NodeOptions;
@@ -62,7 +62,7 @@ async fn supervise(agent: &Agent, mut signals: StopSignals) -> Result<ExitStatus
     if !agent.options.start_empty {
         startup::prepare(agent).await?;
         is_restart = tokio::select! {
-            is_restart = Box::pin(startup::wait(agent)) => is_restart,
+            is_restart = Box::pin(startup::wait(agent)) => is_restart?,
             () = signals.received() => return Ok(ExitStatus::default()),
         };
     }
@@ -115,7 +115,7 @@ async fn run_process(agent: &Agent, is_restart: bool, signals: &mut StopSignals)
     let stopping = async {
         signals.received().await;
         agent.node.set_state(ProcessState::Stopping);
-        shutdown::wait_for_successor(agent).await;
+        Box::pin(successor::wait(agent)).await;
     };
     tokio::select! {
         status = server.wait() => return status,
@@ -126,13 +126,14 @@ async fn run_process(agent: &Agent, is_restart: bool, signals: &mut StopSignals)
         never = integrity::note_log_end(client, home) => match never {},
         never = fence::attend(client, home, options.fence_writes) => match never {},
         never = disk::attend(agent) => match never {},
+        never = disk::remove_temporary_files(home) => match never {},
         never = disk::rewrite_failed_log(client, home) => match never {},
         never = failover::track_offset(agent) => match never {},
         never = recovery.record() => match never {},
         never = acl::attend(users.as_mut()) => match never {},
         never = eligibility::enforce(agent) => match never {},
         never = status::probe(agent, pid) => match never {},
-        () = recovery.deadline(is_restart) => return server.kill().await,
+        () = recovery.deadline(is_restart, pid) => return server.kill().await,
         () = failover::until_frozen_and_replaced(agent, pid) => return server.kill().await,
     }
     if let Some(users) = &mut users {

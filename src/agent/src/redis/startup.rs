@@ -31,10 +31,10 @@ pub(super) async fn prepare(agent: &Agent) -> Result<(), ServeError> {
 }
 
 /// Waits until the start does no harm. Returns whether it is a restart from the AOF in place of a takeover.
-pub(super) async fn wait(agent: &Agent) -> bool {
+pub(super) async fn wait(agent: &Agent) -> Result<bool, ServeError> {
     let (Agent { client, home, .. }, recovery) = (agent, Recovery::new(agent));
     let Some((own, mut others)) = home.cluster().filter(|(own, _)| owns_slots(own)) else {
-        return false;
+        return Ok(false);
     };
     recovery.fall_back(&own.id, &others).await;
     let has_replicas = home
@@ -52,10 +52,9 @@ pub(super) async fn wait(agent: &Agent) -> bool {
         let why = match agent.decide(|rules| rules.start(&own.id, has_replicas, &files, &sights)) {
             Start::Now { why } => {
                 info!("{} starts: {why}", own.id);
-                rejoin(agent, &own, &sights);
-                return false;
+                return rejoin(agent, &own, &sights).map(|()| false);
             }
-            Start::Restart(restart) if recovery.begin(&own.id, &restart, &sights).await => return true,
+            Start::Restart(restart) if recovery.begin(&own.id, &restart, &sights).await => return Ok(true),
             Start::Restart(_) => {
                 may_restart = false;
                 continue;
@@ -90,16 +89,17 @@ pub(super) async fn wait(agent: &Agent) -> bool {
 }
 
 /// Prepares a master that has been replaced to start as a replica.
-fn rejoin(agent: &Agent, own: &NodeLine, sights: &Sights) {
+fn rejoin(agent: &Agent, own: &NodeLine, sights: &Sights) -> Result<(), ServeError> {
     let successor = successor_of(own, sights);
     if successor.is_some() || is_replaced(own, sights) {
-        Recovery::new(agent).quarantine(successor.as_ref(), sights);
+        Recovery::new(agent).quarantine(successor.as_ref(), sights)?;
     }
     if let Some(master) = successor
         && let Err(error) = agent.home.follow(&master)
     {
         warn!("cannot write `nodes.conf`, so the server starts as a master instead of a replica of {master}: {error}");
     }
+    Ok(())
 }
 
 /// Some nodes still flag a restarted master as failed. Its replica could then be elected while clients write to it, and those writes

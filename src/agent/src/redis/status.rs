@@ -9,7 +9,9 @@ use quorate_api::link::{FromSupervisor, Peer, ToSupervisor};
 use quorate_api::tls::Role;
 use quorate_model::UnixMillis;
 use quorate_model::agent::{Hold, ProcessState};
-use quorate_model::redis::{AgentOrder, AgentReport};
+use quorate_model::redis::{AgentOrder, AgentReport, Sight};
+use quorate_planner::redis::room_for_rewrite;
+use quorate_redis::SyncStatus;
 use tokio::time::sleep;
 
 use super::agent::Agent;
@@ -26,14 +28,23 @@ const MEASURE_EVERY: Duration = Duration::from_secs(1);
 
 /// Tracks the state of one server process.
 pub(super) async fn probe(agent: &Agent, pid: Option<u32>) -> Infallible {
-    let mut detector = FreezeDetector::new(pid);
+    let (mut detector, mut is_loading) = (FreezeDetector::new(pid), false);
     while agent.node.is_monitored() {
         if let Ok(mut server) = agent.client.peer(&agent.home.address).await {
-            while let Ok(is_loading) = server.is_loading().await {
+            while let Ok(status) = server.sync_status().await {
+                // After a full synchronization the server has no AOF until its rewrite ends.
+                is_loading =
+                    status.is_loading || (is_loading && status.is_rewriting) || awaits_sync(agent, &status).await;
                 agent.node.probed(if is_loading {
                     ProcessState::Loading
                 } else {
                     ProcessState::Running
+                });
+                agent.node.update(|report| {
+                    report.loaded_mib = (status.read_bytes > 0).then_some(status.read_bytes >> 20);
+                    report.rewrite_mib = status
+                        .aof_bytes
+                        .map(|aof| room_for_rewrite(status.data_bytes, aof) >> 20);
                 });
                 sleep(PROBE_EVERY).await;
             }
@@ -46,6 +57,27 @@ pub(super) async fn probe(agent: &Agent, pid: Option<u32>) -> Infallible {
         sleep(PROBE_EVERY).await;
     }
     pending().await
+}
+
+/// Whether the server is a replica that has yet to synchronize with a running master. A cold start must not wait for one that is down,
+/// nor a rollout of a new password for one that still has the old.
+async fn awaits_sync(agent: &Agent, status: &SyncStatus) -> bool {
+    if status.is_linked || status.read_bytes > 0 {
+        return !status.is_linked;
+    }
+    // `INFO` calls a restarted replica a master at first.
+    let master = on_disk(&agent.home, |home| {
+        let nodes = home.nodes()?;
+        nodes
+            .get(nodes.values().find(|it| it.myself)?.master()?)?
+            .address
+            .clone()
+    });
+    let Some(address) = master.await else { return false };
+    !matches!(
+        agent.client.look_at(&address).await,
+        Sight::Refuses | Sight::Denies { .. } | Sight::Unreachable { .. }
+    )
 }
 
 /// Tracks the node's identity and disk, also while its server does not run.

@@ -25,6 +25,12 @@ pub struct AgentReport {
     pub server: ProcessState,
     /// The file system of its data directory.
     pub disk: Option<DiskSpace>,
+    /// The free space that its AOF rewrites need, in MiB.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rewrite_mib: Option<u64>,
+    /// How much of an AOF or a full synchronization it has read, in MiB.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub loaded_mib: Option<u64>,
     /// The index of the order that the agent has on disk.
     pub order_index: Option<u64>,
     /// The agent's latest promotions, oldest first. They are kept on disk and repeated in every report.

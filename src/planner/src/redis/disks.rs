@@ -38,3 +38,9 @@ pub const fn is_nearly_full(percent: u64) -> bool {
 pub fn has_room(percent: Option<u64>) -> bool {
     percent.is_none_or(|percent| percent <= SUCCESSOR_PERCENT_MAX)
 }
+
+/// The free space that a server needs. Its AOF grows to twice the data, and a rewrite or a full synchronization adds another copy.
+#[must_use]
+pub fn room_for_rewrite(data_bytes: u64, aof_bytes: u64) -> u64 {
+    data_bytes.saturating_mul(3).saturating_sub(aof_bytes).max(data_bytes)
+}

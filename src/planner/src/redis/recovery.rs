@@ -45,17 +45,23 @@ impl AofExtent {
     /// Whether the AOF has writes that `successor` lacks; none if that is unknown.
     #[must_use]
     pub fn is_ahead_of(&self, successor: &NodeId, sights: &Sights) -> Option<bool> {
-        let inherited = Picture::new(sights)
+        let kept = self.offset_of(successor, sights)?;
+        if self.covered > kept {
+            return Some(true);
+        }
+        (self.seen <= kept && !self.has_unobserved).then_some(false)
+    }
+
+    /// The offset up to which `successor` has the AOF's writes, if that is known.
+    #[must_use]
+    pub fn offset_of(&self, successor: &NodeId, sights: &Sights) -> Option<u64> {
+        let (history, offset) = Picture::new(sights)
             .views
             .get(successor)?
             .replication
             .inherited
-            .as_ref();
-        let (_, kept) = inherited.filter(|(history, _)| *history == self.history)?;
-        if self.covered > *kept {
-            return Some(true);
-        }
-        (self.seen <= *kept && !self.has_unobserved).then_some(false)
+            .as_ref()?;
+        (*history == self.history).then_some(*offset)
     }
 }
 

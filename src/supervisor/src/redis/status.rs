@@ -9,7 +9,8 @@ use quorate_api::rest::{
 };
 use quorate_model::Moment;
 use quorate_model::redis::{
-    Examination, Incident, Member, Members, NodeId, Policy, Role, SLOTS, Shard, Sight, Trouble, View, name_of,
+    AgentReport, Examination, Incident, Member, Members, NodeId, Policy, Role, SLOTS, Shard, Sight, Trouble, View,
+    name_of,
 };
 use quorate_planner::redis::{Hold, answers};
 
@@ -71,6 +72,7 @@ pub(super) fn status(
         .filter_map(refused)
         .chain(findings)
         .chain(unprotected)
+        .chain(cx.agents.values().filter_map(|it| rewrite_space(&it.report)))
         .collect();
     troubles.sort_by_key(|it| {
         (
@@ -120,6 +122,20 @@ fn unprotected(cx: &Cx<'_>, shard: &Shard, members: &Members) -> Option<TroubleV
     })
 }
 
+/// A server whose next AOF rewrite may not fit on its disk.
+fn rewrite_space(report: &AgentReport) -> Option<TroubleView> {
+    let (needed, free) = (report.rewrite_mib?, report.disk?.free >> 20);
+    (free < needed).then(|| TroubleView {
+        code: "disk.rewrite".to_owned(),
+        severity: SeverityView::Warning,
+        problem: format!(
+            "AOF rewrites and full synchronizations of {} need up to {needed} MiB, and {free} MiB are free",
+            report.node
+        ),
+        repair: "enlarge its disk to four times `maxmemory`, or move the `quarantine-*` directories off it".to_owned(),
+    })
+}
+
 fn lag_bytes(replica: &View, views: &Views<'_>) -> Option<u64> {
     let stream = &replica.replication;
     let master = views
@@ -146,7 +162,7 @@ fn server(cx: &Cx<'_>, polled: &Polled, views: &Views<'_>, id: &NodeId, member: 
         (None, Some(Sight::Silent)) => NodeStateView::Silent,
         (None, _) => NodeStateView::Down,
     };
-    let (role, detail) = match &member.role {
+    let (role, mut detail) = match &member.role {
         Role::Master if member.slots.is_empty() => (ServerRole::Master, "no slots".to_owned()),
         Role::Master => (ServerRole::Master, format!("slots {}", member.slots)),
         Role::Replica { of } => {
@@ -164,15 +180,18 @@ fn server(cx: &Cx<'_>, polled: &Polled, views: &Views<'_>, id: &NodeId, member: 
         .values()
         .find_map(|view| view.nodes.get(id))
         .and_then(|line| line.host.as_deref());
-    let reported = || {
-        cx.agents
-            .values()
-            .map(|it| &it.report)
-            .find(|it| it.id.as_ref() == Some(id))
-            .map(|it| it.host.as_str())
-    };
+    let report = cx
+        .agents
+        .values()
+        .map(|it| &it.report)
+        .find(|it| it.id.as_ref() == Some(id));
+    detail.extend(
+        report
+            .and_then(|it| it.loaded_mib)
+            .map(|mib| format!(", {mib} MiB loaded")),
+    );
     let host = announced
-        .or_else(reported)
+        .or_else(|| report.map(|it| it.host.as_str()))
         .or_else(|| address.rsplit_once(':').map(|(host, _)| host));
     ServerView {
         name: name_of(&polled.members, id),
@@ -247,5 +266,29 @@ fn shown(trouble: &Trouble, members: &Members) -> TroubleView {
         severity: trouble.severity.into(),
         problem: trouble.problem.clone(),
         repair,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_model::DiskSpace;
+    use quorate_planner::redis::room_for_rewrite;
+
+    use super::*;
+
+    #[test]
+    fn the_warning_comes_while_a_rewrite_still_fits() {
+        let warns = |data_gib: u64| {
+            let report = AgentReport {
+                disk: Some(DiskSpace {
+                    size: 10 << 30,
+                    free: (10 - data_gib) << 30,
+                }),
+                rewrite_mib: Some(room_for_rewrite(data_gib << 30, data_gib << 30) >> 20),
+                ..AgentReport::default()
+            };
+            rewrite_space(&report).is_some()
+        };
+        assert_eq!([3, 4].map(warns), [false, true]);
     }
 }

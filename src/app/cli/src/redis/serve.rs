@@ -24,10 +24,10 @@ pub(super) struct ServeOptions {
     /// Where to find the other nodes after their addresses have changed, as in containers; a name may have several addresses
     #[arg(long, value_delimiter = ',', value_name = "HOST:PORT", value_parser = host_and_port)]
     nodes: Vec<String>,
-    /// Time that a crashed master gets to restart from its AOF if its replica lacks writes; 0 or `policy: cache` promotes the replica instead
+    /// Time without progress after which a crashed master, whose replica lacks writes, gives up loading its AOF; 0 or `policy: cache` promotes the replica instead
     #[arg(long, value_name = "SECONDS", default_value_t = 30)]
     restart_timeout: u32,
-    /// Disk space for AOFs that may have writes which a failover lost; 0 keeps none
+    /// Disk space beyond which older quarantined AOFs keep only their unreplicated writes; 0 quarantines none
     #[arg(long, value_name = "MIB", default_value_t = 1024)]
     quarantine_mib: u32,
     /// Do not persist ACL changes or copy them between nodes

@@ -1,0 +1,123 @@
+//! Before a planned stop, a master keeps serving for as long as its replica's synchronization advances.
+//!
+//! A restarted replica loads its AOF, receives and loads a snapshot, applies the writes made meanwhile, and rewrites its AOF.
+//! Without the snapshot it cannot take over. If it took over without an AOF and died, neither server could start by itself.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quorate_model::redis::{Sight, Step};
+use quorate_planner::redis::{is_still_there, replicas_of};
+use quorate_redis::SyncStatus;
+use tokio::time::{Instant, sleep};
+use tracing::{info, warn};
+
+use super::agent::{Agent, LOG_EVERY, POLL_EVERY};
+use super::shutdown::may_succeed;
+
+/// For the first sign of progress. Docker kills after 10 s, and the handover is still to come.
+const BEGIN_MAX: Duration = Duration::from_secs(7);
+/// For each further one; the default of `repl-timeout`.
+const STALL_MAX: Duration = Duration::from_secs(60);
+/// Synchronizations that keep starting over make no progress.
+const FULL_SYNCS_MAX: u64 = 4;
+/// A handover pauses writes while the replica applies what it lacks.
+const GAP_BYTES_MAX: u64 = 64 << 20;
+
+/// A replica that is not ready.
+struct Pending {
+    until: String,
+    /// The servers that are at work, by address.
+    statuses: BTreeMap<String, SyncStatus>,
+    /// How far the best linked replica is behind, in bytes.
+    gap: Option<u64>,
+}
+
+pub(super) async fn wait(agent: &Agent) {
+    let (mut deadline, mut log_at) = (Instant::now() + BEGIN_MAX, Instant::now());
+    let (mut counters, mut least_gap, mut first_sync) = (BTreeMap::new(), u64::MAX, None);
+    while let Some(Pending { until, statuses, gap }) = pending(agent).await {
+        let mut has_advanced = gap.is_some_and(|gap| gap < least_gap);
+        least_gap = least_gap.min(gap.unwrap_or(u64::MAX));
+        for (address, status) in &statuses {
+            let current = (status.read_bytes, status.saved_keys);
+            has_advanced |= counters.insert(address.clone(), current).unwrap_or_default() != current;
+            // A replica that empties its data set answers nothing, but sends keepalives.
+            has_advanced |= statuses.len() == 1 && status.loading_replicas.iter().any(|lag| *lag <= 1);
+        }
+        let syncs = statuses.get(&agent.home.address).map(|it| it.full_syncs);
+        if has_advanced && syncs.is_none_or(|syncs| syncs <= *first_sync.get_or_insert(syncs) + FULL_SYNCS_MAX) {
+            deadline = Instant::now() + STALL_MAX;
+        }
+        if Instant::now() >= log_at {
+            let read_bytes = statuses.values().map(|it| it.read_bytes).max();
+            info!(read_bytes, gap_bytes = gap, "the handover waits until {until}");
+            log_at += LOG_EVERY;
+        }
+        if Instant::now() >= deadline {
+            return warn!("the handover no longer waits until {until}, because that makes no progress");
+        }
+        sleep(POLL_EVERY).await;
+    }
+}
+
+async fn pending(agent: &Agent) -> Option<Pending> {
+    let ((own, _), known) = (agent.home.cluster()?, agent.home.nodes()?);
+    let mut replicas = known
+        .values()
+        .filter(|line| may_succeed(agent, &own.id, line))
+        .peekable();
+    replicas.peek()?;
+    let sights = agent.poll_cluster().await;
+    let status = async |address: &str| agent.client.peer(address).await?.sync_status().await;
+    let mut statuses = BTreeMap::from_iter(
+        status(&agent.home.address)
+            .await
+            .map(|it| (agent.home.address.clone(), it)),
+    );
+    let gap = sights.values().find_map(|sight| match sight {
+        Sight::Answers(master) if master.id == own.id => {
+            let linked = replicas_of(&own.id, &sights).filter(|it| it.replication.link_up);
+            linked
+                .map(|it| master.replication.offset.saturating_sub(it.replication.offset))
+                .min()
+        }
+        _ => None,
+    });
+    if let Some(Step::HandOver { node, .. }) = agent.decide(|rules| rules.hand_over(&own.id, &sights)) {
+        let (address, _) = sights.iter().find(|(_, sight)| is_still_there(&node, sight))?;
+        let replica = status(address).await;
+        let until = if replica
+            .as_ref()
+            .map_or_else(quorate_redis::AskError::is_timeout, |it| it.is_rewriting)
+        {
+            format!("{node} has rewritten its AOF")
+        } else {
+            (gap > Some(GAP_BYTES_MAX)).then(|| format!("{node} has caught up"))?
+        };
+        return Some(Pending {
+            until,
+            statuses: replica.map(|it| (address.clone(), it)).into_iter().collect(),
+            gap,
+        });
+    }
+    let is_feeding = statuses.values().any(|it| !it.loading_replicas.is_empty());
+    let mut until = None;
+    for (id, address) in replicas.filter_map(|line| Some((&line.id, line.address.as_ref()?))) {
+        match sights.get(address) {
+            Some(Sight::Answers(_) | Sight::Busy { .. }) => {
+                statuses.extend(status(address).await.map(|it| (address.clone(), it)));
+            }
+            Some(Sight::Silent) => {}
+            // A busy server's queue of connections fills up.
+            Some(Sight::Unreachable { .. }) if is_feeding => {}
+            _ => continue,
+        }
+        until = Some(format!("{id} has finished its full synchronization"));
+    }
+    Some(Pending {
+        until: until?,
+        statuses,
+        gap,
+    })
+}
