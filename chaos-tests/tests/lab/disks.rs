@@ -196,3 +196,41 @@ fn the_advice_lets_the_only_node_with_room_go_on_alone() {
     go_on_alone(lab);
     assert_eq!(lab.status().unwrap().primary.as_ref(), Some(sound));
 }
+
+/// Scenario: Updates write more binlogs than a fifth of the disk. The oldest are purged, and the replicas still follow. With less
+/// free space, `doctor` warns before a rebuild stops fitting.
+#[test]
+fn binlogs_keep_to_their_share_of_the_disk() {
+    let alone = Alone::up_on_own_disks();
+    let (lab, info) = (&alone.lab, alone.lab.info().unwrap());
+    let mut client = session(&info, &info.routers[0].tunnel);
+    client.run("CREATE DATABASE logs").unwrap();
+    client
+        .run("CREATE TABLE logs.t (id INT PRIMARY KEY, n INT, b LONGBLOB) SELECT 1 id, 0 n, REPEAT('x', 4 << 20) b")
+        .unwrap();
+    for _ in 0..70 {
+        client.run("UPDATE logs.t SET n = n + 1").unwrap();
+    }
+    for node in &info.mariadb {
+        let mut server = session(&info, &node.direct);
+        until("fewer binlogs", || {
+            anyhow::ensure!(server.value("SELECT n FROM logs.t")? == "70");
+            let logs = server.rows("SHOW BINARY LOGS")?;
+            let mib = logs
+                .iter()
+                .flat_map(|row| row[1].as_ref()?.parse::<u64>().ok())
+                .sum::<u64>()
+                >> 20;
+            anyhow::ensure!((300..410).contains(&mib), "{mib} MiB");
+            Ok(true)
+        })
+        .unwrap();
+    }
+    lab.wait_healthy(RECOVERY).unwrap();
+
+    let folder = home(lab, &info.mariadb[0].id);
+    let spare = quorate_api::files::disk_space(&folder).unwrap().free - (300 << 20);
+    let ballast = std::fs::File::create(folder.join("ballast")).unwrap();
+    rustix::fs::fallocate(ballast, rustix::fs::FallocateFlags::empty(), 0, spare).unwrap();
+    lab.must_say(&["doctor"], "disk.rebuild", RECOVERY).unwrap();
+}

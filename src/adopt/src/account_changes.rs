@@ -1,6 +1,6 @@
 //! Repeats the tier's account statements on the source. Copying the accounts back would also copy what adoption took from them.
 
-use quorate_copy::{ErrorKind, LONG, Session, literal, sample};
+use quorate_copy::{ErrorKind, Session, definers, literal, sample};
 use quorate_mariadb::schedule::words::{Token, Words};
 
 use crate::accounts::{self, Account};
@@ -66,9 +66,7 @@ pub(crate) async fn add_administrator(source: &mut Session, tier: &mut Session) 
 
 /// Fails if an object that works in the tier would lack its definer on the source.
 pub(crate) async fn require_definers(source: &mut Session, tier: &mut Session) -> Result<()> {
-    let queries = ["views", "routines", "triggers", "events"]
-        .map(|table| format!("SELECT definer FROM information_schema.{table}"));
-    let mut missing: Vec<String> = tier.all_within(LONG, queries.join(" UNION ")).await?;
+    let mut missing = definers(tier).await?;
     let (old, new) = (Account::read_all(source).await?, Account::read_all(tier).await?);
     missing.retain(|definer| new.iter().any(|it| it.name() == *definer) && !old.iter().any(|it| it.name() == *definer));
     if missing.is_empty() {

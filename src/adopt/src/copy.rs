@@ -1,5 +1,7 @@
 //! The initial copy.
 
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use quorate_copy::{Catalog, Kind, LONG, Loading, Program, Refusal, Session, Table, identifier, sample};
 
 use crate::backup::{BackupServer, backup_position};
@@ -16,6 +18,7 @@ pub(crate) async fn copy(
     source: &mut Session,
     tier: &mut Session,
     state: &mut State,
+    copied_bytes: &AtomicU64,
 ) -> Result<()> {
     let backup = match &migration.backup {
         Some(directory) => {
@@ -59,13 +62,14 @@ pub(crate) async fn copy(
     let triggers = Box::pin(create(&catalog, &outside, tier)).await?;
     let mut rows = 0;
     for (index, table) in catalog.tables.iter().enumerate() {
-        migration.progress(format!(
+        let step = format!(
             "copying {} (table {} of {})",
             table.quoted(),
             index + 1,
             catalog.tables.len()
-        ));
-        let copied = Box::pin(copy_rows(table, &mut reader, tier)).await;
+        );
+        let progress = reporter(migration, step, copied_bytes);
+        let copied = Box::pin(copy_rows(table, &mut reader, tier, &progress)).await;
         rows += copied.map_err(|error| error.context(&format!("cannot copy {}", table.quoted())))?;
         if backup.is_none() {
             position::release_tables(&mut reader).await?;
@@ -126,12 +130,28 @@ async fn create(catalog: &Catalog, source: &Session, tier: &mut Session) -> Resu
     Ok(triggers)
 }
 
-async fn copy_rows(table: &Table, reader: &mut Session, tier: &mut Session) -> Result<u64> {
+/// Shows `step`, and returns a counter that shows it again after each GiB.
+fn reporter(migration: &Migration, step: String, copied_bytes: &AtomicU64) -> impl Fn(u64) + Sync {
+    migration.progress(step.clone());
+    move |bytes| {
+        let before = copied_bytes.fetch_add(bytes, Ordering::Relaxed);
+        if (before + bytes) >> 30 > before >> 30 {
+            migration.progress(format!("{step}, {} GiB in all", (before + bytes) >> 30));
+        }
+    }
+}
+
+async fn copy_rows(
+    table: &Table,
+    reader: &mut Session,
+    tier: &mut Session,
+    progress: &(dyn Fn(u64) + Sync),
+) -> Result<u64> {
     let loading = Loading::plan(table, reader, tier).await?;
     if let Some(refusal) = loading.refusals.first() {
         return Err(refused(refusal));
     }
-    Ok(table.copy_rows(&loading, reader, tier, &|_| {}).await?)
+    Ok(table.copy_rows(&loading, reader, tier, progress).await?)
 }
 
 pub(crate) fn refused(refusal: &Refusal) -> Error {

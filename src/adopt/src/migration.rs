@@ -1,10 +1,13 @@
 //! Runs a migration from its stored phase, and again after a lost connection.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use quorate_copy::Session;
+use quorate_model::DiskSpace;
 use serde::Serialize;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, timeout};
@@ -35,6 +38,8 @@ pub struct Migration {
     pub source: Endpoint,
     /// A router's tunnel listener, with the administrator's account.
     pub tier: Endpoint,
+    /// The disk of each of the tier's nodes.
+    pub disks: BTreeMap<String, DiskSpace>,
     /// A prepared backup to take the initial copy from.
     pub backup: Option<PathBuf>,
     /// Discards the existing copy.
@@ -86,8 +91,19 @@ impl Outcome {
 struct Attempts {
     restart: bool,
     failing_since: Option<Instant>,
+    /// The bytes of the failed copy that came furthest.
+    most_copied: u64,
     /// Why a revert stopped. It is reported once the tier is unfenced, and not retried: each attempt disconnects the applications.
     aborted: Option<Error>,
+}
+
+impl Attempts {
+    /// Each copy starts over, so only one that came further than all before it is progress.
+    const fn record_copy(&mut self, bytes: u64) {
+        if bytes > self.most_copied {
+            (self.most_copied, self.failing_since) = (bytes, None);
+        }
+    }
 }
 
 impl Migration {
@@ -117,6 +133,7 @@ impl Migration {
             let mut attempts = Attempts {
                 restart: self.restart,
                 failing_since: None,
+                most_copied: 0,
                 aborted: None,
             };
             let mut reported = String::new();
@@ -246,9 +263,11 @@ impl Migration {
         state.source = self.source.address.to_string();
         let mut source = self.source.open("source").await?;
         if attempts.restart || state.phase == Phase::Copying {
-            self.interruptible(copy::copy(self, &mut source, &mut tier, &mut state))
-                .await?;
-            attempts.restart = false;
+            let copied = AtomicU64::new(0);
+            self.interruptible(copy::copy(self, &mut source, &mut tier, &mut state, &copied))
+                .await
+                .inspect_err(|_| attempts.record_copy(copied.load(Ordering::Relaxed)))?;
+            (attempts.restart, attempts.failing_since) = (false, None);
         } else {
             self.interruptible(accounts::copy(&mut source, &mut tier, &mut state))
                 .await?;

@@ -1,11 +1,12 @@
 //! Finds everything that would stop a migration, before anything changes.
 
+mod space;
 mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use mysql_async::Row;
-use quorate_copy::{Catalog, LONG, Session, Table, sample};
+use quorate_copy::{Catalog, LONG, Session, Table, definers, sample};
 use serde::Serialize;
 
 use crate::accounts::Account;
@@ -147,6 +148,9 @@ pub(crate) async fn check(migration: &Migration, scans: bool) -> Result<Prefligh
             report.check_time_zones(&mut source.session, &mut tier.session).await?;
         }
         if privileged && scans && !resumes {
+            report
+                .check_space(&migration.disks, &mut source.session, &mut tier.session)
+                .await?;
             report
                 .check_generated_columns(&mut source.session, &mut tier.session)
                 .await?;
@@ -363,9 +367,7 @@ impl Preflight {
                 notes.entry(note).or_default().push(account.name());
             }
         }
-        let definers = ["views", "routines", "triggers", "events"]
-            .map(|table| format!("SELECT definer FROM information_schema.{table}"));
-        for definer in source.all_within::<String>(LONG, &definers.join(" UNION ")).await? {
+        for definer in definers(source).await? {
             if !known.contains(&definer) && !known.contains(&format!("{definer}@")) {
                 notes
                     .entry("are definers, but do not exist; create them on the source")

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_copy::{Session, list, literal};
+use quorate_copy::{Session, filer_schemas, list, literal};
 
 use crate::error::Result;
 
@@ -26,9 +26,7 @@ pub(crate) struct Scope {
 impl Scope {
     /// Leaves out the filer stores that did not come from the source.
     pub(crate) async fn of_tier(tier: &mut Session, copied: &BTreeSet<String>) -> Result<Self> {
-        let sql = "SELECT table_schema FROM information_schema.columns WHERE table_name = 'filemeta' AND column_name = 'dirhash' \
-            UNION SELECT 'seaweedfs'";
-        let stores = tier.all::<String>(sql).await?.into_iter();
+        let stores = filer_schemas(tier).await?.into_iter().chain(["seaweedfs".to_owned()]);
         Ok(Self {
             filers: stores
                 .filter(|name| name.starts_with("seaweedfs") && !copied.contains(name))

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::error::Result;
 use crate::program::{Kind, Program};
 use crate::quote::{identifier, literal};
-use crate::session::Session;
+use crate::session::{LONG, Session};
 use crate::table::Table;
 
 /// Definitions, in an order in which they can be created.
@@ -102,4 +102,18 @@ fn pair<T>(sides: [impl IntoIterator<Item = T>; 2], name: fn(&T) -> String) -> B
         }
     }
     pairs
+}
+
+/// The schemas that hold a SeaweedFS filer store, whatever their names.
+pub async fn filer_schemas(session: &mut Session) -> Result<Vec<String>> {
+    let sql =
+        "SELECT table_schema FROM information_schema.columns WHERE table_name = 'filemeta' AND column_name = 'dirhash'";
+    session.all(sql).await
+}
+
+/// The definers of all views, routines, triggers and events.
+pub async fn definers(session: &mut Session) -> Result<Vec<String>> {
+    let queries = ["views", "routines", "triggers", "events"]
+        .map(|table| format!("SELECT definer FROM information_schema.{table}"));
+    session.all_within(LONG, queries.join(" UNION ")).await
 }

@@ -22,7 +22,7 @@ mod syntax;
 mod table;
 pub mod zone;
 
-pub use catalog::{Catalog, database_options};
+pub use catalog::{Catalog, database_options, definers, filer_schemas};
 pub use checksum::Comparison;
 pub use error::{Error, ErrorKind, Result, tolerate};
 pub use generated::Loading;

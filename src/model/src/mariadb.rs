@@ -27,7 +27,7 @@ pub use observations::{Failure, Hindrance, Link, Observations, Seen, VoterView};
 pub use order::{LeaseGrant, Order, Task};
 pub use plan::{Blocked, Forecast, HeldBack, NodeRole, NodeState, NodeVerdict, Plan, Reason};
 pub use reason::{Coded, ExitKind, ExitReason, StuckCode, StuckReason};
-pub use rebuild::{Rebuild, RebuildProgress, RebuildStep, made_by, room_for_copy};
+pub use rebuild::{Rebuild, RebuildProgress, RebuildStep, made_by, room_for_binlogs, room_for_copy, room_to_keep};
 pub use report::{AgentReport, DoorState, IoThread, LeaseKind, ProbeFacts, Progress, ServerFacts, ServerState};
 pub use route::{Endpoint, RouteTable, RouterReport};
 pub use spec::{ClusterSpec, EmptyAckSet, NodeSpec, Policy, ReadFence, RebuildPolicy};

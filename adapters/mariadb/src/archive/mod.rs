@@ -8,4 +8,4 @@ mod retention;
 pub use cursor::{Batch, Cursor, Excerpt, Next, server_version};
 pub use position::{GtidPosition, Jump};
 pub use protocol::{Reply, Request};
-pub use retention::{oldest_unarchived, set_expiry};
+pub use retention::{first_unarchived, oldest_unarchived, purge_before, set_expiry};

@@ -128,6 +128,12 @@ pub struct NodeStatus {
     pub note: String,
     /// `host:port` of its door.
     pub door: String,
+    /// The size of its data directory's file system.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_size_bytes: Option<u64>,
+    /// The free space there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_free_bytes: Option<u64>,
     /// Its rebuild, from the decision until the new directory is registered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rebuild: Option<RebuildView>,

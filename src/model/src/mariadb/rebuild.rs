@@ -144,6 +144,18 @@ pub const fn room_for_copy(bytes: u64) -> u64 {
     bytes.saturating_add(bytes / 16).saturating_add(SPARE_BYTES)
 }
 
+/// The free space that a node should have: for a copy of its data, after that has grown by a tenth.
+#[must_use]
+pub const fn room_to_keep(data_bytes: u64) -> u64 {
+    room_for_copy(data_bytes.saturating_add(data_bytes / 10)).saturating_add(data_bytes / 10)
+}
+
+/// The most that archived binlogs may take of a disk.
+#[must_use]
+pub const fn room_for_binlogs(disk_bytes: u64) -> u64 {
+    disk_bytes / 5
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_model::mariadb::ServerFacts;
-use quorate_model::{Finding, Moment, Severity};
+use quorate_model::mariadb::{ServerFacts, room_for_copy, room_to_keep};
+use quorate_model::{Bytes, Finding, Moment, Severity};
 
 use super::server::Role;
 use super::{Disk, Machine};
@@ -52,6 +52,7 @@ impl Machine {
             .filter(|finding| !(deposed && finding.code.starts_with("variable.")));
         let own = [
             self.disk_finding(),
+            self.rebuild_space(),
             // A server that is about to end counts replicas that have left already.
             self.strangers
                 .finding(self.now)
@@ -87,6 +88,21 @@ impl Machine {
             problem,
             lost_guarantee: "this node cannot reliably accept or replicate writes".to_owned(),
             remedy: remedy.to_owned(),
+        })
+    }
+
+    fn rebuild_space(&self) -> Option<Finding> {
+        let free = self.probes.space?.free.saturating_add(self.reclaimable_bytes);
+        (self.data_bytes > 0 && free < room_to_keep(self.data_bytes)).then(|| Finding {
+            code: "disk.rebuild".to_owned(),
+            severity: Severity::Warning,
+            problem: format!(
+                "a rebuild of this node needs {}, and {} is free",
+                Bytes(room_for_copy(self.data_bytes)),
+                Bytes(free)
+            ),
+            lost_guarantee: "recovery: once a copy no longer fits, this node cannot be rebuilt".to_owned(),
+            remedy: "enlarge the file system to three times the data; see docs/sizing.md".to_owned(),
         })
     }
 

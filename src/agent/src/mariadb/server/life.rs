@@ -155,6 +155,7 @@ impl Life {
         spawn(Box::pin(behind::work(site.clone())));
         spawn(Box::pin(room::work(site.clone(), boot)));
         spawn(Box::pin(doctor::work(site.clone())));
+        spawn(Box::pin(super::log_space::work(site.clone())));
         spawn(Box::pin(super::retention::work(site.clone())));
         spawn(Box::pin(size::work(site.clone())));
         spawn(Box::pin(schedule::work(site.clone())));

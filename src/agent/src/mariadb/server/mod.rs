@@ -8,6 +8,7 @@ mod doctor;
 mod kill;
 mod life;
 mod locks;
+mod log_space;
 mod observe;
 mod probes;
 mod refill;

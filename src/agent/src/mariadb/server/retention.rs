@@ -35,6 +35,11 @@ pub(crate) fn store(layout: &Layout, archived: &GtidPosition) -> io::Result<()> 
     )
 }
 
+/// The end of the archive. The error is `NotFound` on a node that is not backed up.
+pub(super) fn load(layout: &Layout) -> io::Result<GtidPosition> {
+    Ok(serde_json::from_slice(&std::fs::read(layout.home().join(FILE))?)?)
+}
+
 /// The binlog expiry that the server should have now. Blocks on file IO.
 pub(super) fn expiry(site: &Site) -> Duration {
     let configured = site.config.tuning.binlog_kept;
@@ -50,8 +55,7 @@ pub(super) fn expiry(site: &Site) -> Duration {
 }
 
 fn unarchived_age(layout: &Layout) -> io::Result<Option<Duration>> {
-    let archived = serde_json::from_slice(&std::fs::read(layout.home().join(FILE))?)?;
-    let modified = oldest_unarchived(&layout.binlog_index(), archived).map_err(io::Error::other)?;
+    let modified = oldest_unarchived(&layout.binlog_index(), load(layout)?).map_err(io::Error::other)?;
     let now = UNIX_EPOCH + Duration::from_millis(Clock.unix().0);
     Ok(modified.map(|modified| now.duration_since(modified).unwrap_or_default()))
 }

@@ -1,12 +1,12 @@
 //! Measures the data directory now and then: how much a rebuild from this node would copy.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::clock::Clock;
 use quorate_api::files::disk_space;
+use quorate_mariadb::backup::{data_bytes, tree_bytes};
 use quorate_model::Moment;
 use tokio::time::sleep;
 
@@ -20,8 +20,6 @@ const EVERY: Duration = Duration::from_secs(300);
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Free space that has changed by one part in so many of the data is a reason to measure.
 const CHANGE_PARTS: u64 = 20;
-/// Directories below the data directory: one for each database, none below them.
-const DEPTH_MAX: u8 = 4;
 
 /// A measurement, with what is cheap to look at and tells that it is out of date.
 struct Measured {
@@ -54,10 +52,10 @@ fn measure(datadir: &Path, home: &Path, last: &mut Option<Measured>, now: Moment
     if last.as_ref().is_some_and(|last| last.holds(now, free, &reclaimable)) {
         return None;
     }
-    let data = bytes_below(datadir, DEPTH_MAX);
+    let data = data_bytes(datadir).unwrap_or_default();
     let sizes = Event::Sizes {
         data,
-        reclaimable: reclaimable.iter().map(|kept| bytes_below(kept, DEPTH_MAX)).sum(),
+        reclaimable: reclaimable.iter().flat_map(|kept| tree_bytes(kept)).sum(),
     };
     *last = Some(Measured {
         at: now,
@@ -75,23 +73,10 @@ impl Measured {
     }
 }
 
-/// The sum of all files. Those that vanish meanwhile, or cannot be read, do not count.
-fn bytes_below(directory: &Path, depth: u8) -> u64 {
-    let Ok(entries) = fs::read_dir(directory) else {
-        return 0;
-    };
-    let sizes = entries.flatten().map(|entry| match entry.metadata() {
-        Ok(found) if found.is_dir() => depth
-            .checked_sub(1)
-            .map_or(0, |depth| bytes_below(&entry.path(), depth)),
-        Ok(found) => found.len(),
-        Err(_) => 0,
-    });
-    sizes.sum()
-}
-
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     /// A third rebuild in a row was refused for the room that the first two had left in quarantine.
@@ -111,12 +96,17 @@ mod tests {
     }
 
     #[test]
-    fn files_of_databases_count_and_what_is_missing_does_not() {
+    fn files_of_databases_count_and_binlogs_do_not() {
         let datadir = tempfile::tempdir().unwrap();
         fs::create_dir(datadir.path().join("app")).unwrap();
         fs::write(datadir.path().join("ibdata1"), [0; 1000]).unwrap();
         fs::write(datadir.path().join("app/t.ibd"), [0; 500]).unwrap();
-        assert_eq!(bytes_below(datadir.path(), DEPTH_MAX), 1500);
-        assert_eq!(bytes_below(&datadir.path().join("gone"), DEPTH_MAX), 0);
+        fs::write(datadir.path().join("binlog.000001"), [0; 9000]).unwrap();
+        let sizes = |path: &Path| measure(path, path, &mut None, Moment::default());
+        assert!(matches!(sizes(datadir.path()), Some(Event::Sizes { data: 1500, .. })));
+        assert!(matches!(
+            sizes(&datadir.path().join("gone")),
+            Some(Event::Sizes { data: 0, .. })
+        ));
     }
 }

@@ -18,7 +18,7 @@ use crate::mariadb::machine::Binlog;
 use quorate_api::chain;
 
 /// The error log is begun anew at a start when it is larger; one older one is kept.
-const ERROR_LOG_MAX: u64 = 16 * 1024 * 1024;
+pub(super) const ERROR_LOG_MAX: u64 = 16 * 1024 * 1024;
 
 /// A binlog was cut, and the engine must not have committed what stood behind the cut.
 #[derive(Debug)]

@@ -1,5 +1,6 @@
 //! `adopt --from`, `--cutover` and the way back. They run in this process, so the source's password never reaches the supervisors.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -8,6 +9,7 @@ use quorate_adopt::{Address, Endpoint, ErrorKind, Migration, Outcome, Preflight,
 use quorate_api::client::{Client, ClientError};
 use quorate_api::rest::AdoptEventRequest;
 use quorate_lab::{Inventory, LabDir};
+use quorate_model::DiskSpace;
 use quorate_output::{Console, Exit, Problem, Progress};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, watch};
@@ -225,9 +227,11 @@ pub(super) async fn run(
     let tier = options.tier(global)?;
     let (updates, received) = mpsc::channel(UPDATES_MAX);
     let (source, warnings) = options.source(&tier, maxscale).await?;
+    let client = connect::client(global)?;
     let migration = Migration {
         source,
         tier,
+        disks: disks(&client).await.unwrap_or_default(),
         backup: options.backup.clone(),
         restart: options.restart,
         back: options.goes_back(),
@@ -237,7 +241,7 @@ pub(super) async fn run(
         cancel: CancellationToken::new(),
     };
     let audit = Audit {
-        client: connect::client(global)?,
+        client,
         why: options.why.clone().unwrap_or_else(quorate_output::unexplained),
     };
     let mut preflight = migration.check().await.map_err(problem)?;
@@ -261,6 +265,24 @@ pub(super) async fn run(
         print_outcome(console, &outcome, options.goes_back());
     }
     Ok(Exit::Ok)
+}
+
+async fn disks(client: &Client) -> Option<BTreeMap<String, DiskSpace>> {
+    let mut clusters = client.status().await.ok()?.clusters;
+    let nodes = clusters.pop().filter(|_| clusters.is_empty())?.nodes.into_iter();
+    Some(
+        nodes
+            .filter_map(|it| {
+                Some((
+                    it.id,
+                    DiskSpace {
+                        size: it.disk_size_bytes?,
+                        free: it.disk_free_bytes?,
+                    },
+                ))
+            })
+            .collect(),
+    )
 }
 
 fn print_outcome(console: Console, outcome: &Outcome, back: bool) {

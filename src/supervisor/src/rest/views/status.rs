@@ -103,6 +103,10 @@ const fn phase(phase: Phase, blocked: Option<&Blocked>) -> PhaseView {
 
 fn node_status(machine: &Machine, node: &NodeId, spec: &ClusterSpec, plan: &Plan) -> NodeStatus {
     let verdict = plan.nodes.get(node);
+    let disk = machine
+        .observations()
+        .report(node)
+        .and_then(|report| report.probes.space);
     NodeStatus {
         id: node.to_string(),
         role: verdict.map_or(NodeRoleView::None, role),
@@ -112,6 +116,8 @@ fn node_status(machine: &Machine, node: &NodeId, spec: &ClusterSpec, plan: &Plan
         age_ms: verdict.and_then(|verdict| verdict.age).map(millis),
         note: verdict.map_or_else(String::new, |verdict| verdict.note.clone()),
         door: spec.nodes.get(node).map_or_else(String::new, |node| node.door.clone()),
+        disk_size_bytes: disk.map(|it| it.size),
+        disk_free_bytes: disk.map(|it| it.free),
         rebuild: machine.state().rebuilds.get(node).map(|it| rebuild(machine, node, it)),
         maintenance: machine.state().maintenance.get(node).map(pause),
         build: None,

@@ -105,6 +105,8 @@ pub(super) fn of_node(node: &NodeStatus, stuck: Option<StuckCode>) -> Option<Fin
         rebuild,
         maintenance,
         build: _,
+        disk_size_bytes: _,
+        disk_free_bytes: _,
     } = node;
     let waiting = rebuild.as_ref().filter(|it| it.step == RebuildStepView::Waiting);
     let trouble = waiting.and_then(|rebuild| rebuild.trouble.as_deref());
