@@ -23,7 +23,7 @@ use rustls_pki_types::pem::PemObject as _;
 use thiserror::Error;
 
 use crate::clock::Clock;
-use crate::tls::{Certificate, Life, Role, TlsError, TlsFiles, cluster_name};
+use crate::tls::{Age, Certificate, Life, Role, TlsError, TlsFiles, cluster_name};
 
 mod renewal;
 mod renewer;
@@ -44,8 +44,10 @@ pub const CA_CRL: &str = "ca.crl";
 /// Folder with a copy of every certificate that was issued.
 const ISSUED: &str = "issued";
 
-/// Days that a certificate lasts: whoever visits a site once a year finds it between its first warning and its end.
-pub const DAYS: u32 = 730;
+/// Days that a certificate lasts. Redis and SeaweedFS reject expired ones, their clients' too, and a site may be unattended.
+pub const DAYS: u32 = AUTHORITY_DAYS;
+/// What earlier releases issued by default.
+const FORMER_DAYS: u64 = 730;
 /// Days that an authority lasts.
 pub const AUTHORITY_DAYS: u32 = 7300;
 /// More would be taken for no end at all.
@@ -213,6 +215,13 @@ impl Authority {
         write_private(&files.cert, &cert.pem())?;
         Ok(files)
     }
+}
+
+/// Whether a certificate should be issued again: it is due, never ends, or has the former default lifetime.
+#[must_use]
+pub fn is_outdated(life: Life, now: UnixMillis) -> bool {
+    // It began at the start of the day before it was issued.
+    life.age(now) != Age::Young || (life.ends.saturating_sub(life.begins) + 1) / DAY_S == FORMER_DAYS + 1
 }
 
 /// The names and uses in the certificate of a part.

@@ -5,9 +5,9 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use quorate_api::clock::Clock;
-use quorate_api::pki::Authority;
+use quorate_api::pki::{Authority, is_outdated};
 use quorate_api::rest::{AccessRole, TokenRecord, token_hash};
-use quorate_api::tls::{Age, Certificate, Role};
+use quorate_api::tls::{Certificate, Role};
 use quorate_output::Problem;
 use rand::Rng as _;
 use rand::distr::Alphanumeric;
@@ -100,7 +100,7 @@ pub(crate) fn issue(pki: &Path, holder: &Holder) -> anyhow::Result<()> {
     let present = CertificateDer::from_pem_file(pki.join(format!("{name}.crt"))).ok();
     let present = present.and_then(|it| Certificate::read(&[it]).ok());
     let good = present.is_some_and(|it| {
-        it.life.age(Clock.unix()) == Age::Young
+        !is_outdated(it.life, Clock.unix())
             && clusters
                 .iter()
                 .all(|cluster| it.clusters.iter().any(|named| named == cluster))

@@ -151,17 +151,23 @@ fn findings(certificates: &[Certificate], authorities: &[Life], now: UnixMillis)
         });
     };
     let of = |age: Age| -> Vec<&Certificate> { certificates.iter().filter(|it| it.life.age(now) == age).collect() };
-    let renew = "`quorate pki renew DIR`, and replace its files, or set `renewal` for the supervisors (docs/runbooks/certificate-expiry.md)";
+    let renew = "`quorate pki renew DIR`, and replace its files (docs/runbooks/certificate-expiry.md)";
     for certificate in of(Age::Ended) {
         let (holder, day) = (&certificate.holder, certificate.life.last_day());
         let problem = format!("the certificate of {holder} expired on {day}");
-        let lost = "none between components, which still accept it; browsers and other programs refuse it";
+        let lost = "components still accept it; Redis and SeaweedFS with TLS, browsers and other programs refuse it";
         find("ended", SeverityView::Critical, problem, lost, renew);
     }
     for certificate in of(Age::Due) {
         let (holder, day) = (&certificate.holder, certificate.life.last_day());
         let problem = format!("the certificate of {holder} expires on {day}; two thirds of its lifetime have passed");
-        find("due", SeverityView::Warning, problem, "none yet", renew);
+        find(
+            "due",
+            SeverityView::Warning,
+            problem,
+            "none yet; from that day, Redis and SeaweedFS with TLS refuse it",
+            renew,
+        );
     }
     let renew_all = "`quorate pki renew DIR --cluster ID`, and replace their files; nothing is restarted";
     if let Some(names) = names(&of(Age::Endless)) {
@@ -183,8 +189,7 @@ fn findings(certificates: &[Certificate], authorities: &[Life], now: UnixMillis)
         let (age, day) = (life.age(now), life.last_day());
         if matches!(age, Age::Due | Age::Ended) {
             let problem = format!("the authority's own certificate expires, or has expired, on {day}");
-            let lost =
-                "none between Quorate's components; browsers and other clients refuse its certificates after that date";
+            let lost = "none between Quorate's components; Redis, SeaweedFS and browsers refuse its certificates after that date";
             let remedy = "rotate the CA: docs/runbooks/certificate-expiry.md";
             find("authority", SeverityView::Warning, problem, lost, remedy);
         }

@@ -5,9 +5,9 @@ use std::fs;
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject as _;
 
-use super::{Authority, LOOPBACK, PkiError};
+use super::{Authority, LOOPBACK, PkiError, is_outdated};
 use crate::clock::Clock;
-use crate::tls::{Age, Certificate, TlsFiles};
+use crate::tls::{Certificate, TlsFiles};
 
 /// What became of one certificate in the folder.
 #[derive(Debug)]
@@ -30,7 +30,7 @@ pub enum Renewed {
 }
 
 impl Authority {
-    /// Makes a new pair, with the same names, for each in the folder whose certificate is due, has ended, never ends or is not for the
+    /// Makes a new pair, with the same names, for each in the folder whose certificate [is outdated](is_outdated) or is not for the
     /// clusters that this authority was told to name; for `all` whatever their age. Never for one that was revoked.
     ///
     /// # Errors
@@ -43,7 +43,7 @@ impl Authority {
         let mut renewals = Vec::new();
         for old in authority.newest()? {
             let clusters = if given.is_empty() { &old.clusters } else { &given };
-            let stale = old.life.age(today) != Age::Young || old.clusters != *clusters;
+            let stale = is_outdated(old.life, today) || old.clusters != *clusters;
             let now = if revoked.contains_key(&old.serial) {
                 Renewed::Revoked
             } else if all || stale {

@@ -359,3 +359,36 @@ fn a_second_cluster_does_not_take_the_place_of_the_first() {
     fs::remove_file(dir.join("mariadb.yaml")).unwrap();
     write(dir).unwrap();
 }
+
+/// Redis verifies its own and its clients' certificates with OpenSSL.
+#[test]
+fn certificates_are_valid_in_nineteen_years_and_replace_those_of_two() {
+    let home = tempfile::tempdir().unwrap();
+    let (dir, pki) = (home.path(), home.path().join("secrets/pki"));
+    fs::write(dir.join(FILE), "redis: {}\nseaweedfs: {}\nbackup: {claim: nfs}\n").unwrap();
+    let holders = certificates::holders(&write(dir).unwrap());
+    let expired = || {
+        let later = (quorate_api::clock::Clock.unix().0 / 1000 + 19 * 365 * 86_400).to_string();
+        let is_expired = |name: &&str| {
+            let arguments = ["verify", "-attime", &later, "-CAfile", CA_CERT, &format!("{name}.crt")];
+            !std::process::Command::new("openssl")
+                .args(arguments)
+                .current_dir(&pki)
+                .output()
+                .unwrap()
+                .status
+                .success()
+        };
+        Vec::from_iter(holders.iter().map(|it| it.name.as_str()).filter(is_expired))
+    };
+    assert_eq!(expired(), [""; 0]);
+    for (name, days) in [("redis-0", 730), ("redis-1", 90)] {
+        let authority = quorate_api::pki::Authority::load(&pki)
+            .unwrap()
+            .naming("mariadb")
+            .lasting(days);
+        authority.issue(quorate_api::tls::Role::Redis, name, &[]).unwrap();
+    }
+    write(dir).unwrap();
+    assert_eq!(expired(), ["redis-1"], "a lifetime that the operator chose stays");
+}
