@@ -11,7 +11,9 @@ use crate::range::Extent;
 
 /// Answers without a body of note count as if they had one of this length, in bytes: each takes two files.
 const LEAST: u64 = 4096;
-/// An entry takes about 2 KiB of memory, and a client that seeks in a large object creates one per read.
+/// An entry takes about 2 KiB of memory, whatever the size of its object.
+const ENTRIES_MAX: usize = 2 * RANGES_MAX;
+/// A client that seeks in a large object creates one entry per read.
 const RANGES_MAX: usize = 16_384;
 
 /// All that is kept.
@@ -79,8 +81,9 @@ impl Index {
         self.by_use.insert(self.turn, record.clone());
         self.records.insert(record.key.clone(), (self.turn, record));
         let mut gone = Vec::new();
-        while self.used > max || self.ranges > RANGES_MAX {
-            let oldest = self.by_use.values().find(|it| self.used > max || it.range.is_some());
+        let is_full = |index: &Self| index.used > max || index.records.len() > ENTRIES_MAX;
+        while is_full(self) || self.ranges > RANGES_MAX {
+            let oldest = self.by_use.values().find(|it| is_full(self) || it.range.is_some());
             let Some(oldest) = oldest.cloned() else { break };
             gone.extend(self.remove(&oldest.key));
         }
@@ -181,6 +184,15 @@ mod tests {
         }
         assert!(index.get("whole").is_some());
         assert_eq!(index.records.len(), RANGES_MAX + 1);
+    }
+
+    #[test]
+    fn small_objects_are_limited_in_number() {
+        let mut index = Index::default();
+        for nth in 0..=ENTRIES_MAX {
+            index.add(record(&nth.to_string(), 1), u64::MAX);
+        }
+        assert!(index.get("0").is_none() && index.get("1").is_some());
     }
 
     #[test]
