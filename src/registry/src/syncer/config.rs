@@ -44,12 +44,15 @@ pub struct Config {
     /// Seconds allowed for one load, and for one sample request.
     #[serde(default = "load_timeout_s")]
     pub load_timeout_s: u64,
-    /// Seconds allowed for the download of one version, including outages of the registry.
+    /// Seconds for which a download may make no progress, as during an outage of the registry.
     #[serde(default = "download_timeout_s")]
     pub download_timeout_s: u64,
     /// Seconds for which a drain waits for open sequences and streams, and then again for calls in flight.
     #[serde(default = "drain_s")]
     pub drain_s: u64,
+    /// A download is refused if it would leave less of the disk free.
+    #[serde(default)]
+    pub min_free_percent: u8,
 }
 
 impl Config {
@@ -83,6 +86,9 @@ impl Config {
             if !(least..=SECONDS_MAX).contains(&seconds) {
                 complaints.push(format!("`{key}` is {seconds}: use {least} to {SECONDS_MAX}"));
             }
+        }
+        if self.min_free_percent >= 100 {
+            complaints.push(format!("`min_free_percent` is {}: use 0 to 99", self.min_free_percent));
         }
         complaints
     }
