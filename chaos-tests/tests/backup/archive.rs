@@ -189,3 +189,34 @@ fn a_restore_falls_back_to_an_intact_base() {
     assert!(printed.contains("used the older base backup"), "{printed}");
     assert_eq!(tier.sql("SELECT GROUP_CONCAT(id ORDER BY id) FROM app.restored"), "1,2");
 }
+
+/// Scenario: The base backup outgrows the worker's scratch space. `doctor` warns, drills and restores are refused beforehand, and
+/// archiving continues.
+#[test]
+fn jobs_that_outgrow_the_scratch_space_are_refused() {
+    let tier = Tier::up(&[]);
+    tier.sql("CREATE DATABASE app; CREATE TABLE app.t (id INT PRIMARY KEY); INSERT INTO app.t VALUES (1)");
+    let path = tier.lab.dir().join("conf/b1.yaml");
+    let config = std::fs::read_to_string(&path).unwrap();
+    let limit = |mib: u32| {
+        std::fs::write(&path, format!("{config}work_dir_mib: {mib}\n")).unwrap();
+        tier.ok(&["lab", "kill", "b1"]);
+        tier.wait_archived();
+    };
+    limit(10);
+    tier.lab.must_say(&["doctor"], "backup.scratch", RECOVERY).unwrap();
+    for job in [
+        &["backup", "verify", "--drill"][..],
+        &["restore", "--table", "app.t", "--as", "app.u"],
+    ] {
+        let refusal = tier.fails(job);
+        assert!(
+            refusal.contains("MiB are free; use a larger work directory"),
+            "{refusal}"
+        );
+    }
+    tier.sql("INSERT INTO app.t VALUES (2)");
+    tier.wait_archived();
+    limit(1000);
+    assert_eq!(restored_rows(&tier), "1,2");
+}

@@ -37,7 +37,7 @@ spec:
     metadata:
       annotations:
         kubectl.kubernetes.io/default-container: backup
-        quorate.io/settings: b505f646
+        quorate.io/settings: 94f7fd61
       labels:
         app.kubernetes.io/name: backup
         app.kubernetes.io/part-of: quorate

@@ -53,4 +53,4 @@ transformers:
     name: tier
     namespace: quorate
   unsetOnly: true
-# From the answers 4420d54d.
+# From the answers 280ff87c.

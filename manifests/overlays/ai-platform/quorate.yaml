@@ -22,6 +22,8 @@ platform:
       image: nvcr.io/nvidia/tritonserver:24.10-py3
       replicas: 2
       gpus: 1
+      # The total size of the models; see docs/sizing.md.
+      models_gib: 15
       pod:
         node_selector: {accelerator: nvidia}
   ingress:

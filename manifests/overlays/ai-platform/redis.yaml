@@ -75,7 +75,7 @@ spec:
   template:
     metadata:
       annotations:
-        quorate.io/settings: bd3cf47e
+        quorate.io/settings: 9fb63f63
       labels:
         app.kubernetes.io/name: redis
         app.kubernetes.io/part-of: quorate
@@ -242,7 +242,7 @@ spec:
         runAsUser: 999
         seccompProfile:
           type: RuntimeDefault
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 1214
       tolerations:
       - effect: NoExecute
         key: node.kubernetes.io/not-ready

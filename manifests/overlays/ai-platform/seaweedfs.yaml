@@ -330,6 +330,7 @@ spec:
         - -rack=$(NODE_NAME)
         - >-
           -mserver=seaweedfs-master-0.seaweedfs-master.quorate.svc.cluster.local:9333,seaweedfs-master-1.seaweedfs-master.quorate.svc.cluster.local:9333,seaweedfs-master-2.seaweedfs-master.quorate.svc.cluster.local:9333
+        - -minFreeSpace=15
         env:
         - name: POD_NAME
           valueFrom:

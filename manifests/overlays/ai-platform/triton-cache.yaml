@@ -75,7 +75,7 @@ spec:
   template:
     metadata:
       annotations:
-        quorate.io/settings: da9f9112
+        quorate.io/settings: 059daa28
       labels:
         app.kubernetes.io/name: triton-cache
         app.kubernetes.io/part-of: quorate
@@ -243,7 +243,7 @@ spec:
         runAsUser: 999
         seccompProfile:
           type: RuntimeDefault
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 1214
       tolerations:
       - effect: NoExecute
         key: node.kubernetes.io/not-ready

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 
 use quorate_api::redis::RedisTls;
@@ -28,6 +29,9 @@ pub struct Config {
     pub repository: RepositoryConfig,
     /// Scratch space for restores and drills: one uncompressed base backup and its binlogs.
     pub work_dir: PathBuf,
+    /// A limit on `work_dir` that its file system does not show, such as the `sizeLimit` of an `emptyDir`, in MiB.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub work_dir_mib: Option<NonZeroU64>,
     /// Where to restore tables, by the cluster's name in the supervisors' configuration. Backups need no entry.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub mariadb: BTreeMap<String, MariadbAccess>,
@@ -131,6 +135,11 @@ impl Config {
             ));
         }
         found
+    }
+
+    /// What jobs may use of `work_dir_mib`, in bytes. The rest is for the archiver, and for writes between two measurements.
+    pub(crate) fn scratch_limit(&self) -> Option<u64> {
+        self.work_dir_mib.map(|mib| mib.get().saturating_mul(1 << 20) / 10 * 9)
     }
 
     /// The part of `work_dir` that is emptied at every start.

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_model::UnixMillis;
@@ -54,7 +55,9 @@ impl fmt::Display for Pruned {
     }
 }
 
-/// Applies `retention` to one lineage, sparing the `protected` snapshot ids. Only the archiver may run meanwhile.
+/// Applies `retention` to one lineage, sparing the `protected` snapshot ids but not their binlogs.
+///
+/// Only the archiver may run meanwhile. It can be interrupted at any point.
 pub async fn prune(
     lineage: &Lineage,
     retention: Retention,
@@ -68,6 +71,7 @@ pub async fn prune(
         lineage,
         now,
         dry_run,
+        progress,
         result: Pruned::default(),
     };
     progress
@@ -84,12 +88,7 @@ struct Snapshot {
 }
 
 /// Splits snapshots, given oldest first, into the kept and the expired.
-fn partition(
-    snapshots: Vec<Snapshot>,
-    retention: Retention,
-    protected: &[String],
-    now: UnixMillis,
-) -> (Vec<Snapshot>, Vec<Snapshot>) {
+fn partition(snapshots: Vec<Snapshot>, retention: Retention, now: UnixMillis) -> (Vec<Snapshot>, Vec<Snapshot>) {
     let start = before(now, retention.keep);
     // For each cluster: the number of newer restorable snapshots, and whether one of them reaches the window's start.
     let mut newer = BTreeMap::<(Kind, String), (usize, bool)>::new();
@@ -98,7 +97,7 @@ fn partition(
     snapshots.into_iter().rev().partition(|snapshot| {
         let manifest = &snapshot.manifest;
         let (count, is_covered) = newer.entry((manifest.kind, manifest.cluster.clone())).or_default();
-        let mut is_kept = !*is_covered || *count < retention.minimum || protected.contains(&manifest.id);
+        let mut is_kept = !*is_covered || *count < retention.minimum;
         if snapshot.is_restorable {
             is_kept |=
                 unreadable_objects(manifest) == 0 && has_complete.insert((manifest.kind, manifest.cluster.clone()));
@@ -120,6 +119,7 @@ struct Pruner<'a> {
     lineage: &'a Lineage,
     now: UnixMillis,
     dry_run: bool,
+    progress: &'a Progress,
     result: Pruned,
 }
 
@@ -154,8 +154,10 @@ impl Pruner<'_> {
                 is_restorable,
             });
         }
-        let (kept, expired) = partition(snapshots, retention, protected, self.now);
-        let objects = self.needed_objects(&kept).await?;
+        let (mut kept, mut expired) = partition(snapshots, retention, self.now);
+        let retained = kept.len();
+        kept.extend(expired.extract_if(.., |it| protected.contains(&it.manifest.id)));
+        let objects = Arc::new(self.needed_objects(&kept).await?);
 
         // Manifests go first, so that an interruption leaves no snapshot without its files.
         for snapshot in &expired {
@@ -168,11 +170,12 @@ impl Pruner<'_> {
                 self.remove(&path, entry.bytes).await?;
             }
         }
-        for cluster in self.lineage.archived_clusters().await? {
-            self.segments(&cluster, &kept).await?;
-        }
         self.objects(&objects).await?;
         self.unfinished_writes().await?;
+        self.progress.step("pruning the binlog archive");
+        for cluster in self.lineage.archived_clusters().await? {
+            self.segments(&cluster, &kept[..retained]).await?;
+        }
         Ok(self.result)
     }
 
@@ -182,6 +185,7 @@ impl Pruner<'_> {
             if manifest.kind != Kind::Seaweedfs {
                 continue;
             }
+            self.progress.step(format!("reading snapshot {}", manifest.id));
             for bucket in listing::buckets(self.lineage, manifest).await?.into_values() {
                 for page in bucket.pages {
                     for object in listing::page(self.lineage, manifest, &page).await? {
@@ -213,20 +217,28 @@ impl Pruner<'_> {
             self.remove(&segment.file.path, segment.file.stored_bytes).await?;
             self.result.segments += 1;
         }
+        // Last, because the repository may have been full.
+        if !self.dry_run && limit > self.lineage.expired_below(cluster).await {
+            self.lineage.set_expired_below(cluster, limit).await?;
+        }
         Ok(())
     }
 
-    async fn objects(&mut self, needed: &ContentSet) -> Result<()> {
+    async fn objects(&mut self, needed: &Arc<ContentSet>) -> Result<()> {
         for directory in self.lineage.directories(OBJECTS).await? {
             let directory = format!("{OBJECTS}/{directory}");
-            let mut entries = self.lineage.files(&directory, Some).await?;
+            self.progress.step(format!("pruning {directory}"));
+            let shared = needed.clone();
+            let is_unneeded = move |name: &str| !shared.contains(name);
+            let mut entries = self.lineage.files_inspecting(&directory, is_unneeded, Some).await?;
+            entries.retain(|entry| !needed.contains(&entry.name));
             // A description (.json) must not outlive its content (.zst), which is slightly older.
             entries.sort_by(|a, b| a.name.cmp(&b.name));
             let mut recent = ContentSet::default();
             for entry in entries {
                 if !self.is_old(&entry) {
                     recent.insert(&entry.name);
-                } else if !needed.contains(&entry.name) && !recent.contains(&entry.name) {
+                } else if !recent.contains(&entry.name) {
                     self.remove(&format!("{directory}/{}", entry.name), entry.bytes).await?;
                 }
             }
@@ -237,8 +249,13 @@ impl Pruner<'_> {
     async fn unfinished_writes(&mut self) -> Result<()> {
         for directory in self.lineage.directories(BINLOG).await? {
             let directory = format!("{BINLOG}/{directory}");
-            let temporary = |entry: Entry| entry.name.starts_with(".tmp").then_some(entry);
-            for entry in self.lineage.files(&directory, temporary).await? {
+            let is_temporary = |name: &str| name.starts_with(".tmp");
+            let temporary = move |entry: Entry| is_temporary(&entry.name).then_some(entry);
+            for entry in self
+                .lineage
+                .files_inspecting(&directory, is_temporary, temporary)
+                .await?
+            {
                 if self.is_old(&entry) {
                     self.remove(&format!("{directory}/{}", entry.name), entry.bytes).await?;
                 }
@@ -263,6 +280,7 @@ impl Pruner<'_> {
     async fn remove(&mut self, path: &str, bytes: u64) -> Result<()> {
         self.result.files += 1;
         self.result.bytes += bytes;
+        self.progress.add(bytes);
         if self.dry_run {
             Ok(())
         } else {
@@ -320,7 +338,7 @@ mod tests {
         }
         let protected = vec![bases[0].id.clone()];
         let pruned = expire(lineage, 0, 1, &protected, true).await;
-        assert_eq!((pruned.snapshots.len(), pruned.segments), (2, 0));
+        assert_eq!((pruned.snapshots.len(), pruned.segments), (2, 3));
 
         // A base that lost its file does not replace the one before it.
         std::fs::remove_file(fixture.path(&bases[3].files["base"].path)).unwrap();
@@ -331,6 +349,50 @@ mod tests {
             [range(20, 30), range(30, 40)]
         );
         assert_eq!(lineage.files(DATA, Some).await.unwrap().len(), 1);
+    }
+
+    #[tokio::test]
+    async fn an_old_drilled_base_keeps_no_binlogs_and_is_no_gap() {
+        let fixture = Fixture::new(false).await;
+        let (lineage, drilled) = (&fixture.lineage, fixture.base(15, b"old").await);
+        let newest = fixture.base(45, b"new").await;
+        for at in [20, 30, 40, 50, 60, 70] {
+            lineage
+                .put_segment("main", range(at - 10, at), &[], &b"log"[..])
+                .await
+                .unwrap();
+        }
+        assert_eq!(
+            expire(lineage, 0, 1, std::slice::from_ref(&drilled.id), false)
+                .await
+                .segments,
+            3
+        );
+        assert_eq!(lineage.all_manifests().await.unwrap(), [drilled, newest]);
+        let chain = Chain::load(lineage, "main").await.unwrap();
+        let windows = Vec::from_iter(chain.windows().iter().map(|it| (it.from.gtid.seq, it.to.gtid.seq)));
+        assert_eq!((windows, chain.gaps().len()), (vec![(15, 15), (45, 70)], 0));
+
+        lineage
+            .remove_segment(&lineage.segments("main").await.unwrap()[1])
+            .await
+            .unwrap();
+        assert_eq!(Chain::load(lineage, "main").await.unwrap().gaps().len(), 1);
+    }
+
+    /// A link to itself fails every `stat`.
+    #[tokio::test]
+    async fn retained_segments_are_known_by_their_names_alone() {
+        let fixture = Fixture::new(false).await;
+        fixture.base(1, b"base").await;
+        std::fs::create_dir_all(fixture.path("binlog/main")).unwrap();
+        for seq in 1..=2500 {
+            let SegmentRange { after, last, .. } = range(seq, seq + 1);
+            let path = fixture.path(&format!("binlog/main/{seq}_{after}_{last}_1_2_3_4.zst"));
+            std::os::unix::fs::symlink(&path, &path).unwrap();
+        }
+        assert_eq!(expire(&fixture.lineage, 0, 1, &[], false).await, Pruned::default());
+        assert_eq!(fixture.lineage.segment_ranges("main").await.unwrap().len(), 2500);
     }
 
     #[tokio::test]

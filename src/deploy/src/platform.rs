@@ -14,3 +14,6 @@ pub(crate) mod workloads;
 pub(crate) use invalid::Invalid;
 pub(crate) use objects::COMPONENT;
 pub(crate) use settings::Platform;
+
+/// By default, the kubelet evicts pods when less than this share of a node's disk is free.
+pub(crate) const EVICTION_PERCENT: u8 = 15;

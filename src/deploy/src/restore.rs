@@ -78,6 +78,8 @@ pub fn seed_node<'a>(
             let (point, replayed) = (plan.target, scratch.join("data"));
             let workspace = Workspace {
                 directory: scratch.clone(),
+                limit: None,
+                buffer_pool_mib: agent.server.sizes.buffer_pool_mib,
                 include: agent.server.include.clone(),
                 settings: None,
             };

@@ -135,6 +135,7 @@ pub(super) fn configure(dir: &LabDir, spec: &LabSpec, tls: TlsFiles) -> anyhow::
         work_dir: dir.data(WORKER),
         mariadb: mariadb.collect(),
         mariadb_include: None,
+        work_dir_mib: None,
         redis: redis.collect(),
         redis_sidecar_dir: None,
         seaweedfs: seaweedfs.collect(),

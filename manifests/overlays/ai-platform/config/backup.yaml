@@ -12,6 +12,7 @@ repository:
   location: /repository/quorate
   key_file: /etc/quorate/repository/key
 work_dir: /var/lib/quorate
+work_dir_mib: 102400
 mariadb:
   mariadb:
     router: 127.0.0.1:3308

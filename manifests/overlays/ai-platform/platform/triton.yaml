@@ -134,6 +134,7 @@ data:
     {
       "directory": "/models",
       "listen": "0.0.0.0:8003",
+      "min_free_percent": 15,
       "pool": "default",
       "registry": [
         "http://model-registry.ai-platform.svc.cluster.local:7020",
@@ -176,7 +177,7 @@ spec:
     metadata:
       annotations:
         kubectl.kubernetes.io/default-container: triton
-        quorate.io/settings: 7b16f5c5
+        quorate.io/settings: e4dc754b
         traffic.sidecar.istio.io/excludeOutboundPorts: 3306,6379,7002,7003,8334,8888
       labels:
         app.kubernetes.io/component: triton
@@ -315,6 +316,7 @@ spec:
             nvidia.com/gpu: "1"
           requests:
             cpu: 250m
+            ephemeral-storage: 45Gi
             memory: 2Gi
         securityContext:
           allowPrivilegeEscalation: false

@@ -132,8 +132,8 @@ impl<'a> Snapshot<'a> {
         let users = lineage.read_bytes(manifest.file(USERS_FILE)?).await?;
         let users = serde_json::from_slice(&users).context("cannot read the snapshot's ACL users")?;
         let server = Server::start(scratch).await?;
-        let bytes = manifest.files.values().map(|file| file.bytes).sum();
-        require_space(server.directory(), bytes)?;
+        let bytes = manifest.bytes();
+        require_space(server.directory(), None, bytes).await?;
         progress.step(format!("reading Redis snapshot {}", manifest.id));
         progress.total(bytes);
         let mut shards = Vec::new();

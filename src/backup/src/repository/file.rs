@@ -100,7 +100,7 @@ impl Lineage {
         progress.run(write).await
     }
 
-    pub(super) fn extension(&self) -> &'static str {
+    pub(crate) fn extension(&self) -> &'static str {
         if self.repository().encrypted() {
             ".zst.age"
         } else {

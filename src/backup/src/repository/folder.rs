@@ -1,6 +1,6 @@
 //! A repository in a folder. Every operation has a timeout, because a network file system can hang.
 
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, DirBuilder, DirEntry, File};
 use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
@@ -14,13 +14,14 @@ use tokio::sync::Semaphore;
 
 use super::codec::read_chunk;
 use super::root::MARKER;
-use super::store::Entry;
+use super::store::{Entry, Inspect};
 use crate::{Context as _, Result};
 
 /// Allows for the sync of a large file to a slow disk.
 const TIMEOUT: Duration = Duration::from_secs(300);
 /// A hung operation keeps its thread after the timeout. This limit leaves threads for the rest of the process.
 const THREADS_MAX: usize = 32;
+const LIST_BATCH: usize = 1000;
 
 #[derive(Debug, Clone)]
 pub(super) struct Folder {
@@ -127,29 +128,28 @@ impl Folder {
         self.optional("delete", path, fs::remove_file).await.map(drop)
     }
 
+    /// The timeout applies to each batch, so a directory can have any size.
     pub(super) async fn list<T: Send + 'static>(
         &self,
         directory: &str,
+        inspect: impl Inspect,
         select: impl Fn(Entry) -> Option<T> + Send + 'static,
     ) -> Result<Vec<T>> {
-        let list = move |path: PathBuf| {
-            let mut selected = Vec::new();
-            for entry in fs::read_dir(path)? {
-                let entry = entry?;
-                if let (Ok(name), Some(metadata)) =
-                    (entry.file_name().into_string(), found(fs::metadata(entry.path()))?)
-                {
-                    selected.extend(select(Entry {
-                        name,
-                        is_directory: metadata.is_dir(),
-                        bytes: metadata.len(),
-                        modified: Some(UnixMillis(metadata.mtime().unsigned_abs().saturating_mul(1000))),
-                    }));
-                }
-            }
-            Ok(selected)
+        let Some(entries) = self.optional("list", directory, fs::read_dir).await? else {
+            return Ok(Vec::new());
         };
-        Ok(self.optional("list", directory, list).await?.unwrap_or_default())
+        let mut rest = entries.map(move |entry| Ok(describe(&entry?, &inspect)?.and_then(&select)));
+        let mut selected = Vec::new();
+        loop {
+            let read = move |_| Ok((rest.by_ref().take(LIST_BATCH).collect::<io::Result<Vec<_>>>()?, rest));
+            let batch;
+            (batch, rest) = self.run("list", directory, read).await?;
+            let is_last = batch.len() < LIST_BATCH;
+            selected.extend(batch.into_iter().flatten());
+            if is_last {
+                return Ok(selected);
+            }
+        }
     }
 
     fn file(&self, path: &str, file: File) -> FolderFile {
@@ -184,6 +184,24 @@ impl FolderFile {
         };
         self.folder.run("write", &self.path, publish).await
     }
+}
+
+fn describe(entry: &DirEntry, inspect: &impl Inspect) -> io::Result<Option<Entry>> {
+    let Ok(name) = entry.file_name().into_string() else {
+        return Ok(None);
+    };
+    if !inspect(&name) {
+        return Ok(Some(Entry {
+            name,
+            ..Entry::default()
+        }));
+    }
+    Ok(found(fs::metadata(entry.path()))?.map(|metadata| Entry {
+        name,
+        is_directory: metadata.is_dir(),
+        bytes: metadata.len(),
+        modified: Some(UnixMillis(metadata.mtime().unsigned_abs().saturating_mul(1000))),
+    }))
 }
 
 fn found<T>(result: io::Result<T>) -> io::Result<Option<T>> {

@@ -7,7 +7,7 @@ use quorate_model::UnixMillis;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::store::{Store, to_json};
+use super::store::{Inspect, Store, to_json};
 use super::{Entry, Repository};
 use crate::Result;
 
@@ -109,14 +109,28 @@ impl Lineage {
         directory: &str,
         select: impl Fn(Entry) -> Option<T> + Send + 'static,
     ) -> Result<Vec<T>> {
+        self.files_inspecting(directory, |_: &str| true, select).await
+    }
+
+    /// Like [`Lineage::files`], for a directory that may be large.
+    pub(crate) async fn files_inspecting<T: Send + 'static>(
+        &self,
+        directory: &str,
+        inspect: impl Inspect,
+        select: impl Fn(Entry) -> Option<T> + Send + 'static,
+    ) -> Result<Vec<T>> {
         let select = move |entry: Entry| if entry.is_directory { None } else { select(entry) };
-        self.store().list(&self.path(&format!("{directory}/")), select).await
+        self.store()
+            .list(&self.path(&format!("{directory}/")), inspect, select)
+            .await
     }
 
     /// The names of the subdirectories of `directory`.
     pub(crate) async fn directories(&self, directory: &str) -> Result<Vec<String>> {
         let select = |entry: Entry| entry.is_directory.then_some(entry.name);
-        self.store().list(&self.path(&format!("{directory}/")), select).await
+        self.store()
+            .list(&self.path(&format!("{directory}/")), |_: &str| true, select)
+            .await
     }
 
     /// Aborts the unfinished S3 uploads in `directory`: all, or those that started `before` a time.

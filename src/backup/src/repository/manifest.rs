@@ -74,6 +74,11 @@ impl Manifest {
         self.files.values().map(|file| file.stored_bytes).sum()
     }
 
+    /// The uncompressed size of its files.
+    pub fn bytes(&self) -> u64 {
+        self.files.values().map(|file| file.bytes).sum()
+    }
+
     /// Sets the engine's data.
     pub fn set_details<T: Serialize>(&mut self, details: &T) -> Result<()> {
         self.details = serde_json::to_value(details).context("cannot encode the manifest")?;

@@ -191,7 +191,7 @@ impl Repository {
             (entry.is_directory && !is_foreign).then_some(entry.name)
         };
         let mut lineages = Vec::new();
-        for directory in self.store().list("", select).await? {
+        for directory in self.store().list("", |_: &str| true, select).await? {
             let origin = self
                 .store()
                 .get_json::<Origin>(&format!("{directory}/{ORIGIN}"))

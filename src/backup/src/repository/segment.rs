@@ -56,8 +56,8 @@ impl Segment {
         )
     }
 
-    fn parse(directory: &str, extension: &str, entry: &Entry) -> Option<Self> {
-        let fields: Vec<&str> = entry.name.strip_suffix(extension)?.split('_').collect();
+    fn parse(directory: &str, extension: &str, name: &str, stored_bytes: u64) -> Option<Self> {
+        let fields: Vec<&str> = name.strip_suffix(extension)?.split('_').collect();
         let [_, after, last, from, to, bytes, sha256] = fields[..] else {
             return None;
         };
@@ -69,9 +69,9 @@ impl Segment {
                 to: UnixMillis(to.parse().ok()?),
             },
             file: StoredFile {
-                path: [directory, &entry.name].join("/"),
+                path: [directory, name].join("/"),
                 sha256: sha256.to_owned(),
-                stored_bytes: entry.bytes,
+                stored_bytes,
                 bytes: bytes.parse().ok()?,
             },
         })
@@ -120,19 +120,27 @@ impl Lineage {
     pub async fn segments_where(
         &self,
         cluster: &str,
-        wanted: impl Fn(&SegmentRange) -> bool + Send + 'static,
+        wanted: impl Fn(&SegmentRange) -> bool + Clone + Send + 'static,
     ) -> Result<Vec<Segment>> {
-        let mut segments = self
-            .select_segments(cluster, move |it: Segment| wanted(&it.range).then_some(it))
-            .await?;
+        let (path, extension) = (directory(cluster), self.extension());
+        let parse =
+            move |name: &str, bytes| Segment::parse(&path, extension, name, bytes).filter(|it| wanted(&it.range));
+        let by_name = parse.clone();
+        let (inspect, select) = (
+            move |name: &str| by_name(name, 0).is_some(),
+            move |it: Entry| parse(&it.name, it.bytes),
+        );
+        let mut segments = self.files_inspecting(&directory(cluster), inspect, select).await?;
         segments.sort_unstable_by_key(|segment| segment.range.order());
         Ok(segments)
     }
 
     /// The ranges of all segments in GTID order, which take far less memory than the segments.
     pub async fn segment_ranges(&self, cluster: &str) -> Result<Vec<SegmentRange>> {
+        let extension = self.extension();
+        let select = move |entry: Entry| Some(Segment::parse("", extension, &entry.name, 0)?.range);
         let mut ranges = self
-            .select_segments(cluster, |segment: Segment| Some(segment.range))
+            .files_inspecting(&directory(cluster), |_: &str| false, select)
             .await?;
         ranges.sort_unstable_by_key(SegmentRange::order);
         Ok(ranges)
@@ -160,14 +168,17 @@ impl Lineage {
             .collect())
     }
 
-    async fn select_segments<T: Send + 'static>(
-        &self,
-        cluster: &str,
-        select: impl Fn(Segment) -> Option<T> + Send + 'static,
-    ) -> Result<Vec<T>> {
-        let (path, extension) = (directory(cluster), self.extension().to_owned());
-        let select = move |entry: Entry| select(Segment::parse(&path, &extension, &entry)?);
-        self.files(&directory(cluster), select).await
+    /// The sequence number below which pruning has deleted the segments. A damaged record must not prevent a restore.
+    pub(crate) async fn expired_below(&self, cluster: &str) -> u64 {
+        self.record(&format!("expired-{cluster}"))
+            .await
+            .ok()
+            .flatten()
+            .unwrap_or_default()
+    }
+
+    pub(crate) async fn set_expired_below(&self, cluster: &str, seq: u64) -> Result<()> {
+        self.put_record(&format!("expired-{cluster}"), &seq).await
     }
 }
 

@@ -25,13 +25,18 @@ pub(super) enum Store {
 }
 
 /// An entry of a directory.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Entry {
     pub(crate) name: String,
     pub(crate) is_directory: bool,
     pub(crate) bytes: u64,
     pub(crate) modified: Option<UnixMillis>,
 }
+
+/// Chooses by name the entries whose other fields a listing must fill. On a network file system, each costs a round trip.
+pub(crate) trait Inspect: Fn(&str) -> bool + Send + 'static {}
+
+impl<F: Fn(&str) -> bool + Send + 'static> Inspect for F {}
 
 pub(super) enum Reader {
     Folder(FolderFile),
@@ -90,10 +95,11 @@ impl Store {
     pub(super) async fn list<T: Send + 'static>(
         &self,
         directory: &str,
+        inspect: impl Inspect,
         select: impl Fn(Entry) -> Option<T> + Send + 'static,
     ) -> Result<Vec<T>> {
         let (client, bucket, directory) = match self {
-            Self::Folder(folder) => return folder.list(directory, select).await,
+            Self::Folder(folder) => return folder.list(directory, inspect, select).await,
             Self::S3 { client, bucket, prefix } => (client, bucket, format!("{prefix}{directory}")),
         };
         let (mut selected, mut token) = (Vec::new(), None);

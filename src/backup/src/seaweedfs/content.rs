@@ -1,7 +1,7 @@
 //! The stored content of objects.
 //!
 //! Its id is derived from the object's name, `ETag`, size and modification time. A backup therefore finds an earlier
-//! copy without downloading the object or loading an index, even if the run that made the copy was interrupted.
+//! copy without downloading the object, even if the run that made the copy was interrupted.
 
 use std::collections::BTreeSet;
 
@@ -24,11 +24,28 @@ pub(crate) struct Content {
     pub(crate) file: StoredFile,
 }
 
-/// A set of content ids that keeps 64 bits of each.
+/// A set of content ids that keeps 80 bits of each: about 150 MiB for ten million.
 #[derive(Debug, Default)]
-pub(crate) struct ContentSet(BTreeSet<u64>);
+pub(crate) struct ContentSet(BTreeSet<[u8; 10]>);
 
 impl ContentSet {
+    /// The ids that have both their content and its description. Only names are read: a file appears completely or not at all.
+    pub(super) async fn stored(lineage: &Lineage) -> Result<Self> {
+        let mut stored = Self::default();
+        for directory in lineage.directories(OBJECTS).await? {
+            let directory = format!("{OBJECTS}/{directory}");
+            let names = lineage
+                .files_inspecting(&directory, |_: &str| false, |entry| Some(entry.name))
+                .await?;
+            let described = BTreeSet::from_iter(names.iter().filter_map(|name| name.strip_suffix(".json")));
+            let contents = names.iter().filter_map(|name| name.strip_suffix(lineage.extension()));
+            contents
+                .filter(|id| described.contains(id))
+                .for_each(|id| stored.insert(id));
+        }
+        Ok(stored)
+    }
+
     pub(crate) fn insert(&mut self, id: &str) {
         self.0.extend(Self::prefix(id));
     }
@@ -38,8 +55,12 @@ impl ContentSet {
         Self::prefix(id).is_some_and(|prefix| self.0.contains(&prefix))
     }
 
-    fn prefix(id: &str) -> Option<u64> {
-        u64::from_str_radix(id.get(..16)?, 16).ok()
+    fn prefix(id: &str) -> Option<[u8; 10]> {
+        u128::from_str_radix(id.get(..20)?, 16)
+            .ok()?
+            .to_be_bytes()
+            .last_chunk()
+            .copied()
     }
 }
 
@@ -66,15 +87,6 @@ pub(crate) async fn load(lineage: &Lineage, id: &str) -> Result<Content> {
             "backup file {} is missing",
             lineage.path(&path)
         ))),
-    }
-}
-
-/// Whether a copy of the right size exists.
-pub(super) async fn exists(lineage: &Lineage, id: &str) -> Result<bool> {
-    match load(lineage, id).await {
-        Ok(Content { file }) => Ok(lineage.size(&file.path).await? == Some(file.stored_bytes)),
-        Err(error) if matches!(error.kind(), ErrorKind::Missing | ErrorKind::Damaged) => Ok(false),
-        Err(error) => Err(error),
     }
 }
 

@@ -7,6 +7,7 @@ use quorate_model::seaweedfs::PolicyFile;
 use serde::{Deserialize, Serialize};
 
 use super::batch::Batch;
+use super::content::ContentSet;
 use super::listing::{self, Bucket, Object};
 use super::{Gateway, content, settings};
 use crate::repository::{Kind, Lineage, Manifest};
@@ -61,7 +62,9 @@ pub async fn backup(
     policies: &PolicyFile,
     progress: &Progress,
 ) -> Result<Manifest> {
+    progress.step("listing the objects in the repository");
     let copier = Copier {
+        stored: progress.run(ContentSet::stored(lineage)).await?,
         lineage,
         cluster,
         client: gateway.client(),
@@ -99,6 +102,7 @@ pub async fn backup(
 }
 
 struct Copier<'a> {
+    stored: ContentSet,
     lineage: &'a Lineage,
     cluster: &'a str,
     client: &'a Client,
@@ -195,7 +199,7 @@ impl Copier<'_> {
             return Ok(Copied::Gone);
         };
         let mut id = content::id(self.cluster, bucket, key, &head);
-        let is_new = !content::exists(self.lineage, &id).await?;
+        let is_new = !self.stored.contains(&id);
         if is_new {
             let Some(download) = self.client.get(bucket, key).await.map_err(Error::unreadable)? else {
                 return Err(Error::failed("it has metadata but no content").unreadable());

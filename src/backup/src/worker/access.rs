@@ -24,6 +24,8 @@ pub(super) fn mariadb(config: &Config, cluster: &str) -> Result<Tier> {
 pub(super) fn workspace(config: &Config, settings: Option<Settings>) -> Workspace {
     Workspace {
         directory: config.scratch_dir(),
+        limit: config.scratch_limit(),
+        buffer_pool_mib: None,
         include: config.mariadb_include.clone(),
         settings,
     }

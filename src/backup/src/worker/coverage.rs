@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use quorate_model::backup::{Archive, Coverage, Window};
 use quorate_model::cluster::EngineKind;
 use quorate_model::{Finding, UnixMillis};
-use quorate_planner::backup::unreadable_objects;
+use quorate_planner::backup::{scratch_space, unreadable_objects};
 
 use crate::mariadb::archive::ArchiveState;
 use crate::repository::{Kind, Lineage};
@@ -17,11 +17,14 @@ pub(super) struct Catalog {
     snapshots: BTreeMap<(Kind, String), Vec<Snapshot>>,
     /// Only other lineages have data. A scheduled backup of this tier would take their place as the default for a restore.
     pub(super) awaiting_restore: bool,
+    /// The space that a drill has while no other job runs.
+    pub(super) scratch_bytes: Option<u64>,
 }
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Snapshot {
     time: UnixMillis,
+    bytes: u64,
     unreadable_objects: u64,
 }
 
@@ -30,6 +33,7 @@ impl Catalog {
         let mut catalog = Self {
             snapshots: snapshots(lineage).await?,
             awaiting_restore: false,
+            scratch_bytes: None,
         };
         if catalog.is_empty() {
             for other in lineage.repository().lineages().await? {
@@ -43,15 +47,13 @@ impl Catalog {
         self.snapshots.is_empty()
     }
 
-    /// A warning if the cluster's newest snapshot lacks objects.
+    /// A warning if the cluster's newest snapshot lacks objects, or is about to outgrow the scratch space.
     pub(super) fn finding(&self, kind: Kind, cluster: &str) -> Option<Finding> {
-        let count = self
-            .snapshots
-            .get(&(kind, cluster.to_owned()))?
-            .iter()
-            .max()?
-            .unreadable_objects;
-        (count > 0).then(|| unreadable_objects(cluster, count))
+        let newest = self.snapshots.get(&(kind, cluster.to_owned()))?.iter().max()?;
+        if kind == Kind::Mariadb {
+            return scratch_space(cluster, newest.bytes, self.scratch_bytes?);
+        }
+        (newest.unreadable_objects > 0).then(|| unreadable_objects(cluster, newest.unreadable_objects))
     }
 
     pub(super) fn coverage(&self, kind: Kind, cluster: &str) -> Coverage {
@@ -91,6 +93,7 @@ async fn snapshots(lineage: &Lineage) -> Result<BTreeMap<(Kind, String), Vec<Sna
                 .or_default()
                 .push(Snapshot {
                     time: manifest.time,
+                    bytes: manifest.bytes(),
                     unreadable_objects: seaweedfs::unreadable_objects(&manifest),
                 });
         }

@@ -14,7 +14,7 @@ use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
 use super::tier::Tier;
 use super::{restores, routines, tables};
-use crate::{Error, ErrorKind, Progress, ProgressState, Result};
+use crate::{Error, ErrorKind, Progress, ProgressState, Result, scratch_space};
 
 /// Time for a cancelled job to clean up before it is dropped.
 const CANCEL_GRACE: Duration = Duration::from_secs(3);
@@ -96,11 +96,25 @@ async fn run(job: Arc<JobContext>, task: Task) {
     };
     let result = tokio::select! {
         result = execute(&job, &task) => result,
+        Some(error) = out_of_space(&job, &task) => Err(error),
         () = abandoned => Err(Error::cancelled()),
     };
     let outcome = outcome(result);
     tracing::info!(job = job.id, state = ?outcome.state, detail = outcome.detail, "job ended");
     job.outcome.get_or_init(|| outcome);
+}
+
+/// Ends a job before the kubelet would evict the worker, and the archivers with it. A drill gives way before a restore does.
+async fn out_of_space(job: &JobContext, task: &Task) -> Option<Error> {
+    let limit = job.tier.config.scratch_limit()?;
+    let limit = match task {
+        Task::Drill { .. } => limit,
+        Task::Restore(_) => limit + limit / 20,
+        _ => return None,
+    };
+    let error = scratch_space::exceeded(&job.tier.config.scratch_dir(), limit).await;
+    // A job that exchanges tables needs no further space.
+    job.uninterrupted.try_acquire().is_ok().then_some(error)
 }
 
 async fn execute(job: &JobContext, task: &Task) -> Result<Done> {

@@ -20,7 +20,9 @@ use crate::{Context as _, Error, ErrorKind, Result, new_tier, redis, seaweedfs};
 
 /// The record with the Redis snapshots that a new tier has received, which a repeated job skips.
 const RESTORED: &str = "restored";
+/// MariaDB gets this long to open, and the time that copying its data takes at this rate.
 const OPEN_MAX: Duration = Duration::from_secs(3600);
+const COPY_BYTES_PER_SECOND: u64 = 4 << 20;
 /// The servers of a new tier may still be starting.
 const RETRY_DELAYS_S: [u64; 5] = [2, 4, 8, 16, 32];
 
@@ -128,7 +130,7 @@ async fn whole_tier(job: &JobContext, restore: &Restore) -> Result<Done> {
     }
     let source = new_tier::source(own.repository(), restore.point.lineage.as_deref(), time).await?;
     let mut lines = vec![format!("{} from lineage {}", verb(restore), source.id())];
-    job.progress.run(wait_for_mariadb(job)).await?;
+    job.progress.run(wait_for_mariadb(job, &source)).await?;
     let manifests = snapshots(job, &source, time, &mut lines).await?;
     let mut restored: BTreeSet<String> = own.record(RESTORED).await?.unwrap_or_default();
     // Each restore checks its snapshot before it writes, so the first and usually largest needs no further check.
@@ -162,15 +164,26 @@ async fn whole_tier(job: &JobContext, restore: &Restore) -> Result<Done> {
 }
 
 /// The filers need MariaDB, which opens only after its replicas have been copied.
-async fn wait_for_mariadb(job: &JobContext) -> Result<()> {
+async fn wait_for_mariadb(job: &JobContext, source: &Lineage) -> Result<()> {
+    let largest = source
+        .all_manifests()
+        .await?
+        .iter()
+        .map(Manifest::bytes)
+        .max()
+        .unwrap_or_default();
+    let limit = OPEN_MAX + Duration::from_secs(largest / COPY_BYTES_PER_SECOND);
     let opened = async {
         while job.tier.order().mariadb.values().any(|it| it.primary.is_none()) {
             job.progress.step("waiting for MariaDB to open");
             sleep(Duration::from_millis(250)).await;
         }
     };
-    timeout(OPEN_MAX, opened).await.map_err(|_| {
-        Error::failed("MariaDB has not opened within an hour. See `quorate explain`, then repeat the command")
+    timeout(limit, opened).await.map_err(|_| {
+        Error::failed(format!(
+            "MariaDB has not opened within {} minutes. See `quorate explain`, then repeat the command",
+            limit.as_secs() / 60
+        ))
     })
 }
 

@@ -14,6 +14,7 @@ use crate::mariadb::archive::{self, Target};
 use crate::mariadb::restore::{self, Source};
 use crate::prune::Retention;
 use crate::repository::{Kind, Lineage};
+use crate::scratch_space::require_space;
 use crate::seaweedfs::listing;
 use crate::{Error, ErrorKind, Result, files, inspect, now, redis, rfc3339, seaweedfs};
 
@@ -154,6 +155,9 @@ async fn test_restore(job: &JobContext, lineage: &Lineage, kind: Kind, cluster: 
         // A drill must work while the cluster is down.
         let settings = async { access::mariadb(config, cluster)?.settings().await };
         let workspace = &access::workspace(config, settings.await.ok());
+        // Before the base backup is read, which can take hours.
+        let newest = archive::plan_unchecked(lineage, cluster, Target::Latest, &workspace.directory, progress).await?;
+        require_space(&workspace.directory, workspace.limit, newest.bytes()).await?;
         let plan = &archive::plan(lineage, cluster, Target::Latest, &workspace.directory, progress).await?;
         let outcome = restore::drill(
             &Source {
@@ -185,7 +189,7 @@ async fn drilled(lineage: &Lineage) -> Result<BTreeMap<String, String>> {
 pub(super) async fn prune(job: &JobContext, dry_run: bool) -> Result<Done> {
     let (lineage, order) = (job.tier.lineage().await?, job.tier.order());
     let (spec, mut protected) = (&order.spec, Vec::new());
-    // Without scheduled drills, one old drill would keep all later binlogs for ever.
+    // Without scheduled drills, nothing would ever replace that backup.
     if spec.interval_s > 0 && spec.drill_interval_s > 0 {
         protected.extend(drilled(lineage).await?.into_values());
     }

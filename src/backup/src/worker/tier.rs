@@ -199,7 +199,10 @@ impl Tier {
     }
 
     async fn load_catalog(&self) -> Result<Catalog> {
-        Catalog::load(self.lineage().await?).await
+        let mut catalog = Catalog::load(self.lineage().await?).await?;
+        let space = crate::scratch_space::used_and_free(&self.config.scratch_dir(), self.config.scratch_limit()).await;
+        catalog.scratch_bytes = space.ok().map(|(used, free)| used + free);
+        Ok(catalog)
     }
 }
 

@@ -88,13 +88,13 @@ impl Component {
     }
 
     /// Adds a unit for a server under its agent. systemd runs `before` ahead of each start, and retries if it fails.
-    pub(super) fn server(&mut self, name: &str, before: Option<String>, arguments: &[String]) {
+    pub(super) fn server(&mut self, name: &str, before: Option<String>, arguments: &[String], stop_timeout_s: u32) {
         let before = before
             .map(|command| format!("ExecStartPre={command}\n"))
             .unwrap_or_default();
         // With `KillMode=mixed` only the agent gets SIGTERM, so it can hand over before it stops the server.
         let service = format!(
-            "{before}ExecStart=/usr/bin/quorate {}\nRestart=always\nKillMode=mixed\nTimeoutStopSec=30\nLimitNOFILE=65536\n",
+            "{before}ExecStart=/usr/bin/quorate {}\nRestart=always\nKillMode=mixed\nTimeoutStopSec={stop_timeout_s}\nLimitNOFILE=65536\n",
             arguments.join(" \\\n  ")
         );
         self.unit(name, "", &service);

@@ -8,7 +8,7 @@ supervisors: [db1, db2, db3]
 routers: [app1]
 mariadb: {hosts: [db1, db2, db3], buffer_pool_mib: 1024}
 # redis: {hosts: [db1, db2, db3], maxmemory_mib: 1024}
-# seaweedfs: {hosts: [db1, db2, db3]}
+# seaweedfs: {hosts: [db1, db2, db3], min_free_percent: 15}
 # backup: {host: db3, repository: /mnt/backup/quorate}
 # port_offset: 200  # to run beside existing servers
 # router: {reads: {max_lag_ms: 2000}}

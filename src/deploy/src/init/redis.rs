@@ -48,7 +48,12 @@ pub(super) fn servers(host: &Host<'_>, redis: &Redis) -> anyhow::Result<Vec<Comp
             arguments.push("--restart-timeout=0 --quarantine-mib=0".to_owned());
         }
         arguments.push(format!("-- redis-server {}", own.file("redis.conf", config)));
-        own.server(name, None, &arguments);
+        own.server(
+            name,
+            None,
+            &arguments,
+            server_settings::redis_stop_timeout_s(redis.maxmemory_mib),
+        );
         if nodes.first() == Some(&host.settings.endpoint(host.name, port)) {
             let command = format!(
                 "/usr/bin/quorate redis create --wait --masters={} {login} {} --tls-name={} {}",
@@ -65,9 +70,7 @@ pub(super) fn servers(host: &Host<'_>, redis: &Redis) -> anyhow::Result<Vec<Comp
 }
 
 fn config(host: &Host<'_>, redis: &Redis, etc: &str, data: &str, port: u16) -> String {
-    let (name, memory) = (host.name, redis.maxmemory_mib);
-    // With the default backlog of 1 MiB, every short disconnection costs a full sync.
-    let backlog = (memory / 20).max(1);
+    let (name, sizes) = (host.name, server_settings::redis_sizes(redis.maxmemory_mib));
     let eviction = match redis.policy {
         RedisPolicy::Store => "noeviction",
         RedisPolicy::Cache => "allkeys-lru",
@@ -83,6 +86,6 @@ fn config(host: &Host<'_>, redis: &Redis, etc: &str, data: &str, port: u16) -> S
          tls-ca-cert-file {etc}/ca.crt\ntls-cert-file {etc}/tls.crt\ntls-key-file {etc}/tls.key\n\
          dir {data}\nappendonly yes\ntcp-backlog 4096\n\
          cluster-enabled yes\ncluster-require-full-coverage no\ncluster-node-timeout 5000\ncluster-announce-hostname {name}\n\
-         repl-diskless-sync-delay 0\nrepl-backlog-size {backlog}mb\nmaxmemory {memory}mb\nmaxmemory-policy {eviction}\n{further}"
+         repl-diskless-sync-delay 0\n{sizes}maxmemory-policy {eviction}\n{further}"
     )
 }

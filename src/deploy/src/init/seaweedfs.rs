@@ -17,6 +17,7 @@ const VOLUME: u16 = 8080;
 pub(super) const FILER_HTTP: u16 = 8888;
 /// Routers have the standard port.
 pub(super) const GATEWAY: u16 = 8334;
+const STOP_TIMEOUT_S: u32 = 30;
 
 /// The servers share one directory and certificate. `weed` reads its TOML files from the working directory.
 pub(super) fn servers(host: &Host<'_>, cluster: &Seaweedfs) -> anyhow::Result<Component> {
@@ -45,7 +46,7 @@ pub(super) fn servers(host: &Host<'_>, cluster: &Seaweedfs) -> anyhow::Result<Co
             host.address()
         ));
         arguments.push(flags);
-        own.server(&format!("seaweedfs-{kind}"), before, &arguments);
+        own.server(&format!("seaweedfs-{kind}"), before, &arguments, STOP_TIMEOUT_S);
     };
     if host.is_in(cluster.masters()) {
         // docs/seaweedfs.md gives the reasons for these flags.
@@ -57,10 +58,15 @@ pub(super) fn servers(host: &Host<'_>, cluster: &Seaweedfs) -> anyhow::Result<Co
         );
         add("master", &[MASTER], 9108, None, flags);
     }
-    let flags = format!(
+    let mut flags = format!(
         "-port={volume} -dir={} -mserver={masters} -max=0 -rack={}",
         data("volume"),
         host.name
+    );
+    flags.extend(
+        cluster
+            .min_free_percent
+            .map(|percent| format!(" -minFreeSpace={percent}")),
     );
     add("volume", &[VOLUME], 9109, None, flags);
     if host.is_in(cluster.filers()) {

@@ -77,6 +77,9 @@ pub(super) struct Seaweedfs {
     pub(super) volume_mib: u32,
     /// Sync volumes at this interval instead of at every write. Uploads are faster, and a power cut loses the latest ones.
     pub(super) fsync_interval_s: Option<u32>,
+    /// The share of its disk that a volume server leaves to other programs. SeaweedFS's default is 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) min_free_percent: Option<u8>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

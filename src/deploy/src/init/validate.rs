@@ -111,6 +111,11 @@ fn engines(settings: &Settings) -> Result<(), Problem> {
     if let Some(store) = &settings.seaweedfs {
         host_list(settings, "seaweedfs.hosts", &store.hosts, 3..=100)?;
         size("seaweedfs.volume_mib", store.volume_mib, 16..=30_000)?;
+        size(
+            "seaweedfs.min_free_percent",
+            store.min_free_percent.unwrap_or(1).into(),
+            1..=90,
+        )?;
     }
     Ok(())
 }

@@ -58,7 +58,7 @@ struct Target {
 
 #[derive(Debug, Clone, Copy, clap::Args)]
 struct Timeout {
-    /// How long one step may take
+    /// How long one step may make no progress
     #[arg(long = "timeout", value_name = "MINUTES", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=1440))]
     minutes: u64,
 }

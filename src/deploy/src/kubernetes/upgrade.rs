@@ -32,7 +32,7 @@ pub struct UpgradeOptions {
     /// Only show which pods would be restarted, in which order and why
     #[arg(long)]
     dry_run: bool,
-    /// Minutes that one component may take to become ready before the upgrade stops
+    /// Minutes that one pod may take to become ready before the upgrade stops
     #[arg(long, value_name = "N", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=1440))]
     patience: u64,
 }
@@ -296,7 +296,7 @@ fn is_seen(set: &Value) -> bool {
 
 async fn until_new(kubectl: &Kubectl, part: &Part, patience: Duration, progress: &mut Progress) -> anyhow::Result<()> {
     let (kind, name) = part.name.split_once('/').unwrap_or_default();
-    let begun = Instant::now();
+    let (mut advanced_at, mut most) = (Instant::now(), None);
     loop {
         let set = kubectl.get(kind, name).await?.unwrap_or_default();
         if is_new(&set) {
@@ -311,9 +311,13 @@ async fn until_new(kubectl: &Kubectl, part: &Part, patience: Duration, progress:
             ready, desired: all, ..
         } = Readiness::of(&set);
         let stage = format!("{}: {new} of {all} pods are new, {ready} are ready", part.name);
-        if begun.elapsed() > patience {
+        if Some((new, ready)) > most {
+            (advanced_at, most) = (Instant::now(), Some((new, ready)));
+        }
+        if advanced_at.elapsed() > patience {
             let hint = format!(
-                "`kubectl get pods -n {}` shows the pod that is not ready. Fix the cause, delete that pod, and repeat the command",
+                "`kubectl get pods -n {}` shows the pod that is not ready. Unless `quorate status` shows it copying data, fix the \
+                 cause and delete that pod. Then repeat the command",
                 kubectl.namespace()
             );
             return Err(Problem::new(format!("{stage} after {} minutes", patience.as_secs() / 60), hint).into());

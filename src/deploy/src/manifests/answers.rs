@@ -5,6 +5,7 @@ mod check;
 mod composition;
 mod engines;
 mod response_cache;
+mod sizes;
 mod tuning;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -142,10 +143,11 @@ pub struct Database {
 }
 
 /// A persistent volume.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Disk {
-    /// Size, for example `100Gi`.
+    /// Size, for example `100Gi`. Unless set: derived for Redis and the backup's scratch space, and else `2Gi`.
+    #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) size: String,
     /// Storage class; a local disk, never NFS. The cluster's default unless set.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -168,7 +170,10 @@ impl Default for Answers {
             secrets: Custody::Folder,
             cert_manager: None,
             sidecar: Sidecar::Native,
-            supervisor_disk: Disk::default(),
+            supervisor_disk: Disk {
+                size: sizes::SMALL.to_owned(),
+                storage_class: None,
+            },
             supervisor_pod: Placement::default(),
             router_pod: Placement::default(),
             sidecar_resources: Resources::default(),
@@ -192,15 +197,6 @@ impl Default for Database {
                 size: "100Gi".to_owned(),
                 storage_class: None,
             },
-        }
-    }
-}
-
-impl Default for Disk {
-    fn default() -> Self {
-        Self {
-            size: "2Gi".to_owned(),
-            storage_class: None,
         }
     }
 }
@@ -269,6 +265,7 @@ pub fn answers(dir: &Path) -> anyhow::Result<Answers> {
 pub fn warnings(dir: &Path) -> anyhow::Result<Vec<String>> {
     let (answers, mut warnings) = read(dir)?;
     warnings.extend(answers.seaweedfs.iter().filter_map(Seaweedfs::image_warning));
+    warnings.extend(answers.size_warnings());
     let pools = answers.platform.iter().flat_map(|platform| &platform.pools);
     for (name, pool) in pools.filter(|(_, pool)| pool.is_outdated()) {
         warnings.push(format!(
@@ -330,6 +327,7 @@ fn read(dir: &Path) -> anyhow::Result<(Answers, Vec<String>)> {
     }
     super::platform::settings::resolve(&mut answers)?;
     answers.check()?;
+    answers.derive_sizes(dir);
     Ok((answers, warnings))
 }
 

@@ -32,6 +32,24 @@ impl Previous {
         Some(self.supervisor["seaweedfs"].get(store)?["default_policy"] == true)
     }
 
+    /// The size in a Redis cluster's claim template; none if the cluster is new.
+    pub(super) fn claim_size(&self, cluster: &str) -> Option<String> {
+        let size = |set: &Value| {
+            set.pointer("/spec/volumeClaimTemplates/0/spec/resources/requests/storage")?
+                .as_str()
+                .map(str::to_owned)
+        };
+        documents(&self.dir.join(format!("{cluster}.yaml")))
+            .iter()
+            .find_map(size)
+    }
+
+    /// Whether a server of a SeaweedFS cluster had this flag; none if the cluster is new.
+    pub(super) fn has_flag(&self, store: &str, flag: &str) -> Option<bool> {
+        let text = fs::read_to_string(self.dir.join(format!("{store}.yaml"))).ok()?;
+        Some(text.contains(&format!("-{flag}=")))
+    }
+
     /// Refuses settings that would drop a cluster or move the filers' metadata as a side effect.
     pub(super) fn check(&self, answers: &Answers) -> Result<(), Problem> {
         self.keeps_router_groups(answers)?;

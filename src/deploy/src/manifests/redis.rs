@@ -15,6 +15,7 @@ use super::objects::{
     selector, service, stateful_set,
 };
 use super::placement::{on_nodes_of, place};
+use crate::server_settings;
 
 /// For clients and for each other.
 pub(super) const PORT: u16 = 6379;
@@ -27,10 +28,6 @@ const UNREACHABLE_DOMAINS: u32 = 100_000;
 pub(super) const PASSWORD: &str = "redis";
 /// The same as settings of the servers.
 pub(super) const LOGIN: &str = "redis-login.conf";
-/// Part of a pod's memory that keys may have, in percent. The rest is for replicas' buffers and for copies.
-const KEYS_PERCENT: u32 = 60;
-/// Part of it that keeps the latest writes. With Redis's own 1 MiB a replica needs a full copy after every short break.
-const BACKLOG_PERCENT: u32 = 5;
 
 /// The Service that gives each pod its DNS name. The one with the cluster's own name leads to the routers.
 fn peers(redis: &Redis) -> String {
@@ -72,17 +69,16 @@ pub(super) fn tls(ca: PathBuf, cert: &Path, key: &Path) -> RedisTls {
 
 /// Settings of the servers. What differs between them is in their command lines.
 pub(super) fn settings(redis: &Redis) -> String {
-    let memory = redis.memory_mib.saturating_mul(KEYS_PERCENT) / 100;
-    let backlog = (memory.saturating_mul(BACKLOG_PERCENT) / 100).max(1);
+    let sizes = server_settings::redis_sizes(redis.maxmemory_mib());
     let mut text = format!(
         "port 0\ntls-port {PORT}\ntls-cluster yes\ntls-replication yes\n\
          tls-ca-cert-file /etc/quorate/secrets/ca.crt\ncluster-port {BUS}\nbind * -::*\nprotected-mode no\ndir /data\n\
          appendonly yes\ncluster-enabled yes\ncluster-require-full-coverage no\ncluster-node-timeout 5000\n\
-         tcp-backlog 4096\nrepl-diskless-sync-delay 0\nrepl-backlog-size {backlog}mb\nmaxmemory {memory}mb\nmaxmemory-policy {}\ninclude /etc/quorate/secrets/{LOGIN}\n",
+         tcp-backlog 4096\nrepl-diskless-sync-delay 0\n{sizes}maxmemory-policy {}\ninclude /etc/quorate/secrets/{LOGIN}\n",
         redis.maxmemory_policy
     );
     for (name, value) in &redis.settings {
-        text += &crate::server_settings::redis_directive(name, value);
+        text += &server_settings::redis_directive(name, value);
     }
     text
 }
@@ -186,7 +182,7 @@ fn pod(answers: &Answers, redis: &Redis) -> Value {
     let mut pod = json!({
         "automountServiceAccountToken": false,
         // A master hands over before it stops.
-        "terminationGracePeriodSeconds": 30,
+        "terminationGracePeriodSeconds": server_settings::redis_stop_timeout_s(redis.maxmemory_mib()),
         "securityContext": pod_security(MYSQL),
         "initContainers": [program_container(answers)],
         "containers": [{

@@ -50,7 +50,7 @@ pub(super) fn cache(store: &Seaweedfs, beside: bool) -> Option<S3Cache> {
     (beside && !store.cached_buckets.is_empty()).then(|| S3Cache {
         buckets: store.cached_buckets.clone(),
         dir: format!("/var/cache/quorate{}", suffix(store)).into(),
-        size_mb: 10_240,
+        size_mb: store.cache_gib.map_or(10, |gib| gib.get().into()) * 1024,
     })
 }
 

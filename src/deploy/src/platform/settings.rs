@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::pool::{ResponseCache, RolloutSettings, TritonPool};
+pub(crate) use self::pool::{ResponseCache, TritonPool};
 use crate::platform::addons::Addons;
 use crate::platform::monitoring::{MonitoringSettings, TracingSettings};
 use crate::platform::placement::Placement;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_model::backup::{Backup, Coverage, Report, Routine};
 use quorate_model::cluster::Record;
-use quorate_model::{Finding, Severity, UnixMillis};
+use quorate_model::{Bytes, Finding, Severity, UnixMillis};
 
 use super::is_restoring;
 
@@ -118,6 +118,28 @@ pub fn unreadable_objects(cluster: &str, count: u64) -> Finding {
         "`quorate job list` names them. Run `quorate storage repair --scrub`, or replace or delete them; then `quorate backup create`",
     )
     .finding
+}
+
+/// The worker's finding for a base backup that comes within a quarter of its scratch space.
+#[must_use]
+pub fn scratch_space(cluster: &str, base_bytes: u64, scratch_bytes: u64) -> Option<Finding> {
+    (base_bytes.saturating_add(base_bytes / 4) > scratch_bytes).then(|| {
+        let (base, scratch) = (Bytes(base_bytes), Bytes(scratch_bytes));
+        let problem = format!(
+            "a drill of MariaDB cluster `{cluster}` needs {base} and its binlogs; the backup worker has {scratch}"
+        );
+        Problem::warning(
+            "backup.scratch",
+            0,
+            problem,
+            "enlarge the worker's `work_dir`, or `backup.scratch` in quorate.yaml",
+        )
+        .with_impact(
+            Severity::Warning,
+            "recovery: drills and table restores that do not fit are refused",
+        )
+        .finding
+    })
 }
 
 fn failed_jobs(record: &Record<Backup>) -> impl Iterator<Item = Problem> {

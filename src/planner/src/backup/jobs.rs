@@ -22,22 +22,24 @@ enum Queue {
 /// None if the job must run alone.
 fn queue(task: &Task) -> Option<Queue> {
     match task {
-        Task::Prune { .. } => None,
         Task::Restore(_) | Task::Find(_) => (task.routine() != Some(Routine::NewTier)).then_some(Queue::Restore),
-        Task::Create { .. } | Task::Verify | Task::Drill { .. } => Some(Queue::Backup),
+        Task::Create { .. } | Task::Verify | Task::Drill { .. } | Task::Prune { .. } => Some(Queue::Backup),
         Task::List => Some(Queue::List),
     }
 }
 
-/// The earlier job that `job` waits for.
+/// The job that `job` waits for.
+///
+/// Pruning may delete what a restore reads. It can take hours and is safe to interrupt, so it gives way even to a later restore.
 #[must_use]
 pub fn blocker(record: &Record<Backup>, job: &Job<Task>) -> Option<JobId> {
-    let mut earlier = record.active_jobs().take_while(|it| it.id < job.id);
-    let found = earlier.find(|it| {
-        queue(&it.task)
-            .zip(queue(&job.task))
-            .is_none_or(|(one, other)| one == other)
-    });
+    let found = record
+        .active_jobs()
+        .find(|it| match (queue(&it.task), queue(&job.task)) {
+            (Some(Queue::Restore), _) if matches!(job.task, Task::Prune { .. }) => blocker(record, it).is_none(),
+            (Some(one), Some(other)) => it.id < job.id && one == other,
+            (None, _) | (_, None) => it.id < job.id,
+        });
     found.map(|it| it.id)
 }
 

@@ -174,7 +174,7 @@ fn nothing_starts_while_paused_half_restored_or_without_a_repository() {
 }
 
 #[test]
-fn pruning_runs_alone_and_a_search_does_not_wait_for_a_backup() {
+fn pruning_waits_for_a_backup_and_a_search_does_not() {
     let mut tier = Tier::new();
     let tasks = [
         CREATE,
@@ -185,7 +185,15 @@ fn pruning_runs_alone_and_a_search_does_not_wait_for_a_backup() {
     ];
     let ids = tasks.map(|task| tier.start(task));
     let blockers = ids.map(|id| blocker(&tier.record, &tier.record.jobs[&id]));
-    assert_eq!(blockers, [None, None, Some(ids[0]), Some(ids[0]), Some(ids[3])]);
+    assert_eq!(blockers, [None, None, Some(ids[0]), Some(ids[0]), None]);
+}
+
+#[test]
+fn pruning_gives_way_to_a_later_search_or_restore() {
+    let mut tier = Tier::new();
+    let ids = [Task::Prune { dry_run: false }, CREATE, Task::Find(Find::default())].map(|task| tier.start(task));
+    let blockers = ids.map(|id| blocker(&tier.record, &tier.record.jobs[&id]));
+    assert_eq!(blockers, [Some(ids[2]), Some(ids[0]), None]);
 }
 
 #[test]

@@ -113,6 +113,8 @@ pub(super) fn merge(spans: &mut Vec<Span>) {
 #[derive(Debug)]
 pub struct Chain {
     cluster: String,
+    /// A base backup below this sequence number has outlived its binlogs.
+    expired_below: u64,
     /// In GTID order.
     pub(super) bases: Vec<(Point, Manifest)>,
     /// In GTID order; each ends later than the previous one.
@@ -155,6 +157,7 @@ impl Chain {
         merge(&mut spans);
         Ok(Self {
             cluster: cluster.to_owned(),
+            expired_below: Box::pin(lineage.expired_below(cluster)).await,
             bases,
             segments,
             spans,
@@ -182,7 +185,7 @@ impl Chain {
         }
         let pairs = self.spans.iter().zip(self.spans.iter().skip(1));
         pairs
-            .skip_while(|(before, _)| before.base.is_none())
+            .skip_while(|(before, _)| before.base.is_none() || before.end.gtid.seq < self.expired_below)
             .filter(|(before, after)| {
                 after.has_segments()
                     && (before.has_segments() || after.base.is_none_or(|base| base.gtid != after.start.gtid))

@@ -64,6 +64,11 @@ pub struct Extract {
 }
 
 impl Plan {
+    /// The size of the base backup and the binlogs, uncompressed.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.base.bytes() + self.segments.iter().map(|it| it.file.bytes).sum::<u64>()
+    }
+
     /// Writes exactly the transactions after the base backup and up to the target as one binlog file.
     pub async fn write_binlog(&self, lineage: &Lineage, path: &Path, progress: &Progress) -> Result<Extract> {
         progress.step("downloading binlogs");

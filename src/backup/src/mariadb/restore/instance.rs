@@ -3,12 +3,11 @@
 use std::path::Path;
 
 use mysql_async::Row;
-use quorate_copy::{LONG, Session, database_options, identifier, literal, qualified, text};
+use quorate_copy::{LONG, Session, database_options, filer_schemas, identifier, literal, qualified, text};
 use quorate_seaweedfs::store;
 
 use super::scratch::Scratch;
 use super::selection::STAGING_PREFIX;
-use super::session::filer_schemas;
 use super::{Outcome, Source};
 use crate::repository::Kind;
 use crate::{Context as _, Error, Progress, Result};

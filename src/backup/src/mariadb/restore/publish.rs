@@ -1,13 +1,13 @@
 //! Restores a table or database into the running cluster. Applications never see a partly loaded table, or a missing one.
 
-use quorate_copy::{Session, identifier, literal, sample};
+use quorate_copy::{Session, filer_schemas, identifier, literal, sample};
 
 use super::export::Export;
 use super::journal::{self, Journal};
 use super::rehearsal::rehearse;
 use super::scratch::Scratch;
 use super::selection::retained;
-use super::session::{Writer, filer_schemas};
+use super::session::Writer;
 use super::swap::Swap;
 use super::{Outcome, Request, Source, Tier, load};
 use crate::{Context as _, Error, Progress, Result};

@@ -22,7 +22,7 @@ use crate::{Context as _, Error, Progress, Result};
 
 const ER_UNKNOWN_TIME_ZONE: u16 = 1298;
 const USER: &str = "quorate_restore";
-/// For `--prepare` and the scratch server. The included option file can raise the latter.
+/// The least for `--prepare` and the scratch server. The included option file can raise the latter.
 const BUFFER_POOL_MIB: u32 = 128;
 /// A shutdown writes out the buffer pool.
 const STOP_MAX: Duration = Duration::from_secs(3600);
@@ -45,6 +45,7 @@ impl Scratch {
         outcome: &mut Outcome,
         progress: &Progress,
     ) -> Result<Self> {
+        require_space(parent, source.workspace.limit, source.plan.bytes()).await?;
         let error = match Box::pin(Self::recover_as_planned(source, parent, outcome, progress)).await {
             Ok(scratch) => return Ok(scratch),
             Err(error) => error,
@@ -54,6 +55,7 @@ impl Scratch {
         let checked = archive::plan(source.lineage, &base.cluster, target, parent, progress).await;
         let plan = &checked.ok().filter(|plan| plan.base.id != base.id).ok_or(error)?;
         outcome.note_skipped(plan);
+        require_space(parent, source.workspace.limit, plan.bytes()).await?;
         Box::pin(Self::recover_as_planned(
             &Source { plan, ..*source },
             parent,
@@ -182,7 +184,6 @@ async fn unpack(source: &Source<'_>, datadir: &Path, progress: &Progress) -> Res
     progress.total(file.bytes);
     let tools = Tools::discover().context(&operation)?;
     fs::create_dir(datadir).context(&operation)?;
-    require_space(datadir, file.bytes)?;
     let (unpack, input) = Unpack::start_buffered(&tools, datadir).context(&operation)?;
     let exited = CancellationToken::new();
     let finish = async {
@@ -203,15 +204,22 @@ async fn unpack(source: &Source<'_>, datadir: &Path, progress: &Progress) -> Res
     flushed.context(&operation)?;
     progress.step("preparing the base backup");
     let operation = format!("cannot prepare base backup {}", base.id);
-    timeout(LONG, prepare(&tools, datadir, BUFFER_POOL_MIB))
+    timeout(LONG, prepare(&tools, datadir, buffer_pool_mib(source.workspace)))
         .await
         .context(&operation)?
         .context(&operation)
 }
 
+fn buffer_pool_mib(workspace: &Workspace) -> u32 {
+    workspace.buffer_pool_mib.unwrap_or_default().max(BUFFER_POOL_MIB)
+}
+
 fn configure(layout: &Layout, workspace: &Workspace, password: &str) -> Result<()> {
     let home = layout.home();
-    let mut options = format!("[mariadbd]\ninnodb_buffer_pool_size={BUFFER_POOL_MIB}M\ncharacter_set_server=utf8mb4\n");
+    let mut options = format!(
+        "[mariadbd]\ninnodb_buffer_pool_size={}M\ncharacter_set_server=utf8mb4\n",
+        buffer_pool_mib(workspace)
+    );
     if workspace.settings.as_ref().is_some_and(|it| it.folds_names) {
         options += "lower_case_table_names=1\n";
     }

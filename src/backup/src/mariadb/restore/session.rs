@@ -97,10 +97,3 @@ async fn patiently(tier: &Tier, exclusive: bool, delays: &mut std::slice::Iter<'
         }
     }
 }
-
-/// The schemas that hold a SeaweedFS filer store, whatever their names.
-pub(super) async fn filer_schemas(session: &mut Session) -> Result<Vec<String>> {
-    let sql =
-        "SELECT TABLE_SCHEMA FROM information_schema.COLUMNS WHERE TABLE_NAME = 'filemeta' AND COLUMN_NAME = 'dirhash'";
-    Ok(session.all(sql).await?)
-}

@@ -22,6 +22,10 @@ const NOTES_MAX: usize = 20;
 pub struct Workspace {
     /// Needs room for one uncompressed base backup and its binlog.
     pub directory: PathBuf,
+    /// The most bytes that it may hold, if its file system does not show that.
+    pub limit: Option<u64>,
+    /// The buffer pool that the machine has memory for, if that is known.
+    pub buffer_pool_mib: Option<u32>,
     /// An option file with settings that the data depends on, such as plugins.
     pub include: Option<PathBuf>,
     /// Taken from the running cluster.

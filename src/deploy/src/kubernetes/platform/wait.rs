@@ -38,16 +38,19 @@ impl Waiter<'_> {
         if objects.is_empty() {
             return Ok(());
         }
-        let deadline = Instant::now() + self.timeout.duration();
+        let (mut deadline, mut seen) = (Instant::now() + self.timeout.duration(), BTreeSet::new());
         let mut progress = Progress::new(self.console);
         loop {
+            let live = self.kubectl.live(objects).await;
+            // The timeout is for each pod. One that keeps failing only repeats earlier counts.
+            for it in live.iter().flatten() {
+                let counts = ["updatedReplicas", "readyReplicas"].map(|field| it["status"][field].as_u64());
+                if seen.insert((reference(it), counts)) {
+                    deadline = Instant::now() + self.timeout.duration();
+                }
+            }
             let expired = Instant::now() >= deadline;
-            match self
-                .kubectl
-                .live(objects)
-                .await
-                .map(|live| pending(objects, &live, reached))
-            {
+            match live.map(|live| pending(objects, &live, reached)) {
                 Ok(Err(failure)) => return Err(failure.into()),
                 Ok(Ok(pending)) if pending.is_empty() => break,
                 Ok(Ok(pending)) if expired => return Err(self.timed_out(title, state, &pending).await.into()),

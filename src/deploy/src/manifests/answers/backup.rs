@@ -28,7 +28,8 @@ pub(crate) struct Backup {
     pub(crate) key_secret: Option<String>,
     /// The supervisors' `backup` section: schedule and retention.
     pub(crate) schedule: BackupConfig,
-    /// Space for drills and restores: an `emptyDir`, or with a storage class an ephemeral volume.
+    /// Space for drills and restores: an `emptyDir`, or with a storage class an ephemeral volume. Unless set, it is as large as
+    /// the largest MariaDB disk, and at least 100Gi.
     pub(crate) scratch: Disk,
     /// Memory limit of the worker and its scratch MariaDB servers, in MiB.
     pub(crate) memory_mib: u32,
@@ -60,10 +61,7 @@ impl Default for Backup {
             s3: None,
             key_secret: None,
             schedule: BackupConfig::default(),
-            scratch: Disk {
-                size: "100Gi".to_owned(),
-                storage_class: None,
-            },
+            scratch: Disk::default(),
             memory_mib: 1024,
             pod: Placement::default(),
         }

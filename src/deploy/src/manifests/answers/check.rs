@@ -161,7 +161,7 @@ impl Answers {
         };
         match disks
             .into_iter()
-            .find(|(_, disk)| !number(&disk.size).is_some_and(|it| it > 0.0))
+            .find(|(_, disk)| !disk.size.is_empty() && !number(&disk.size).is_some_and(|it| it > 0.0))
         {
             Some((field, disk)) => wrong(
                 format!("{field}.size is `{}`", disk.size),

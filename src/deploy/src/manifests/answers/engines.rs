@@ -3,6 +3,7 @@
 //! A cluster with its engine's default name keeps the object and file names that it had before a tier could have several.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU16;
 
 use quorate_router::Durability;
 use quorate_supervisor::config::{RedisPolicy, RepairConfig};
@@ -37,7 +38,7 @@ pub(crate) struct Redis {
     pub(crate) policy: RedisPolicy,
     /// What a server does that has no room for another key, in Redis's own words: `noeviction`, or for a cache `allkeys-lru`.
     pub(crate) maxmemory_policy: String,
-    /// The disk of each pod.
+    /// The disk of each pod. Unless set, a new cluster gets four times the memory for keys, and at least 10Gi.
     pub(crate) disk: Disk,
     /// Whether to load the modules that the image bundles, as the entrypoint of `redis:8` does.
     #[serde(skip_serializing_if = "Clone::clone")]
@@ -77,8 +78,11 @@ pub(crate) struct Seaweedfs {
     pub(crate) volume_mib: u32,
     /// Memory of a pod in MiB.
     pub(crate) memory_mib: u32,
-    /// Buckets of which sidecars keep copies (up to 10 GiB on their node), so that models stay loaded while the store is away.
+    /// Buckets of which sidecars keep copies on their node, so that models stay loaded while the store is away.
     pub(crate) cached_buckets: Vec<String>,
+    /// The size of each sidecar's copies in GiB; 10 unless set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) cache_gib: Option<NonZeroU16>,
     /// Mutual TLS for all calls to and between its servers. Servers with it and without cannot reach each other: after a change delete all their pods at once.
     pub(crate) tls: bool,
     /// The same for the content of objects; needs `tls`, and the same restart. With it SeaweedFS cannot read ranges of objects that have server-side encryption.
@@ -118,10 +122,7 @@ impl Default for Redis {
             settings: BTreeMap::new(),
             memory_mib: 1024,
             maxmemory_policy: "noeviction".to_owned(),
-            disk: Disk {
-                size: "10Gi".to_owned(),
-                storage_class: None,
-            },
+            disk: Disk::default(),
         }
     }
 }
@@ -143,6 +144,7 @@ impl Default for Seaweedfs {
             settings: BTreeMap::new(),
             volume_mib: 1024,
             cached_buckets: Vec::new(),
+            cache_gib: None,
             tls: true,
             encrypt_content: false,
             fsync_interval_s: None,
@@ -161,6 +163,11 @@ impl Redis {
 
     pub(crate) fn has_default_name(&self) -> bool {
         self.name == Self::NAME
+    }
+
+    /// The memory for keys. The rest is for replicas' buffers and for copy-on-write.
+    pub(crate) const fn maxmemory_mib(&self) -> u32 {
+        self.memory_mib.saturating_mul(60) / 100
     }
 
     /// Whether a full server evicts keys that have no TTL.

@@ -95,6 +95,7 @@ pub(in crate::manifests) fn worker(answers: &Answers, backup: &Backup) -> quorat
         tls: configs::tls(Backup::NAME),
         repository: backup.repository(),
         work_dir: WORK.into(),
+        work_dir_mib: std::num::NonZeroU64::new(backup.scratch.mib()),
         mariadb: mariadb.collect(),
         mariadb_include: None,
         redis: redis.collect(),

@@ -1,6 +1,7 @@
 //! The settings of one Triton pool.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU16;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -36,6 +37,9 @@ pub struct TritonPool {
     pub cache_mib: u32,
     /// Whether the pods have a router. `repository` and the Redis cache need it.
     pub sidecar: bool,
+    /// The total size of the pool's models in GiB. Each pod requests ephemeral storage for three versions of them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub models_gib: Option<NonZeroU16>,
     /// Size of /dev/shm in MiB.
     pub shm_mib: u32,
     /// Further `tritonserver` options.
@@ -54,7 +58,7 @@ pub struct RolloutSettings {
     pub watch_s: Option<u32>,
     /// The limit for loading one version.
     pub load_timeout_s: Option<u32>,
-    /// The limit for downloading one version.
+    /// How long a download may make no progress.
     pub download_timeout_s: Option<u32>,
     /// How long a drain waits for open sequences, and then for calls.
     pub drain_s: Option<u32>,
@@ -101,6 +105,7 @@ impl Default for TritonPool {
             cache: ResponseCache::Auto,
             cache_mib: 256,
             sidecar: true,
+            models_gib: None,
             shm_mib: 1024,
             args: Vec::new(),
             env: BTreeMap::new(),

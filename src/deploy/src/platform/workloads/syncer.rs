@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::{SYNCER_TOKEN, Tier, pod, registry};
 use crate::platform::objects::mount;
-use crate::platform::settings::RolloutSettings;
+use crate::platform::settings::TritonPool;
 
 /// The volume that it shares with Triton.
 pub(super) const VOLUME: &str = "models";
@@ -26,15 +26,18 @@ pub(super) fn container(tier: &Tier<'_>) -> Container {
     container
 }
 
-pub(super) fn config(namespace: &str, pool: &str, rollout: &RolloutSettings, tier: &Tier<'_>) -> Value {
+pub(super) fn config(namespace: &str, name: &str, pool: &TritonPool, tier: &Tier<'_>) -> Value {
     let mut config = json!({
         "registry": registry::urls(namespace, tier),
         "token_file": pod::secret_file(SYNCER_TOKEN),
-        "pool": pool,
+        "pool": name,
         "directory": DIRECTORY,
         "listen": format!("0.0.0.0:{PORT}"),
     });
-    for (key, seconds) in rollout.entries() {
+    if pool.models_gib.is_some() {
+        config["min_free_percent"] = crate::platform::EVICTION_PERCENT.into();
+    }
+    for (key, seconds) in pool.rollout.entries() {
         config[key] = seconds.into();
     }
     config

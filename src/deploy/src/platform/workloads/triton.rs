@@ -18,6 +18,8 @@ use crate::platform::settings::{Platform, ResponseCache, TritonPool};
 /// The name of the container, and of the Service, Ingress, service account and Secret that all pools share.
 pub(crate) const NAME: &str = "triton";
 pub(crate) const PORTS: [(&str, u16); 3] = [("http", 8000), ("grpc", 8001), ("metrics", 8002)];
+/// A syncer keeps the serving, the previous and the next version of each model.
+const STORED_VERSIONS: u32 = 3;
 const PASSWORD_VARIABLE: &str = "TRITONCACHE_REDIS_PASSWORD";
 
 /// The objects that all pools share.
@@ -79,6 +81,17 @@ pub(crate) fn deployment_name(pool: &str) -> String {
 pub(crate) fn workload(platform: &Platform, tier: &Tier<'_>, pool_name: &str, pool: &TritonPool) -> Workload {
     let (namespace, name) = (&platform.namespace, &deployment_name(pool_name));
     let mut containers = vec![container(tier, pool)];
+    if let Some(gib) = pool.models_gib {
+        let requests = containers[0]
+            .resources
+            .get_or_insert_default()
+            .requests
+            .get_or_insert_default();
+        requests.insert(
+            "ephemeral-storage".to_owned(),
+            Quantity(format!("{}Gi", STORED_VERSIONS * u32::from(gib.get()))),
+        );
+    }
     let mut volumes = vec![empty_dir("tmp", None), empty_dir("shm", Some(pool.shm_mib))];
     let mut config = None;
     if pool.repository.is_none() {
@@ -88,7 +101,7 @@ pub(crate) fn workload(platform: &Platform, tier: &Tier<'_>, pool_name: &str, po
         config = Some(pod::config_map(
             namespace,
             name,
-            &syncer::config(namespace, pool_name, &pool.rollout, tier),
+            &syncer::config(namespace, pool_name, pool, tier),
         ));
     }
     let mut spec = pod::spec(name, NAME, containers, volumes);
