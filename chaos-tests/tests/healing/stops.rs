@@ -133,3 +133,23 @@ fn a_planned_restart_fails_no_write_during_a_long_synchronization() -> Result<()
     agent.shows("/readyz", "200 OK")?;
     writer.lost_nothing()
 }
+
+/// Scenario: A Redis master is stopped while its replica is being restarted, and then loads its AOF for 15 s without answering. No
+/// write fails.
+#[test]
+fn a_planned_restart_waits_for_a_replica_that_is_still_starting() -> Result<()> {
+    let mut cluster = with_parents()?;
+    let writer = Writer::start(&cluster.control.router)?;
+    let replica = &mut cluster.servers[3];
+    let delay = 15_000_000 / replica.ask("DBSIZE")?.parse::<u64>()?;
+    replica.terminate()?;
+    until("the replica's end", || replica.has_ended())?;
+    replica.arguments = vec!["--key-load-delay".to_owned(), delay.to_string()];
+    replica.launch()?;
+    cluster.servers[0].ask("CONFIG SET repl-diskless-sync-delay 5")?;
+    cluster.servers[0].terminate()?;
+    until("a loaded AOF", || Ok(cluster.servers[3].ask("PING")? == "PONG"))?;
+    cluster.servers[3].ask("CONFIG SET key-load-delay 0")?;
+    promoted(&cluster.servers[3])?;
+    writer.lost_nothing()
+}

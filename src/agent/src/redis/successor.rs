@@ -15,9 +15,9 @@ use tracing::{info, warn};
 use super::agent::{Agent, LOG_EVERY, POLL_EVERY};
 use super::shutdown::may_succeed;
 
-/// For the first sign of progress. Docker kills after 10 s, and the handover is still to come.
-const BEGIN_MAX: Duration = Duration::from_secs(7);
-/// For each further one; the default of `repl-timeout`.
+/// For a replica that does not listen, because a service manager may be starting it.
+const START_MAX: Duration = Duration::from_secs(2);
+/// Between signs of progress; the default of `repl-timeout`.
 const STALL_MAX: Duration = Duration::from_secs(60);
 /// Synchronizations that keep starting over make no progress.
 const FULL_SYNCS_MAX: u64 = 4;
@@ -34,9 +34,10 @@ struct Pending {
 }
 
 pub(super) async fn wait(agent: &Agent) {
-    let (mut deadline, mut log_at) = (Instant::now() + BEGIN_MAX, Instant::now());
+    let begun = Instant::now();
+    let (mut deadline, mut log_at) = (begun + STALL_MAX, begun);
     let (mut counters, mut least_gap, mut first_sync) = (BTreeMap::new(), u64::MAX, None);
-    while let Some(Pending { until, statuses, gap }) = pending(agent).await {
+    while let Some(Pending { until, statuses, gap }) = pending(agent, begun.elapsed() < START_MAX).await {
         let mut has_advanced = gap.is_some_and(|gap| gap < least_gap);
         least_gap = least_gap.min(gap.unwrap_or(u64::MAX));
         for (address, status) in &statuses {
@@ -61,7 +62,7 @@ pub(super) async fn wait(agent: &Agent) {
     }
 }
 
-async fn pending(agent: &Agent) -> Option<Pending> {
+async fn pending(agent: &Agent, may_be_starting: bool) -> Option<Pending> {
     let ((own, _), known) = (agent.home.cluster()?, agent.home.nodes()?);
     let mut replicas = known
         .values()
@@ -105,10 +106,10 @@ async fn pending(agent: &Agent) -> Option<Pending> {
     let mut until = None;
     for (id, address) in replicas.filter_map(|line| Some((&line.id, line.address.as_ref()?))) {
         match sights.get(address) {
-            Some(Sight::Answers(_) | Sight::Busy { .. }) => {
+            Some(Sight::Answers(_) | Sight::Busy { .. } | Sight::Silent) => {
                 statuses.extend(status(address).await.map(|it| (address.clone(), it)));
             }
-            Some(Sight::Silent) => {}
+            Some(Sight::Refuses) if may_be_starting => {}
             // A busy server's queue of connections fills up.
             Some(Sight::Unreachable { .. }) if is_feeding => {}
             _ => continue,
