@@ -203,7 +203,8 @@ fn jobs_that_outgrow_the_scratch_space_are_refused() {
         tier.ok(&["lab", "kill", "b1"]);
         tier.wait_archived();
     };
-    limit(10);
+    // This would hold the base backup, but not the scratch server's redo log.
+    limit(100);
     tier.lab.must_say(&["doctor"], "backup.scratch", RECOVERY).unwrap();
     for job in [
         &["backup", "verify", "--drill"][..],

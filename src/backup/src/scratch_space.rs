@@ -14,6 +14,8 @@ use tokio::time::sleep;
 
 use crate::{Context as _, Error, Result};
 
+/// What a scratch MariaDB adds to its base backup: a redo log and a temporary tablespace.
+pub(crate) const SERVER_BYTES: u64 = 128 << 20;
 const REMEDY: &str = "use a larger work directory (`backup.scratch` in quorate.yaml)";
 const MEASURE_EVERY: Duration = Duration::from_secs(1);
 

@@ -9,6 +9,7 @@ use quorate_planner::backup::{scratch_space, unreadable_objects};
 
 use crate::mariadb::archive::ArchiveState;
 use crate::repository::{Kind, Lineage};
+use crate::scratch_space::SERVER_BYTES;
 use crate::{Result, seaweedfs};
 
 /// A summary of the lineage's manifests.
@@ -51,7 +52,7 @@ impl Catalog {
     pub(super) fn finding(&self, kind: Kind, cluster: &str) -> Option<Finding> {
         let newest = self.snapshots.get(&(kind, cluster.to_owned()))?.iter().max()?;
         if kind == Kind::Mariadb {
-            return scratch_space(cluster, newest.bytes, self.scratch_bytes?);
+            return scratch_space(cluster, newest.bytes + SERVER_BYTES, self.scratch_bytes?);
         }
         (newest.unreadable_objects > 0).then(|| unreadable_objects(cluster, newest.unreadable_objects))
     }

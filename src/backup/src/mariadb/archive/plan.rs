@@ -13,6 +13,7 @@ use super::chain::{Chain, Point, Span};
 use super::segment::{Scanner, Splicer, blocking, download, downloads, locate, locate_all};
 use super::store::Index;
 use crate::repository::{Kind, Lineage, Manifest, Segment, SegmentRange};
+use crate::scratch_space::SERVER_BYTES;
 use crate::{Context as _, Error, ErrorKind, Progress, Result, rfc3339};
 
 /// The number of windows that an error message lists.
@@ -64,9 +65,9 @@ pub struct Extract {
 }
 
 impl Plan {
-    /// The size of the base backup and the binlogs, uncompressed.
+    /// The least scratch space that a restore needs.
     pub(crate) fn bytes(&self) -> u64 {
-        self.base.bytes() + self.segments.iter().map(|it| it.file.bytes).sum::<u64>()
+        SERVER_BYTES + self.base.bytes() + self.segments.iter().map(|it| it.file.bytes).sum::<u64>()
     }
 
     /// Writes exactly the transactions after the base backup and up to the target as one binlog file.
