@@ -6,6 +6,7 @@
 use quorate_model::seaweedfs::{Copies, ObjectId};
 
 use crate::Error;
+use crate::digest::Selection;
 use crate::index::{Entry, State};
 use crate::indexes::{Index, WINDOW_ENTRIES};
 use crate::replicas::Replicas;
@@ -18,6 +19,7 @@ pub(crate) type NeedsWork<'a> = &'a (dyn Fn(&Copies) -> bool + Sync);
 #[derive(Debug)]
 pub(crate) struct Comparison<'a> {
     holders: &'a [String],
+    selection: Selection,
     /// The highest id that has not been compared.
     highest: Option<ObjectId>,
     /// The state of each copy, without objects.
@@ -28,9 +30,10 @@ pub(crate) struct Comparison<'a> {
 }
 
 impl<'a> Comparison<'a> {
-    pub(crate) const fn new(holders: &'a [String]) -> Self {
+    pub(crate) fn new(holders: &'a [String]) -> Self {
         Self {
             holders,
+            selection: Selection::default(),
             highest: Some(ObjectId::MAX),
             states: Copies::new(),
             page: Copies::new(),
@@ -44,11 +47,13 @@ impl<'a> Comparison<'a> {
         replicas: &Replicas<'_>,
         needs_work: NeedsWork<'_>,
     ) -> Result<Option<Copies>, Error> {
+        if self.states.is_empty() {
+            self.selection = replicas.selection(self.holders).await?;
+        }
         self.room = PAGE_OBJECTS;
         while let Some(highest) = self.highest.filter(|_| self.room > 0) {
-            let (indexes, _permit) = replicas
-                .indexes(self.holders, WINDOW_ENTRIES, &|object| object <= highest)
-                .await?;
+            let wanted = |object| object <= highest && self.selection.contains(object);
+            let (indexes, _permit) = replicas.indexes(self.holders, WINDOW_ENTRIES, &wanted).await?;
             self.compare(indexes, needs_work);
         }
         Ok(Some(std::mem::take(&mut self.page)).filter(|page| !page.is_empty()))

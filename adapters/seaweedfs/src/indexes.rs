@@ -1,12 +1,14 @@
 //! Reads the indexes of a volume's copies, within a memory budget that all repairs and scrubs of a cluster share.
 
 use std::collections::BTreeSet;
+use std::hash::RandomState;
 
 use futures_util::future::try_join_all;
 use quorate_model::seaweedfs::{Access, Copies, ObjectId, Objects};
 use tokio::sync::SemaphorePermit;
 
 use crate::Error;
+use crate::digest::{Digest, Selection};
 use crate::index::{Decoder, Entry, State};
 use crate::messages::volume::{FileStatus, Served, Volumes};
 use crate::replicas::{OBJECT_MAX, Replicas};
@@ -18,6 +20,8 @@ pub(crate) const WINDOW_ENTRIES: usize = 1 << 18;
 pub(crate) const KEPT_ENTRIES: usize = 1 << 15;
 /// The entries that may be read at a time. This also limits the transport's buffers.
 pub(crate) const BUDGET_ENTRIES: usize = 3 * WINDOW_ENTRIES;
+/// The offset at which a read of a whole file stops.
+const WHOLE: u64 = i64::MAX as u64;
 const ENTRY_BYTES_MIN: u64 = 16;
 /// A data file begins with its version, placement and TTL in four bytes, and its compaction revision in two.
 const REVISION_END: u64 = 6;
@@ -42,13 +46,44 @@ impl Replicas<'_> {
         wanted: Wanted<'_>,
     ) -> Result<(Vec<Index>, Option<SemaphorePermit<'_>>), Error> {
         let statuses = try_join_all(holders.iter().map(|at| self.file_status(at))).await?;
-        let entries = statuses
-            .iter()
-            .map(|it| (it.index_size / ENTRY_BYTES_MIN).min(WINDOW_ENTRIES as u64));
-        let share = entries.sum::<u64>().min(BUDGET_ENTRIES as u64);
-        let permit = self.client.budget.acquire_many(share as u32).await.ok();
+        let permit = self.reserve(&statuses).await;
         let indexes = try_join_all(holders.iter().map(|at| self.index(at, capacity, wanted))).await?;
         Ok((indexes, permit))
+    }
+
+    /// The objects that may differ between the copies. Indexes that fit in one window are not worth a further pass.
+    pub(crate) async fn selection(&self, holders: &[String]) -> Result<Selection, Error> {
+        let statuses = try_join_all(holders.iter().map(|at| self.file_status(at))).await?;
+        if statuses
+            .iter()
+            .all(|it| it.index_size / ENTRY_BYTES_MIN < WINDOW_ENTRIES as u64)
+        {
+            return Ok(Selection::default());
+        }
+        let (_permit, hasher, mut digests) = (self.reserve(&statuses).await, RandomState::new(), Vec::new());
+        for (at, status) in holders.iter().zip(&statuses) {
+            let (mut decoder, mut digest) = (self.decoder(at, status)?, Digest::new(&hasher));
+            self.read_index(at, WHOLE, |piece| decoder.feed(piece, |entry| digest.add(entry)))
+                .await?;
+            digests.push(digest);
+        }
+        Ok(Selection::of(&digests))
+    }
+
+    async fn reserve(&self, statuses: &[FileStatus]) -> Option<SemaphorePermit<'_>> {
+        let entries: u64 = statuses
+            .iter()
+            .map(|it| (it.index_size / ENTRY_BYTES_MIN).min(WINDOW_ENTRIES as u64))
+            .sum();
+        self.client
+            .budget
+            .acquire_many(entries.min(BUDGET_ENTRIES as u64) as u32)
+            .await
+            .ok()
+    }
+
+    fn decoder(&self, at: &str, status: &FileStatus) -> Result<Decoder, Error> {
+        Decoder::new(status.info.unwrap_or_default().offset_bytes).ok_or_else(|| self.invalid_index(at))
     }
 
     /// What the copies have of these objects.
@@ -109,7 +144,7 @@ impl Replicas<'_> {
         let read_only = self.unmounted != Some(at) && self.status(at).await?.read_only;
         let status = self.file_status(at).await?;
         let info = status.info.unwrap_or_default();
-        let mut decoder = Decoder::new(info.offset_bytes).ok_or_else(|| self.invalid_index(at))?;
+        let mut decoder = self.decoder(at, &status)?;
         let mut window = Window::new(capacity);
         let mut add = |entry: Entry| {
             if wanted(entry.object) {
@@ -117,7 +152,7 @@ impl Replicas<'_> {
             }
         };
         let exists = self
-            .read_index(at, i64::MAX as u64, |piece| decoder.feed(piece, &mut add))
+            .read_index(at, WHOLE, |piece| decoder.feed(piece, &mut add))
             .await?;
         // As SeaweedFS judges it when it loads a copy. After a power cut the file may have its length, and zeros at its end.
         let is_torn = match decoder.last.filter(|_| read_only) {

@@ -9,6 +9,7 @@ mod chunks;
 mod client;
 mod cluster_status;
 mod comparison;
+mod digest;
 mod error;
 mod filer;
 mod index;
