@@ -222,6 +222,13 @@ fn memory(world: &World) -> Result<()> {
 
 /// Scenario: Somebody takes slots from every Redis node (`CLUSTER DELSLOTS`): they go back to whoever has their keys.
 fn unowned(world: &World) -> Result<()> {
+    // `fix` assigns no slot while a known node is absent, and other cases leave the IDs of replaced nodes behind.
+    for server in world.servers()? {
+        world.until("replaced nodes to be forgotten", || {
+            let nodes = Wire::open(&server.address)?.ask("CLUSTER NODES")?;
+            Ok(redis::from_redis_value::<String>(nodes)?.lines().count() == world.servers()?.len())
+        })?;
+    }
     let mut wire = Wire::open(&world.router()?)?;
     wire.must("SET a 1", &Value::Okay)?;
     let master = world.master("a")?;
