@@ -93,6 +93,21 @@ fn a_node_is_prepared_once() {
 }
 
 #[test]
+fn a_chrony_without_confdir_includes_the_settings_once() {
+    for (before, added) in [
+        ("makestep 1 3", "\ninclude /etc/chrony/conf.d/quorate.conf\n"),
+        ("include /etc/chrony/conf.d/*.conf\n", ""),
+        ("confdir /etc/chrony/conf.d\n", ""),
+    ] {
+        let root = Root::new();
+        root.write("etc/chrony/chrony.conf", before);
+        root.prepare("--time-server ntp", 0);
+        assert_eq!(root.prepare("--time-server ntp", 0), "");
+        assert_eq!(root.read("etc/chrony/chrony.conf"), format!("{before}{added}"));
+    }
+}
+
+#[test]
 fn invalid_options_and_conflicts_change_nothing() {
     let root = Root::new();
     root.write("etc/network/interfaces", &format!("{SOURCE}iface eno1 inet dhcp\n"));
