@@ -171,7 +171,8 @@ compat-redis: ## Run Redis's own test suite directly and through the router; wha
 fuzz: ## Feed the Redis parsers generated input for two hours (MINUTES=5 SEED=7)
 	@FUZZ_S=$$((60 * $(MINUTES))) $(CARGO) xtask verify --only fuzz --fresh $(if $(SEED),--seed $(SEED))
 
-bundle: setup ## Write everything that a site without internet access needs as one archive: program, Debian package, image, scripts, guides
+bundle: ## Write everything that a site without internet access needs as one archive: program, Debian package, image, scripts, guides
+	@scripts/setup.sh --bundle
 	@$(CARGO) xtask bundle $(ARGS)
 
 fix: ## Fix formatting and simple lints, and regenerate the reference pages and the example overlay

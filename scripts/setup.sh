@@ -2,6 +2,7 @@
 # Installs what building and running Quorate needs, and only what is missing.
 #
 #   scripts/setup.sh          for `make demo`: compiler, MariaDB, Redis and, if it can be downloaded, SeaweedFS
+#   scripts/setup.sh --bundle for `make bundle`: only the compiler
 #   scripts/setup.sh --dev    for `make test` as well: rustfmt, clippy, strace, a browser, SeaweedFS, and the languages of the clients that the
 #                             router is tested with; cargo-nextest, cargo-deny and the script linters (install-tools.sh)
 #   scripts/setup.sh --triton for `quorate lab up --triton` as well: SeaweedFS, and Triton for CPUs (--dev includes both)
@@ -12,11 +13,15 @@
 #   scripts/setup.sh --kubernetes  for `make test-kubernetes` as well: Kubernetes, Helm, etcd, containerd
 #   scripts/setup.sh --kubernetes-site  for its suites `platform` and `scheduling`: Kubernetes 1.29, Traefik
 #
+# The versions of MariaDB and Redis, installed or offered by apt, are checked before anything is installed.
 # Safe to run again: with everything in place it changes nothing and needs no privilege.
 set -euo pipefail
 
 readonly RUST_MIN=1.94.1
 readonly MARIADB_MIN=10.11.9
+readonly REDIS_MIN=7.0
+# First on the PATH of this script and of the Makefile.
+readonly TOOLS="$HOME/.cache/quorate-tools/bin"
 SCRIPTS=$(dirname "${BASH_SOURCE[0]}")
 
 say() { printf 'setup: %s\n' "$*"; }
@@ -28,7 +33,7 @@ have() { command -v "$1" >/dev/null 2>&1; }
 at_least() { [ "$(printf '%s\n%s\n' "$2" "$1" | sort -V | head -n 1)" = "$2" ]; } # at_least FOUND WANTED
 
 # Debian keeps servers in sbin, which is not on every user's path; rustup and others are not on that of a bare shell.
-PATH="$HOME/.cache/quorate-tools/bin:$PATH:/usr/sbin:/usr/local/sbin:/usr/local/bin:$HOME/.local/bin:$HOME/.cargo/bin"
+PATH="$TOOLS:$PATH:/usr/sbin:/usr/local/sbin:/usr/local/bin:$HOME/.local/bin:$HOME/.cargo/bin"
 
 rust() {
   have cargo || die "cargo is missing. Install Rust $RUST_MIN or later with
@@ -55,13 +60,69 @@ dev_tools() {
   have shellcheck || install shellcheck
 }
 
+have_mariadb() { have mariadbd && have mariadb && have mariadb-install-db; }
+have_mariadb_backup() { have mariadb-backup || have mariabackup; }
+mariadb_version() { mariadbd --version | sed -n 's/.*Ver \([0-9.]*\).*/\1/p'; }
+redis_version() { redis-server --version | sed -n 's/.* v=\([0-9.]*\).*/\1/p'; }
+
+# The upstream version that apt would install, or nothing.
+candidate() { LC_ALL=C apt-cache policy "$1" | sed -nE 's/^ *Candidate: ([0-9]+:)?([0-9.]+).*/\2/p'; }
+
+# conda-forge has no MariaDB server; its package `mariadb` is the Python client.
+check_mariadb() {
+  local found='' problem=''
+  if have mariadbd; then
+    found=$(mariadb_version)
+    [ -n "$found" ] || die "cannot read the version of $(command -v mariadbd)"
+    at_least "$found" "$MARIADB_MIN" || problem="mariadbd $found is too old"
+  fi
+  if [ -z "$problem" ] && ! { have_mariadb && have_mariadb_backup; }; then
+    prepare_apt mariadb-server mariadb-backup
+    found=$(candidate mariadb-server)
+    at_least "$found" "$MARIADB_MIN" || problem="apt offers MariaDB ${found:-in no version}"
+  fi
+  [ -z "$problem" ] || problems+=("$problem. Before $MARIADB_MIN, a restarted primary cannot drop its unacknowledged tail.
+       Add MariaDB's apt repository for 10.11 (https://mariadb.org/download/?t=repo-config), and upgrade an installed server from it.")
+}
+
+# Sets redis_source to `installed`, `apt` or `conda`. An old server may be in use, so it is never upgraded.
+check_redis() {
+  local found='' problem="redis-server or redis-cli is missing"
+  ! have redis-server || found=$(redis_version)
+  if have redis-server && ! at_least "$found" "$REDIS_MIN"; then
+    problem="redis-server ${found:-of an unknown version} is installed"
+  elif have redis-server && have redis-cli; then
+    redis_source=installed
+    return
+  elif have apt-get; then
+    prepare_apt redis-server
+    found=$(candidate redis-server)
+    if at_least "$found" "$REDIS_MIN"; then
+      redis_source=apt
+      return
+    fi
+    problem="apt offers Redis ${found:-in no version}"
+  fi
+  redis_source=conda
+  have micromamba || have mamba || have conda || problems+=("$problem, and $REDIS_MIN or later is needed.
+       Install micromamba (https://mamba.readthedocs.io) to get it from conda-forge, or use Redis's apt repository (packages.redis.io).")
+}
+
+check_servers() {
+  local problems=()
+  check_mariadb
+  check_redis
+  [ ${#problems[@]} -gt 0 ] || return 0
+  printf 'setup: %s\n' "${problems[@]}" >&2
+  die "nothing was installed. Repeat the command afterwards; \`make bundle\` needs neither server."
+}
+
 # Names of the Debian packages that are missing.
 missing_packages() { # missing_packages [--dev|--bench|--compat]
   have cc || printf 'gcc libc6-dev\n'
-  { have mariadbd && have mariadb && have mariadb-install-db; } || printf 'mariadb-server\n'
-  { have mariadb-backup || have mariabackup; } || printf 'mariadb-backup\n'
-  # A server and its client.
-  { have redis-server && have redis-cli; } || printf 'redis-server\n'
+  have_mariadb || printf 'mariadb-server\n'
+  have_mariadb_backup || printf 'mariadb-backup\n'
+  [ "$redis_source" != apt ] || printf 'redis-server\n'
   # To download SeaweedFS's release archive.
   have weed || have micromamba || have curl || printf 'curl ca-certificates\n'
   if [ "${1:-}" = --dev ]; then
@@ -155,6 +216,16 @@ from_conda() { # from_conda FOLDER PACKAGE REMEDY [PACKAGE...]
     die "${2%%=*} cannot be installed (see above)"
 }
 
+redis_from_conda() {
+  local folder="$HOME/.cache/quorate-redis"
+  rm -rf "$folder"
+  from_conda "$folder" 'redis-server=7.2' "See https://mamba.readthedocs.io."
+  mkdir -p "$TOOLS"
+  ln -sf "$folder"/bin/redis-* "$TOOLS"
+  hash -r
+  say "to use this Redis outside make, put $TOOLS first on your PATH"
+}
+
 # Debian 12 has none. Its folder has links with Redis's names, so that a PATH that begins with it means Valkey.
 valkey() {
   local folder="$HOME/.cache/quorate-valkey"
@@ -181,37 +252,41 @@ kubernetes_site() {
   have age || install age
 }
 
-install() {
-  local root=()
-  have apt-get || die "this is no Debian; install by hand: $* (MariaDB $MARIADB_MIN or later)"
+# Sets `root` and refreshes apt's lists, once. The packages are only named in messages.
+root=() apt_ready=no
+prepare_apt() { # prepare_apt PACKAGE...
+  [ "$apt_ready" = no ] || return 0
+  have apt-get || die "this is no Debian; install by hand: ${*/mariadb-server/mariadb-server ($MARIADB_MIN or later)}"
   if [ "$(id -u)" != 0 ]; then
     have sudo || die "needs root: run 'apt-get install $*' as root, then repeat the command"
     root=(sudo)
     say "asking sudo for the right to install"
   fi
+  "${root[@]}" apt-get update -q </dev/null || die "apt-get update failed (see above); repeat the command once that is mended"
+  apt_ready=yes
+}
+
+install() {
+  prepare_apt "$@"
   say "installing $* (one to five minutes, 200 to 600 MB)"
 
   # A lab starts its own servers. Keep the package from starting one too, unless the machine already
-  # has a policy of its own or a MariaDB that somebody uses.
+  # has a policy of its own, or a MariaDB in use that apt may have to restart.
   local policy=/usr/sbin/policy-rc.d fresh=no unused=()
-  have mariadbd || fresh=yes
-  have prometheus || unused+=(prometheus.service)
+  [[ " $* " != *" mariadb-server "* ]] || have mariadbd || fresh=yes
+  [[ " $* " != *" prometheus "* ]] || have prometheus || unused+=(prometheus.service)
   [[ " $* " != *" prometheus-alertmanager "* ]] || unused+=(prometheus-alertmanager.service)
   [[ " $* " != *" etcd-server "* ]] || unused+=(etcd.service)
-  have redis-server || unused+=(redis-server.service)
-  if [ "$fresh${#unused[@]}" != no0 ] && [ ! -e "$policy" ]; then
+  [[ " $* " != *" redis-server "* ]] || have redis-server || unused+=(redis-server.service)
+  if [[ ! -e $policy && ($fresh = yes || $* != *mariadb*) ]]; then
     # shellcheck disable=SC2064 # the values of now are meant
     trap "${root[*]} rm -f $policy" EXIT
     printf '#!/bin/sh\nexit 101\n' | "${root[@]}" tee "$policy" >/dev/null
     "${root[@]}" chmod 755 "$policy"
   fi
-  local status=0
-  {
-    "${root[@]}" apt-get update -q &&
-      "${root[@]}" env DEBIAN_FRONTEND=noninteractive \
-        apt-get install -q -y --no-install-recommends -o DPkg::Lock::Timeout=120 "$@"
-  } </dev/null || status=$?
-  [ "$status" = 0 ] || die "apt-get failed (see above); repeat the command once that is mended"
+  "${root[@]}" env DEBIAN_FRONTEND=noninteractive \
+    apt-get install -q -y --no-install-recommends -o DPkg::Lock::Timeout=120 "$@" </dev/null ||
+    die "apt-get failed (see above); repeat the command once that is mended"
   if [ ${#unused[@]} -gt 0 ] && [ -d /run/systemd/system ]; then
     "${root[@]}" systemctl disable --now "${unused[@]}" >/dev/null 2>&1 || true
   fi
@@ -221,22 +296,20 @@ install() {
   fi
 }
 
-mariadb_version() {
-  local found
-  found=$(mariadbd --version | sed -n 's/.*Ver \([0-9.]*\).*/\1/p')
-  [ -n "$found" ] || die "cannot read the version of $(command -v mariadbd)"
-  at_least "$found" "$MARIADB_MIN" ||
-    die "mariadbd $found is too old: before $MARIADB_MIN a restarted primary cannot drop its unacknowledged tail"
-  say "mariadbd $found, $(rustc --version)"
-}
-
 main() {
-  local packages
+  local packages redis_source
   rust
+  if [ "${1:-}" = --bundle ]; then
+    "$SCRIPTS/check-glibc.sh"
+    have cc || install gcc libc6-dev
+    return
+  fi
+  check_servers
   [ "${1:-}" != --dev ] || rust_tools
   packages=$(missing_packages "${1:-}" | tr '\n' ' ')
   # shellcheck disable=SC2086 # one word per package
   [ -z "$packages" ] || install $packages
+  [ "$redis_source" != conda ] || redis_from_conda
   [ -n "${1:-}" ] || seaweedfs || say "continuing without SeaweedFS: the demo will show MariaDB and Redis only"
   [ "${1:-}" != --dev ] || seaweedfs
   [ "${1:-}" != --dev ] || dev_tools
@@ -247,7 +320,7 @@ main() {
   [ "${1:-}" != --valkey ] || valkey
   [ "${1:-}" != --kubernetes ] || { seaweedfs; kubernetes; }
   [ "${1:-}" != --kubernetes-site ] || kubernetes_site
-  mariadb_version
+  say "mariadbd $(mariadb_version), redis-server $(redis_version), $(rustc --version)"
 }
 
 main "$@"

@@ -1,6 +1,7 @@
 //! Variants of the program. They share one build directory, so a variant compiles only the crates that differ.
 
 use std::path::PathBuf;
+use std::process::Command;
 
 use crate::context::Context;
 
@@ -43,6 +44,8 @@ pub(crate) fn program(context: &Context, profile: Profile, linkage: Linkage) -> 
         .env("CARGO_BUILD_BUILD_DIR", context.target())
         .env("CARGO_TARGET_DIR", &output);
     if linkage == Linkage::Static {
+        let glibc = context.run(Command::new(context.root().join("scripts/check-glibc.sh")))?;
+        anyhow::ensure!(glibc.success(), "cannot link the program statically; see above");
         // RUSTFLAGS would recompile every crate, so a wrapper adds the flag to the last one. Cargo ignores wrappers, and keeps this
         // artifact apart because its settings differ.
         cargo.env("RUSTC_WRAPPER", context.root().join("scripts/link-static.sh"));
